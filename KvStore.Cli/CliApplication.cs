@@ -64,6 +64,20 @@ internal static class CliApplication
     // A RootCommand would take its name from the executable, which is KvStore.Cli rather than kvstore.
     private static CliCommand CreateRootCommand(CliContext context)
     {
+        var member = new CliCommand("member", "List, add or remove the nodes of a cluster.")
+        {
+            Epilog = """
+                Examples:
+                  kvstore member list
+                  kvstore member add db4 http://db4:8000 --wait
+                  kvstore member remove db1
+                """,
+            Subcommands =
+            {
+                new MemberListCommand(context), new MemberAddCommand(context), new MemberRemoveCommand(context),
+            },
+        };
+
         var snapshot = new CliCommand("snapshot", "Save a cluster's data to a file, or restore it from one.")
         {
             Epilog = """
@@ -98,13 +112,14 @@ internal static class CliApplication
                 Examples:
                   kvstore status
                   kvstore transfer-leader follower2
+                  kvstore member list
                   kvstore backup list
                   kvstore snapshot save backup.snap
                   kvstore import redis://old-redis:6379 --to localhost:6380
 
                 Environment:
-                  NODES                Node addresses to use when --node is not given.
-                  CLUSTER_SECRET       For transfer-leader, backup create and snapshot save.
+                  NODES, JOIN          Node addresses to use when --node is not given.
+                  CLUSTER_SECRET       For member, transfer-leader, backup create, snapshot save.
                   CLUSTER_SECRET_FILE  A file that contains the secret.
                   REDIS_PASSWORD       Takes the secret's place if the cluster has none.
                   TLS_CA_CERT_FILE     Certificate authorities to trust (PEM).
@@ -121,7 +136,7 @@ internal static class CliApplication
             Options = { help, new VersionOption() },
             Subcommands =
             {
-                new StatusCommand(context), new TransferLeaderCommand(context), backup, snapshot,
+                new StatusCommand(context), new TransferLeaderCommand(context), member, backup, snapshot,
                 new ImportCommand(context),
             },
         };

@@ -23,6 +23,9 @@ internal sealed class ClusterClient : IDisposable
     // Well above the leader's own limits: the write timeout for the configuration entry, plus 15 s for the transfer.
     private static readonly TimeSpan TransferTimeout = TimeSpan.FromMinutes(1);
 
+    // A node answers a change that takes longer with 503, so silence for this long means that it has failed.
+    private static readonly TimeSpan MembersTimeout = TimeSpan.FromSeconds(30);
+
     private static readonly JsonSerializerOptions JsonOptions = new()
     {
         PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
@@ -51,6 +54,9 @@ internal sealed class ClusterClient : IDisposable
 
         _http = new HttpClient(handler) { Timeout = Timeout.InfiniteTimeSpan };
     }
+
+    /// <summary>The addresses that the operator gave, in order of preference.</summary>
+    public IReadOnlyList<Uri> Addresses => _addresses;
 
     /// <summary>Queries the given addresses in parallel, and then every member that they advertise.</summary>
     public async Task<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken)
@@ -151,12 +157,49 @@ internal sealed class ClusterClient : IDisposable
         }
     }
 
+    /// <summary>Sends one request to <c>/admin/members</c>. Only rejected credentials are an exception.</summary>
+    public async Task<MembersResult> SendMembersRequestAsync(
+        HttpMethod method,
+        Uri url,
+        object? body,
+        AuthenticationHeaderValue? credentials,
+        CancellationToken cancellationToken)
+    {
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        deadline.CancelAfter(MembersTimeout);
+        try
+        {
+            using var request = new HttpRequestMessage(method, url);
+            request.Headers.Authorization = credentials;
+
+            // HttpClient silently resends a request without content, which would hide that a removal was attempted.
+            request.Content = method == HttpMethod.Get ? null : JsonContent.Create(body ?? new { }, options: JsonOptions);
+            using var response = await _http.SendAsync(request, deadline.Token);
+            if (!response.IsSuccessStatusCode)
+            {
+                var error = await DescribeErrorAsync(response, credentials, deadline.Token);
+                return response.StatusCode == HttpStatusCode.Unauthorized
+                    ? throw new CliException(error)
+                    : new MembersResult(response.StatusCode, Members: null, error);
+            }
+
+            var members = await response.Content.ReadFromJsonAsync<MembersInfo>(JsonOptions, deadline.Token);
+            return new MembersResult(response.StatusCode, members, Error: null);
+        }
+        catch (Exception e) when (e is HttpRequestException or IOException or SocketException)
+        {
+            return new MembersResult(null, null, $"The request to {url.Authority} failed: {Describe(e)}.");
+        }
+        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        {
+            return new MembersResult(null, null, $"{url.Authority} did not respond.");
+        }
+    }
+
     public void Dispose() => _http.Dispose();
 
-    private Task<Probe[]> ProbeAllAsync(Uri[] addresses, CancellationToken cancellationToken) =>
-        Task.WhenAll(addresses.Select(address => ProbeAsync(address, cancellationToken)));
-
-    private async Task<Probe> ProbeAsync(Uri address, CancellationToken cancellationToken)
+    /// <summary>Requests the status of one node. A failure is part of the result.</summary>
+    public async Task<Probe> ProbeAsync(Uri address, CancellationToken cancellationToken)
     {
         const string NotANode = "The server is not a KvStore node";
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
@@ -173,7 +216,7 @@ internal sealed class ClusterClient : IDisposable
         {
             return new Probe(address, Response: null, NotANode);
         }
-        catch (Exception e) when (e is HttpRequestException or IOException)
+        catch (Exception e) when (e is HttpRequestException or IOException or SocketException)
         {
             return new Probe(address, Response: null, Describe(e));
         }
@@ -182,6 +225,21 @@ internal sealed class ClusterClient : IDisposable
             return new Probe(address, Response: null, $"No response within {_timeout.TotalSeconds} s");
         }
     }
+
+    /// <summary>Creates the error that lists why each address failed.</summary>
+    public static CliException NoNodeResponded(IEnumerable<Probe> failures)
+    {
+        string[] lines =
+        [
+            "No node responded.",
+            .. failures.Select(probe => $"  {probe.Address.GetLeftPart(UriPartial.Authority)}: {probe.Error}"),
+            "Start the cluster, or pass a node's HTTP address with --node (https:// if it uses TLS).",
+        ];
+        return new CliException(string.Join(Environment.NewLine, lines));
+    }
+
+    private Task<Probe[]> ProbeAllAsync(Uri[] addresses, CancellationToken cancellationToken) =>
+        Task.WhenAll(addresses.Select(address => ProbeAsync(address, cancellationToken)));
 
     /// <summary>Sends a request with credentials, and returns the response only if it is a success.</summary>
     private async Task<HttpResponseMessage> SendAdminRequestAsync(
@@ -197,20 +255,26 @@ internal sealed class ClusterClient : IDisposable
 
         using (response)
         {
-            if (response.StatusCode == HttpStatusCode.Unauthorized)
-            {
-                var reason = credentials?.Scheme switch
-                {
-                    null => "The cluster secret is required.",
-                    "Basic" => "REDIS_PASSWORD is wrong, or the cluster secret is required.",
-                    _ => "The cluster secret is wrong.",
-                };
-                throw new CliException($"{reason}{Environment.NewLine}{SecretHint}");
-            }
-
-            var detail = await ReadProblemDetailAsync(response, cancellationToken);
-            throw new CliException(detail ?? $"{url.Authority} responded with HTTP {(int)response.StatusCode}.");
+            throw new CliException(await DescribeErrorAsync(response, credentials, cancellationToken));
         }
+    }
+
+    private static async Task<string> DescribeErrorAsync(
+        HttpResponseMessage response, AuthenticationHeaderValue? credentials, CancellationToken cancellationToken)
+    {
+        if (response.StatusCode == HttpStatusCode.Unauthorized)
+        {
+            var reason = credentials?.Scheme switch
+            {
+                null => "The cluster secret is required.",
+                "Basic" => "REDIS_PASSWORD is wrong, or the cluster secret is required.",
+                _ => "The cluster secret is wrong.",
+            };
+            return $"{reason}{Environment.NewLine}{SecretHint}";
+        }
+
+        return await ReadProblemDetailAsync(response, cancellationToken)
+            ?? $"{response.RequestMessage?.RequestUri?.Authority} responded with HTTP {(int)response.StatusCode}.";
     }
 
     /// <summary>Returns the <c>detail</c> of an RFC 9457 problem response, or null if there is none.</summary>
@@ -244,20 +308,6 @@ internal sealed class ClusterClient : IDisposable
         };
         return description.TrimEnd('.');
     }
-
-    private static CliException NoNodeResponded(IEnumerable<Probe> failures)
-    {
-        string[] lines =
-        [
-            "No node responded.",
-            .. failures.Select(probe => $"  {probe.Address.GetLeftPart(UriPartial.Authority)}: {probe.Error}"),
-            "Start the cluster, or pass a node's HTTP address with --node (https:// if it uses TLS).",
-        ];
-        return new CliException(string.Join(Environment.NewLine, lines));
-    }
-
-    /// <summary>The outcome of requesting one node's status: either a response or an error.</summary>
-    private sealed record Probe(Uri Address, NodeResponse? Response, string? Error);
 
     private sealed record Problem(string? Detail);
 }

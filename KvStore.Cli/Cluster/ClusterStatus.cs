@@ -10,6 +10,7 @@ namespace KvStore.Cli.Cluster;
 /// <param name="ClusterId">Null until the cluster is bootstrapped.</param>
 /// <param name="Backup">Null if backups are not configured, or the leader did not respond.</param>
 /// <param name="Nodes">All members: the leader first, and the rest ordered by ID.</param>
+/// <param name="NonMembers">Nodes that responded, but were removed or have not been added yet.</param>
 internal sealed record ClusterStatus(
     bool Healthy,
     string? Leader,
@@ -18,7 +19,8 @@ internal sealed record ClusterStatus(
     int? WriteQuorum,
     string? ClusterId,
     BackupAgeInfo? Backup,
-    IReadOnlyList<NodeStatus> Nodes)
+    IReadOnlyList<NodeStatus> Nodes,
+    IReadOnlyList<NodeStatus> NonMembers)
 {
     /// <exception cref="CliException">There is no leader, or it did not respond.</exception>
     public NodeStatus GetReachableLeader()

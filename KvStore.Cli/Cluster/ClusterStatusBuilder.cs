@@ -10,23 +10,23 @@ namespace KvStore.Cli.Cluster;
 internal sealed class ClusterStatusBuilder
 {
     private readonly List<NodeResponse> _responses;
-    private readonly HashSet<string> _memberIds;
 
-    /// <param name="first">The response that determines the cluster and its members.</param>
-    public ClusterStatusBuilder(NodeResponse first)
-    {
-        _responses = [first];
-        _memberIds = [first.Info.Id, .. first.Peers.Select(peer => peer.Id)];
-    }
+    /// <param name="first">The response that determines the cluster.</param>
+    public ClusterStatusBuilder(NodeResponse first) => _responses = [first];
 
     private string? ClusterId => _responses.Find(response => response.Info.ClusterId is not null)?.Info.ClusterId;
+
+    // Any node may be behind on the membership, so this is the latest leader, or else the node that has committed most.
+    private NodeResponse MemberSource => _responses.MaxBy(
+        response => (response.LeaderId is not null, response.Info.Term, response.IsLeader, response.Info.CommitIndex))!;
 
     /// <summary>Adds a response, unless it is a duplicate or comes from a node of another cluster.</summary>
     public void Add(NodeResponse response)
     {
         var info = response.Info;
         var isOtherCluster = ClusterId is not null && info.ClusterId is not null && info.ClusterId != ClusterId;
-        if (!isOtherCluster && _memberIds.Contains(info.Id) && FindResponse(info.Id) is null)
+        var isDuplicate = _responses.Exists(other => other.Info.Id == info.Id && other.Info.StoreId == info.StoreId);
+        if (!isOtherCluster && !isDuplicate)
         {
             _responses.Add(response);
         }
@@ -34,9 +34,9 @@ internal sealed class ClusterStatusBuilder
 
     /// <summary>Returns the advertised addresses of the members that have not responded yet.</summary>
     public IEnumerable<Uri> GetMissingAddresses() => _responses
-        .SelectMany(response => response.Peers)
-        .Where(peer => FindResponse(peer.Id) is null)
-        .Select(peer => new Uri(peer.Address));
+        .SelectMany(response => response.GetAddresses())
+        .Where(node => FindResponse(node.Id) is null && MemberSource.FindMember(node.Id) is not null)
+        .Select(node => node.Address);
 
     public ClusterStatus Build()
     {
@@ -45,10 +45,15 @@ internal sealed class ClusterStatusBuilder
         var leaderId = claim?.LeaderId;
         var leader = _responses.Find(response => response.IsLeader && response.Info.Id == leaderId);
 
-        var nodes = _memberIds
-            .OrderBy(id => id != leaderId)
-            .ThenBy(id => id, StringComparer.Ordinal)
-            .Select(id => BuildNode(id, leaderId, leader))
+        var members = MemberSource.Members;
+        var nodes = members
+            .OrderBy(member => member.Id != leaderId)
+            .ThenBy(member => member.Id, StringComparer.Ordinal)
+            .Select(member => BuildNode(member, leaderId, leader) with { Membership = member.Role })
+            .ToList();
+        var nonMembers = _responses
+            .Except(members.Select(member => FindResponse(member.Id)).OfType<NodeResponse>())
+            .Select(response => FromOwnResponse(response) with { Membership = "none" })
             .ToList();
 
         // For a moment, followers still name a leader that has crashed or stepped down.
@@ -62,15 +67,25 @@ internal sealed class ClusterStatusBuilder
             settingsSource.WriteQuorum,
             ClusterId,
             leader?.Info.Backup,
-            nodes);
+            nodes,
+            nonMembers);
     }
 
-    private NodeResponse? FindResponse(string id) => _responses.Find(response => response.Info.Id == id);
-
-    private NodeStatus BuildNode(string id, string? leaderId, NodeResponse? leader)
+    // A removed node may still run after another has taken its ID. It does not list itself at the new URL.
+    private NodeResponse? FindResponse(string id)
     {
-        var progress = leader?.Info.Followers?.FirstOrDefault(follower => follower.Id == id);
-        var node = FindResponse(id) is { } response ? FromOwnResponse(response) : FromPeers(id, leaderId, progress);
+        var url = MemberSource.FindMember(id)?.Url;
+        return _responses.Find(response => response.Info.Id == id
+            && (url is null || response.LeaderId is not null || response.FindMember(id)?.Url is null
+                || response.FindMember(id)!.Url == url));
+    }
+
+    private NodeStatus BuildNode(MemberInfo member, string? leaderId, NodeResponse? leader)
+    {
+        var progress = leader?.Info.Followers?.FirstOrDefault(follower => follower.Id == member.Id);
+        var node = FindResponse(member.Id) is { } response
+            ? FromOwnResponse(response)
+            : FromPeers(member, leaderId, progress);
         if (progress is null)
         {
             return node;
@@ -121,10 +136,13 @@ internal sealed class ClusterStatusBuilder
     }
 
     /// <param name="progress">The leader's view of the node, or null if the leader did not respond.</param>
-    private NodeStatus FromPeers(string id, string? leaderId, FollowerInfo? progress)
+    private NodeStatus FromPeers(MemberInfo member, string? leaderId, FollowerInfo? progress)
     {
+        var id = member.Id;
         var views = _responses.SelectMany(response => response.Peers).Where(peer => peer.Id == id).ToList();
-        var view = views.Find(peer => peer.Connected) ?? views[0];
+        var view = views.Find(peer => peer.Connected)
+            ?? views.FirstOrDefault()
+            ?? new OtherNodeInfo(id, member.Url ?? "-", Connected: false, Cause: null);
         var unreachable = new NodeStatus(
             id,
             view.Address,

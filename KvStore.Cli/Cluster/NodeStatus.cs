@@ -14,6 +14,7 @@ namespace KvStore.Cli.Cluster;
 /// <param name="Problem">What is wrong with the node, or null if nothing is.</param>
 /// <param name="Alarms">The alarms that the node has raised; null if it did not respond.</param>
 /// <param name="Disk">The node's use of its disk.</param>
+/// <param name="Membership"><c>voter</c>, <c>learner</c>, <c>joining</c> or <c>leaving</c>.</param>
 internal sealed record NodeStatus(
     string Id,
     string Address,
@@ -27,7 +28,8 @@ internal sealed record NodeStatus(
     double? LagSeconds,
     string? Problem,
     IReadOnlyList<AlarmInfo>? Alarms = null,
-    DiskInfo? Disk = null)
+    DiskInfo? Disk = null,
+    string Membership = MemberInfo.Voter)
 {
     public const string LeaderRole = "leader";
 

@@ -17,7 +17,7 @@ internal sealed class ConnectionOptions
     private readonly Option<Uri[]> _nodes = new("--node")
     {
         Description = "HTTP address of any node. Repeat the option or separate addresses with commas to add fallbacks. "
-            + "Default: the addresses in NODES, or else localhost:8000 to localhost:8005.",
+            + "Default: the addresses in NODES or JOIN, or else localhost:8000 to localhost:8005.",
         HelpName = "url",
         CustomParser = ParseAddresses,
     };
@@ -27,8 +27,23 @@ internal sealed class ConnectionOptions
         Description = "How long to wait before treating a node as unreachable. Default: 5.",
         HelpName = "seconds",
         Arity = ArgumentArity.ExactlyOne,
-        CustomParser = ParseTimeout,
+        CustomParser = result => ParseSeconds(result, "--timeout", MaxTimeoutSeconds),
     };
+
+    /// <summary>Parses the value of an option that is a positive number of seconds.</summary>
+    public static TimeSpan? ParseSeconds(ArgumentResult result, string option, int maxSeconds)
+    {
+        var text = result.Tokens[0].Value;
+        if (double.TryParse(text, CultureInfo.InvariantCulture, out var seconds)
+            && seconds > 0
+            && seconds <= maxSeconds)
+        {
+            return TimeSpan.FromSeconds(seconds);
+        }
+
+        result.AddError($"{option} must be a positive number of seconds up to {maxSeconds}, not '{text}'.");
+        return null;
+    }
 
     public void AddTo(Command command)
     {
@@ -68,18 +83,5 @@ internal sealed class ConnectionOptions
         }
 
         return [.. addresses];
-    }
-
-    private static TimeSpan? ParseTimeout(ArgumentResult result)
-    {
-        var text = result.Tokens[0].Value;
-        if (double.TryParse(text, CultureInfo.InvariantCulture, out var seconds)
-            && seconds is > 0 and <= MaxTimeoutSeconds)
-        {
-            return TimeSpan.FromSeconds(seconds);
-        }
-
-        result.AddError($"--timeout must be a positive number of seconds up to {MaxTimeoutSeconds}, not '{text}'.");
-        return null;
     }
 }

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
+using KvStore.ServiceDefaults.Cluster;
 
 namespace KvStore.Cli.Commands;
 
@@ -73,6 +74,11 @@ internal sealed class StatusCommand : CliCommand
             var ids = string.Join(", ", reportedByPeers.Select(node => node.Id));
             output.WriteLine($"Not reachable from this machine, and shown as other nodes see them: {ids}.");
         }
+
+        foreach (var node in status.NonMembers)
+        {
+            output.WriteLine($"{node.Id} responds at {node.Address}, but is not a member. {node.Problem}".TrimEnd());
+        }
     }
 
     // Nodes that report the same alarm share a row.
@@ -100,7 +106,7 @@ internal sealed class StatusCommand : CliCommand
     [
         node.Id,
         node.Address,
-        node.Role ?? NoValue,
+        FormatRole(node),
         node.State,
         node.Term?.ToString(CultureInfo.InvariantCulture) ?? NoValue,
         node.LastIndex?.ToString(CultureInfo.InvariantCulture) ?? NoValue,
@@ -109,6 +115,13 @@ internal sealed class StatusCommand : CliCommand
         node.Disk is null ? NoValue : ByteSize.Format(node.Disk.AvailableBytes),
         FormatProblem(node),
     ];
+
+    private static string FormatRole(NodeStatus node) => node.Membership switch
+    {
+        MemberInfo.Voter => node.Role ?? NoValue,
+        MemberInfo.Learner => node.Membership,
+        _ => node.Role == NodeStatus.LeaderRole ? $"{node.Role},{node.Membership}" : node.Membership,
+    };
 
     // The table of alarms has their messages, which are long.
     private static string FormatProblem(NodeStatus node) =>

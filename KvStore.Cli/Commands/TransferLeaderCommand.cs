@@ -1,6 +1,7 @@
 using System.CommandLine;
 using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
+using KvStore.ServiceDefaults.Cluster;
 
 namespace KvStore.Cli.Commands;
 
@@ -77,6 +78,12 @@ internal sealed class TransferLeaderCommand : CliCommand
             throw new CliException($"The cluster has no node named '{id}'. Its nodes are: {ids}.");
         }
 
+        if (target.Membership != MemberInfo.Voter)
+        {
+            var state = target.Membership == MemberInfo.Learner ? "a learner" : target.Membership;
+            throw new CliException($"{id} is {state}, and only a voter can lead. Nothing was changed.");
+        }
+
         // The leader would accept the request and change the preferred leader, but the transfer could not complete.
         if (target.State == NodeStatus.UnreachableState)
         {
@@ -89,8 +96,10 @@ internal sealed class TransferLeaderCommand : CliCommand
     // A degraded follower is the second choice. Some alarms, such as that of the quota, are raised on every node.
     private static NodeStatus ChooseTarget(ClusterStatus status) =>
         status.Nodes
-            .Where(node => node.Id != status.Leader)
+            .Where(node => node.Id != status.Leader && node.Membership == MemberInfo.Voter)
             .Where(node => node.State is NodeStatus.HealthyState or NodeStatus.DegradedState)
             .MaxBy(node => (node.State == NodeStatus.HealthyState, node.LastIndex))
-        ?? throw new CliException("No follower is healthy enough to take over. Run 'kvstore status' to see why.");
+        ?? throw new CliException(status.Nodes.Count == 1
+            ? "The leader is the only member, so no other node can take over."
+            : "No follower is healthy enough to take over. Run 'kvstore status' to see why.");
 }

@@ -38,10 +38,18 @@ internal sealed class CliContext(IConfiguration environment, TextWriter output, 
 
     public void WriteError(string message) => error.WriteLine($"Error: {message}");
 
-    /// <summary>Returns the addresses in <c>NODES</c>, or null if the variable is not set.</summary>
-    /// <exception cref="OptionsValidationException">The variable is invalid.</exception>
-    public Uri[]? GetNodeAddresses() => Read(settings =>
-        settings.GetString("NODES") is null ? null : settings.GetNodes().Select(node => node.Address).ToArray());
+    /// <summary>Returns the addresses in <c>NODES</c> and <c>JOIN</c>, or null if neither is set.</summary>
+    /// <exception cref="OptionsValidationException">A variable is invalid.</exception>
+    public Uri[]? GetNodeAddresses() => Read<Uri[]?>(settings =>
+    {
+        if (settings.GetString("NODES") is null && settings.GetString("JOIN") is null)
+        {
+            return null;
+        }
+
+        var seeds = ClusterSeeds.Read(settings);
+        return [.. seeds.Nodes.Select(node => node.Address), .. seeds.JoinUrls];
+    });
 
     /// <summary>Loads the files that the <c>TLS_*</c> variables name. Returns null if none is set.</summary>
     /// <exception cref="OptionsValidationException">A file is unreadable or invalid.</exception>

@@ -63,6 +63,43 @@ public sealed class ClusterStatusBuilderTests
         Assert.False(status.Nodes.Single(node => node.Id == "a").Responded);
     }
 
+    [Fact]
+    public void The_members_are_the_leaders_even_if_a_removed_node_responds_first()
+    {
+        var removed = Follower("c", leader: null, isConnected: false) with
+        {
+            Problem = "This node was removed.",
+            Nodes = [],
+            Members = [Member("a"), Member("c")],
+        };
+        var builder = new ClusterStatusBuilder(new NodeResponse(new Uri("http://c"), removed));
+        Assert.Equal([new Uri("http://a")], builder.GetMissingAddresses());
+
+        var leader = Leader("a", term: 1, "healthy") with { Members = [Member("a"), Member("b", "learner")] };
+        var status = Build(removed, leader);
+
+        Assert.Equal([("a", "voter"), ("b", "learner")], status.Nodes.Select(node => (node.Id, node.Membership)));
+        Assert.Equal("c", Assert.Single(status.NonMembers).Id);
+        Assert.True(status.Healthy);
+    }
+
+    [Fact]
+    public void A_removed_node_does_not_speak_for_the_member_that_has_its_ID_now()
+    {
+        var removed = Follower("b", leader: null, isConnected: false) with
+        {
+            Problem = "This node was removed.",
+            Members = [Member("a"), new("b", "http://old", "voter")],
+        };
+
+        var status = Build(removed, Leader("a", term: 1, "healthy") with { Members = [Member("a"), Member("b")] });
+
+        Assert.False(status.Nodes[1].Responded);
+        Assert.True(status.Healthy);
+    }
+
+    private static MemberInfo Member(string id, string role = "voter") => new(id, $"http://{id}", role);
+
     private static ClusterStatus Build(params ReplicationInfo[] infos)
     {
         var responses = Array.ConvertAll(infos, info => new NodeResponse(new Uri($"http://{info.Id}"), info));

@@ -24,12 +24,15 @@ public sealed class StatusCommandTests
         Assert.Contains("The cluster is healthy. Leader: leader.", table, StringComparison.Ordinal);
 
         Assert.Equal(
-            ["healthy", "leader", "preferred_leader", "term", "write_quorum", "cluster_id", "backup", "nodes"],
+            [
+                "healthy", "leader", "preferred_leader", "term", "write_quorum", "cluster_id", "backup", "nodes",
+                "non_members",
+            ],
             status.EnumerateObject().Select(property => property.Name));
         Assert.Equal(
             [
                 "id", "address", "responded", "role", "state", "term", "last_index", "commit_index", "lag_entries",
-                "lag_seconds", "problem", "alarms", "disk",
+                "lag_seconds", "problem", "alarms", "disk", "membership",
             ],
             GetNodes(status)[0].EnumerateObject().Select(property => property.Name));
         Assert.Equal(

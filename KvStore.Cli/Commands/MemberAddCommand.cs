@@ -1,0 +1,73 @@
+using System.CommandLine;
+using System.CommandLine.Parsing;
+using KvStore.Cli.Cluster;
+using KvStore.Cli.Infrastructure;
+using KvStore.ServiceDefaults.Cluster;
+
+namespace KvStore.Cli.Commands;
+
+/// <summary><c>kvstore member add</c>: adds a learner, and optionally waits for its promotion.</summary>
+internal sealed class MemberAddCommand : MemberChangeCommand
+{
+    private readonly Argument<Uri?> _url = new("url")
+    {
+        Description = "The HTTP address at which the other nodes reach it.",
+        Arity = ArgumentArity.ExactlyOne,
+        CustomParser = ParseUrl,
+    };
+
+    private readonly Option<bool> _wait = new("--wait")
+    {
+        Description = "Wait until the node has caught up and is a voter. This has no time limit without --max-time.",
+    };
+
+    public MemberAddCommand(CliContext context)
+        : base(context, "add", "Add a node. It is a learner until it has caught up, and then a voter.")
+    {
+        Epilog = """
+            A new node that starts with JOIN adds itself, so this is needed only to add
+            back a removed node, or to wait for the promotion. Repeating it is safe.
+
+            Examples:
+              kvstore member add db4 http://db4:8000
+              kvstore member add db4 http://db4:8000 --wait --max-time 600
+
+            Exit codes:
+              0  The node is a member; with --wait, a voter.
+              1  The cluster refused the change, or it did not finish in time.
+              2  Invalid usage.
+            """;
+        AddPositional(_url);
+        Options.Add(_wait);
+    }
+
+    protected override async Task<(MembersInfo Members, string Outcome)> ChangeAsync(
+        MembershipClient client,
+        string id,
+        ParseResult parseResult,
+        Action liftDefaultLimit,
+        CancellationToken cancellationToken)
+    {
+        var members = await client.AddAsync(id, parseResult.GetValue(_url)!, cancellationToken);
+        if (parseResult.GetValue(_wait))
+        {
+            liftDefaultLimit();
+            members = await client.WaitForVoterAsync(id, cancellationToken);
+        }
+
+        var isVoter = members.Members.Any(member => member.Id == id && member.Role == MemberInfo.Voter);
+        return (members, isVoter ? $"{id} is a voter." : $"Added {id}. It becomes a voter once it has caught up.");
+    }
+
+    private static Uri? ParseUrl(ArgumentResult result)
+    {
+        var text = result.Tokens[0].Value;
+        if (Uri.TryCreate(text, UriKind.Absolute, out var url) && url.Scheme is "http" or "https")
+        {
+            return url;
+        }
+
+        result.AddError($"The node's address must be a URL such as http://db4:8000, not '{text}'.");
+        return null;
+    }
+}

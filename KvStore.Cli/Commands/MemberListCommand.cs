@@ -1,0 +1,76 @@
+using System.CommandLine;
+using KvStore.Cli.Cluster;
+using KvStore.Cli.Infrastructure;
+using KvStore.ServiceDefaults.Cluster;
+
+namespace KvStore.Cli.Commands;
+
+/// <summary><c>kvstore member list</c>: prints the ID, address and role of every member.</summary>
+internal sealed class MemberListCommand : CliCommand
+{
+    private readonly CliContext _context;
+    private readonly ConnectionOptions _connection = new();
+    private readonly Option<bool> _json = CreateJsonOption();
+
+    public MemberListCommand(CliContext context)
+        : base("list", "Show the ID, address and role of every member.")
+    {
+        _context = context;
+        Epilog = """
+            Examples:
+              kvstore member list
+              kvstore member list --json | jq -r '.members[].id'
+
+            Exit codes:
+              0  The members are listed.
+              1  No node responded, or the secret is wrong.
+              2  Invalid usage.
+              3  The cluster has no leader, so the list may be out of date.
+            """;
+        _connection.AddTo(this);
+        Options.Add(_json);
+        SetHandler(ExecuteAsync);
+    }
+
+    /// <summary>Describes the quorum in a sentence such as <c>The cluster has 3 voters. Write quorum: 1.</c></summary>
+    public static string Summarize(MembersInfo info)
+    {
+        var learners = info.Members.Count(member => member.Role == MemberInfo.Learner);
+        var size = Count(info.Members.Count - learners, "voter");
+        return $"The cluster has {size}{(learners > 0 ? $" and {Count(learners, "learner")}" : "")}. "
+            + $"Write quorum: {info.WriteQuorum}.";
+
+        static string Count(int count, string noun) => count == 1 ? $"1 {noun}" : $"{count} {noun}s";
+    }
+
+    private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    {
+        var credentials = _context.GetAdminCredentials();
+        using var client = _connection.CreateClient(parseResult, _context);
+        var info = await new MembershipClient(client, credentials, report: _ => { }).ListAsync(cancellationToken);
+        if (parseResult.GetValue(_json))
+        {
+            _context.WriteJson(info);
+        }
+        else
+        {
+            WriteText(_context.Output, info);
+        }
+
+        return info.Leader is null ? ExitCode.ProblemsFound : ExitCode.Success;
+    }
+
+    private static void WriteText(TextWriter output, MembersInfo info)
+    {
+        var rows = info.Members.Select(member => new[] { member.Id, member.Url ?? "-", member.Role });
+        TextTable.Write(output, [["MEMBER", "URL", "ROLE"], .. rows]);
+        output.WriteLine();
+        if (info.Leader is null)
+        {
+            output.WriteLine("The cluster has no leader, so this list may be out of date.");
+            return;
+        }
+
+        output.WriteLine($"{Summarize(info)} Leader: {info.Leader}.{(info.Changing ? " A change is in progress." : "")}");
+    }
+}

@@ -1,0 +1,34 @@
+using System.CommandLine;
+using KvStore.Cli.Cluster;
+using KvStore.Cli.Infrastructure;
+using KvStore.ServiceDefaults.Cluster;
+
+namespace KvStore.Cli.Commands;
+
+/// <summary><c>kvstore member remove</c>: removes a member, and returns when its node can be stopped.</summary>
+internal sealed class MemberRemoveCommand : MemberChangeCommand
+{
+    public MemberRemoveCommand(CliContext context)
+        : base(context, "remove", "Remove a node. If it is the leader, it transfers leadership first.")
+    {
+        Epilog = """
+            The node does not have to be running. The cluster refuses a removal that would
+            leave it without a quorum, or with fewer followers than the write quorum.
+
+            Examples:
+              kvstore member remove db4
+
+            Exit codes:
+              0  The node is removed, and can be stopped.
+              1  It is not a member, the cluster refused the change, or that did not finish in time.
+              2  Invalid usage.
+            """;
+    }
+
+    protected override async Task<(MembersInfo Members, string Outcome)> ChangeAsync(
+        MembershipClient client,
+        string id,
+        ParseResult parseResult,
+        Action liftDefaultLimit,
+        CancellationToken cancellationToken) => (await client.RemoveAsync(id, cancellationToken), $"Removed {id}.");
+}

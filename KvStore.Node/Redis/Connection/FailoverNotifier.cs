@@ -21,6 +21,7 @@ internal sealed class FailoverNotifier(RedisListener listener)
 
     private readonly string _nodeId = listener.Options.NodeId;
     private string? _leaderId;
+    private Uri? _announcedUrl; // It outlives the previous leader's membership.
 
     /// <summary>Reacts to every change of leader, until the node stops.</summary>
     public async Task RunAsync(CancellationToken stopping)
@@ -34,7 +35,7 @@ internal sealed class FailoverNotifier(RedisListener listener)
             CloseStaleConnections(previousLeaderId, leaderKnownAt);
             if (leaderId is not null)
             {
-                AnnounceLeader(previousLeaderId);
+                AnnounceLeader();
             }
 
             if (leaderId != _nodeId)
@@ -101,14 +102,18 @@ internal sealed class FailoverNotifier(RedisListener listener)
         }
     }
 
-    private void AnnounceLeader(string? previousLeaderId)
+    private void AnnounceLeader()
     {
         listener.PubSub.DeliverLocally(new Publication(PublicationKind.Plain, StackExchangeChannel, "*"u8.ToArray()));
 
-        // This node is not among its own peers, so a failed lookup means this node.
-        var loop = listener.Loop;
-        var from = loop.FindPeer(previousLeaderId)?.RedisUrl ?? listener.Url;
-        var to = loop.FindPeer(loop.Status.LeaderId)?.RedisUrl ?? listener.Url;
+        var to = _leaderId == _nodeId ? listener.Url : listener.Loop.FindPeer(_leaderId)?.RedisUrl;
+        if (to is null)
+        {
+            return;
+        }
+
+        var from = _announcedUrl ?? listener.Url;
+        _announcedUrl = to;
         var message = $"{ReplicationView.MasterName} {from.IdnHost} {from.Port} {to.IdnHost} {to.Port}";
         listener.PubSub.DeliverLocally(
             new Publication(PublicationKind.Plain, SentinelChannel, Encoding.UTF8.GetBytes(message)));

@@ -120,6 +120,7 @@ internal sealed class RedisListener(
             var backgroundTasks = Task.WhenAll(
                 ClientConnections.AcceptAsync(listener, OnAccepted, logger, stopping),
                 new FailoverNotifier(this).RunAsync(stopping),
+                new MembershipNotifier(this).RunAsync(stopping),
                 CloseUnauthorizedClientsAsync(stopping),
                 pubSub.RunAsync(stopping),
                 KeyspaceNotifications.RunAsync(loop, pubSub, stopping),

@@ -38,14 +38,22 @@ internal static class ReplicationView
         return $"READONLY You can't write against a read only replica. The leader is {leader}.";
     }
 
-    /// <summary>Returns the peers that are connected to this node and serve Redis clients.</summary>
-    public static List<(Uri Url, PeerStatus Status)> GetConnectedPeers(ReplicationLoop loop, ReplicaStatus status) =>
+    /// <summary>
+    /// Returns the peers that can be offered to clients: the voters that are connected to this node and serve Redis
+    /// clients. A learner refuses requests, and a member that is leaving is about to, unless it still leads.
+    /// </summary>
+    public static List<(Uri Url, PeerStatus Status)> GetConnectedVoters(ReplicationLoop loop, ReplicaStatus status) =>
     [
         .. from peer in status.Peers
-           let url = loop.FindPeer(peer.NodeId)!.RedisUrl
-           where peer.IsConnected && url is not null
+           let url = loop.FindPeer(peer.NodeId)?.RedisUrl
+           where peer.IsConnected && url is not null && IsOffered(status, peer.NodeId)
            select (url, peer),
     ];
+
+    /// <summary>Returns whether a node is the leader, or a voter that is neither joining nor leaving.</summary>
+    public static bool IsOffered(ReplicaStatus status, string nodeId) =>
+        nodeId == status.LeaderId
+        || status.Members.Any(member => member.NodeId == nodeId && member.Role == MemberRole.Voter);
 
     /// <summary>Returns the lines of the Replication section of <c>INFO</c>.</summary>
     public static IEnumerable<string> GetInfoSection(RedisConnection connection)
@@ -53,7 +61,7 @@ internal static class ReplicationView
         var loop = connection.Listener.Loop;
         var status = GetStatusForClient(connection);
         var roleLines = status.IsWritableLeader
-            ? DescribeAsMaster(GetConnectedPeers(loop, status))
+            ? DescribeAsMaster(GetConnectedVoters(loop, status))
             : DescribeAsReplica(FindLeaderUrl(loop, status), status);
         return [.. roleLines, $"master_replid:{status.ClusterId}", $"master_repl_offset:{status.LastIndex}"];
     }

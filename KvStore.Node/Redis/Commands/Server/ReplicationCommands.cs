@@ -30,7 +30,7 @@ internal static class ReplicationCommands
         var status = ReplicationView.GetStatusForClient(connection);
         if (status.IsWritableLeader)
         {
-            var followers = ReplicationView.GetConnectedPeers(loop, status).Select(follower =>
+            var followers = ReplicationView.GetConnectedVoters(loop, status).Select(follower =>
                 (Reply)new Reply[] { follower.Url.IdnHost, $"{follower.Url.Port}", $"{follower.Status.MatchIndex}" });
             return new Reply[] { "master", status.LastIndex, followers.ToArray() };
         }

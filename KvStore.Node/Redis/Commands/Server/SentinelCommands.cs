@@ -27,7 +27,7 @@ internal static class SentinelCommands
         var listener = connection.Listener;
         var status = listener.Loop.Status;
         var self = new Instance(listener.Url, status.StoreId, status.LastIndex, SinceContact: TimeSpan.Zero);
-        var peers = ReplicationView.GetConnectedPeers(listener.Loop, status).ConvertAll(peer => new Instance(
+        var peers = ReplicationView.GetConnectedVoters(listener.Loop, status).ConvertAll(peer => new Instance(
             peer.Url, peer.Status.StoreId, peer.Status.MatchIndex, peer.Status.SinceContact ?? TimeSpan.Zero));
         var leaderUrl = ReplicationView.FindLeaderUrl(listener.Loop, status);
         var leader = status.IsWritableLeader ? self : peers.Find(peer => peer.Url == leaderUrl);
@@ -38,14 +38,14 @@ internal static class SentinelCommands
         {
             "MYID" when request.Count == 2 => self.RunId ?? "",
             "MASTERS" when request.Count == 2 =>
-                leader is null ? Array.Empty<Reply>() : new[] { DescribeMaster(leader, status) },
+                leader is null ? Array.Empty<Reply>() : new[] { DescribeMaster(leader, status, peers.Count) },
             "GET-MASTER-ADDR-BY-NAME" when request.Count == 3 =>
                 master is null ? Reply.NullArray : new Reply[] { master.Url.IdnHost, $"{master.Url.Port}" },
             "MASTER" or "REPLICAS" or "SLAVES" or "SENTINELS" or "CKQUORUM" when master is null =>
                 throw new CommandException("ERR No such master with that name"),
-            "MASTER" => DescribeMaster(master, status),
+            "MASTER" => DescribeMaster(master, status, peers.Count),
             "REPLICAS" or "SLAVES" => peers.Append(self)
-                .Where(node => node != master)
+                .Where(node => node != master && (node != self || ReplicationView.IsOffered(status, status.NodeId)))
                 .Select(node => DescribeReplica(node, master))
                 .ToArray(),
             "SENTINELS" => peers.Select(DescribeSentinel).ToArray(),
@@ -55,21 +55,17 @@ internal static class SentinelCommands
         };
     }
 
-    private static Reply DescribeMaster(Instance master, ReplicaStatus status)
-    {
-        var connectedPeers = $"{status.Peers.Count(peer => peer.IsConnected)}";
-        return Reply.Map(
-        [
-            .. GetCommonFields(master, ReplicationView.MasterName, "master"),
-            .. GetRoleFields("master"),
-            "config-epoch", $"{status.Term}",
-            "num-slaves", connectedPeers,
-            "num-other-sentinels", connectedPeers,
-            "quorum", $"{Quorums.ForClusterSize(status.Peers.Count + 1).Election}",
-            "failover-timeout", "10000",
-            "parallel-syncs", "1",
-        ]);
-    }
+    private static Reply DescribeMaster(Instance master, ReplicaStatus status, int otherNodes) => Reply.Map(
+    [
+        .. GetCommonFields(master, ReplicationView.MasterName, "master"),
+        .. GetRoleFields("master"),
+        "config-epoch", $"{status.Term}",
+        "num-slaves", $"{otherNodes}",
+        "num-other-sentinels", $"{otherNodes}",
+        "quorum", $"{Quorums.ForClusterSize(status.FollowerCount + 1).Election}",
+        "failover-timeout", "10000",
+        "parallel-syncs", "1",
+    ]);
 
     private static Reply DescribeReplica(Instance replica, Instance master) => Reply.Map(
     [

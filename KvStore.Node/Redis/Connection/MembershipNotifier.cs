@@ -1,0 +1,90 @@
+using KvStore.Node.Replication;
+using KvStore.Resp;
+
+namespace KvStore.Node.Redis.Connection;
+
+/// <summary>
+/// Tells Redis clients about changes of membership. It publishes the events with which Sentinel announces a new or lost
+/// replica and sentinel, and disconnects every client when this node is removed.
+/// </summary>
+internal sealed class MembershipNotifier(RedisListener listener)
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
+
+    // The other members that clients know of. The address is null until this node has been connected to the member.
+    private Dictionary<string, (Uri? Url, string? RunId)>? _announced;
+
+    /// <summary>Runs until the node stops.</summary>
+    public Task RunAsync(CancellationToken stopping) =>
+        Task.WhenAll(AnnounceChangesAsync(stopping), DisconnectWhenRemovedAsync(stopping));
+
+    // Subscribers and caching clients would otherwise wait for messages that never come. A client that reconnects gets
+    // an error that says why.
+    private async Task DisconnectWhenRemovedAsync(CancellationToken stopping)
+    {
+        while (true)
+        {
+            await listener.Loop.ReadWhenAsync(static raft => raft.IsRemoved, static _ => true, stopping);
+            foreach (var connection in listener.Connections)
+            {
+                connection.RequestClose();
+            }
+
+            await listener.Loop.ReadWhenAsync(static raft => !raft.IsRemoved, static _ => true, stopping);
+        }
+    }
+
+    // A new member's Redis address is known only once it has connected, which the log does not show.
+    private async Task AnnounceChangesAsync(CancellationToken stopping)
+    {
+        while (true)
+        {
+            var status = listener.Loop.Status;
+            var leaderUrl = status.IsLeader ? listener.Url : ReplicationView.FindLeaderUrl(listener.Loop, status);
+            if (leaderUrl is not null && status.HasRejoined)
+            {
+                AnnounceChanges(status, leaderUrl);
+            }
+
+            await Task.Delay(PollInterval, stopping);
+        }
+    }
+
+    private void AnnounceChanges(ReplicaStatus status, Uri leaderUrl)
+    {
+        _announced ??= status.Peers
+            .Where(peer => peer.Role != MemberRole.Learner)
+            .ToDictionary(peer => peer.NodeId, _ => default((Uri?, string?)));
+        foreach (var (url, peer) in ReplicationView.GetConnectedVoters(listener.Loop, status))
+        {
+            if (!_announced.ContainsKey(peer.NodeId))
+            {
+                Publish("+slave", "slave", url.Authority, url);
+                Publish("+sentinel", "sentinel", peer.StoreId ?? url.Authority, url);
+            }
+
+            _announced[peer.NodeId] = (url, peer.StoreId);
+        }
+
+        foreach (var (id, (url, runId)) in _announced.Where(entry => !IsMember(entry.Key)).ToList())
+        {
+            _announced.Remove(id);
+            if (url is not null)
+            {
+                Publish("+sdown", "slave", url.Authority, url);
+                Publish("+sdown", "sentinel", runId ?? url.Authority, url);
+            }
+        }
+
+        bool IsMember(string id) =>
+            status.Members.Any(member => member.NodeId == id && member.Role != MemberRole.Learner);
+
+        void Publish(string channel, string type, string name, Uri url)
+        {
+            var message = $"{type} {name} {url.IdnHost} {url.Port} "
+                + $"@ {ReplicationView.MasterName} {leaderUrl.IdnHost} {leaderUrl.Port}";
+            listener.PubSub.DeliverLocally(new Publication(
+                PublicationKind.Plain, Encoding.UTF8.GetBytes(channel), Encoding.UTF8.GetBytes(message)));
+        }
+    }
+}

@@ -32,7 +32,7 @@ internal static partial class WebApp
         }
 
         builder.Services.AddSingleton(options);
-        builder.Services.AddSingleton(options.Nodes);
+        builder.Services.AddSingleton(new ClusterDiscovery(options.Seeds));
         builder.Services.AddSingleton<LoginMiddleware>();
         builder.Services.AddSingleton<ClusterMonitor>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<ClusterMonitor>());

@@ -1,19 +1,18 @@
 using System.Net.Http.Headers;
 using System.Security.Cryptography;
 using KvStore.ServiceDefaults.Configuration;
-using KvStore.Web.Cluster;
 
 namespace KvStore.Web;
 
 /// <summary>The cluster page's settings, read and validated once at startup.</summary>
-/// <param name="Nodes">The nodes listed in <c>NODES</c>, in their state before the first poll.</param>
+/// <param name="Seeds"><c>NODES</c> and <c>JOIN</c>: where the page starts to look for the cluster's members.</param>
 /// <param name="Credentials">The credentials for admin requests, or null if the cluster has none.</param>
 /// <param name="Certificates">The TLS certificates for connecting to nodes, or null if none are configured.</param>
 /// <param name="Token">The token with which a browser logs in.</param>
 /// <param name="IsTokenConfigured">False if the token was generated, in which case the login link is logged.</param>
 /// <param name="AspireDashboard">The browser-facing URL of the Aspire dashboard, or null to omit links to it.</param>
 internal sealed record WebOptions(
-    IReadOnlyList<NodeView> Nodes,
+    ClusterSeeds Seeds,
     AuthenticationHeaderValue? Credentials,
     Certificates? Certificates,
     string Token,
@@ -28,8 +27,7 @@ internal sealed record WebOptions(
     public static WebOptions Read(IConfiguration configuration)
     {
         var settings = new SettingsReader(configuration);
-        var nodes = settings.GetNodes()
-            .Select((node, index) => new NodeView(index, node.Id, node.Address, Error: "Not polled yet."));
+        var seeds = ClusterSeeds.Read(settings);
         var token = settings.GetString("WEB_TOKEN");
         if (token is { Length: < MinTokenLength })
         {
@@ -37,7 +35,7 @@ internal sealed record WebOptions(
         }
 
         var options = new WebOptions(
-            [.. nodes],
+            seeds,
             settings.GetAdminCredentials(),
             Certificates.FromEnvironment(settings, TimeProvider.System),
             token ?? RandomNumberGenerator.GetHexString(GeneratedTokenLength),

@@ -83,6 +83,23 @@ public sealed class FailoverTimelineTests
         Assert.Contains("This page cannot reach it either", _timeline.Events[0].Details, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public void A_failover_completes_when_the_preferred_leader_has_been_removed()
+    {
+        Observe(Leader(1, 7), Follower("a", 1, 7), Follower("a", 1, 7));
+        NodeView[] remaining =
+        [
+            new(1, "b", new Uri("http://b"), Leader(2, 8) with { PreferredLeader = "" }),
+            new(2, "c", new Uri("http://c"), Follower("b", 2, 8)),
+        ];
+
+        _timeline.Update(new ClusterView(remaining), Start);
+        _timeline.Update(new ClusterView(remaining), Start);
+
+        Assert.Equal(["b becomes leader in term 2"], Titles);
+        Assert.False(_timeline.IsInProgress);
+    }
+
     private static ReplicationInfo Follower(string? leader, long term, long lastIndex) =>
         StubNodes.CreateStatus("follower", leader, term, lastIndex);
 

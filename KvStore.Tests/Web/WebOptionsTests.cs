@@ -18,7 +18,7 @@ public sealed class WebOptionsTests
 
         Assert.Equal(
             ["leader=http://leader/", "follower1=http://follower1/"],
-            options.Nodes.Select(node => $"{node.Name}={node.Address}"));
+            options.Seeds.Nodes.Select(node => $"{node.Id}={node.Address}"));
         Assert.False(options.IsTokenConfigured);
         Assert.Null(options.AspireDashboard);
         Assert.NotEqual(options.Token, Read(MinimalSettings).Token);
@@ -26,7 +26,7 @@ public sealed class WebOptionsTests
 
     [Theory]
     [InlineData("NODES", "")]
-    [InlineData("NODES", "leader=http://leader")]
+    [InlineData("JOIN", "leader")]
     [InlineData("NODES", "leader=http://leader,http://follower1")]
     [InlineData("NODES", "a=http://leader,a=http://follower1")]
     [InlineData("WEB_TOKEN", "short")]

@@ -1,23 +1,32 @@
+using System.Collections.Concurrent;
+
 namespace KvStore.Web.Cluster;
 
-/// <summary>Polls every node in the background and publishes the results to the open pages.</summary>
-/// <param name="nodes">The nodes, in their state before the first poll.</param>
-/// <param name="client">The client that sends the requests.</param>
-internal sealed class ClusterMonitor(IReadOnlyList<NodeView> nodes, NodeClient client) : BackgroundService
+/// <summary>Polls every member in the background and publishes the results to the open pages.</summary>
+internal sealed class ClusterMonitor : BackgroundService
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
 
     // Replaces PollInterval while no browser has the page open.
     private static readonly TimeSpan IdlePollInterval = TimeSpan.FromSeconds(2);
 
-    private readonly NodeView[] _nodes = [.. nodes];
+    private readonly ClusterDiscovery _discovery;
+    private readonly NodeClient _client;
+    private readonly ConcurrentDictionary<Uri, Poll> _polls = [];
     private readonly Lock _failoverLock = new();
+
+    public ClusterMonitor(ClusterDiscovery discovery, NodeClient client)
+    {
+        _discovery = discovery;
+        _client = client;
+        Current = BuildView(new ClusterView([]));
+    }
 
     /// <summary>Raised on a thread-pool thread each time <see cref="Current"/> is replaced.</summary>
     public event Action? Changed;
 
     /// <summary>The latest view of the cluster.</summary>
-    public ClusterView Current { get; private set; } = new(nodes);
+    public ClusterView Current { get; private set; }
 
     /// <summary>The timeline of the latest failover.</summary>
     public FailoverTimeline Failover { get; } = new();
@@ -29,26 +38,22 @@ internal sealed class ClusterMonitor(IReadOnlyList<NodeView> nodes, NodeClient c
     /// <exception cref="NodeException">The node did not respond, or rejected the request.</exception>
     public async Task IsolateAsync(NodeView node, int seconds, CancellationToken cancellationToken)
     {
-        await client.PostAdminAsync(node.Address, $"/admin/cut/{seconds}", body: null, cancellationToken);
+        await _client.PostAdminAsync(node.Address, $"/admin/cut/{seconds}", body: null, cancellationToken);
         lock (_failoverLock)
         {
             Failover.RecordIsolation(node, seconds, DateTimeOffset.UtcNow);
         }
     }
 
-    // Each node has its own polling loop, so an unresponsive node does not delay updates from the others.
-    protected override Task ExecuteAsync(CancellationToken stoppingToken)
-    {
-        var pollers = _nodes.Select(node => PollNodeAsync(node.Index, stoppingToken));
-        return Task.WhenAll(pollers.Append(PublishViewsAsync(stoppingToken)));
-    }
+    protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
+        Task.WhenAll(_discovery.RunAsync(PollAsync, stoppingToken), PublishViewsAsync(stoppingToken));
 
     private async Task PublishViewsAsync(CancellationToken stoppingToken)
     {
         while (true)
         {
             await Task.Delay(PollInterval, stoppingToken);
-            Current = new ClusterView([.. _nodes]);
+            Current = BuildView(Current);
             Latencies.Update(Current);
             lock (_failoverLock)
             {
@@ -59,25 +64,67 @@ internal sealed class ClusterMonitor(IReadOnlyList<NodeView> nodes, NodeClient c
         }
     }
 
-    private async Task PollNodeAsync(int index, CancellationToken stoppingToken)
+    // A member keeps its color, and a new one gets the first that is free.
+    private ClusterView BuildView(ClusterView previous)
     {
-        while (true)
+        var members = _discovery.Members;
+        var usedColors = members.Select(member => previous.Find(member.Id)?.Color).ToHashSet();
+        var freeColors = new Queue<int>(Enumerable.Range(0, members.Count).Where(color => !usedColors.Contains(color)));
+        List<NodeView> nodes = [];
+        foreach (var member in members)
         {
-            var node = _nodes[index];
-            try
+            if (_discovery.FindAddress(member) is not { } address)
             {
-                var status = await client.GetAsync<ReplicationInfo>(node.Address, "/replication", stoppingToken);
-                var writes = status.Role == "leader"
-                    ? await client.GetAsync<WriteStatisticsInfo>(node.Address, "/replication/writes", stoppingToken)
-                    : null;
-                _nodes[index] = node with { Status = status, Writes = writes, Error = null };
-            }
-            catch (NodeException e)
-            {
-                _nodes[index] = node with { Status = null, Writes = null, Error = e.Message };
+                continue;
             }
 
-            await Task.Delay(Changed is null ? IdlePollInterval : PollInterval, stoppingToken);
+            var poll = _polls.GetValueOrDefault(address) ?? new Poll(Error: "Not polled yet.");
+            if (poll.Status is { } status && status.Id != member.Id)
+            {
+                poll = new Poll(Error: $"Another node, {status.Id}, answers at this address.");
+            }
+
+            var color = previous.Find(member.Id)?.Color ?? freeColors.Dequeue();
+            nodes.Add(new NodeView(color, member.Id, address, poll.Status, poll.Writes, poll.Error, member.Role));
+        }
+
+        return new ClusterView(nodes);
+    }
+
+    private async Task PollAsync(Uri address, CancellationToken cancellationToken)
+    {
+        try
+        {
+            while (true)
+            {
+                var poll = await QueryAsync(address, cancellationToken);
+                _polls[address] = poll;
+                _discovery.Record(address, poll.Status is { } status ? NodeReport.From(status) : null);
+                await Task.Delay(Changed is null ? IdlePollInterval : PollInterval, cancellationToken);
+            }
+        }
+        finally
+        {
+            _polls.TryRemove(address, out _);
         }
     }
+
+    private async Task<Poll> QueryAsync(Uri address, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var isJoinUrl = _discovery.FindNodeId(address) is null;
+            var status = await _client.GetStatusAsync(address, isJoinUrl, cancellationToken);
+            var writes = status.Role == "leader" && !isJoinUrl
+                ? await _client.GetAsync<WriteStatisticsInfo>(address, "/replication/writes", cancellationToken)
+                : null;
+            return new Poll(status, writes);
+        }
+        catch (NodeException e)
+        {
+            return new Poll(Error: e.Message);
+        }
+    }
+
+    private sealed record Poll(ReplicationInfo? Status = null, WriteStatisticsInfo? Writes = null, string? Error = null);
 }

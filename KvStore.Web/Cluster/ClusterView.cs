@@ -1,7 +1,7 @@
 namespace KvStore.Web.Cluster;
 
 /// <summary>An immutable snapshot of the latest poll of every node.</summary>
-/// <param name="Nodes">The nodes, in the order of <c>NODES</c>.</param>
+/// <param name="Nodes">The members, in the order in which the cluster lists them.</param>
 public sealed record ClusterView(IReadOnlyList<NodeView> Nodes)
 {
     /// <summary>
@@ -9,12 +9,18 @@ public sealed record ClusterView(IReadOnlyList<NodeView> Nodes)
     /// </summary>
     public NodeView? Leader { get; } = Nodes.Where(node => node.IsLeader).MaxBy(node => node.Status!.Term);
 
+    /// <summary>The number of followers that can count toward the write quorum.</summary>
+    public int FollowerCount { get; } = Math.Max(0, Nodes.Count(node => !node.IsLearner) - 1);
+
+    /// <summary>Returns the member with an ID, or null if there is none.</summary>
+    public NodeView? Find(string name) => Nodes.FirstOrDefault(node => node.Name == name);
+
     /// <summary>Returns the nodes that report <paramref name="leader"/> as their leader.</summary>
     public IEnumerable<NodeView> GetFollowers(NodeView leader) =>
         Nodes.Where(node => !node.IsLeader && node.Status?.Leader == leader.Name);
 
-    /// <summary>Returns whether any node reports <paramref name="leader"/> as its leader.</summary>
-    public bool HasFollowers(NodeView leader) => GetFollowers(leader).Any();
+    /// <summary>Returns whether <paramref name="leader"/> needs followers, and no voter reports it as leader.</summary>
+    public bool IsIsolated(NodeView leader) => FollowerCount > 0 && GetFollowers(leader).All(node => node.IsLearner);
 
     /// <summary>Returns a follower's progress as seen by <see cref="Leader"/>.</summary>
     /// <returns>Null if there is no leader, or if <paramref name="follower"/> is the leader.</returns>

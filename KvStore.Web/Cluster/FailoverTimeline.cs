@@ -29,7 +29,8 @@ public sealed class FailoverTimeline
     public IReadOnlyList<FailoverEvent> Events { get; private set; } = [];
 
     /// <summary>
-    /// Whether a failover is in progress. It is complete once every reachable node follows the preferred leader.
+    /// Whether a failover is in progress. It is complete once every reachable voter follows one leader, which must be
+    /// the preferred one if the cluster has one.
     /// </summary>
     public bool IsInProgress { get; private set; }
 
@@ -80,25 +81,25 @@ public sealed class FailoverTimeline
         }
 
         return view.Leader is { } leader
-            && leader.Name == leader.Status!.PreferredLeader
-            && view.HasFollowers(leader)
-            && view.Nodes.All(node => node.Status is null || node.Status.Leader == leader.Name);
+            && (leader.Status!.PreferredLeader is null or "" || leader.Status.PreferredLeader == leader.Name)
+            && !view.IsIsolated(leader)
+            && view.Nodes.All(node => node.IsLearner || node.Status is null || node.Status.Leader == leader.Name);
     }
 
     private void DetectLeaderLoss(ClusterView view, NodeView leader)
     {
         var term = leader.Status!.Term;
         var leaderless = view.Nodes
-            .Where(node => node.Name != leader.Name && node.Status is { Leader: null })
+            .Where(node => node.Name != leader.Name && node is { IsLearner: false, Status: { Leader: null } })
             .Select(node => $"`{node.Name}`")
             .ToList();
         var hasNewerTerm = view.Nodes.Any(node => node.Status?.Term > term);
-        if (leaderless.Count == 0 || view.HasFollowers(leader) || hasNewerTerm)
+        if (leaderless.Count == 0 || !view.IsIsolated(leader) || hasNewerTerm)
         {
             return;
         }
 
-        var reachability = view.Nodes[leader.Index].Status is null
+        var reachability = view.Find(leader.Name)?.Status is null
             ? "This page cannot reach it either."
             : "This page and other clients can still reach it.";
         Record(
@@ -162,7 +163,7 @@ public sealed class FailoverTimeline
         {
             // A log cannot grow while its node has no leader. If the previous view caught the new leader in that state,
             // its last index there is where the two logs diverge.
-            var statusBeforeElection = _previousView!.Nodes[leader.Index].Status;
+            var statusBeforeElection = _previousView!.Find(leader.Name)?.Status;
             _deposedLeader = previous;
             _lastCommonIndex = statusBeforeElection is { Leader: null } ? statusBeforeElection.LastIndex : null;
             _divergentEntries = null;
@@ -172,7 +173,7 @@ public sealed class FailoverTimeline
     private void DetectStaleLeader(ClusterView view, NodeView leader)
     {
         if (_deposedLeader is not { } deposed
-            || view.Nodes[deposed.Index] is not { IsLeader: true, Status: { } status }
+            || view.Find(deposed.Name) is not { IsLeader: true, Status: { } status }
             || status.Term != deposed.Status!.Term)
         {
             return;
@@ -217,7 +218,7 @@ public sealed class FailoverTimeline
     private void DetectRejoin(ClusterView view, NodeView leader)
     {
         if (_deposedLeader is not { } deposed
-            || view.Nodes[deposed.Index].Status is not { Leader: not null } status
+            || view.Find(deposed.Name)?.Status is not { Leader: not null } status
             || status.Term <= deposed.Status!.Term)
         {
             return;

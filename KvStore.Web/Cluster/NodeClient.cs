@@ -33,6 +33,15 @@ internal sealed class NodeClient(IHttpClientFactory clientFactory)
     public Task<T> GetAsync<T>(Uri node, string path, CancellationToken cancellationToken) =>
         SendAsync<T>(CreateRequest(HttpMethod.Get, node, path), StatusTimeout, cancellationToken);
 
+    /// <summary>Gets <c>/replication</c>.</summary>
+    /// <param name="isLoadBalancer">True to close the connection, so that the next poll can reach another node.</param>
+    public Task<ReplicationInfo> GetStatusAsync(Uri node, bool isLoadBalancer, CancellationToken cancellationToken)
+    {
+        var request = CreateRequest(HttpMethod.Get, node, "/replication");
+        request.Headers.ConnectionClose = isLoadBalancer;
+        return SendAsync<ReplicationInfo>(request, StatusTimeout, cancellationToken);
+    }
+
     /// <summary>Gets a digest of a node's data. The node has to scan its whole store to compute it.</summary>
     public Task<DigestInfo> GetDigestAsync(Uri node, CancellationToken cancellationToken)
     {

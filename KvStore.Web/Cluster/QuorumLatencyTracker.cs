@@ -2,11 +2,11 @@ namespace KvStore.Web.Cluster;
 
 /// <summary>
 /// Derives the mean latency of each write quorum from the leader's cumulative counters. The measurement restarts when
-/// the leader or the lag range changes, because the expected latency holds for only one range.
+/// the leader, the number of followers or the lag range changes, because the expected latency depends on them.
 /// </summary>
 public sealed class QuorumLatencyTracker
 {
-    private (string Leader, long Term, int MinDelayMs, int MaxDelayMs)? _conditions;
+    private (string Leader, long Term, int Followers, int MinDelayMs, int MaxDelayMs)? _conditions;
 
     // The leader's counters at the start of the current measurement.
     private IReadOnlyList<QuorumLatencyInfo> _baseline = [];
@@ -22,14 +22,14 @@ public sealed class QuorumLatencyTracker
             return;
         }
 
-        var conditions = (leader.Name, status.Term, statistics.MinDelayMs, statistics.MaxDelayMs);
+        var followers = view.FollowerCount;
+        var conditions = (leader.Name, status.Term, followers, statistics.MinDelayMs, statistics.MaxDelayMs);
         if (conditions != _conditions)
         {
             _conditions = conditions;
             _baseline = statistics.Latency;
         }
 
-        var followers = view.Nodes.Count - 1;
         Results = [.. Enumerable.Range(1, followers).Select(quorum => Compute(statistics, quorum, followers))];
     }
 

@@ -18,7 +18,7 @@ public sealed class WriteTimeline
             .OrderBy(follower => follower.ConfirmedAfterSeconds)
             .ToList();
         QuorumFollower = _acknowledged.ElementAtOrDefault(write.WriteQuorum - 1);
-        Axis = new TimeAxis(followers.Max(GetEndSeconds));
+        Axis = new TimeAxis(followers.Select(GetEndSeconds).Append(write.StoredAfterSeconds ?? 0).Max());
         Summary = Summarize(write.WriteQuorum, followers.Count);
     }
 
@@ -40,6 +40,11 @@ public sealed class WriteTimeline
 
     private string Summarize(int quorum, int followers)
     {
+        if (quorum == 0)
+        {
+            return "The leader is the only voter, so the write waited for its disk alone.";
+        }
+
         if (QuorumFollower is not { } last)
         {
             return $"{_acknowledged.Count} of {followers} followers have acknowledged the write, and {quorum} are "

@@ -1,0 +1,35 @@
+using KvStore.ServiceDefaults.Cluster;
+using KvStore.Tests.Api;
+using KvStore.Web.Cluster;
+
+namespace KvStore.Tests.Web;
+
+public sealed class MemberViewTests
+{
+    [Fact]
+    public async Task The_view_follows_the_members_until_the_only_seed_is_replaced()
+    {
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 1 });
+        await using var web = await TestWebApp.StartAsync(cluster);
+        var view = await web.WaitForHealthyClusterAsync();
+        Assert.False(view.IsIsolated(view.Leader!));
+
+        (await cluster.AddMemberAsync(cluster.Leader, "new", cluster.GetUrl("new"))).AssertOk();
+        view = await web.WaitForViewAsync("a learner", view => view.Find("new") is { IsLearner: true });
+        Assert.Equal(0, view.FollowerCount);
+
+        await cluster.AddNodeAsync("new");
+        await web.WaitForViewAsync("a follower", view => view.FollowerCount == 1);
+
+        (await cluster.RemoveMemberAsync(cluster["new"], "leader")).AssertOk();
+        await cluster.StopNodeAsync("leader");
+        view = await web.WaitForViewAsync("one node", view => view.Nodes is [{ Name: "new", IsLeader: true }]);
+        Assert.Equal(1, view.Nodes[0].Color);
+
+        var probe = new WriteReadProbe(web.NodeClient, view, "k", "v");
+        await probe.RunAsync(() => { }, default);
+        var write = await web.NodeClient.GetAsync<WriteStatusInfo>(
+            view.Leader!.Address, $"/writes/{probe.WriteResponse!.Version}", default);
+        Assert.Contains("only voter", new WriteTimeline(write).Summary, StringComparison.Ordinal);
+    }
+}

@@ -28,7 +28,10 @@ internal static class MemberEndpoints
 
     /// <summary>Converts the members in a status to their form in the HTTP API.</summary>
     public static List<MemberInfo> DescribeMembers(this ReplicaStatus status) =>
-        [.. status.Members.Select(member => new MemberInfo(member.NodeId, member.Url, GetRoleName(member.Role)))];
+    [
+        .. status.Members.Select(
+            member => new MemberInfo(member.NodeId, member.Url, ReplicaStatus.GetRoleName(member.Role))),
+    ];
 
     private static async Task<IResult> ListAsync(ReplicationLoop loop) =>
         JsonResponse.Create(Describe(await loop.ReadStatusAsync()));
@@ -94,13 +97,5 @@ internal static class MemberEndpoints
         RefusalKind.Busy => ApiProblem.Unavailable(refusal.Reason),
         RefusalKind.UnknownMember => new ApiProblem(StatusCodes.Status404NotFound, refusal.Reason),
         _ => new ApiProblem(StatusCodes.Status409Conflict, refusal.Reason),
-    };
-
-    private static string GetRoleName(MemberRole role) => role switch
-    {
-        MemberRole.Voter => MemberInfo.Voter,
-        MemberRole.Learner => MemberInfo.Learner,
-        MemberRole.Incoming => MemberInfo.Joining,
-        _ => MemberInfo.Leaving,
     };
 }

@@ -48,9 +48,25 @@ internal sealed record ReplicaStatus(
     /// <summary>Whether this node follows a leader, or is the leader and can commit.</summary>
     public bool HasLeader => LeaderId is not null && !HasLostQuorum;
 
-    /// <summary>Returns the health of each follower; nothing unless this node is the leader.</summary>
+    /// <summary>Returns the name that the HTTP API and the metrics use for a role.</summary>
+    public static string GetRoleName(MemberRole role) => role switch
+    {
+        MemberRole.Voter => MemberInfo.Voter,
+        MemberRole.Learner => MemberInfo.Learner,
+        MemberRole.Incoming => MemberInfo.Joining,
+        _ => MemberInfo.Leaving,
+    };
+
+    /// <summary>Returns the health of each voting follower; nothing unless this node is the leader.</summary>
     public IEnumerable<(string Follower, bool IsHealthy)> GetFollowerHealth() =>
-        IsLeader ? Peers.Select(peer => (peer.NodeId, peer.State == "healthy")) : [];
+        from peer in IsLeader ? Peers : []
+        where peer.Role != MemberRole.Learner
+        select (peer.NodeId, peer.State == "healthy");
+
+    /// <summary>Returns the number of members in every role; nothing unless this node is the leader.</summary>
+    public IEnumerable<(string Role, int Count)> CountMembers() =>
+        from role in IsLeader ? Enum.GetValues<MemberRole>() : []
+        select (GetRoleName(role), Members.Count(member => member.Role == role));
 
     /// <summary>
     /// Returns how many followers a committed, successful write needs, and how many votes a candidate needs besides

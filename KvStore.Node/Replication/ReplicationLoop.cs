@@ -52,6 +52,7 @@ internal sealed partial class ReplicationLoop : IDisposable
             () => (Status.Term, Status.IsLeader), () => _followerLags.Select(lag => (lag.Id, lag.Entries, lag.Age())));
         metrics.ObserveAvailability(
             () => Status.HasLeader, () => Status.GetFollowerHealth(), () => Status.GetQuorums());
+        metrics.ObserveMembers(() => Status.CountMembers(), () => _replica.MemberStatus == MemberStatus.Removed);
         metrics.ObserveAlarms(Alarms);
         DirectorySize = new DirectorySize(options.DataDirectory, time);
         Volume = new Volume(options.DataDirectory);

@@ -93,6 +93,23 @@ internal sealed class NodeMetrics(IMeterFactory factory)
             description: "Number of nodes besides the leader or candidate that a write or an election needs.");
     }
 
+    /// <summary>Creates the gauges of the membership.</summary>
+    /// <param name="getCounts">Returns the number of members by role; nothing unless this node leads.</param>
+    /// <param name="isRemoved">Returns whether this node knows that it has been removed.</param>
+    public void ObserveMembers(Func<IEnumerable<(string Role, int Count)>> getCounts, Func<bool> isRemoved)
+    {
+        _meter.CreateObservableGauge(
+            "kvstore.members",
+            () => getCounts().Select(members => new Measurement<int>(
+                members.Count, new KeyValuePair<string, object?>("kvstore.role", members.Role))),
+            unit: "{member}",
+            description: "Number of members, including the leader, by kvstore.role.");
+        _meter.CreateObservableGauge(
+            "kvstore.removed",
+            () => isRemoved() ? 1 : 0,
+            description: "1 if the node has been removed from the cluster, otherwise 0.");
+    }
+
     /// <summary>Creates the gauge of alarms. It reports every kind, so that a cleared alarm reads 0.</summary>
     public void ObserveAlarms(Alarms alarms) => _meter.CreateObservableGauge(
         "kvstore.alarm",

@@ -28,4 +28,26 @@ public sealed class AvailabilityMetricsTests
         await second.WaitForMetricAsync("kvstore_follower_healthy", "follower2", 0);
         await second.WaitForMetricAsync("kvstore_has_leader", labelValue: null, 0);
     }
+
+    [Fact]
+    public async Task A_learner_is_no_unhealthy_follower_and_a_removed_follower_has_no_series()
+    {
+        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 2 });
+        var (leader, follower) = (cluster.Leader, cluster.Followers[0]);
+
+        (await cluster.AddMemberAsync(leader, "absent", cluster.GetUrl("absent"))).AssertOk();
+        await leader.WaitForMetricAsync("kvstore_members", "learner", 1);
+        await leader.WaitForMetricAsync("kvstore_members", "voter", 2);
+        await leader.WaitForMetricAsync("kvstore_follower_healthy", "absent", expected: null);
+        await follower.WaitForMetricAsync("kvstore_removed", labelValue: null, 0);
+
+        (await cluster.RemoveMemberAsync(leader, "follower1")).AssertOk();
+
+        await follower.WaitForMetricAsync("kvstore_removed", labelValue: null, 1);
+        await leader.WaitForMetricAsync("kvstore_members", "voter", 1);
+        await leader.WaitForMetricAsync("kvstore_follower_healthy", "follower1", expected: null);
+        await leader.WaitForMetricAsync("kvstore_replication_lag_entries", "follower1", expected: null);
+        await leader.WaitForMetricAsync("kvstore_quorum_followers", "write", 0);
+        await leader.WaitForMetricAsync("kvstore_has_leader", labelValue: null, 1);
+    }
 }

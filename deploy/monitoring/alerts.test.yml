@@ -240,6 +240,118 @@ tests:
               summary: f2 of a is not replicating normally.
               runbook_url: docs/operations.md#kvstorefollowerunhealthy
 
+  - name: A learner is stuck across a failover, as opposed to one that catches up
+    interval: 1m
+    input_series:
+      - series: kvstore_leader{kvstore_cluster="a", instance="a1"}
+        values: 1x29 0x40
+      - series: kvstore_term{kvstore_cluster="a", instance="a1"}
+        values: 1x70
+      - series: kvstore_leader{kvstore_cluster="a", instance="a2"}
+        values: 0x29 1x40
+      - series: kvstore_term{kvstore_cluster="a", instance="a2"}
+        values: 1x29 2x40
+      - series: kvstore_members{kvstore_cluster="a", instance="a1", kvstore_role="learner"}
+        values: 1x29 stale
+      - series: kvstore_members{kvstore_cluster="a", instance="a2", kvstore_role="learner"}
+        values: _x30 1x40
+      - series: kvstore_leader{kvstore_cluster="b", instance="b1"}
+        values: 1x70
+      - series: kvstore_term{kvstore_cluster="b", instance="b1"}
+        values: 1x70
+      - series: kvstore_members{kvstore_cluster="b", instance="b1", kvstore_role="learner"}
+        values: 1x40 0x30
+    alert_rule_test:
+      - {eval_time: 59m, alertname: KvStoreLearnerStuck, exp_alerts: []}
+      - eval_time: 61m
+        alertname: KvStoreLearnerStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, kvstore_cluster: a}
+            exp_annotations:
+              summary: a has a new member that has not caught up for an hour.
+              runbook_url: docs/operations.md#kvstorelearnerstuck
+      - {eval_time: 61m, alertname: KvStoreMembershipChangeStuck, exp_alerts: []}
+
+  - name: A change is stuck, as opposed to one that a deposed leader still reports
+    interval: 1m
+    input_series:
+      - series: kvstore_leader{kvstore_cluster="a", instance="a1"}
+        values: 1x70
+      - series: kvstore_term{kvstore_cluster="a", instance="a1"}
+        values: 1x70
+      - series: kvstore_members{kvstore_cluster="a", instance="a1", kvstore_role="leaving"}
+        values: 1x10
+      - series: kvstore_leader{kvstore_cluster="b", instance="b1"}
+        values: 1x70
+      - series: kvstore_term{kvstore_cluster="b", instance="b1"}
+        values: 1x70
+      - series: kvstore_members{kvstore_cluster="b", instance="b1", kvstore_role="leaving"}
+        values: 1x10
+      - series: kvstore_leader{kvstore_cluster="b", instance="b2"}
+        values: 1x70
+      - series: kvstore_term{kvstore_cluster="b", instance="b2"}
+        values: 2x70
+      - series: kvstore_members{kvstore_cluster="b", instance="b2", kvstore_role="leaving"}
+        values: 0x10
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: KvStoreMembershipChangeStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, kvstore_cluster: a}
+            exp_annotations:
+              summary: a cannot complete a change of its members.
+              runbook_url: docs/operations.md#kvstoremembershipchangestuck
+
+  - name: A single node is a complete cluster
+    interval: 1m
+    input_series:
+      - series: kvstore_leader{kvstore_cluster="a", instance="a1"}
+        values: 1x70
+      - series: kvstore_term{kvstore_cluster="a", instance="a1"}
+        values: 1x70
+      - series: kvstore_has_leader{kvstore_cluster="a", instance="a1"}
+        values: 1x70
+      - series: kvstore_quorum_followers{kvstore_cluster="a", instance="a1", kvstore_quorum="write"}
+        values: 0x70
+      - series: kvstore_quorum_followers{kvstore_cluster="a", instance="a1", kvstore_quorum="election"}
+        values: 0x70
+    alert_rule_test:
+      - {eval_time: 20m, alertname: KvStoreNoLeader, exp_alerts: []}
+      - {eval_time: 20m, alertname: KvStoreWriteQuorumLost, exp_alerts: []}
+      - {eval_time: 20m, alertname: KvStoreQuorumAtRisk, exp_alerts: []}
+      - {eval_time: 20m, alertname: KvStoreFollowerUnhealthy, exp_alerts: []}
+
+  - name: A removed node has alarms and then stops, as opposed to a member that stops
+    interval: 1m
+    input_series:
+      - series: up{kvstore_cluster="a", instance="a1", job="kvstore"}
+        values: 1x70
+      - series: up{kvstore_cluster="a", instance="a2", job="kvstore"}
+        values: 1x9 0x60
+      - series: kvstore_removed{kvstore_cluster="a", instance="a2"}
+        values: 0x9 stale
+      - series: up{kvstore_cluster="a", instance="a3", job="kvstore"}
+        values: 1x9 0x60
+      - series: kvstore_removed{kvstore_cluster="a", instance="a3"}
+        values: 1x9 stale
+      - series: kvstore_alarm{kvstore_cluster="a", instance="a3", kvstore_kind="quota"}
+        values: 1x9 stale
+      - series: kvstore_alarm{kvstore_cluster="a", instance="a3", kvstore_kind="corruption"}
+        values: 1x9 stale
+      - series: kvstore_alarm{kvstore_cluster="a", instance="a3", kvstore_kind="divergence"}
+        values: 1x9 stale
+    alert_rule_test:
+      - {eval_time: 8m, alertname: KvStoreFollowerFull, exp_alerts: []}
+      - {eval_time: 8m, alertname: KvStoreCorruption, exp_alerts: []}
+      - {eval_time: 8m, alertname: KvStoreDivergence, exp_alerts: []}
+      - eval_time: 60m
+        alertname: KvStoreNodeDown
+        exp_alerts:
+          - exp_labels: {severity: warning, kvstore_cluster: a, instance: a2, job: kvstore}
+            exp_annotations:
+              summary: a2 of a does not respond to Prometheus.
+              runbook_url: docs/operations.md#kvstorenodedown
+
   - name: Elections repeat, as opposed to a restart of the leader, a wiped node that catches up, and a restore
     interval: 1m
     input_series:

@@ -64,8 +64,11 @@ groups:
           summary: "{{ $labels.kvstore_cluster }} may stop accepting writes if one more node fails."
           runbook_url: docs/operations.md#kvstorequorumatrisk
 
+      # A removed node is expected to stop. That leaves a day to take it out of the scrape configuration.
       - alert: KvStoreNodeDown
-        expr: up{job="kvstore"} == 0 and on (kvstore_cluster) up{job="kvstore"} == 1
+        expr: |
+          up{job="kvstore"} == 0 and on (kvstore_cluster) up{job="kvstore"} == 1
+          unless on (kvstore_cluster, instance) last_over_time(kvstore_removed[1d]) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -79,6 +82,28 @@ groups:
         annotations:
           summary: "{{ $labels.kvstore_follower }} of {{ $labels.kvstore_cluster }} is not replicating normally."
           runbook_url: docs/operations.md#kvstorefollowerunhealthy
+
+      - record: role:kvstore_members:current
+        expr: |
+          max by (kvstore_cluster, kvstore_role) (
+            kvstore_members and on (kvstore_cluster, instance) instance:kvstore_leader_term:current
+          )
+
+      - alert: KvStoreLearnerStuck
+        expr: sum by (kvstore_cluster) (role:kvstore_members:current{kvstore_role="learner"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.kvstore_cluster }} has a new member that has not caught up for an hour."
+          runbook_url: docs/operations.md#kvstorelearnerstuck
+
+      - alert: KvStoreMembershipChangeStuck
+        expr: sum by (kvstore_cluster) (role:kvstore_members:current{kvstore_role=~"joining|leaving"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.kvstore_cluster }} cannot complete a change of its members."
+          runbook_url: docs/operations.md#kvstoremembershipchangestuck
 
       # Restarting the preferred leader takes two elections: one when it stops, and one when it returns. The upper
       # bound excludes a restore, which starts its term at the time in milliseconds.
@@ -148,12 +173,20 @@ groups:
           runbook_url: docs/operations.md#kvstorediskfull
 
       - alert: KvStoreQuotaNearlyUsed
-        expr: max by (kvstore_cluster) (kvstore_quota_used_bytes / (kvstore_quota_limit_bytes > 0)) > 0.8
+        expr: |
+          max by (kvstore_cluster) (
+            kvstore_quota_used_bytes / (kvstore_quota_limit_bytes > 0)
+            unless on (kvstore_cluster, instance) kvstore_removed == 1
+          ) > 0.8
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.kvstore_cluster }} uses {{ $value | humanizePercentage }} of its quota."
           runbook_url: docs/operations.md#kvstorequotanearlyused
+
+      # The alarms of a removed node no longer concern the cluster.
+      - record: member:kvstore_alarm:current
+        expr: kvstore_alarm unless on (kvstore_cluster, instance) kvstore_removed == 1
 
       # Only the leader's alarm means that writes are refused.
       - record: cluster:kvstore_quota_alarm:current
@@ -164,7 +197,7 @@ groups:
 
       - alert: KvStoreFollowerFull
         expr: |
-          kvstore_alarm{kvstore_kind="quota"} == 1
+          member:kvstore_alarm:current{kvstore_kind="quota"} == 1
           unless on (kvstore_cluster) cluster:kvstore_quota_alarm:current == 1
         for: 5m
         labels: {severity: warning}
@@ -184,7 +217,7 @@ groups:
 
       # A node normally repairs itself, which KvStoreNodeRebuilt reports.
       - alert: KvStoreCorruption
-        expr: kvstore_alarm{kvstore_kind="corruption"} == 1
+        expr: member:kvstore_alarm:current{kvstore_kind="corruption"} == 1
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -199,14 +232,14 @@ groups:
           runbook_url: docs/operations.md#kvstorenoderebuilt
 
       - alert: KvStoreDivergence
-        expr: max by (kvstore_cluster) (kvstore_alarm{kvstore_kind="divergence"}) == 1
+        expr: max by (kvstore_cluster) (member:kvstore_alarm:current{kvstore_kind="divergence"}) == 1
         labels: {severity: critical}
         annotations:
           summary: "Nodes of {{ $labels.kvstore_cluster }} have different data at the same log index."
           runbook_url: docs/operations.md#kvstoredivergence
 
       - alert: KvStoreScrubOverdue
-        expr: kvstore_scrub_age_seconds > 3 * 24 * 3600
+        expr: kvstore_scrub_age_seconds > 3 * 24 * 3600 unless on (kvstore_cluster, instance) kvstore_removed == 1
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -248,7 +281,9 @@ groups:
     rules:
       - alert: KvStoreBackupFailing
         expr: |
-          max by (kvstore_cluster) (kvstore_alarm{kvstore_kind="backup"}) == 1
+          max by (kvstore_cluster) (
+            kvstore_alarm{kvstore_kind="backup"} unless on (kvstore_cluster, instance) kvstore_removed == 1
+          ) == 1
           or sum by (kvstore_cluster) (increase(kvstore_backup_failures_total[10m])) > 0
         for: 15m
         labels: {severity: warning}

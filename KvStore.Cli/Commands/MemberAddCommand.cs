@@ -3,6 +3,7 @@ using System.CommandLine.Parsing;
 using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
 using KvStore.ServiceDefaults.Cluster;
+using KvStore.ServiceDefaults.Configuration;
 
 namespace KvStore.Cli.Commands;
 
@@ -62,7 +63,7 @@ internal sealed class MemberAddCommand : MemberChangeCommand
     private static Uri? ParseUrl(ArgumentResult result)
     {
         var text = result.Tokens[0].Value;
-        if (Uri.TryCreate(text, UriKind.Absolute, out var url) && url.Scheme is "http" or "https")
+        if (NodeAddress.ParseUrl(text) is { } url)
         {
             return url;
         }

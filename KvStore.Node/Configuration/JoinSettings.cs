@@ -3,7 +3,7 @@ using KvStore.ServiceDefaults.Configuration;
 
 namespace KvStore.Node.Configuration;
 
-/// <summary>Reads the settings of a node that joins an existing cluster.</summary>
+/// <summary>Derives the address of a node that joins an existing cluster.</summary>
 internal static class JoinSettings
 {
     /// <summary>Derives the address at which peers reach this node from the address on which it listens.</summary>

@@ -173,7 +173,8 @@ internal sealed class ClusterClient : IDisposable
             request.Headers.Authorization = credentials;
 
             // HttpClient silently resends a request without content, which would hide that a removal was attempted.
-            request.Content = method == HttpMethod.Get ? null : JsonContent.Create(body ?? new { }, options: JsonOptions);
+            request.Content =
+                method == HttpMethod.Get ? null : JsonContent.Create(body ?? new { }, options: JsonOptions);
             using var response = await _http.SendAsync(request, deadline.Token);
             if (!response.IsSuccessStatusCode)
             {

@@ -25,7 +25,7 @@ internal sealed class MembershipClient(
     private string? _clusterId;
     private bool _hasResponse;
 
-    /// <summary>Returns the members as the leader knows them or, if it does not respond, as another node does.</summary>
+    /// <summary>Returns the members as the leader knows them, or else as another node does.</summary>
     public async Task<MembersInfo> ListAsync(CancellationToken cancellationToken)
     {
         NodeResponse? node;

@@ -71,6 +71,7 @@ internal sealed class MemberListCommand : CliCommand
             return;
         }
 
-        output.WriteLine($"{Summarize(info)} Leader: {info.Leader}.{(info.Changing ? " A change is in progress." : "")}");
+        var change = info.Changing ? " A change is in progress." : "";
+        output.WriteLine($"{Summarize(info)} Leader: {info.Leader}.{change}");
     }
 }

@@ -32,7 +32,7 @@ public sealed class ClusterDiscovery
     /// <summary>The addresses that are to be polled now.</summary>
     public IReadOnlyList<Uri> Addresses => Read(() => _targets.Keys.ToList());
 
-    /// <summary>The most recent list of members that is known; those of <c>NODES</c> until a node reports one.</summary>
+    /// <summary>The most recent list of members; those of <c>NODES</c> until a node reports one.</summary>
     public IReadOnlyList<MemberInfo> Members => Read(GetMembers);
 
     /// <summary>Returns the address at which a member answers or, if there is none, at which it is expected.</summary>
@@ -66,7 +66,7 @@ public sealed class ClusterDiscovery
                 .Where(other => other is { NodeId: not null, Answer.IsLeader: true } && !IsOutdated(other.Answer))
                 .MaxBy(other => (other.Answer!.Term, other == _leader));
             if (_leader?.Answer is { } leader
-                && (_lastLeader is null || leader.ClusterId != _lastLeader.ClusterId || leader.Term >= _lastLeader.Term))
+                && (_lastLeader is not { } last || leader.ClusterId != last.ClusterId || leader.Term >= last.Term))
             {
                 _lastLeader = leader;
             }

@@ -1,6 +1,6 @@
 namespace KvStore.ServiceDefaults.Cluster;
 
-/// <summary>What <see cref="ClusterDiscovery"/> needs of a response to <c>GET /</c> or <c>GET /replication</c>.</summary>
+/// <summary>What <see cref="ClusterDiscovery"/> needs from <c>GET /</c> or <c>GET /replication</c>.</summary>
 /// <param name="ClusterId">Null until the node has joined a cluster.</param>
 /// <param name="Members">The members as this node knows them; null from a release that does not report them.</param>
 public sealed record NodeReport(

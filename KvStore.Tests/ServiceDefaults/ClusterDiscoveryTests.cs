@@ -171,8 +171,12 @@ public sealed class ClusterDiscoveryTests
     [Theory]
     [InlineData(null, null, "NODES")]
     [InlineData(null, "db1:8000", "JOIN is 'db1:8000'")]
-    public void Missing_or_invalid_seeds_are_refused(string? nodes, string? join, string expected) => Assert.Contains(
-        expected, Assert.Throws<OptionsValidationException>(() => Create(nodes, join)).Message, StringComparison.Ordinal);
+    public void Missing_or_invalid_seeds_are_refused(string? nodes, string? join, string expected)
+    {
+        var error = Assert.Throws<OptionsValidationException>(() => Create(nodes, join));
+
+        Assert.Contains(expected, error.Message, StringComparison.Ordinal);
+    }
 
     private static ClusterDiscovery Create(string? nodes = null, string? join = null)
     {
@@ -200,5 +204,7 @@ public sealed class ClusterDiscoveryTests
         term,
         CommitIndex: 0,
         isLeader,
-        [.. members.Split(' ').Select(m => m.Split('@')).Select(m => new MemberInfo(m[0], $"http://{m[^1]}", "voter"))]);
+        [.. members.Split(' ').Select(member => member.Split('@')).Select(ToMember)]);
+
+    private static MemberInfo ToMember(string[] parts) => new(parts[0], $"http://{parts[^1]}", MemberInfo.Voter);
 }

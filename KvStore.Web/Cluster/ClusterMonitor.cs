@@ -126,5 +126,6 @@ internal sealed class ClusterMonitor : BackgroundService
         }
     }
 
-    private sealed record Poll(ReplicationInfo? Status = null, WriteStatisticsInfo? Writes = null, string? Error = null);
+    private sealed record Poll(
+        ReplicationInfo? Status = null, WriteStatisticsInfo? Writes = null, string? Error = null);
 }

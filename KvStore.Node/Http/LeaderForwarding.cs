@@ -28,11 +28,11 @@ internal static class LeaderForwarding
             var status = loop.Status;
             return loop.FindPeer(status.LeaderId) is { Address: { } address } leader
                 && !context.Request.Headers.ContainsKey(ForwardedHeader)
-                    ? await ForwardAsync(context, status.NodeId, leader.Id, address)
+                    ? await ForwardAsync(context, status.NodeId, leader, address)
                     : await next(invocation);
         });
 
-    private static async Task<IResult> ForwardAsync(HttpContext context, string nodeId, string leaderId, Uri address)
+    private static async Task<IResult> ForwardAsync(HttpContext context, string nodeId, RemoteNode leader, Uri address)
     {
         var http = context.RequestServices.GetRequiredService<NodeHttpClient>();
         using var request = CreateRequest(context.Request, nodeId);
@@ -40,7 +40,7 @@ internal static class LeaderForwarding
         timeout.CancelAfter(Timeout);
         try
         {
-            using var response = await http.SendAsync(request, leaderId, address, timeout.Token);
+            using var response = await http.SendAsync(request, leader.Id, address, leader.LastKnownIp, timeout.Token);
             var body = await response.Content.ReadAsByteArrayAsync(timeout.Token);
             context.Response.StatusCode = (int)response.StatusCode;
             context.Response.Headers.RetryAfter = response.Headers.RetryAfter?.ToString();
@@ -50,7 +50,7 @@ internal static class LeaderForwarding
         {
             var reason = e is OperationCanceledException ? "It did not respond" : e.Message.TrimEnd('.');
             return ApiProblem.Unavailable(
-                $"{nodeId} could not forward the request to the leader, {leaderId}: {reason}. The request may or may "
+                $"{nodeId} could not forward the request to the leader, {leader.Id}: {reason}. The request may or may "
                 + "not have taken effect, and repeating it is safe.");
         }
     }

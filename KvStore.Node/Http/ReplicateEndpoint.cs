@@ -47,8 +47,7 @@ internal static class ReplicateEndpoint
         // The handshake also rejects an unauthenticated peer, so that the reason appears in this node's status.
         if (await peers.AcceptAsync(context, isAuthenticated, UpgradeAsync) is { } refusal)
         {
-            var status = isAuthenticated ? StatusCodes.Status409Conflict : StatusCodes.Status401Unauthorized;
-            return refusal.IsTransient ? ApiProblem.Unavailable(refusal.Reason) : new(status, refusal.Reason);
+            return new ApiProblem((int)refusal.Status, refusal.Reason);
         }
 
         context.Abort(); // Otherwise Kestrel would wait for unsent data to drain.

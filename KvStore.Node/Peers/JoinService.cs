@@ -84,7 +84,7 @@ internal sealed partial class JoinService(
         timeout.CancelAfter(RequestTimeout);
         try
         {
-            using var response = await http.SendAsync(request, name, url, timeout.Token);
+            using var response = await http.SendAsync(request, name, url, knownIp: null, timeout.Token);
             return response.StatusCode switch
             {
                 HttpStatusCode.OK => null,

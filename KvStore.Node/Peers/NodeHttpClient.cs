@@ -94,19 +94,31 @@ internal sealed class NodeHttpClient(NodeOptions options, ServiceEndpointResolve
     /// <param name="request">The request, whose URI is relative to <paramref name="address"/>.</param>
     /// <param name="name">The node's name, for error messages.</param>
     /// <param name="address">The node's address. With TLS, its certificate must be valid for this host.</param>
+    /// <param name="knownIp">The IP address to try if the host name leads nowhere, because DNS is stale.</param>
     public async Task<HttpResponseMessage> SendAsync(
-        HttpRequestMessage request, string name, Uri address, CancellationToken cancellationToken)
+        HttpRequestMessage request, string name, Uri address, IPAddress? knownIp, CancellationToken cancellationToken)
     {
         var resolved = await ResolveAsync(address, cancellationToken);
         request.RequestUri = new Uri(resolved, request.RequestUri!);
-        var endpoint = new DnsEndPoint(resolved.IdnHost, resolved.Port);
-        var connection = await ConnectAsync(endpoint, poller: null, ConnectTimeout, cancellationToken);
+        Stream connection;
+        try
+        {
+            connection = await ConnectToAsync(new DnsEndPoint(resolved.IdnHost, resolved.Port));
+        }
+        catch (SocketException) when (knownIp is not null)
+        {
+            connection = await ConnectToAsync(new IPEndPoint(knownIp, resolved.Port));
+        }
+
         if (resolved.Scheme == Uri.UriSchemeHttps && options.Certificates is { } certificates)
         {
             connection = await certificates.ConnectAsync(connection, name, address.Host, null, cancellationToken);
         }
 
         return await SendAsync(request, connection, cancellationToken);
+
+        Task<Stream> ConnectToAsync(EndPoint endpoint) =>
+            ConnectAsync(endpoint, poller: null, ConnectTimeout, cancellationToken);
     }
 
     // The handler asks for another connection if the first is closed before the response begins.

@@ -169,6 +169,11 @@ internal sealed partial class PeerConnectionManager
         if (response.StatusCode != HttpStatusCode.SwitchingProtocols)
         {
             var detail = await NodeHttpClient.ReadErrorAsync(response, cancellationToken);
+            if (response.StatusCode == HttpStatusCode.Gone)
+            {
+                loop.Replacement = detail;
+            }
+
             var error = $"{peer.ResolvedAddress} refused the connection: {detail}";
             var isTransient = response.StatusCode >= HttpStatusCode.InternalServerError;
             throw isTransient ? new IOException(error) : new HandshakeRefusedException(error);

@@ -37,16 +37,24 @@ internal sealed partial class PeerConnectionManager
         var error = ValidateCertificate(context, request, member)
             ?? ValidateIdentity(request, hasSecret)
             ?? ValidateFormat(request)
-            ?? ValidateMembership(request, member);
+            ?? ValidateNodeList(request);
         if (error is not null)
         {
             member?.RecordRefusal(error); // Both nodes record it, because the operator might inspect either one.
-            return new Refusal(error);
+            return new Refusal(hasSecret ? HttpStatusCode.Conflict : HttpStatusCode.Unauthorized, error);
+        }
+
+        if (member is not null && IsPreviousOwner(request, member))
+        {
+            return new Refusal(
+                HttpStatusCode.Gone,
+                $"The member {member.Id} is at {member.Address}, and not at {request.PeerUrl}. If this is a removed "
+                + "node whose ID has been reused, stop it. To move a member, remove it and add it again.");
         }
 
         if (loop.PeerDirectory.FindOrAdd(request.From) is not { } peer)
         {
-            return new Refusal($"Too many nodes are connected to {options.NodeId}.", IsTransient: true);
+            return new Refusal(HttpStatusCode.ServiceUnavailable, $"Too many nodes are connected to {options.NodeId}.");
         }
 
         var claim = new ConnectionSlot.Claim();
@@ -86,9 +94,12 @@ internal sealed partial class PeerConnectionManager
                 case ConnectionSlot.Decision.Accepted:
                     return null;
                 case ConnectionSlot.Decision.Superseded:
-                    return new Refusal($"{options.NodeId} is connecting to {peer.Id} already.", IsTransient: true);
+                    return new Refusal(
+                        HttpStatusCode.ServiceUnavailable, $"{options.NodeId} is connecting to {peer.Id} already.");
                 case ConnectionSlot.Decision.Duplicate:
-                    return new Refusal($"There are two nodes named {peer.Id}: stop one, or give it another NODE_ID.");
+                    return new Refusal(
+                        HttpStatusCode.Conflict,
+                        $"There are two nodes named {peer.Id}: stop one, or give it another NODE_ID.");
                 default:
                     await Task.Delay(LivenessPollInterval, time, aborted);
                     break;
@@ -152,28 +163,27 @@ internal sealed partial class PeerConnectionManager
         return request.WrittenFormat > options.Format ? DescribeOutdatedNode(options.NodeId) : null;
     }
 
-    // Raft decides what a non-member may do, because either node's configuration can be the outdated one.
-    private string? ValidateMembership(Handshake request, RemoteNode? member)
+    // Once a cluster exists, Raft decides what a non-member may do, because either configuration can be outdated.
+    private string? ValidateNodeList(Handshake request)
     {
         var self = options.NodeId;
-        var status = loop.Status;
-        var isBootstrap = request.ClusterId is null && status.ClusterId is null;
+        var isBootstrap = request.ClusterId is null && loop.Status.ClusterId is null;
         var isOlderRelease = request.Format < ClusterConfig.MinFormatForMemberChanges;
-        if ((isBootstrap || isOlderRelease) && request.Nodes != _nodeIds)
+        if (request.Nodes == _nodeIds || !(isBootstrap || isOlderRelease))
         {
-            return _nodeIds.Length == 0
-                ? $"{self} is waiting to join a cluster, and {request.From} has none: give both NODES or JOIN."
-                : $"NODES names {_nodeIds} on {self} and {request.Nodes} on {request.From}: "
-                    + "give every node the same list.";
+            return null;
         }
 
-        var isAtOtherAddress = member is { WasAdded: true, Address: { } address }
-            && request.PeerUrl?.Authority != address.Authority;
-        return isAtOtherAddress && request.CommitIndex <= status.CommitIndex
-            ? $"The member {request.From} is at {member!.Address}, and not at {request.PeerUrl}. If this is a removed "
-                + "node whose ID has been reused, stop it. To move a member, remove it and add it again."
-            : null;
+        return _nodeIds.Length == 0
+            ? $"{self} uses JOIN, but {request.From} expects it to have the same NODES: give it that list."
+            : $"NODES names {_nodeIds} on {self} and {request.Nodes} on {request.From}: give every node the same list.";
     }
+
+    // A node that has committed more than this one can instead be the next owner of the ID.
+    private bool IsPreviousOwner(Handshake request, RemoteNode member) =>
+        member is { WasAdded: true, Address: { } address }
+        && request.PeerUrl?.Authority != address.Authority
+        && request.CommitIndex <= loop.Status.CommitIndex;
 
     private Handshake CreateHandshake(RemoteNode peer)
     {
@@ -206,6 +216,7 @@ internal sealed partial class PeerConnectionManager
             ips.Learn(handshake.KnownIps);
         }
 
+        loop.Replacement = null;
         peer.LastKnownIp = ip is { IsIPv4MappedToIPv6: true } ? ip.MapToIPv4() : ip;
     }
 
@@ -236,7 +247,7 @@ internal sealed partial class PeerConnectionManager
     }
 
     /// <summary>Why an upgrade request is refused.</summary>
+    /// <param name="Status">503 if the request can succeed later, and 410 if another node has the sender's ID.</param>
     /// <param name="Reason">A message for the operator.</param>
-    /// <param name="IsTransient">Whether the same request can succeed later without any change of settings.</param>
-    public sealed record Refusal(string Reason, bool IsTransient = false);
+    public sealed record Refusal(HttpStatusCode Status, string Reason);
 }

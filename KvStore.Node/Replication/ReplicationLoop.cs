@@ -22,6 +22,7 @@ internal sealed partial class ReplicationLoop : IDisposable
     private readonly NodeStore _store;
     private readonly Replica _replica;
     private readonly TimeProvider _time;
+    private volatile string? _replacement;
     private volatile IReadOnlyList<(string Id, long Entries, Func<TimeSpan> Age)> _followerLags = [];
 
     /// <summary>Opens the store and starts the loop.</summary>
@@ -99,7 +100,14 @@ internal sealed partial class ReplicationLoop : IDisposable
         : _replica.Status;
 
     /// <inheritdoc cref="Replica.Unavailability"/>
-    public string? Unavailability => _replica.Unavailability;
+    public string? Unavailability =>
+        _replica.Unavailability ?? (_replacement is { } reason && _replica.Status.LeaderId is null ? reason : null);
+
+    /// <summary>
+    /// A member's message that another node has this node's ID now; null if there is none. Raft cannot tell this node
+    /// of its removal then, so this stops it from serving for as long as it has no leader.
+    /// </summary>
+    public string? Replacement { set => _replacement = value; }
 
     /// <summary>Why the replica is halted (see <see cref="Replica.Failure"/>); null while it runs.</summary>
     public string? HaltReason => _replica.Failure is null ? null : _replica.Status.Problem;

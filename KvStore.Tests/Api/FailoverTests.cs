@@ -78,13 +78,9 @@ public sealed class FailoverTests
         write.AssertRetryAfter();
         Assert.Equal("v", await follower.Client.GetValueAsync("k"));
 
-        // A follower stays healthy because it serves reads. The preferred leader does not, because it rejects writes.
-        await Eventually.WaitForAsync(
-            () => follower.Client.GetJsonAsync("/health"),
-            health => health.GetStrings("reasons")[0]
-                .Contains("3 of 6 nodes are reachable; 4 are needed", StringComparison.Ordinal),
-            health => $"{health}",
-            "the follower to report the missing nodes");
+        // Neither node is ready, because neither has caught up with a leader since it started.
+        await follower.WaitForHealthAsync(
+            HttpStatusCode.ServiceUnavailable, "3 of 6 nodes are reachable; 4 are needed");
         var leaderHealth = (await cluster.Client.FetchAsync("/health")).AssertJson(HttpStatusCode.ServiceUnavailable);
         Assert.Equal("unhealthy", leaderHealth.GetString("status"));
     }

@@ -95,7 +95,7 @@ public sealed class MemberChangeTests
     }
 
     [Fact]
-    public async Task The_previous_owner_of_a_reused_ID_is_refused_and_told_why()
+    public async Task The_previous_owner_of_a_reused_ID_is_refused_and_stops_serving()
     {
         await using var cluster = await StartAsync(size: 3);
         await cluster.StopNodeAsync("follower2");
@@ -106,6 +106,7 @@ public sealed class MemberChangeTests
         var previous = await cluster.StartNodeAsync("follower2");
 
         await previous.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, "whose ID has been reused");
+        (await previous.Client.GetKeyAsync("k")).AssertProblem(HttpStatusCode.ServiceUnavailable);
     }
 
     [Fact]

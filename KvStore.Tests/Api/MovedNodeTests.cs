@@ -62,9 +62,10 @@ public sealed class MovedNodeTests
             + $"follower1=http://follower1.invalid:{cluster["follower1"].Address.Port},"
             + $"follower2={cluster.GetUrl("follower2")}";
 
-        await cluster.StartNodeAsync("follower2", new() { ["NODES"] = nodes });
+        var node = await cluster.StartNodeAsync("follower2", new() { ["NODES"] = nodes });
 
         await cluster.WaitUntilHealthyAsync();
+        (await cluster.RemoveMemberAsync(node, "stranger")).AssertProblem(HttpStatusCode.NotFound); // From the leader.
         await Eventually.IsTrueAsync(
             "the learned address to be saved",
             async () => await File.ReadAllTextAsync(file) == "leader=127.0.0.1,follower1=127.0.0.1");

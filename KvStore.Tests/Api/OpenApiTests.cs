@@ -72,7 +72,11 @@ public sealed class OpenApiTests(TestCluster cluster)
             [
                 "/admin/backup",
                 "/admin/cut/{seconds}",
+                "/admin/handover",
                 "/admin/handover/{node}",
+                "/admin/members", // GET
+                "/admin/members", // POST
+                "/admin/members/{id}",
                 "/admin/replication/{follower}/pause",
                 "/admin/replication/{follower}/resume",
                 "/admin/scrub", // GET

@@ -1,13 +1,15 @@
 using System.Collections.Concurrent;
 using KvStore.SystemTests.Namespaces;
 using KvStore.Tests.Api;
+using KvStore.Tests.Integration;
+using KvStore.Tests.Redis;
 using KvStore.Tests.Storage;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests;
 
 /// <summary>Node processes that nothing restarts, each optionally on a small disk of its own.</summary>
-internal sealed class ProcessCluster(int size, ITestOutputHelper output) : IAsyncDisposable
+internal sealed class ProcessCluster(int size, ITestOutputHelper output) : IClusterEndpoints, IAsyncDisposable
 {
     private const int ValueBytes = 100_000;
 
@@ -17,19 +19,50 @@ internal sealed class ProcessCluster(int size, ITestOutputHelper output) : IAsyn
     private readonly ConcurrentQueue<string> _log = [];
     private readonly List<string> _mountPoints = [];
 
-    /// <summary>The nodes, of which the first is the preferred leader.</summary>
-    public IReadOnlyList<ProcessNode> Nodes => field ??=
-    [
-        .. Enumerable.Range(0, size)
-            .Select(number => number == 0 ? "leader" : $"follower{number}")
-            .Select(id => new ProcessNode(id, Path.Combine(_folder.Path, id))),
-    ];
+    /// <summary>The original nodes, of which the first is the preferred leader, and then those created later.</summary>
+    public IReadOnlyList<ProcessNode> Nodes
+    {
+        get => field ??=
+        [
+            .. Enumerable.Range(0, size)
+                .Select(number => number == 0 ? "leader" : $"follower{number}")
+                .Select(id => new ProcessNode(id, Path.Combine(_folder.Path, id))),
+        ];
+        private set;
+    }
+
+    /// <inheritdoc />
+    public IReadOnlyList<string> NodeIds => [.. Nodes.Select(node => node.Id)];
 
     /// <summary>Further environment variables of all nodes.</summary>
     public Dictionary<string, string> Settings { get; } = [];
 
     /// <summary>The value of every key that has been acknowledged to <see cref="WriteAsync"/>.</summary>
     public Dictionary<string, string> Written { get; } = [];
+
+    /// <summary>Returns a node by its ID.</summary>
+    public ProcessNode this[string id] => Nodes.Single(node => node.Id == id);
+
+    /// <inheritdoc />
+    public Uri GetHttpAddress(string node) => new(this[node].Url);
+
+    /// <inheritdoc />
+    public HttpClient CreateClient(TimeSpan timeout) =>
+        new(new SocketsHttpHandler { UseProxy = false }) { Timeout = timeout };
+
+    /// <inheritdoc />
+    public Task<RedisClient> ConnectRedisAsync(string node) => RedisClient.ConnectAsync(this[node].RedisPort);
+
+    /// <summary>Creates a node at a new address, which will start with <c>JOIN</c> in place of <c>NODES</c>.</summary>
+    public ProcessNode CreateJoiningNode(string id, ProcessNode member)
+    {
+        var node = new ProcessNode(id, Path.Combine(_folder.Path, id)) { JoinUrl = member.Url };
+        Nodes = [.. Nodes, node];
+        return node;
+    }
+
+    /// <summary>Adds a line to the nodes' log, which becomes the test's output.</summary>
+    public void Log(string line) => _log.Enqueue($"== {line}");
 
     /// <summary>Mounts a tmpfs as each node's data directory. This needs root.</summary>
     public async Task MountDisksAsync(int megabytes)
@@ -46,6 +79,7 @@ internal sealed class ProcessCluster(int size, ITestOutputHelper output) : IAsyn
     /// <summary>Starts the process of a node.</summary>
     public void Start(ProcessNode node)
     {
+        var originalNodes = string.Join(',', Nodes.Take(size).Select(other => $"{other.Id}={other.Url}"));
         var start = new ProcessStartInfo("dotnet", [Path.Combine(NamespaceNode.ThisBuild, "KvStore.Node.dll")])
         {
             RedirectStandardOutput = true,
@@ -53,7 +87,7 @@ internal sealed class ProcessCluster(int size, ITestOutputHelper output) : IAsyn
             Environment =
             {
                 ["NODE_ID"] = node.Id,
-                ["NODES"] = string.Join(',', Nodes.Select(other => $"{other.Id}={other.Url}")),
+                [node.JoinUrl is null ? "NODES" : "JOIN"] = node.JoinUrl ?? originalNodes,
                 ["DATA_DIR"] = node.DataDirectory,
                 ["ASPNETCORE_URLS"] = node.Url,
                 ["REDIS_PORT"] = $"{node.RedisPort}",

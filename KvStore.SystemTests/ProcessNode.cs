@@ -1,6 +1,7 @@
 using System.Net.Sockets;
 using System.Text.Json;
 using KvStore.Tests.Api;
+using KvStore.Tests.Integration;
 using KvStore.Tests.Redis;
 
 namespace KvStore.SystemTests;
@@ -15,6 +16,9 @@ internal sealed class ProcessNode(string id, string dataDirectory)
     public string Url { get; } = $"http://127.0.0.1:{FreePort.Next()}";
 
     public int RedisPort { get; } = FreePort.Next();
+
+    /// <summary>The member through which the node joins; null for a node that is listed in <c>NODES</c>.</summary>
+    public string? JoinUrl { get; init; }
 
     public HttpClient Http => field ??= new(new SocketsHttpHandler { UseProxy = false }) { BaseAddress = new Uri(Url) };
 
@@ -58,6 +62,10 @@ internal sealed class ProcessNode(string id, string dataDirectory)
             await process.WaitForExitAsync();
         }
     }
+
+    /// <summary>Sends a signal, such as <c>STOP</c> or <c>CONT</c>, to the process.</summary>
+    public async Task SignalAsync(string signal) =>
+        (await ChildProcess.RunAsync("kill", [$"-{signal}", $"{Process!.Id}"], Cluster.Deadline)).EnsureSuccess();
 
     private Task<JsonElement> GetStatusAsync()
     {

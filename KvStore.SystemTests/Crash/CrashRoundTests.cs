@@ -5,7 +5,8 @@ namespace KvStore.SystemTests.Crash;
 
 /// <summary>
 /// Injects random faults into six node processes under load, and then checks every client response against the nodes'
-/// final state. A seed reproduces the faults, but not their timing.
+/// final state. In every third round, nodes are also removed and added back. A seed reproduces the faults, but not
+/// their timing.
 /// </summary>
 [Collection(ExclusiveTests.Name)]
 public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelper output)
@@ -24,6 +25,7 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
 
     private readonly CrashClusterFixture _fixture = fixture;
     private readonly HashSet<string> _harmedNodes = []; // Those whose data this round has corrupted or replaced.
+    private MembershipChurn? _churn; // Null in a round without membership changes.
 
     private enum Fault
     {
@@ -66,7 +68,8 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
         var keyPrefix = $"round-{seed}-";
         Cluster.NeedsReplacement = true;
         await Cluster.EnableFakeClocksAsync();
-        await Cluster.SetQuorumAsync(random.Next(1, 6));
+        var changesMembers = seed % 3 == 0;
+        await Cluster.SetQuorumAsync(random.Next(1, changesMembers ? 4 : 6)); // A high W would refuse every removal.
         await Cluster.SetLagAsync(0, random.Next(3) * 100);
         var linesBefore = Cluster.Log.Count;
         var nodesBefore = await Task.WhenAll(Cluster.Nodes.Select(Cluster.GetInfoAsync));
@@ -80,6 +83,9 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
             history.Start();
             await using var heavyClient = random.Next(3) == 0 ? HeavyClient.Start(Cluster) : null;
             await writers.WaitForCommittedAsync(100);
+            await using var churn = changesMembers ? new MembershipChurn(Cluster, seed, Output) : null;
+            _churn = churn;
+            churn?.Start();
             for (var i = 0; i < FaultsPerRound; i++)
             {
                 await InjectFaultAsync(random, writers);
@@ -90,7 +96,7 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
                 }
             }
 
-            await Cluster.HealAsync();
+            await HealAndRestoreMembersAsync();
             await writers.WaitForCommittedAsync(50);
         }
 
@@ -102,7 +108,18 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
         Assert.Empty(history.FindViolations());
         await AssertDurableAsync(writers.Writes, keyPrefix);
         await AssertExpiredAsync([.. writers.Writes.Where(write => write.ExpiresSoon).Select(write => write.Key)]);
-        Cluster.NeedsReplacement = false;
+
+        // Peers dial a node that was added back at its own address, and so bypass the links that a partition breaks.
+        Cluster.NeedsReplacement = changesMembers;
+    }
+
+    private async Task HealAndRestoreMembersAsync()
+    {
+        await Cluster.HealAsync();
+        if (_churn is not null)
+        {
+            await _churn.StopAndRestoreAsync();
+        }
     }
 
     private async Task AssertHealthyNodesKeptTheirDataAsync(NodeInfo[] nodesBefore, IReadOnlyList<string> log)
@@ -173,6 +190,7 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
                 // There are no targets if every node was down.
                 var target = targets.FirstOrDefault() ?? Cluster.Nodes[random.Next(Cluster.Nodes.Count)];
                 await HarmStoreAsync(target, fault, random, writers);
+                _churn?.Start();
                 break;
         }
     }
@@ -180,7 +198,7 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
     // The guarantees allow losing one store at a time, so any earlier damage must have been found and repaired.
     private async Task HarmStoreAsync(string node, Fault fault, Random random, WriteWorkload writers)
     {
-        await Cluster.HealAsync();
+        await HealAndRestoreMembersAsync();
         if (_harmedNodes.Count > 0)
         {
             await Cluster.WaitForCleanScrubAsync();

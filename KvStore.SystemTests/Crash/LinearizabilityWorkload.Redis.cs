@@ -57,7 +57,8 @@ internal sealed partial class LinearizabilityWorkload
         {
             try
             {
-                using var redis = await cluster.ConnectRedisAsync(PickNode(random)).WaitAsync(RequestTimeout);
+                var node = cluster.PickNode(random);
+                using var redis = await cluster.ConnectRedisAsync(node).WaitAsync(RequestTimeout);
                 var role = await redis.ExecuteAsync("ROLE").WaitAsync(RequestTimeout);
                 if (role.StartsWith("*3 $6 master", StringComparison.Ordinal))
                 {

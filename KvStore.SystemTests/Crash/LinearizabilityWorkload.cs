@@ -64,11 +64,9 @@ internal sealed partial class LinearizabilityWorkload(IClusterEndpoints cluster,
         _http.Dispose();
     }
 
-    private static string PickNode(Random random) => Cluster.Nodes[random.Next(Cluster.Nodes.Count)];
-
     private async Task RunHttpClientAsync(int client, Random random)
     {
-        var node = Cluster.Nodes[0];
+        var node = cluster.NodeIds[0];
         var lastSeen = new Dictionary<string, (string ETag, string Value)>();
         var session = default(Session);
         for (var sequence = 0; !_isStopping; sequence++)
@@ -85,7 +83,7 @@ internal sealed partial class LinearizabilityWorkload(IClusterEndpoints cluster,
                 : await SendAsync(node, HttpMethod.Post, "/keys", new { key, value }, expected.ETag);
             if (!Record(operation, response))
             {
-                node = PickNode(random);
+                node = cluster.PickNode(random);
             }
 
             lastSeen.Remove(key);
@@ -94,7 +92,7 @@ internal sealed partial class LinearizabilityWorkload(IClusterEndpoints cluster,
                 lastSeen[key] = (response.ETag, value ?? response.Value!);
             }
 
-            session = await ReadInSessionAsync(PickNode(random), session);
+            session = await ReadInSessionAsync(cluster.PickNode(random), session);
             await Task.Delay(random.Next(MaxThinkTimeMs));
         }
     }

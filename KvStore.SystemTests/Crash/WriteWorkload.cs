@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
 using System.Net;
+using System.Net.Http.Json;
 using System.Net.Sockets;
+using System.Text.Json;
 using KvStore.Tests.Integration;
 
 namespace KvStore.SystemTests.Crash;
@@ -18,18 +20,22 @@ internal sealed class WriteWorkload : IAsyncDisposable
     private const double LongTtlSeconds = 1800; // Longer than any round, but shorter than the largest clock jump.
 
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
+    private static readonly JsonSerializerOptions Json =
+        new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
 
     private readonly ConcurrentQueue<RecordedWrite> _writes = [];
-    private readonly Cluster _cluster;
+    private readonly IClusterEndpoints _cluster;
+    private readonly HttpClient _http;
     private readonly string _keyPrefix;
     private readonly Task _writers;
     private int _committedCount;
     private long _logicalClock;
     private volatile bool _isStopping;
 
-    private WriteWorkload(Cluster cluster, string keyPrefix, int seed)
+    private WriteWorkload(IClusterEndpoints cluster, string keyPrefix, int seed)
     {
         _cluster = cluster;
+        _http = cluster.CreateClient(RequestTimeout);
         _keyPrefix = keyPrefix;
         _writers = Task.WhenAll(Enumerable.Range(0, WriterCount)
             .Select(writer => RunWriterAsync(writer, new Random((seed * WriterCount) + writer))));
@@ -39,7 +45,8 @@ internal sealed class WriteWorkload : IAsyncDisposable
     public IReadOnlyCollection<RecordedWrite> Writes => _writes;
 
     /// <summary>Starts the clients. The seed determines their keys.</summary>
-    public static WriteWorkload Start(Cluster cluster, string keyPrefix, int seed) => new(cluster, keyPrefix, seed);
+    public static WriteWorkload Start(IClusterEndpoints cluster, string keyPrefix, int seed) =>
+        new(cluster, keyPrefix, seed);
 
     /// <summary>Waits until <paramref name="count"/> more writes are committed.</summary>
     public Task WaitForCommittedAsync(int count)
@@ -57,11 +64,12 @@ internal sealed class WriteWorkload : IAsyncDisposable
     {
         _isStopping = true;
         await _writers;
+        _http.Dispose();
     }
 
     private async Task RunWriterAsync(int writer, Random random)
     {
-        var node = _cluster.Leader;
+        var node = _cluster.NodeIds[0];
         for (var sequence = 0; !_isStopping; sequence++)
         {
             // Shared keys are overwritten and have no TTL. All other keys are written once, with a short or long TTL.
@@ -83,7 +91,7 @@ internal sealed class WriteWorkload : IAsyncDisposable
             }
             else
             {
-                node = Cluster.Nodes[random.Next(Cluster.Nodes.Count)];
+                node = _cluster.PickNode(random);
             }
 
             await Task.Delay(random.Next(MaxThinkTimeMs));
@@ -93,11 +101,14 @@ internal sealed class WriteWorkload : IAsyncDisposable
     private async Task<(ObservedOutcome Outcome, WriteResponse? Response)> SendAsync(
         string node, string key, string value, double? ttlSeconds)
     {
-        using var timeout = new CancellationTokenSource(RequestTimeout);
+        object body = ttlSeconds is null ? new { key, value } : new { key, value, ttl_seconds = ttlSeconds };
         try
         {
-            var response = await _cluster.WriteAsync(
-                key, value, node: node, ttlSeconds: ttlSeconds, cancellationToken: timeout.Token);
+            using var reply = await _http.PostAsJsonAsync(new Uri(_cluster.GetHttpAddress(node), "/keys"), body);
+            var response = (await reply.Content.ReadFromJsonAsync<WriteResponse>(Json))! with
+            {
+                Code = reply.StatusCode,
+            };
             var outcome = response switch
             {
                 { IsAcknowledged: true, Committed: true } => ObservedOutcome.Committed,

@@ -130,6 +130,16 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
         await WaitForStableLeaderAsync(requireCaughtUp: false);
     }
 
+    /// <summary>Restarts a node with an empty data directory, and with <c>JOIN</c> in place of <c>NODES</c>.</summary>
+    public async Task RestartAsNewNodeAsync(string node, string member)
+    {
+        await KillAsync(node);
+        Directory.Delete(Path.Combine(_folder.FullName, node), recursive: true);
+        var settings = new Dictionary<string, string>(_settings) { ["JOIN"] = $"{this[member].Url}" };
+        settings.Remove("NODES");
+        this[node].Start(settings);
+    }
+
     /// <summary>Waits until the running nodes agree on a leader that reports them all healthy.</summary>
     /// <param name="requireCaughtUp">Whether the followers must have no lag. Pass false while clients write.</param>
     /// <returns>The leader's ID.</returns>

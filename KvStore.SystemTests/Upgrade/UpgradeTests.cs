@@ -1,3 +1,4 @@
+using System.Net;
 using System.Net.Http.Json;
 using System.Text.Json;
 using KvStore.SystemTests.Crash;
@@ -207,6 +208,37 @@ public sealed class UpgradeTests(ITestOutputHelper output)
             SWAPDB 0 3 → +OK
             SELECT 1; MOVE old-expiring 0 → :1
             """, "");
+        await RunAsync(cluster, Verify, "old-");
+        await cluster.WaitForConvergenceAsync();
+    }
+
+    [Fact]
+    public async Task Membership_changes_are_refused_until_every_node_is_upgraded()
+    {
+        var lastNode = Cluster.Nodes[^1];
+        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 3, Prerequisites.LastRelease);
+        using var members = new MembersClient(cluster);
+        await RunAsync(cluster, Create, "old-");
+        await RunAsync(cluster, Modify, "old-");
+        await ReplaceAsync(cluster, NamespaceNode.ThisBuild, [.. MiddleNodes, PreferredLeader]);
+
+        MembersReply[] refusals =
+        [
+            await members.AddAsync(PreferredLeader, "new", "http://127.0.0.1:1"),
+            await members.RemoveAsync(PreferredLeader, lastNode),
+        ];
+        Assert.All(refusals, refusal => Assert.Equal(HttpStatusCode.Conflict, refusal.Code));
+        Assert.All(refusals, refusal => Assert.Contains("upgrade", refusal.Body, StringComparison.OrdinalIgnoreCase));
+
+        await ReplaceAsync(cluster, NamespaceNode.ThisBuild, [lastNode]);
+        await WaitForLatestFormatAsync(cluster);
+        await members.RemoveEventuallyAsync(PreferredLeader, lastNode);
+        await members.WaitForVotersAsync([.. Cluster.Nodes.SkipLast(1)]);
+
+        // This node has no NODES, so it depends on the addresses that the upgrade has put into the log.
+        await cluster.RestartAsNewNodeAsync(lastNode, member: Cluster.Nodes[1]);
+        await members.WaitForVotersAsync(Cluster.Nodes);
+        await cluster.TransferLeadershipAsync(await cluster.WaitForStableLeaderAsync(), lastNode);
         await RunAsync(cluster, Verify, "old-");
         await cluster.WaitForConvergenceAsync();
     }

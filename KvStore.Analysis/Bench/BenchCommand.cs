@@ -28,6 +28,12 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
             return await new WorkloadBenchmark(console, settings).RunAsync(cancellationToken);
         }
 
+        if (settings.NewMember)
+        {
+            await new NewMemberBenchmark(console, settings).RunAsync(cancellationToken);
+            return 0;
+        }
+
         var clusters = new List<LocalCluster>();
         try
         {

@@ -10,7 +10,7 @@ internal sealed class BenchSettings : CommandSettings
 {
     private const long MaxDataSetBytes = 10_000_000_000;
 
-    // The defaults of these options depend on --workloads.
+    // The defaults of these options depend on --workloads and --new-member.
     private readonly double? _seconds;
     private readonly int? _rounds;
     private readonly int? _keys;
@@ -26,6 +26,10 @@ internal sealed class BenchSettings : CommandSettings
     [CommandOption("--catch-up")]
     [Description("Measure how long a restarted follower takes to catch up on keys written while it was down.")]
     public bool CatchUp { get; init; }
+
+    [CommandOption("--new-member")]
+    [Description("Measure how long a new member takes to receive all keys, alongside a new Redis replica.")]
+    public bool NewMember { get; init; }
 
     [CommandOption("--alone")]
     [Description("Measure only KvStore. By default, the other stores are included if they are on the PATH.")]
@@ -45,8 +49,9 @@ internal sealed class BenchSettings : CommandSettings
     public int Rounds { get => _rounds ?? (Workloads ? 3 : 5); init => _rounds = value; }
 
     [CommandOption("--keys <COUNT>")]
-    [Description("Number of string keys, all of which are preloaded. Default: 10000, or 200000 with --workloads.")]
-    public int Keys { get => _keys ?? (Workloads ? 200_000 : 10_000); init => _keys = value; }
+    [Description("Number of string keys, all of which are preloaded. Default: 10000, or 200000 with --workloads, or "
+        + "1000000 with --new-member.")]
+    public int Keys { get => _keys ?? (NewMember ? 1_000_000 : Workloads ? 200_000 : 10_000); init => _keys = value; }
 
     [CommandOption("--value-bytes <BYTES>")]
     [Description("Size of each value, up to 1 MiB. Default: 100.")]
@@ -133,6 +138,16 @@ internal sealed class BenchSettings : CommandSettings
         if (CatchUp && (Reads || Plot is not null))
         {
             return "--catch-up cannot be combined with --reads or --plot.";
+        }
+
+        if (NewMember && (Workloads || Reads || CatchUp || Plot is not null))
+        {
+            return "--new-member cannot be combined with --workloads, --reads, --catch-up or --plot.";
+        }
+
+        if (NewMember && Followers == 8)
+        {
+            return "--followers must be at most 7 with --new-member, because a cluster has at most 9 members.";
         }
 
         if (Plot is not null && !Plot.EndsWith(".svg", StringComparison.Ordinal))

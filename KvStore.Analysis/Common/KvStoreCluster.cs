@@ -7,7 +7,7 @@ namespace KvStore.Analysis.Common;
 /// <param name="followers">The number of followers.</param>
 /// <param name="name">The cluster's name in the results.</param>
 internal sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string name = "KvStore")
-    : LocalCluster(name, followers)
+    : LocalCluster(name, followers), IExpandableCluster
 {
     /// <summary>The file name of the node's program.</summary>
     public const string NodeAssembly = "KvStore.Node.dll";
@@ -23,6 +23,26 @@ internal sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string n
 
     /// <summary>The value of <c>NODES</c>.</summary>
     public string NodesSetting => string.Join(',', Nodes.Select((node, i) => $"{GetNodeId(i)}=http://{node}"));
+
+    private string MembersUrl => $"http://{Nodes[0]}/admin/members";
+
+    public Task PingAsync(IPEndPoint node, CancellationToken cancellationToken) =>
+        NodeApi.GetAsync($"http://{node}/replication", cancellationToken);
+
+    public Task AddAsync(IPEndPoint node, CancellationToken cancellationToken) =>
+        NodeApi.PostAsync(MembersUrl, new { id = GetSpareId(node), url = $"http://{node}" }, cancellationToken);
+
+    public async Task<bool> HasJoinedAsync(IPEndPoint node, CancellationToken cancellationToken)
+    {
+        var info = await NodeApi.GetAsync(MembersUrl, cancellationToken);
+        return !info.GetProperty("changing").GetBoolean()
+            && info.GetProperty("members").EnumerateArray().Any(member =>
+                member.GetProperty("id").ValueEquals(GetSpareId(node))
+                && member.GetProperty("role").ValueEquals("voter"));
+    }
+
+    public Task RemoveAsync(IPEndPoint node, CancellationToken cancellationToken) =>
+        NodeApi.DeleteAsync($"{MembersUrl}/{GetSpareId(node)}", cancellationToken);
 
     protected override ServerProcess StartNode(int index, string directory)
     {
@@ -58,5 +78,8 @@ internal sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string n
     protected override async Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>
         (await NodeApi.GetAsync($"http://{node}/replication/digest", cancellationToken)).ToString();
 
-    private static string GetNodeId(int index) => index == 0 ? "leader" : $"follower{index}";
+    private static string GetSpareId(IPEndPoint node) => $"spare{node.Port}";
+
+    private string GetNodeId(int index) =>
+        index == 0 ? "leader" : index < InitialNodeCount ? $"follower{index}" : GetSpareId(Nodes[index]);
 }

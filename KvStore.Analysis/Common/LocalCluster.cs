@@ -11,7 +11,7 @@ namespace KvStore.Analysis.Common;
 internal abstract class LocalCluster(string name, int followers) : IDisposable
 {
     private static readonly TimeSpan WaitTimeout = TimeSpan.FromSeconds(120);
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
 
     // Starts below the ephemeral range that the operating system uses for outgoing connections.
     private static int _nextPort = Random.Shared.Next(20_000, 30_000);
@@ -34,6 +34,9 @@ internal abstract class LocalCluster(string name, int followers) : IDisposable
 
     /// <summary>The process of each live node, leader first.</summary>
     public IReadOnlyList<ServerProcess> Processes => _processes;
+
+    /// <summary>The number of nodes with which the cluster starts. Any further node is a spare.</summary>
+    protected int InitialNodeCount => followers + 1;
 
     /// <summary>Starts the nodes and waits until every follower has caught up.</summary>
     public async Task StartAsync(CancellationToken cancellationToken)
@@ -66,6 +69,22 @@ internal abstract class LocalCluster(string name, int followers) : IDisposable
         return Stopwatch.GetElapsedTime(start);
     }
 
+    /// <summary>Starts an empty node that is not a member yet, as the last of <see cref="Nodes"/>.</summary>
+    /// <returns>The node's client endpoint.</returns>
+    public IPEndPoint StartSpareNode()
+    {
+        var index = _nodes.Count;
+        var directory = GetNodeDirectory(index);
+        if (Directory.Exists(directory))
+        {
+            Directory.Delete(directory, recursive: true);
+        }
+
+        _nodes.Add(AllocateEndPoints(1)[0]);
+        _processes.Add(StartNode(index, directory));
+        return _nodes[index];
+    }
+
     /// <summary>Kills the last follower and removes it from <see cref="Nodes"/> and <see cref="Processes"/>.</summary>
     public void KillLastFollower()
     {
@@ -86,6 +105,37 @@ internal abstract class LocalCluster(string name, int followers) : IDisposable
         {
             digests = await Task.WhenAll(Nodes.Select(node => GetDigestAsync(node, token)));
             return digests.Distinct().Count() == 1;
+        }
+    }
+
+    /// <summary>Polls a condition. A connection error counts as false.</summary>
+    /// <param name="failure">What went wrong if the condition stays false, for the error message.</param>
+    /// <exception cref="AnalysisException">The wait timed out, or a node has exited.</exception>
+    public async Task WaitUntilAsync(
+        Func<CancellationToken, Task<bool>> condition, string failure, CancellationToken cancellationToken)
+    {
+        using var timeout = new CancellationTokenSource(WaitTimeout);
+        while (true)
+        {
+            try
+            {
+                if (await condition(cancellationToken))
+                {
+                    return;
+                }
+            }
+            catch (Exception e) when (e is AnalysisException or IOException or SocketException)
+            {
+                // A server that is still starting refuses connections.
+            }
+
+            _processes.ForEach(process => process.ThrowIfExited());
+            if (timeout.IsCancellationRequested)
+            {
+                throw new AnalysisException($"{Name}: {failure} within {WaitTimeout.TotalSeconds:0} s.");
+            }
+
+            await Task.Delay(PollInterval, cancellationToken);
         }
     }
 
@@ -115,32 +165,4 @@ internal abstract class LocalCluster(string name, int followers) : IDisposable
     protected abstract Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken);
 
     private string GetNodeDirectory(int index) => Path.Combine(_directory.FullName, $"{index}");
-
-    private async Task WaitUntilAsync(
-        Func<CancellationToken, Task<bool>> condition, string failure, CancellationToken cancellationToken)
-    {
-        using var timeout = new CancellationTokenSource(WaitTimeout);
-        while (true)
-        {
-            try
-            {
-                if (await condition(cancellationToken))
-                {
-                    return;
-                }
-            }
-            catch (Exception e) when (e is AnalysisException or IOException or SocketException)
-            {
-                // A server that is still starting refuses connections.
-            }
-
-            _processes.ForEach(process => process.ThrowIfExited());
-            if (timeout.IsCancellationRequested)
-            {
-                throw new AnalysisException($"{Name}: {failure} within {WaitTimeout.TotalSeconds:0} s.");
-            }
-
-            await Task.Delay(PollInterval, cancellationToken);
-        }
-    }
 }

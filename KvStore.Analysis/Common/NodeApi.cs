@@ -22,6 +22,11 @@ internal static class NodeApi
     public static Task<JsonElement> PostAsync(string url, object body, CancellationToken cancellationToken) =>
         SendAsync(url, () => Http.PostAsJsonAsync(url, body, cancellationToken), cancellationToken);
 
+    /// <summary>Sends a DELETE request and returns the response body.</summary>
+    /// <exception cref="AnalysisException">The node is unreachable, or returned an error.</exception>
+    public static Task<JsonElement> DeleteAsync(string url, CancellationToken cancellationToken) =>
+        SendAsync(url, () => Http.DeleteAsync(url, cancellationToken), cancellationToken);
+
     private static async Task<JsonElement> SendAsync(
         string url, Func<Task<HttpResponseMessage>> send, CancellationToken cancellationToken)
     {

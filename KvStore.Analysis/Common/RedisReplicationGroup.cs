@@ -4,25 +4,46 @@ using System.Text.RegularExpressions;
 
 namespace KvStore.Analysis.Common;
 
-/// <summary>
-/// A Redis or Valkey primary with its replicas. Each server fsyncs its append-only file (AOF) before it replies.
-/// </summary>
-internal sealed class RedisReplicationGroup(string program, string name, int followers) : LocalCluster(name, followers)
+/// <summary>A Redis or Valkey primary with its replicas.</summary>
+internal sealed class RedisReplicationGroup(string program, string name, int followers)
+    : LocalCluster(name, followers), IExpandableCluster
 {
+    /// <summary>
+    /// The settings that differ from Redis's defaults, as command-line options. Unless they are replaced, each server
+    /// fsyncs its append-only file (AOF) before it replies. Periodic snapshots are always off.
+    /// </summary>
+    public IReadOnlyList<string> Options { get; init; } =
+    [
+        "--appendonly", "yes",
+        "--appendfsync", "always",
+        "--repl-diskless-sync-delay", "0",
+        "--client-output-buffer-limit", "replica 0 0 0", // A replica that lags is not disconnected.
+    ];
+
+    public Task PingAsync(IPEndPoint node, CancellationToken cancellationToken) =>
+        ExecuteAsync(node, "PING", cancellationToken);
+
+    public Task AddAsync(IPEndPoint node, CancellationToken cancellationToken) =>
+        ExecuteAsync(node, $"REPLICAOF 127.0.0.1 {Nodes[0].Port}", cancellationToken);
+
+    public async Task<bool> HasJoinedAsync(IPEndPoint node, CancellationToken cancellationToken) =>
+        (await ExecuteAsync(node, "INFO replication", cancellationToken)).Contains("master_link_status:up");
+
+    public Task RemoveAsync(IPEndPoint node, CancellationToken cancellationToken) =>
+        ExecuteAsync(node, "REPLICAOF NO ONE", cancellationToken);
+
     protected override ServerProcess StartNode(int index, string directory)
     {
-        string[] replicaOptions = index == 0 ? [] : ["--replicaof", "127.0.0.1", $"{Nodes[0].Port}"];
+        var isReplica = index > 0 && index < InitialNodeCount;
+        string[] replicaOptions = isReplica ? ["--replicaof", "127.0.0.1", $"{Nodes[0].Port}"] : [];
         string[] command =
         [
             program,
             "--bind", "127.0.0.1",
             "--port", $"{Nodes[index].Port}",
             "--save", "",
-            "--appendonly", "yes",
-            "--appendfsync", "always",
-            "--repl-diskless-sync-delay", "0",
-            "--client-output-buffer-limit", "replica 0 0 0", // A replica that lags is not disconnected.
             "--enable-debug-command", "local",
+            .. Options,
             .. replicaOptions,
         ];
         return new ServerProcess(directory, command);

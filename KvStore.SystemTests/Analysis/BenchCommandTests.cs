@@ -88,6 +88,18 @@ public sealed partial class BenchCommandTests : IDisposable
     }
 
     [Fact]
+    public async Task A_new_member_receives_all_keys_in_every_round()
+    {
+        var settings = new BenchSettings { Alone = true, NewMember = true, Followers = 2, Keys = 50_000, Rounds = 2 };
+        var (console, writer) = RecordedConsole.Create();
+
+        var exitCode = await new BenchCommand(console).ExecuteAsync(null!, settings, CancellationToken.None);
+
+        Assert.True(exitCode == 0, writer.ToString());
+        Assert.Equal(2, Regex.Count(writer.ToString(), "all 4 nodes are identical, .*\"count\":50000"));
+    }
+
+    [Fact]
     public async Task The_nodes_exit_when_the_tool_is_killed()
     {
         string[] arguments =

@@ -19,6 +19,8 @@ public class OptionTests
         { "--followers", new BenchSettings { Followers = 1 } },
         { "--plot", new BenchSettings { Plot = "plot.png" } },
         { "--catch-up", new BenchSettings { CatchUp = true, Reads = true } },
+        { "--new-member", new BenchSettings { NewMember = true, CatchUp = true } },
+        { "at most 7", new BenchSettings { NewMember = true, Followers = 8 } },
         { "no-such-directory", new BenchSettings { Plot = "no-such-directory/plot.svg" } },
         { "--rounds", new BenchSettings { Rounds = 0 } },
         { "need --workloads", new BenchSettings { Rows = "get" } },

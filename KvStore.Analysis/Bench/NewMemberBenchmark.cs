@@ -1,0 +1,141 @@
+using System.Net;
+using KvStore.Analysis.Common;
+using Spectre.Console;
+
+namespace KvStore.Analysis.Bench;
+
+/// <summary>
+/// <c>bench --new-member</c>: measures how long an empty, running node takes from the request that adds it until it is
+/// a full member with all keys. All stores hold the same keys, and are measured in interleaved rounds.
+/// </summary>
+internal sealed class NewMemberBenchmark(IAnsiConsole console, BenchSettings settings)
+{
+    private const string RedisProgram = "redis-server";
+    private const int LoadConnections = 64;
+
+    // Lets the spare node finish its startup, and the machine the work that the previous measurement has left.
+    private static readonly TimeSpan SettleTime = TimeSpan.FromSeconds(1);
+
+    private static readonly (string Name, string[] Options)[] RedisVariants =
+    [
+        ("defaults", []),
+        ("no sync delay", ["--repl-diskless-sync-delay", "0"]),
+        ("no sync delay, diskless load", ["--repl-diskless-sync-delay", "0", "--repl-diskless-load", "swapdb"]),
+    ];
+
+    /// <summary>Runs the benchmark and prints its table.</summary>
+    /// <exception cref="AnalysisException">A store failed, or a new node's data differs from the leader's.</exception>
+    public async Task RunAsync(CancellationToken cancellationToken)
+    {
+        var kvStore = new KvStoreCluster(maxDelayMs: 0, settings.Followers);
+        List<LocalCluster> clusters = [kvStore];
+        try
+        {
+            clusters.AddRange(CreateRedisPrimaries());
+            foreach (var cluster in clusters)
+            {
+                await cluster.StartAsync(cancellationToken);
+                Load(cluster, cluster == kvStore ? kvStore.RedisEndPoint : cluster.Nodes[0], cancellationToken);
+                await cluster.WaitForFollowersAsync(cancellationToken);
+            }
+
+            var seconds = clusters.ConvertAll(_ => new List<double>());
+            for (var round = 1; round <= settings.Rounds; round++)
+            {
+                foreach (var (index, cluster) in clusters.Index())
+                {
+                    seconds[index].Add(await MeasureAsync(cluster, round, cancellationToken));
+                }
+            }
+
+            WriteTable(clusters, seconds);
+        }
+        finally
+        {
+            clusters.ForEach(cluster => cluster.Dispose());
+        }
+    }
+
+    private static string Format(IEnumerable<double> values)
+    {
+        var statistics = SampleStatistics.Compute(values);
+        return $"{statistics.Median:0.00} ({statistics.Min:0.00} to {statistics.Max:0.00})";
+    }
+
+    private IEnumerable<LocalCluster> CreateRedisPrimaries()
+    {
+        if (settings.Alone)
+        {
+            return [];
+        }
+
+        if (ServerProcess.GetNameAndVersion(RedisProgram) is not { } name)
+        {
+            console.WriteLine($"Skipping {RedisProgram}, which is not on the PATH.");
+            return [];
+        }
+
+        return RedisVariants.Select(variant =>
+            new RedisReplicationGroup(RedisProgram, $"{name}, {variant.Name}", followers: 0)
+            {
+                Options = variant.Options,
+            });
+    }
+
+    // The order is random, because keys that are written in order leave files that are cheaper to read.
+    private void Load(LocalCluster cluster, IPEndPoint server, CancellationToken cancellationToken)
+    {
+        console.WriteLine($"{cluster.Name}: loading {settings.Keys:N0} keys");
+        int[] keys = [.. Enumerable.Range(0, settings.Keys)];
+        new Random(1).Shuffle(keys);
+        var target = new BenchTarget(cluster.Name, cluster, server, RedisProtocol.CreateWrite(0, settings.ValueBytes));
+        var load = Measurement.Run(target, LoadConnections, keys, TimeSpan.MaxValue, cancellationToken);
+        if (load.FirstError is { } error)
+        {
+            throw new AnalysisException($"{cluster.Name} did not accept every key. First error: {error}");
+        }
+    }
+
+    /// <returns>The time that the new node took, in seconds.</returns>
+    private async Task<double> MeasureAsync(LocalCluster cluster, int round, CancellationToken cancellationToken)
+    {
+        var membership = (IExpandableCluster)cluster;
+        var node = cluster.StartSpareNode();
+        await cluster.WaitUntilAsync(IsListeningAsync, "the new node did not start", cancellationToken);
+        await Task.Delay(SettleTime, cancellationToken);
+
+        var start = Stopwatch.GetTimestamp();
+        await membership.AddAsync(node, cancellationToken);
+        await cluster.WaitUntilAsync(
+            token => membership.HasJoinedAsync(node, token), "the new node did not join", cancellationToken);
+        var seconds = Stopwatch.GetElapsedTime(start).TotalSeconds;
+
+        var digest = await cluster.WaitForConvergenceAsync(cancellationToken);
+        console.WriteLine($"{cluster.Name}, round {round}: {seconds:0.00} s");
+        console.WriteLine($"    all {cluster.Nodes.Count} nodes are identical, {digest}");
+        await membership.RemoveAsync(node, cancellationToken);
+        cluster.KillLastFollower();
+        return seconds;
+
+        async Task<bool> IsListeningAsync(CancellationToken token)
+        {
+            await membership.PingAsync(node, token);
+            return true;
+        }
+    }
+
+    private void WriteTable(List<LocalCluster> clusters, List<List<double>> seconds)
+    {
+        var table = new Table()
+            .Border(TableBorder.Rounded)
+            .Title($"A new node receives {settings.Keys:N0} keys of {settings.ValueBytes:N0} bytes")
+            .Caption($"median and range of {settings.Rounds} rounds")
+            .AddColumns("", "seconds", "KvStore's time as a ratio");
+        foreach (var (cluster, rounds) in clusters.Zip(seconds))
+        {
+            table.AddRow(cluster.Name, Format(rounds), Format(seconds[0].Zip(rounds, (own, other) => own / other)));
+        }
+
+        console.Write(table);
+    }
+}

@@ -1,5 +1,3 @@
-using KvStore.Storage.Trees;
-
 namespace KvStore.Storage;
 
 /// <content>
@@ -16,24 +14,6 @@ internal sealed partial class NodeStore
     private static void PutCounts(IStorageBatch batch, long index, SpaceCounts counts) =>
         batch.Put(ColumnFamily.Meta, CountsKey, [.. ToBigEndian(index), .. counts.Encode()]);
 
-    /// <summary>Adds a row of the state machine, in its stored form, to the counts and to the expiry index.</summary>
-    private static void IndexRow(
-        KeyCounter counter, List<Row> indexRows, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
-    {
-        if (ElementRow.IsElementKey(key))
-        {
-            return;
-        }
-
-        var summary = KeySummary.OfStored(row);
-        if (summary.NextExpiryMs > 0)
-        {
-            indexRows.Add(new Row(ExpiryIndexRow.CreateName(summary.NextExpiryMs, key), Value: default));
-        }
-
-        counter.Add(key, summary);
-    }
-
     private SpaceCounts LoadCounts(ColumnFamily family) =>
         _engine.Get(ColumnFamily.Meta, CountsKey) is { } row && BinaryPrimitives.ReadInt64BigEndian(row) == AppliedIndex
             ? SpaceCounts.Decode(row.AsSpan(sizeof(long)))
@@ -47,7 +27,7 @@ internal sealed partial class NodeStore
             return default;
         }
 
-        var counter = new KeyCounter();
+        var indexer = new KeyIndexer();
         using var state = _engine.OpenView(family);
         byte[] firstKey = [ExpiryIndexRow.Marker + 1];
         var next = firstKey;
@@ -61,23 +41,22 @@ internal sealed partial class NodeStore
                 batch.DeleteRange(family, [], firstKey);
             }
 
-            var indexRows = new List<Row>();
             var rowCount = 0;
             next = state.Visit(next, (key, row) =>
             {
-                IndexRow(counter, indexRows, key, row);
+                indexer.Add(key, row);
                 return ++rowCount < MaxIndexRowsPerBatch && !ElementRow.IsElementKey(key);
             });
-            PutIndexRows(batch, family, WriteSorter.Sort(indexRows));
+            indexer.WriteIndexRows(batch, family);
             if (next is null || ElementRow.IsElementKey(next))
             {
                 next = null;
-                PutCounts(batch, AppliedIndex, counter.Counts);
+                PutCounts(batch, AppliedIndex, indexer.Counts);
             }
 
             _engine.Commit(batch, sync: false);
         }
 
-        return counter.Counts;
+        return indexer.Counts;
     }
 }

@@ -1,5 +1,3 @@
-using KvStore.Storage.Trees;
-
 namespace KvStore.Storage;
 
 /// <content>
@@ -10,15 +8,13 @@ internal sealed partial class NodeStore
 {
     private const int BackupChunkBytes = 32 << 10;
     private const int MaxIngestBytes = 32 << 20;
-    private const int MaxIncomingIndexRows = 200_000;
     private const int MinFormatForRawBlocks = 1;
 
     private readonly List<IdempotencyRow> _incomingIdempotencyRows = [];
     private IStorageBatch? _incomingRows;
     private long _incomingRowBytes;
-    private List<Row> _incomingIndexRows = []; // For the expiry index, whose order is not that of the keys.
     private ArrayBufferWriter<byte>? _incomingBlock; // The fragments of a large block so far.
-    private KeyCounter _incomingKeys = new();
+    private KeyIndexer _incomingKeys = new();
 
     // Snapshot rows arrive in key order, so they are written only once, as SST files that the engine ingests.
     private IStorageBatch IncomingRows => _incomingRows ??= _engine.CreateSortedBatch(InactiveFamily);
@@ -50,14 +46,14 @@ internal sealed partial class NodeStore
         {
             _incomingIdempotencyRows.Clear();
             _incomingBlock = null;
-            _incomingKeys = new KeyCounter();
+            _incomingKeys = new KeyIndexer();
             ResetIncomingRows();
             Clear(InactiveFamily);
         }
 
         _incomingIdempotencyRows.AddRange(chunk.Idempotency);
         InstallRows(chunk);
-        if (chunk.IsLast || _incomingRowBytes >= MaxIngestBytes || _incomingIndexRows.Count >= MaxIncomingIndexRows)
+        if (chunk.IsLast || _incomingRowBytes >= MaxIngestBytes)
         {
             CommitIncomingRows();
         }
@@ -151,6 +147,7 @@ internal sealed partial class NodeStore
         PutCounts(PendingBatch, index, _incomingKeys.Counts);
         AppliedIndex = index;
         _incomingCache = CreateCache(InactiveFamily, _incomingKeys.Counts);
+        _incomingKeys = new KeyIndexer(); // Releases its buffers.
         _applyInProgress?.IsObsolete = true;
         UnappliedBytes = 0;
         BlockBytes = 0;
@@ -191,7 +188,7 @@ internal sealed partial class NodeStore
         {
             var key = SnapshotReader.ReadLengthPrefixed(ref rest);
             var row = SnapshotReader.ReadLengthPrefixed(ref rest);
-            if (key[0] != ExpiryIndexRow.Marker)
+            if (key[0] != ExpiryIndexRow.Marker) // Older releases include the expiry index.
             {
                 InstallRow(key, row);
             }
@@ -202,7 +199,7 @@ internal sealed partial class NodeStore
     {
         IncomingRows.Put(InactiveFamily, key, row);
         _incomingRowBytes += key.Length + row.Length;
-        IndexRow(_incomingKeys, _incomingIndexRows, key, row);
+        _incomingKeys.Add(key, row);
     }
 
     private void CommitIncomingRows()
@@ -213,9 +210,9 @@ internal sealed partial class NodeStore
         }
 
         _engine.Commit(_incomingRows);
-        var isIngested = _incomingIndexRows.Count >= MinIngestRows;
+        var isIngested = _incomingKeys.PendingIndexRowCount >= MinIngestRows;
         using var indexBatch = isIngested ? _engine.CreateSortedBatch(InactiveFamily) : _engine.CreateBatch();
-        PutIndexRows(indexBatch, InactiveFamily, WriteSorter.Sort(_incomingIndexRows));
+        _incomingKeys.WriteIndexRows(indexBatch, InactiveFamily);
         _engine.Commit(indexBatch, sync: false);
         ResetIncomingRows();
     }
@@ -225,6 +222,5 @@ internal sealed partial class NodeStore
         _incomingRows?.Dispose();
         _incomingRows = null;
         _incomingRowBytes = 0;
-        _incomingIndexRows = [];
     }
 }

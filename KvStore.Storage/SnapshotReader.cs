@@ -16,7 +16,7 @@ internal sealed class SnapshotReader(
     private ArrayBufferWriter<byte> _rawBlock = new();
     private ReadOnlyMemory<byte> _unsentFragments; // The rest of a large block.
     private int _fragmentedBlockBytes;
-    private byte[]? _nextRawKey = [];
+    private byte[]? _nextRawKey = [ExpiryIndexRow.Marker + 1]; // The receiver derives the expiry index.
     private int _nextChunkNumber;
 
     /// <summary>

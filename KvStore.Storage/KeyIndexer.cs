@@ -1,0 +1,74 @@
+namespace KvStore.Storage;
+
+/// <summary>
+/// Derives the key counts and the expiry index from the rows of a state machine, which must be added in key order. It
+/// allocates no object per row, because it sees every key of a snapshot.
+/// </summary>
+internal sealed class KeyIndexer
+{
+    private readonly List<ExpiringKey> _expiringKeys = [];
+    private readonly ArrayBufferWriter<byte> _keyBytes = new();
+    private SpaceCounts _counts; // Outdated for the current space.
+    private int _space;
+    private KeyCounts _countsOfSpace;
+
+    /// <summary>The counts of all keys that have been added.</summary>
+    public SpaceCounts Counts => _counts.With(_space, _countsOfSpace);
+
+    /// <summary>The number of rows that the next <see cref="WriteIndexRows"/> will write.</summary>
+    public int PendingIndexRowCount => _expiringKeys.Count;
+
+    /// <summary>Adds a key or an element, in its stored form.</summary>
+    public void Add(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
+    {
+        if (ElementRow.IsElementKey(key))
+        {
+            return;
+        }
+
+        var space = StoredKey.GetSpace(key);
+        if (space != _space)
+        {
+            _counts = Counts;
+            _space = space;
+            _countsOfSpace = _counts[space];
+        }
+
+        var summary = KeySummary.OfStored(row);
+        _countsOfSpace = _countsOfSpace.Replace(KeySummary.Missing, summary);
+        if (summary.NextExpiryMs > 0)
+        {
+            _expiringKeys.Add(new ExpiringKey(summary.NextExpiryMs, space, _keyBytes.WrittenCount, key.Length));
+            _keyBytes.Write(key);
+        }
+    }
+
+    /// <summary>Writes the expiry index rows of the keys that were added since the last call, in key order.</summary>
+    public void WriteIndexRows(IStorageBatch batch, ColumnFamily family)
+    {
+        _expiringKeys.Sort();
+        foreach (var key in _expiringKeys)
+        {
+            var name = ExpiryIndexRow.CreateName(key.ExpiresAtMs, _keyBytes.WrittenSpan.Slice(key.Offset, key.Length));
+            batch.Put(family, ExpiryIndexRow.CreateKey(name), []);
+        }
+
+        _expiringKeys.Clear();
+        _keyBytes.ResetWrittenCount();
+    }
+
+    /// <summary>Sorts like the key's index row. Keys are added in order, so the offset stands for the key.</summary>
+    private readonly record struct ExpiringKey(long ExpiresAtMs, int Space, int Offset, int Length)
+        : IComparable<ExpiringKey>
+    {
+        public int CompareTo(ExpiringKey other)
+        {
+            if (Space != other.Space)
+            {
+                return Space.CompareTo(other.Space);
+            }
+
+            return ExpiresAtMs == other.ExpiresAtMs ? Offset - other.Offset : ExpiresAtMs.CompareTo(other.ExpiresAtMs);
+        }
+    }
+}

@@ -23,9 +23,6 @@ internal sealed class ClusterClient : IDisposable
     // Well above the leader's own limits: the write timeout for the configuration entry, plus 15 s for the transfer.
     private static readonly TimeSpan TransferTimeout = TimeSpan.FromMinutes(1);
 
-    // A node answers a change that takes longer with 503, so silence for this long means that it has failed.
-    private static readonly TimeSpan MembersTimeout = TimeSpan.FromSeconds(30);
-
     private static readonly JsonSerializerOptions JsonOptions = new()
     {
         PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
@@ -82,22 +79,22 @@ internal sealed class ClusterClient : IDisposable
         return builder.Build();
     }
 
-    /// <summary>Returns the first of the given addresses at which a node responds.</summary>
+    /// <summary>Returns the first of the given addresses at which a node responds, preferably a voter.</summary>
     public async Task<NodeResponse> FindNodeAsync(CancellationToken cancellationToken)
     {
-        var failures = new List<Probe>();
+        var probes = new List<Probe>();
         foreach (var address in _addresses)
         {
             var probe = await ProbeAsync(address, cancellationToken);
-            if (probe.Response is not null)
+            if (probe.Response is { IsVoter: true })
             {
                 return probe.Response;
             }
 
-            failures.Add(probe);
+            probes.Add(probe);
         }
 
-        throw NoNodeResponded(failures);
+        return probes.Find(probe => probe.Response is not null)?.Response ?? throw NoNodeResponded(probes);
     }
 
     /// <summary>Makes a node the preferred leader, and returns when it has become the leader.</summary>
@@ -166,7 +163,7 @@ internal sealed class ClusterClient : IDisposable
         CancellationToken cancellationToken)
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        deadline.CancelAfter(MembersTimeout);
+        deadline.CancelAfter(_timeout); // Repeating a change is safe, and the next attempt may find a new leader.
         try
         {
             using var request = new HttpRequestMessage(method, url);
@@ -193,7 +190,7 @@ internal sealed class ClusterClient : IDisposable
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
-            return new MembersResult(null, null, $"{url.Authority} did not respond.");
+            return new MembersResult(null, null, $"{url.Authority} was silent for {_timeout.TotalSeconds} s.");
         }
     }
 

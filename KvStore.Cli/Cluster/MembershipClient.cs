@@ -114,6 +114,7 @@ internal sealed class MembershipClient(
         null => $"{id} is not a voter yet.",
         { State: "catching-up", MatchIndex: > 0 } => string.Create(
             CultureInfo.InvariantCulture, $"{id} is catching up: {progress.LagEntries:N0} entries remain."),
+        { State: NodeStatus.UnreachableState } => $"The leader cannot reach {id}. {progress.Cause}",
         { Cause: { } cause } => cause,
         _ => $"{id} has caught up, and is being promoted.",
     };

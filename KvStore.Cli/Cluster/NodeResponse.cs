@@ -21,6 +21,9 @@ internal sealed record NodeResponse(Uri Address, ReplicationInfo Info)
         .. Peers.Select(peer => new MemberInfo(peer.Id, Url: null, MemberInfo.Voter)),
     ];
 
+    /// <summary>Whether the node is a voter. A removed node may still list itself, but it has no peers.</summary>
+    public bool IsVoter => FindMember(Info.Id)?.Role == MemberInfo.Voter && (IsLeader || Peers.Any());
+
     public MemberInfo? FindMember(string id) => Members.FirstOrDefault(member => member.Id == id);
 
     /// <summary>

@@ -114,6 +114,42 @@ public sealed class ClusterPageTests : IAsyncLifetime
         Assert.Empty(_browserErrors);
     }
 
+    [Fact]
+    public async Task An_open_page_follows_the_cluster_to_nine_members_and_down_to_one()
+    {
+        var page = await OpenPageAsync();
+        await _cluster.AddNodeAsync("kvstore-6");
+        await _cluster.AddNodeAsync("kvstore-7");
+        (await _cluster.AddMemberAsync(_cluster.Leader, "kvstore-8", _cluster.GetUrl("kvstore-8"))).AssertOk();
+        await _cluster.PostAdminAsync("/admin/replication/kvstore-8/pause"); // This keeps it a learner.
+        await _cluster.StartJoiningNodeAsync("kvstore-8", _cluster.Leader);
+
+        await Expect(GetNodeCard(page, "kvstore-8")).ToHaveAttributeAsync("data-state", "learner");
+        await Expect(GetSlider(page, "Write quorum")).ToHaveAttributeAsync("max", "7");
+        await WriteAndCheckLayoutAsync("3 of 7 followers acknowledged the write");
+
+        (await _cluster.PostAdminAsync("/config/quorum", new { quorum = 1 })).AssertOk();
+        foreach (var follower in _cluster.Followers)
+        {
+            (await _cluster.RemoveMemberAsync(_cluster.Leader, follower.Id)).AssertOk();
+        }
+
+        await Expect(page.GetByRole(AriaRole.Article)).ToHaveCountAsync(1);
+        await Expect(GetNodeCard(page, "leader")).ToHaveAttributeAsync("data-state", "leader");
+        await Expect(GetSlider(page, "Write quorum")).ToHaveCountAsync(0);
+        await WriteAndCheckLayoutAsync("the write waited for its disk alone");
+        Assert.Empty(_browserErrors);
+
+        async Task WriteAndCheckLayoutAsync(string summary)
+        {
+            await GetButton(page, "Write").ClickAsync();
+            await Expect(page.GetByText(summary)).ToBeVisibleAsync();
+            Assert.Empty((await page.RunAxe()).Violations.Select(violation => violation.Help));
+            Assert.True(await page.EvaluateAsync<bool>(
+                "[...document.querySelectorAll('html, .node')].every(e => e.scrollWidth <= e.clientWidth)"));
+        }
+    }
+
     private static ILocator GetButton(IPage page, string name) =>
         page.GetByRole(AriaRole.Button, new() { Name = name, Exact = true });
 

@@ -1,5 +1,6 @@
 using System.Net;
 using KvStore.Tests.Api;
+using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Cli;
 
@@ -44,6 +45,11 @@ public sealed class MemberCommandTests : IAsyncLifetime
         Assert.Equal(["follower1", "follower2"], members.Select(member => member.GetString("id")));
         Assert.Matches("leader responds at .* not a member.* removed", (await RunAsync("leader", "status")).Output);
         (await RunAsync("leader", "member remove leader")).AssertError(1, "not a member");
+
+        using var folder = new TemporaryFolder();
+        string[] save = ["snapshot", "save", Path.Combine(folder.Path, "snapshot"), "--node"];
+        var nodes = $"{_cluster.Leader.Url},{_cluster.GetUrl("follower1")}";
+        (await KvStoreCli.RunAsync([.. save, nodes], new() { ["CLUSTER_SECRET"] = Secret })).AssertSuccess();
 
         (await RunAsync("leader", $"member add leader {_cluster.Leader.Url} --wait")).AssertSuccess();
     }

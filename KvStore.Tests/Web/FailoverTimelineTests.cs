@@ -100,6 +100,15 @@ public sealed class FailoverTimelineTests
         Assert.False(_timeline.IsInProgress);
     }
 
+    [Fact]
+    public void The_removal_of_the_last_follower_is_no_failover()
+    {
+        Observe(Leader(1, 7), Follower("a", 1, 7));
+        Observe(Leader(1, 7), Follower(null, 1, 9) with { Nodes = [] });
+
+        Assert.Empty(Titles);
+    }
+
     private static ReplicationInfo Follower(string? leader, long term, long lastIndex) =>
         StubNodes.CreateStatus("follower", leader, term, lastIndex);
 

@@ -89,8 +89,11 @@ public sealed class FailoverTimeline
     private void DetectLeaderLoss(ClusterView view, NodeView leader)
     {
         var term = leader.Status!.Term;
+
+        // A node without peers has been removed, which the leader's latest poll may not show yet.
         var leaderless = view.Nodes
-            .Where(node => node.Name != leader.Name && node is { IsLearner: false, Status: { Leader: null } })
+            .Where(node => node.Name != leader.Name && !node.IsLearner)
+            .Where(node => node.Status is { Leader: null, Nodes: not [] })
             .Select(node => $"`{node.Name}`")
             .ToList();
         var hasNewerTerm = view.Nodes.Any(node => node.Status?.Term > term);

@@ -14,8 +14,8 @@ internal sealed class WriteReadProbe(
 {
     private readonly ConcurrentDictionary<(NodeView Node, ReadConsistency Consistency), ProbeRead> _reads = [];
 
-    /// <summary>The nodes that the probe reads from.</summary>
-    public IReadOnlyList<NodeView> Nodes => view.Nodes;
+    /// <summary>The nodes that the probe reads from. Learners serve no reads.</summary>
+    public IReadOnlyList<NodeView> Nodes { get; } = [.. view.Nodes.Where(node => !node.IsLearner)];
 
     /// <summary>Whether the write has yet to complete.</summary>
     public bool IsWriting { get; private set; } = value is not null;

@@ -4,24 +4,35 @@
 //
 // To override a setting:
 //   dotnet run --project KvStore.AppHost -- --Parameters:write-quorum=2 --Parameters:max-delay-ms=50
+// To run a single node, or any other number, with the same data:
+//   dotnet run --project KvStore.AppHost -- --Followers=0
 // To generate the Docker Compose file:
 //   dotnet run --project KvStore.AppHost -- --operation publish --step publish --output-path OUT
+
+using Microsoft.Extensions.Configuration;
 
 var builder = DistributedApplication.CreateBuilder(
     new DistributedApplicationOptions { Args = args, EnableResourceLogging = true });
 
 // A project added here with .WithReference(kvstore) can get a Redis client with builder.AddRedisClient("kvstore").
 var redisPassword = builder.AddSetting("redis-password", "", isSecret: true);
+var followers = builder.Configuration.GetValue("Followers", 5);
 var kvstore = builder.AddKvStore("kvstore", redisPassword, prefix: "")
-    .WithEnvironment("WRITE_QUORUM", builder.AddSetting("write-quorum", 3))
+    .WithFollowers(followers)
+    .WithEnvironment("WRITE_QUORUM", builder.AddSetting("write-quorum", followers == 0 ? "" : Math.Min(3, followers)))
     .WithEnvironment("MIN_DELAY_MS", builder.AddSetting("min-delay-ms", 0))
     .WithEnvironment("MAX_DELAY_MS", builder.AddSetting("max-delay-ms", 1000))
     .WithEnvironment("WRITE_TIMEOUT_MS", builder.AddSetting("write-timeout-ms", 5000))
     .WithEnvironment("ALLOW_FLUSH", builder.AddSetting("allow-flush", "false"))
     .WithBackup(builder.AddSetting("backup-url", ""))
-    .WithDataVolume(builder.Configuration["Data:Path"] ?? "data")
     .WithoutHttpsCertificate() // The examples in docs/ use plaintext connections, which work on every machine.
     .WithFixedPorts(primaryPorts: (Http: 8090, Redis: 6390), firstNodePorts: (Http: 8000, Redis: 6380), pagePort: 8010);
+
+// Containers keep their data in volumes instead.
+if (builder.ExecutionContext.IsRunMode)
+{
+    kvstore.WithDataBindMount(builder.Configuration["Data:Path"] ?? "data");
+}
 
 builder.AddComposePublisher(kvstore);
 builder.Build().Run();

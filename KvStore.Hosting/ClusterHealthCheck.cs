@@ -25,8 +25,9 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
         var status = await ClusterClient.GetStatusAsync(cluster, cancellationToken);
         if (status.Leader is not { Problem: null })
         {
-            var reporter = status.Leader ?? status.ReachableNodes.FirstOrDefault(node => node.Problem is not null);
-            return HealthCheckResult.Unhealthy($"{status}. {reporter?.Problem}".TrimEnd());
+            var reporter = status.Leader ?? status.ReachableMembers.FirstOrDefault(node => node.Problem is not null);
+            var details = new[] { $"{status}.", reporter?.Problem, DescribeMissingMembers(status) };
+            return HealthCheckResult.Unhealthy(string.Join(' ', details.OfType<string>()));
         }
 
         try
@@ -45,6 +46,18 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
         {
             return HealthCheckResult.Unhealthy($"{status}. The primary endpoint does not accept writes: {e.Message}");
         }
+    }
+
+    private string? DescribeMissingMembers(ClusterStatus status)
+    {
+        var missing = status.Members.Select(member => member.Id)
+            .Except(status.ReachableNodes.Select(node => node.Id))
+            .Except(cluster.AllNodes.Select(node => node.Id))
+            .ToList();
+        return missing.Count == 0
+            ? null
+            : $"The AppHost does not start these members, and they do not answer: {string.Join(", ", missing)}. "
+                + "Start them as before, by hand or with a larger count in WithFollowers.";
     }
 
     private async Task ProbeAsync(CancellationToken cancellationToken)

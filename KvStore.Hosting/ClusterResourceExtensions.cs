@@ -1,4 +1,3 @@
-using System.Reflection;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using Microsoft.Extensions.DependencyInjection;
@@ -17,52 +16,54 @@ internal static class ClusterResourceExtensions
     /// <summary>Where the nodes' containers mount the volume that they share for backups.</summary>
     public const string ContainerBackupDirectory = "/backups";
 
+    /// <summary>Where a node's container mounts the volume that contains its data directory.</summary>
+    public const string ContainerDataDirectory = "/data";
+
     private const string ContainerSecretDirectory = "/secret";
-    private const string ContainerDataDirectory = "/data";
     private const int ContainerHttpPort = 8080;
     private const int ContainerRedisPort = 6379;
     private const int ContainerPrimaryHttpPort = 8090;
     private const int ContainerPrimaryRedisPort = 6390;
     private const int ContainerPagePort = 8010;
 
-    private static readonly Lazy<string> ProgramsDirectory = new(FindProgramsDirectory);
-
-    /// <summary>Adds a node, which inherits the cluster resource's arguments and environment variables.</summary>
-    public static void AddNode(this IResourceBuilder<KvStoreResource> cluster, string id)
+    /// <summary>Adds, removes and updates nodes to match the number of followers and the data's location.</summary>
+    internal static IResourceBuilder<KvStoreResource> UpdateNodes(this IResourceBuilder<KvStoreResource> cluster)
     {
-        var isPublishMode = cluster.ApplicationBuilder.ExecutionContext.IsPublishMode;
-        var node = new KvStoreNodeResource(id, cluster.Resource, ProgramsDirectory.Value);
-        cluster.Resource.MutableNodes.Add(node);
-        cluster.AddProgram(node, "KvStore.Node", ContainerHttpPort, dockerfileStage: "node")
-            .WithRedisEndpoint(ContainerRedisPort)
-            .WithIconName("Database")
-            .WithHealthCheck(GetHealthCheckName(node))
-            .WithNodeCommands()
-            .WithArgs(context => AddClusterArgumentsAsync(cluster.Resource, context))
-            .WithEnvironment(context => AddNodeEnvironmentAsync(node, isPublishMode, context))
-            .PublishAsDockerFile(container => container.WithVolume($"{node.Name}-data", ContainerDataDirectory));
-        if (cluster.Resource.HasBackupVolume)
+        var builder = cluster.ApplicationBuilder;
+        var nodes = cluster.Resource.AllNodes;
+        var storedCount = builder.ExecutionContext.IsRunMode ? CountStoredNodes(cluster.Resource) : 0;
+        var count = Math.Max(cluster.Resource.FollowerCount + 1, storedCount);
+        while (nodes.Count > count)
         {
-            cluster.MountBackupVolume(node);
+            // The lookup is by name because in publish mode a container resource has replaced the node.
+            builder.Resources.Remove(builder.Resources.Single(resource => resource.Name == nodes[^1].Name));
+            nodes.RemoveAt(nodes.Count - 1);
         }
-    }
 
-    /// <summary>Mounts one volume in the containers of all nodes, because any of them can become the leader.</summary>
-    public static IResourceBuilder<KvStoreResource> WithBackupVolume(this IResourceBuilder<KvStoreResource> cluster)
-    {
-        if (!cluster.Resource.HasBackupVolume)
+        while (nodes.Count < count)
         {
-            cluster.Resource.HasBackupVolume = true;
-            cluster.Resource.MutableNodes.ForEach(cluster.MountBackupVolume);
+            cluster.AddNode(KvStoreNodeResource.GetId(nodes.Count));
+        }
+
+        if (builder.ExecutionContext.IsPublishMode)
+        {
+            nodes.ForEach(UpdateMounts);
         }
 
         return cluster;
     }
 
-    /// <summary>Adds the primary endpoint, which is the node's program running as a proxy.</summary>
-    public static void AddPrimary(this IResourceBuilder<KvStoreResource> cluster)
+    /// <summary>Mounts one volume in the containers of all nodes, because any of them can become the leader.</summary>
+    internal static IResourceBuilder<KvStoreResource> WithBackupVolume(this IResourceBuilder<KvStoreResource> cluster)
     {
-        var primary = new KvStorePrimaryResource(cluster.Resource, ProgramsDirectory.Value);
+        cluster.Resource.HasBackupVolume = true;
+        return cluster.UpdateNodes();
+    }
+
+    /// <summary>Adds the primary endpoint, which is the node's program running as a proxy.</summary>
+    internal static void AddPrimary(this IResourceBuilder<KvStoreResource> cluster)
+    {
+        var primary = new KvStorePrimaryResource(cluster.Resource, Programs.Directory);
         cluster.Resource.Primary = primary;
         cluster.AddProgram(primary, "KvStore.Node", ContainerPrimaryHttpPort, dockerfileStage: "node")
             .WithArgs("proxy")
@@ -75,7 +76,7 @@ internal static class ClusterResourceExtensions
     /// Enables TLS on the Redis endpoints in run mode if the developer certificate is trusted or the cluster has its
     /// own certificate. Aspire's Redis integration behaves the same way.
     /// </summary>
-    public static IResourceBuilder<KvStoreResource> WithRedisTls(this IResourceBuilder<KvStoreResource> cluster)
+    internal static IResourceBuilder<KvStoreResource> WithRedisTls(this IResourceBuilder<KvStoreResource> cluster)
     {
         if (cluster.ApplicationBuilder.ExecutionContext.IsPublishMode)
         {
@@ -84,7 +85,7 @@ internal static class ClusterResourceExtensions
 
         return cluster.SubscribeHttpsEndpointsUpdate(_ =>
         {
-            foreach (var program in cluster.Resource.Nodes.Append<ExecutableResource>(cluster.Resource.Primary))
+            foreach (var program in cluster.Resource.AllNodes.Append<ExecutableResource>(cluster.Resource.Primary))
             {
                 EnableRedisTls(cluster.Resource, cluster.ApplicationBuilder.CreateResourceBuilder(program));
             }
@@ -92,14 +93,14 @@ internal static class ClusterResourceExtensions
     }
 
     /// <summary>Adds the cluster page.</summary>
-    public static void AddPage(this IResourceBuilder<KvStoreResource> cluster)
+    internal static void AddPage(this IResourceBuilder<KvStoreResource> cluster)
     {
         var builder = cluster.ApplicationBuilder;
         var dashboardUrl = builder.ExecutionContext.IsPublishMode
             ? null
             : builder.Configuration["ASPNETCORE_URLS"]?.Split(';')[0];
         var token = builder.AddGeneratedSecret($"{cluster.Resource.Prefix}web-token");
-        var page = new KvStorePageResource(cluster.Resource, token, ProgramsDirectory.Value);
+        var page = new KvStorePageResource(cluster.Resource, token, Programs.Directory);
         cluster.Resource.Page = page;
         cluster.AddProgram(page, "KvStore.Web", ContainerPagePort, dockerfileStage: "web")
             .WithIconName("WindowDatabase")
@@ -114,7 +115,7 @@ internal static class ClusterResourceExtensions
     /// <summary>
     /// Adds a secret parameter. Unless it is configured, it is generated on the first run and saved in user secrets.
     /// </summary>
-    public static ParameterResource AddGeneratedSecret(this IDistributedApplicationBuilder builder, string name)
+    internal static ParameterResource AddGeneratedSecret(this IDistributedApplicationBuilder builder, string name)
     {
         var generator = new GenerateParameterDefault { MinLength = 32, Special = false };
         return builder.AddParameter(name, generator, secret: true, persist: true).Resource;
@@ -124,13 +125,13 @@ internal static class ClusterResourceExtensions
     /// Registers the health checks of the cluster and its nodes. The nodes are enumerated only once the application is
     /// built, because <c>WithFollowers</c> can still change them.
     /// </summary>
-    public static void AddHealthChecks(this KvStoreResource cluster, IServiceCollection services)
+    internal static void AddHealthChecks(this KvStoreResource cluster, IServiceCollection services)
     {
         services.AddHealthChecks();
         services.Configure<HealthCheckServiceOptions>(options =>
         {
             options.Registrations.Add(CreateRegistration(cluster, new ClusterHealthCheck(cluster)));
-            foreach (var node in cluster.Nodes)
+            foreach (var node in cluster.AllNodes)
             {
                 options.Registrations.Add(CreateRegistration(node, new NodeHealthCheck(node)));
             }
@@ -138,10 +139,30 @@ internal static class ClusterResourceExtensions
     }
 
     /// <summary>Returns the name under which a resource's health check is registered.</summary>
-    public static string GetHealthCheckName(IResource resource) => $"{resource.Name}_check";
+    internal static string GetHealthCheckName(IResource resource) => $"{resource.Name}_check";
 
     private static HealthCheckRegistration CreateRegistration(IResource resource, IHealthCheck check) =>
         new(GetHealthCheckName(resource), check, failureStatus: null, tags: null);
+
+    // Returns the length of the shortest list of nodes that includes every node with a data directory.
+    private static int CountStoredNodes(KvStoreResource cluster) =>
+        Enumerable.Range(1, KvStoreResource.MaxFollowers + 1).LastOrDefault(count =>
+            Directory.Exists(Path.Combine(cluster.DataPath, KvStoreNodeResource.GetId(count - 1))));
+
+    // A node inherits the cluster resource's arguments and environment variables.
+    private static void AddNode(this IResourceBuilder<KvStoreResource> cluster, string id)
+    {
+        var isPublishMode = cluster.ApplicationBuilder.ExecutionContext.IsPublishMode;
+        var node = new KvStoreNodeResource(id, cluster.Resource, Programs.Directory);
+        cluster.Resource.AllNodes.Add(node);
+        cluster.AddProgram(node, "KvStore.Node", ContainerHttpPort, dockerfileStage: "node")
+            .WithRedisEndpoint(ContainerRedisPort)
+            .WithIconName("Database")
+            .WithHealthCheck(GetHealthCheckName(node))
+            .WithNodeCommands()
+            .WithArgs(context => AddClusterArgumentsAsync(cluster.Resource, context))
+            .WithEnvironment(context => AddNodeEnvironmentAsync(node, isPublishMode, context));
+    }
 
     // Adds an executable with the configuration that all of a cluster's programs have in common.
     private static IResourceBuilder<T> AddProgram<T>(
@@ -172,7 +193,7 @@ internal static class ClusterResourceExtensions
         void AddCommonEnvironment(EnvironmentCallbackContext context)
         {
             var variables = context.EnvironmentVariables;
-            variables["NODES"] = cluster.Resource.NodesExpression;
+            AddNodeAddresses(cluster.Resource, isPublishMode, variables);
             variables["CLUSTER_SECRET"] = cluster.Resource.SecretParameter;
             variables["OTEL_DOTNET_EXPERIMENTAL_OTLP_RETRY"] = "in_memory"; // The dashboard may start later.
             var port = new EndpointReference(program, "http").Property(EndpointProperty.TargetPort);
@@ -187,9 +208,44 @@ internal static class ClusterResourceExtensions
         }
     }
 
-    private static void MountBackupVolume(this IResourceBuilder<KvStoreResource> cluster, KvStoreNodeResource node) =>
-        cluster.ApplicationBuilder.CreateResourceBuilder(node).PublishAsDockerFile(container =>
-            container.WithVolume($"{cluster.Resource.Prefix}backups", ContainerBackupDirectory));
+    private static void AddNodeAddresses(
+        KvStoreResource cluster, bool isPublishMode, Dictionary<string, object> variables)
+    {
+        var list = new ReferenceExpressionBuilder();
+        foreach (var (index, node) in cluster.AllNodes.Index())
+        {
+            list.AppendLiteral(index == 0 ? $"{node.Id}=" : $",{node.Id}=");
+            if (isPublishMode)
+            {
+                list.Append($"{node.HttpEndpoint.Property(EndpointProperty.Url)}");
+            }
+            else
+            {
+                list.AppendLiteral(node.PeerUrl);
+                variables[$"services__{node.Id}__http__0"] = node.HttpEndpoint;
+            }
+        }
+
+        variables["NODES"] = list.Build();
+    }
+
+    // The container that replaces a node in publish mode shares the node's annotations.
+    private static void UpdateMounts(KvStoreNodeResource node)
+    {
+        var oldMounts = node.Annotations.OfType<ContainerMountAnnotation>()
+            .Where(mount => mount.Target is ContainerDataDirectory or ContainerBackupDirectory);
+        foreach (var mount in oldMounts.ToList())
+        {
+            node.Annotations.Remove(mount);
+        }
+
+        node.Annotations.Add(node.Cluster.CreateDataMount(node));
+        if (node.Cluster.HasBackupVolume)
+        {
+            node.Annotations.Add(new ContainerMountAnnotation(
+                $"{node.Cluster.Prefix}backups", ContainerBackupDirectory, ContainerMountType.Volume, false));
+        }
+    }
 
     private static IResourceBuilder<T> WithRedisEndpoint<T>(this IResourceBuilder<T> program, int containerPort)
         where T : ExecutableResource =>
@@ -213,11 +269,11 @@ internal static class ClusterResourceExtensions
     {
         var variables = context.EnvironmentVariables;
         variables["NODE_ID"] = node.Id;
-        variables["DATA_DIR"] = isPublishMode
-            ? $"{ContainerDataDirectory}/{node.Id}"
-            : Path.Combine(node.Cluster.DataPath, node.Id);
+        variables["DATA_DIR"] = isPublishMode ? $"{ContainerDataDirectory}/{node.Id}" : node.DataPath;
         variables["PUBLIC_URL"] = node.HttpEndpoint;
-        variables["REDIS_PASSWORD"] = node.Cluster.PasswordParameter;
+
+        // The empty value overrides a variable that the node would inherit from the AppHost's environment.
+        variables["REDIS_PASSWORD"] = (object?)node.Cluster.PasswordParameter ?? "";
         foreach (var annotation in node.Cluster.Annotations.OfType<EnvironmentCallbackAnnotation>())
         {
             await annotation.Callback(context);
@@ -267,17 +323,5 @@ internal static class ClusterResourceExtensions
         };
         await services.GetRequiredService<ResourceNotificationService>()
             .PublishUpdateAsync(cluster, state => state with { Urls = [url] });
-    }
-
-    // KvStore.Hosting.targets records the directory in the AppHost's assembly metadata at build time.
-    private static string FindProgramsDirectory()
-    {
-        var directory = AppDomain.CurrentDomain.GetAssemblies()
-            .SelectMany(assembly => assembly.GetCustomAttributes<AssemblyMetadataAttribute>())
-            .FirstOrDefault(metadata => metadata.Key == "KvStorePrograms")?.Value;
-        return Directory.Exists(directory)
-            ? directory
-            : throw new DistributedApplicationException(
-                $"KvStore.Hosting has no binaries for this platform: the directory '{directory}' does not exist.");
     }
 }

@@ -1,21 +1,54 @@
 namespace KvStore.Hosting;
 
 /// <summary>The status of a cluster at one moment, as reported by its reachable nodes.</summary>
-/// <param name="NodeCount">The number of nodes in the cluster, reachable or not.</param>
-/// <param name="ReachableNodes">The status of each node that responded.</param>
-internal sealed record ClusterStatus(int NodeCount, IReadOnlyList<NodeStatus> ReachableNodes)
+/// <param name="Members">The members, reachable or not. The list is empty until a node has reported them.</param>
+/// <param name="ReachableNodes">The status of each node that responded, whether it is a member or not.</param>
+internal sealed record ClusterStatus(
+    IReadOnlyList<NodeStatus.Member> Members, IReadOnlyList<NodeStatus> ReachableNodes)
 {
     /// <summary>
     /// The leader with the highest term, or null if there is none. An isolated leader of an older term is ignored.
     /// </summary>
     public NodeStatus? Leader => ReachableNodes.Where(node => node.Role == "leader").MaxBy(node => node.Term);
 
+    /// <summary>The status of each member that responded.</summary>
+    public IEnumerable<NodeStatus> ReachableMembers => ReachableNodes.Where(node => !IsNonMember(node.Id));
+
+    /// <summary>Combines the nodes' responses.</summary>
+    /// <param name="responses">Each node's status, or null for a node that is unreachable.</param>
+    /// <param name="knownMembers">The members as of the previous poll. They remain while there is no leader.</param>
+    public static ClusterStatus Create(
+        IEnumerable<NodeStatus?> responses, IReadOnlyList<NodeStatus.Member> knownMembers)
+    {
+        var status = new ClusterStatus(knownMembers, [.. responses.OfType<NodeStatus>()]);
+
+        // A follower's list can be out of date, so it is used only for want of any other.
+        var source = status.Leader;
+        if (knownMembers.Count == 0)
+        {
+            source ??= status.ReachableNodes.Where(node => node.ClusterId is not null).MaxBy(node => node.Term);
+        }
+
+        return status with { Members = source?.Members ?? knownMembers };
+    }
+
+    /// <summary>Returns whether the members are known and the node is not one of them.</summary>
+    public bool IsNonMember(string id) => Members.Count > 0 && Members.All(member => member.Id != id);
+
+    /// <summary>Returns whether a node responded, has data and is not a member.</summary>
+    public bool IsRemoved(string id) => IsNonMember(id) && FindNode(id)?.ClusterId is not null;
+
+    /// <summary>Returns a node's status, or null if it did not respond.</summary>
+    public NodeStatus? FindNode(string id) => ReachableNodes.FirstOrDefault(node => node.Id == id);
+
     /// <summary>Returns a summary such as "Leader: follower2, term 3; 5 of 6 nodes up".</summary>
     public override string ToString()
     {
         var leadership = Leader is { } leader ? $"Leader: {leader.Id}, term {leader.Term}" : "No leader";
-        var summary = $"{leadership}; {ReachableNodes.Count} of {NodeCount} nodes up";
-        var alarms = ReachableNodes.SelectMany(node => node.Alarms ?? []).Select(alarm => alarm.Kind).ToHashSet();
+        var summary = Members.Count == 0
+            ? leadership
+            : $"{leadership}; {ReachableMembers.Count()} of {Members.Count} nodes up";
+        var alarms = ReachableMembers.SelectMany(node => node.Alarms ?? []).Select(alarm => alarm.Kind).ToHashSet();
         return alarms.Count == 0 ? summary : $"{summary}; alarms: {string.Join(", ", alarms)}";
     }
 }

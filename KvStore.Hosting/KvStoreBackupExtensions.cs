@@ -18,6 +18,7 @@ public static class KvStoreBackupExtensions
     /// For S3, the nodes read the standard <c>AWS_*</c> variables. Set them on the cluster with <c>WithEnvironment</c>.
     /// </remarks>
     /// <exception cref="ArgumentException"><paramref name="url"/> is empty.</exception>
+    [AspireExportIgnore(Reason = "Other languages call the overload that takes a string or a parameter.")]
     public static IResourceBuilder<KvStoreResource> WithBackup(
         this IResourceBuilder<KvStoreResource> cluster, string url)
     {
@@ -34,6 +35,7 @@ public static class KvStoreBackupExtensions
     /// A parameter whose value is <c>s3://bucket/prefix</c>, a directory relative to the AppHost's directory, or empty
     /// for no backups. In a published cluster, <c>/backups</c> is a volume that all nodes share.
     /// </param>
+    [AspireExportIgnore(Reason = "Other languages call the overload that takes a string or a parameter.")]
     public static IResourceBuilder<KvStoreResource> WithBackup(
         this IResourceBuilder<KvStoreResource> cluster, IResourceBuilder<ParameterResource> url)
     {
@@ -48,6 +50,22 @@ public static class KvStoreBackupExtensions
             context.EnvironmentVariables[UrlSetting] = string.IsNullOrWhiteSpace(value) ? "" : Resolve(cluster, value);
         });
     }
+
+    /// <summary>Enables scheduled snapshots and continuous archiving of the log, for point-in-time restore.</summary>
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="url">
+    /// <c>s3://bucket/prefix</c>, a directory relative to the AppHost's directory, or a parameter with either.
+    /// </param>
+    [AspireExport("withBackup")]
+    internal static IResourceBuilder<KvStoreResource> WithBackupUrlOrParameter(
+        this IResourceBuilder<KvStoreResource> cluster,
+        [AspireUnion(typeof(string), typeof(IResourceBuilder<ParameterResource>))] object url) =>
+        url switch
+        {
+            string text => cluster.WithBackup(text),
+            IResourceBuilder<ParameterResource> parameter => cluster.WithBackup(parameter),
+            _ => throw new ArgumentException("The backup location must be a string or a parameter.", nameof(url)),
+        };
 
     // A mistyped URL such as s3:/bucket is not a path: it reaches the nodes, which explain the mistake.
     private static bool IsPath(string url) => Path.IsPathRooted(url) || !url.Contains(':', StringComparison.Ordinal);

@@ -9,9 +9,6 @@ namespace Aspire.Hosting;
 public static class KvStoreBuilderExtensions
 {
     private const int DefaultFollowers = 5;
-    private const int MaxFollowers = 8;
-
-    private static readonly TimeSpan StatusPollInterval = TimeSpan.FromSeconds(3);
 
     /// <summary>Adds a cluster with a leader, five followers, the primary endpoint and the cluster page.</summary>
     /// <param name="builder">The application builder.</param>
@@ -19,6 +16,7 @@ public static class KvStoreBuilderExtensions
     /// <param name="password">The password for Redis and HTTP clients. If null, one is generated.</param>
     /// <param name="prefix">The prefix of the child resources' names. The default is <c>{name}-</c>.</param>
     /// <remarks>Resources that wait for the cluster start once it has accepted a write.</remarks>
+    [AspireExport]
     public static IResourceBuilder<KvStoreResource> AddKvStore(
         this IDistributedApplicationBuilder builder,
         [ResourceName] string name,
@@ -29,6 +27,7 @@ public static class KvStoreBuilderExtensions
         var resource = new KvStoreResource(name, prefix)
         {
             PasswordParameter = password?.Resource ?? builder.AddGeneratedSecret($"{name}-password"),
+            IsPasswordGenerated = password is null,
             SecretParameter = builder.AddGeneratedSecret($"{prefix}cluster-secret"),
         };
         var initialState = new CustomResourceSnapshot
@@ -43,11 +42,22 @@ public static class KvStoreBuilderExtensions
             .WithHealthCheck(ClusterResourceExtensions.GetHealthCheckName(resource))
             .WithLag(0, 0)
             .OnInitializeResource(InitializeAsync)
+            .WithClusterCommands()
             .WithRedisTls()
             .WithFollowers(DefaultFollowers);
         cluster.AddPrimary();
         cluster.AddPage();
         resource.AddHealthChecks(builder.Services);
+        if (builder.ExecutionContext.IsRunMode)
+        {
+            // AddHostedService would register only the first cluster's services.
+            builder.Services.AddSingleton<IHostedService>(services => new ClusterMonitor(resource, services));
+            builder.Services.AddSingleton<IHostedService>(services => new ClusterResizer(resource, services));
+        }
+        else
+        {
+            cluster.RejectKubernetesPublisher();
+        }
 
         // Validated at startup, because WithWriteQuorum and WithFollowers can be called in either order.
         builder.Eventing.Subscribe<BeforeStartEvent>((_, _) =>
@@ -60,28 +70,22 @@ public static class KvStoreBuilderExtensions
 
     /// <summary>Sets the number of followers.</summary>
     /// <param name="cluster">The cluster.</param>
-    /// <param name="count">The number of nodes in addition to the leader, from 1 to 8.</param>
+    /// <param name="count">
+    /// The number of nodes in addition to the leader, from 0 to 8. With 0, a single node runs without replication.
+    /// </param>
+    /// <remarks>
+    /// If persisted data has another number of nodes, the AppHost adds or removes members once the cluster is up. The
+    /// members of a published cluster are changed with <c>kvstore member</c>.
+    /// </remarks>
     /// <exception cref="ArgumentOutOfRangeException"><paramref name="count"/> is out of range.</exception>
+    [AspireExport]
     public static IResourceBuilder<KvStoreResource> WithFollowers(
         this IResourceBuilder<KvStoreResource> cluster, int count)
     {
-        ArgumentOutOfRangeException.ThrowIfLessThan(count, 1);
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(count, MaxFollowers);
-        var nodes = cluster.Resource.MutableNodes;
-        var resources = cluster.ApplicationBuilder.Resources;
-        while (nodes.Count > count + 1)
-        {
-            // The lookup is by name because in publish mode a container resource has replaced the node.
-            resources.Remove(resources.Single(resource => resource.Name == nodes[^1].Name));
-            nodes.RemoveAt(nodes.Count - 1);
-        }
-
-        while (nodes.Count < count + 1)
-        {
-            cluster.AddNode(nodes.Count == 0 ? "leader" : $"follower{nodes.Count}");
-        }
-
-        return cluster.WithClusterCommands();
+        ArgumentOutOfRangeException.ThrowIfNegative(count);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(count, KvStoreResource.MaxFollowers);
+        cluster.Resource.FollowerCount = count;
+        return cluster.UpdateNodes();
     }
 
     /// <summary>
@@ -91,6 +95,7 @@ public static class KvStoreBuilderExtensions
     /// <param name="cluster">The cluster.</param>
     /// <param name="followers">The write quorum, from 1 to the number of followers.</param>
     /// <exception cref="ArgumentOutOfRangeException"><paramref name="followers"/> is less than 1.</exception>
+    [AspireExport]
     public static IResourceBuilder<KvStoreResource> WithWriteQuorum(
         this IResourceBuilder<KvStoreResource> cluster, int followers)
     {
@@ -105,24 +110,38 @@ public static class KvStoreBuilderExtensions
     /// <param name="cluster">The cluster.</param>
     /// <param name="minMs">The minimum delay, in milliseconds.</param>
     /// <param name="maxMs">The maximum delay, in milliseconds.</param>
+    [AspireExport]
     public static IResourceBuilder<KvStoreResource> WithLag(
         this IResourceBuilder<KvStoreResource> cluster, int minMs, int maxMs) =>
         cluster.WithIntegerSetting("MIN_DELAY_MS", minMs).WithIntegerSetting("MAX_DELAY_MS", maxMs);
 
-    /// <summary>Persists the data between runs. A published cluster always does, in one volume per node.</summary>
+    /// <summary>Sets the port of the primary endpoint for Redis clients, which the connection string names.</summary>
     /// <param name="cluster">The cluster.</param>
-    /// <param name="path">
-    /// The data directory, relative to the AppHost's directory. The default is in the user's local application data.
-    /// </param>
-    public static IResourceBuilder<KvStoreResource> WithDataVolume(
-        this IResourceBuilder<KvStoreResource> cluster, string? path = null)
+    /// <param name="port">The port on the host. If null, a free port is chosen at each start.</param>
+    [AspireExport]
+    public static IResourceBuilder<KvStoreResource> WithHostPort(
+        this IResourceBuilder<KvStoreResource> cluster, int? port)
     {
-        var applicationData = Environment.GetFolderPath(
-            Environment.SpecialFolder.LocalApplicationData, Environment.SpecialFolderOption.Create);
-        cluster.Resource.IsDataTemporary = false;
-        cluster.Resource.DataPath = path is null
-            ? Path.Combine(applicationData, "kvstore", VolumeNameGenerator.Generate(cluster, "data"))
-            : Path.GetFullPath(path, cluster.ApplicationBuilder.AppHostDirectory);
+        cluster.Resource.PrimaryEndpoint.EndpointAnnotation.Port = port;
+        return cluster;
+    }
+
+    /// <summary>Sets the password for Redis and HTTP clients.</summary>
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="password">The parameter with the password. If null, clients need no password.</param>
+    [AspireExport]
+    public static IResourceBuilder<KvStoreResource> WithPassword(
+        this IResourceBuilder<KvStoreResource> cluster, IResourceBuilder<ParameterResource>? password)
+    {
+        var resource = cluster.Resource;
+        if (resource.IsPasswordGenerated && resource.PasswordParameter != password?.Resource)
+        {
+            // Otherwise the dashboard would list, and a deployment would ask for, a password that nothing uses.
+            cluster.ApplicationBuilder.Resources.Remove(resource.PasswordParameter!);
+            resource.IsPasswordGenerated = false;
+        }
+
+        resource.PasswordParameter = password?.Resource;
         return cluster;
     }
 
@@ -132,12 +151,11 @@ public static class KvStoreBuilderExtensions
 
     private static void ValidateWriteQuorum(KvStoreResource cluster)
     {
-        var followers = cluster.Nodes.Count - 1;
-        if (cluster.WriteQuorum > followers)
+        if (cluster.WriteQuorum > cluster.FollowerCount)
         {
             throw new DistributedApplicationException(
                 $"WithWriteQuorum({cluster.WriteQuorum}) exceeds the number of followers in '{cluster.Name}', "
-                + $"which is {followers}.");
+                + $"which is {cluster.FollowerCount}.");
         }
     }
 
@@ -154,31 +172,10 @@ public static class KvStoreBuilderExtensions
             StartTimeStamp = DateTime.UtcNow,
         });
 
-        var lifetime = initialize.Services.GetRequiredService<IHostApplicationLifetime>();
-        _ = PublishStatusAsync(cluster, initialize.Notifications, lifetime.ApplicationStopping);
         if (cluster.IsDataTemporary)
         {
+            var lifetime = initialize.Services.GetRequiredService<IHostApplicationLifetime>();
             lifetime.ApplicationStopped.Register(() => DeleteTemporaryData(cluster.DataPath));
-        }
-    }
-
-    // Keeps the dashboard's Source column up to date until the application stops. Aspire checks a healthy resource only
-    // every 30 s, which is too slow to follow a leader change.
-    private static async Task PublishStatusAsync(
-        KvStoreResource cluster, ResourceNotificationService notifications, CancellationToken stoppingToken)
-    {
-        var publishedSummary = "";
-        while (true)
-        {
-            var summary = (await ClusterClient.GetStatusAsync(cluster, stoppingToken)).ToString();
-            if (summary != publishedSummary)
-            {
-                publishedSummary = summary;
-                var source = new ResourcePropertySnapshot(CustomResourceKnownProperties.Source, summary);
-                await notifications.PublishUpdateAsync(cluster, state => state with { Properties = [source] });
-            }
-
-            await Task.Delay(StatusPollInterval, stoppingToken);
         }
     }
 

@@ -1,6 +1,7 @@
 namespace Aspire.Hosting.ApplicationModel;
 
 /// <summary>The cluster page, a web application that displays the live state of a KvStore cluster.</summary>
+[AspireExport(ExposeProperties = true)]
 public sealed class KvStorePageResource : ExecutableResource
 {
     internal KvStorePageResource(KvStoreResource cluster, ParameterResource token, string workingDirectory)

@@ -4,6 +4,7 @@ namespace Aspire.Hosting.ApplicationModel;
 /// The primary endpoint of a KvStore cluster: a stateless proxy that relays Redis connections and HTTP requests to
 /// whichever node is the leader.
 /// </summary>
+[AspireExport(ExposeProperties = true)]
 public sealed class KvStorePrimaryResource : ExecutableResource
 {
     internal KvStorePrimaryResource(KvStoreResource cluster, string workingDirectory)

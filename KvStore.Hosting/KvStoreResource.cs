@@ -1,3 +1,5 @@
+using KvStore.Hosting;
+
 namespace Aspire.Hosting.ApplicationModel;
 
 /// <summary>
@@ -5,9 +7,13 @@ namespace Aspire.Hosting.ApplicationModel;
 /// which always reaches the leader. Arguments and environment variables set on this resource apply to every node, and a
 /// certificate also to the primary endpoint.
 /// </summary>
+[AspireExport(ExposeProperties = true)]
 public sealed class KvStoreResource
     : Resource, IResourceWithConnectionString, IResourceWithArgs, IResourceWithEnvironment, IResourceWithWaitSupport
 {
+    /// <summary>The largest number of followers that a cluster can have.</summary>
+    internal const int MaxFollowers = 8;
+
     internal KvStoreResource(string name, string prefix)
         : base(name)
     {
@@ -15,7 +21,7 @@ public sealed class KvStoreResource
     }
 
     /// <summary>The nodes. The first is the preferred leader, which takes over whenever it is available.</summary>
-    public IReadOnlyList<KvStoreNodeResource> Nodes => MutableNodes;
+    public IReadOnlyList<KvStoreNodeResource> Nodes => [.. AllNodes.Take(FollowerCount + 1)];
 
     /// <summary>The proxy behind <see cref="PrimaryEndpoint"/> and <see cref="HttpEndpoint"/>.</summary>
     public KvStorePrimaryResource Primary { get; internal set; } = null!;
@@ -23,8 +29,8 @@ public sealed class KvStoreResource
     /// <summary>The cluster page: the web UI that shows the state of the nodes.</summary>
     public KvStorePageResource Page { get; internal set; } = null!;
 
-    /// <summary>The password for Redis and HTTP clients.</summary>
-    public required ParameterResource PasswordParameter { get; init; }
+    /// <summary>The password for Redis and HTTP clients, or null if they need none.</summary>
+    public ParameterResource? PasswordParameter { get; internal set; }
 
     /// <summary>The cluster secret, which authenticates peers and admin requests.</summary>
     public required ParameterResource SecretParameter { get; init; }
@@ -45,7 +51,9 @@ public sealed class KvStoreResource
         {
             var scheme = PrimaryEndpoint.Property(EndpointProperty.Scheme);
             var address = PrimaryEndpoint.Property(EndpointProperty.HostAndPort);
-            return ReferenceExpression.Create($"{scheme}://:{PasswordParameter:uri}@{address}");
+            return PasswordParameter is null
+                ? ReferenceExpression.Create($"{scheme}://{address}")
+                : ReferenceExpression.Create($"{scheme}://:{PasswordParameter:uri}@{address}");
         }
     }
 
@@ -59,7 +67,9 @@ public sealed class KvStoreResource
         {
             var scheme = HttpEndpoint.Property(EndpointProperty.Scheme);
             var address = HttpEndpoint.Property(EndpointProperty.HostAndPort);
-            return ReferenceExpression.Create($"{scheme}://default:{PasswordParameter:uri}@{address}");
+            return PasswordParameter is null
+                ? ReferenceExpression.Create($"{scheme}://{address}")
+                : ReferenceExpression.Create($"{scheme}://default:{PasswordParameter:uri}@{address}");
         }
     }
 
@@ -73,12 +83,29 @@ public sealed class KvStoreResource
         {
             var address = PrimaryEndpoint.Property(EndpointProperty.HostAndPort);
             var tls = PrimaryEndpoint.GetTlsValue(ReferenceExpression.Create($",ssl=true"), ReferenceExpression.Empty);
-            return ReferenceExpression.Create($"{address},password={PasswordParameter}{tls}");
+            return PasswordParameter is null
+                ? ReferenceExpression.Create($"{address}{tls}")
+                : ReferenceExpression.Create($"{address},password={PasswordParameter}{tls}");
         }
     }
 
-    /// <summary>The list behind <see cref="Nodes"/>, which changes while the application model is built.</summary>
-    internal List<KvStoreNodeResource> MutableNodes { get; } = [];
+    /// <summary>
+    /// <see cref="Nodes"/>, followed by the surplus nodes: those that have data from a run with more followers. The
+    /// cluster may need their votes, so they run until <see cref="ClusterResizer"/> has removed them.
+    /// </summary>
+    internal List<KvStoreNodeResource> AllNodes { get; } = [];
+
+    /// <summary>The count passed to <c>WithFollowers</c>.</summary>
+    internal int FollowerCount { get; set; }
+
+    /// <summary>The status as of the last poll.</summary>
+    internal ClusterStatus Status { get; set; } = new([], []);
+
+    /// <summary>Held while <see cref="Status"/> is refreshed and published.</summary>
+    internal SemaphoreSlim StatusLock { get; } = new(1);
+
+    /// <summary>Whether <c>AddKvStore</c> added <see cref="PasswordParameter"/> to the application.</summary>
+    internal bool IsPasswordGenerated { get; set; }
 
     /// <summary>The prefix of the names of the child resources and the generated secrets.</summary>
     internal string Prefix { get; }
@@ -95,28 +122,20 @@ public sealed class KvStoreResource
     /// <summary>Whether the nodes' containers share a volume for backups.</summary>
     internal bool HasBackupVolume { get; set; }
 
-    /// <summary>The value of the <c>NODES</c> setting.</summary>
-    internal ReferenceExpression NodesExpression
+    /// <summary>Creates the mount that holds a node's data in a published cluster.</summary>
+    internal Func<KvStoreNodeResource, ContainerMountAnnotation> CreateDataMount { get; set; } =
+        node => KvStoreDataExtensions.CreateVolumeMount(node, name: null);
+
+    IEnumerable<KeyValuePair<string, ReferenceExpression>> IResourceWithConnectionString.GetConnectionProperties()
     {
-        get
+        yield return new("Host", ReferenceExpression.Create($"{PrimaryEndpoint.Property(EndpointProperty.Host)}"));
+        yield return new("Port", ReferenceExpression.Create($"{PrimaryEndpoint.Property(EndpointProperty.Port)}"));
+        if (PasswordParameter is not null)
         {
-            var list = new ReferenceExpressionBuilder();
-            foreach (var node in Nodes)
-            {
-                var separator = node == Nodes[^1] ? "" : ",";
-                list.Append($"{node.Id}={node.HttpEndpoint.Property(EndpointProperty.Url)}{separator}");
-            }
-
-            return list.Build();
+            yield return new("Password", ReferenceExpression.Create($"{PasswordParameter}"));
         }
-    }
 
-    IEnumerable<KeyValuePair<string, ReferenceExpression>> IResourceWithConnectionString.GetConnectionProperties() =>
-    [
-        new("Host", ReferenceExpression.Create($"{PrimaryEndpoint.Property(EndpointProperty.Host)}")),
-        new("Port", ReferenceExpression.Create($"{PrimaryEndpoint.Property(EndpointProperty.Port)}")),
-        new("Password", ReferenceExpression.Create($"{PasswordParameter}")),
-        new("Uri", UriExpression),
-        new("HttpUri", HttpUriExpression),
-    ];
+        yield return new("Uri", UriExpression);
+        yield return new("HttpUri", HttpUriExpression);
+    }
 }

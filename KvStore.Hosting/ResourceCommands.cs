@@ -16,26 +16,30 @@ internal static class ResourceCommands
 
     private const string IsolateDescription = "Partitions the node from its peers for a while. It keeps running.";
 
-    /// <summary>Adds the cluster-wide commands, replacing any that were added for an earlier set of nodes.</summary>
-    public static IResourceBuilder<KvStoreResource> WithClusterCommands(this IResourceBuilder<KvStoreResource> builder)
+    private const string RemoveDescription = "Removes the node from the cluster's members. Its data stays on disk.";
+
+    /// <summary>Adds the cluster-wide commands.</summary>
+    internal static IResourceBuilder<KvStoreResource> WithClusterCommands(this IResourceBuilder<KvStoreResource> builder)
     {
         var cluster = builder.Resource;
-        var nodeInput = new InteractionInput
-        {
-            Name = "node",
-            Label = "Node",
-            InputType = InputType.Choice,
-            Required = true,
-            Options = [.. cluster.Nodes.Select(node => KeyValuePair.Create(node.Id, node.Id))],
-        };
+        var memberInput = CreateNodeInput(() => cluster.Status.Members.Select(member => member.Id));
+        var ownNodeInput = CreateNodeInput(() => cluster.Nodes.Select(node => node.Id));
         return builder
+            .WithApiCommand(
+                name: "backup",
+                displayName: "Back up now",
+                icon: "CloudArrowUp",
+                description: "Adds a snapshot to the backups that WithBackup enables.",
+                arguments: [],
+                context => BackUpAsync(cluster, context))
             .WithApiCommand(
                 name: "set-quorum",
                 displayName: "Set write quorum",
                 icon: "PeopleTeam",
                 description: "Sets how many followers must acknowledge a write before it succeeds.",
                 arguments: [CreateNumberInput("quorum", "Number of followers", placeholder: "3")],
-                context => SetQuorumAsync(cluster, context))
+                context => SetQuorumAsync(cluster, context),
+                RequireFollowers)
             .WithApiCommand(
                 name: "set-lag",
                 displayName: "Set simulated lag",
@@ -46,28 +50,42 @@ internal static class ResourceCommands
                     CreateNumberInput("min", "Minimum delay (ms)", placeholder: "0"),
                     CreateNumberInput("max", "Maximum delay (ms)", placeholder: "1000"),
                 ],
-                context => SetLagAsync(cluster, context))
+                context => SetLagAsync(cluster, context),
+                RequireFollowers)
             .WithApiCommand(
                 name: "hand-over",
                 displayName: "Transfer leadership",
                 icon: "Crown",
                 TransferLeadershipDescription,
-                arguments: [nodeInput],
-                context => TransferLeadershipAsync(GetSelectedNode(context), context))
+                arguments: [memberInput],
+                context => TransferLeadershipAsync(cluster, context.Arguments.GetString("node")!, context),
+                RequireFollowers)
             .WithApiCommand(
                 name: "cut-off",
                 displayName: "Isolate a node",
                 icon: "PlugDisconnected",
                 IsolateDescription,
-                arguments: [nodeInput, CreateDurationInput()],
-                context => IsolateAsync(GetSelectedNode(context), context));
+                arguments: [ownNodeInput, CreateDurationInput()],
+                context => IsolateAsync(GetSelectedNode(context), context),
+                RequireFollowers)
+            .WithApiCommand(
+                name: "remove-member",
+                displayName: "Remove a member",
+                icon: "SubtractCircle",
+                RemoveDescription,
+                arguments: [memberInput],
+                context => RemoveMemberAsync(cluster, context.Arguments.GetString("node")!, context),
+                RequireFollowers);
 
         KvStoreNodeResource GetSelectedNode(ExecuteCommandContext context) =>
             cluster.Nodes.Single(node => node.Id == context.Arguments.GetString("node"));
+
+        ResourceCommandState RequireFollowers(CustomResourceSnapshot snapshot) =>
+            cluster.Status.Members.Count == 1 ? ResourceCommandState.Disabled : RequireRunning(snapshot);
     }
 
     /// <summary>Adds the commands that act on one node.</summary>
-    public static IResourceBuilder<KvStoreNodeResource> WithNodeCommands(
+    internal static IResourceBuilder<KvStoreNodeResource> WithNodeCommands(
         this IResourceBuilder<KvStoreNodeResource> builder)
     {
         var node = builder.Resource;
@@ -78,7 +96,7 @@ internal static class ResourceCommands
                 icon: "Crown",
                 TransferLeadershipDescription,
                 arguments: [],
-                context => TransferLeadershipAsync(node, context))
+                context => TransferLeadershipAsync(node.Cluster, node.Id, context))
             .WithApiCommand(
                 name: "pause",
                 displayName: "Pause replication",
@@ -106,14 +124,31 @@ internal static class ResourceCommands
                 icon: "Flash",
                 description: "Kills the process, like kill -9. Start restarts the node with its data.",
                 arguments: [],
-                context => CrashAsync(node, context));
+                context => CrashAsync(node, context))
+            .WithApiCommand(
+                name: "remove-member",
+                displayName: "Remove from cluster",
+                icon: "SubtractCircle",
+                RemoveDescription,
+                arguments: [],
+                context => RemoveMemberAsync(node.Cluster, node.Id, context),
+                _ => GetRemoveState(node),
+                confirmation: $"Remove {node.Id} from the cluster? You can add it back later.")
+            .WithApiCommand(
+                name: "add-member",
+                displayName: "Add to cluster",
+                icon: "AddCircle",
+                description: "Makes the node a member again. It catches up, and then votes.",
+                arguments: [],
+                context => AddMemberAsync(node, context),
+                snapshot => GetAddState(node, snapshot));
     }
 
     /// <summary>
     /// Adds the command that returns the cluster page's login link. The link contains a secret, so it cannot be one of
     /// the resource's URLs, which <c>aspire export</c> includes.
     /// </summary>
-    public static IResourceBuilder<KvStorePageResource> WithPageCommands(
+    internal static IResourceBuilder<KvStorePageResource> WithPageCommands(
         this IResourceBuilder<KvStorePageResource> builder)
     {
         return builder.WithCommand("login-link", "Log in", GetLoginLinkAsync, new CommandOptions
@@ -154,11 +189,34 @@ internal static class ResourceCommands
         return Success($"The simulated lag is {minMs} to {maxMs} ms.", response);
     }
 
-    private static async Task<ExecuteCommandResult> TransferLeadershipAsync(
+    private static async Task<ExecuteCommandResult> BackUpAsync(KvStoreResource cluster, ExecuteCommandContext context)
+    {
+        var response = await PostToLeaderAsync(cluster, ClusterClient.BackupPath, body: null, context);
+        return Success($"Backed up the cluster at index {response.GetProperty("version")}.", response);
+    }
+
+    private static async Task<ExecuteCommandResult> RemoveMemberAsync(
+        KvStoreResource cluster, string id, ExecuteCommandContext context)
+    {
+        var response = await ClusterClient.RemoveMemberAsync(cluster, id, context.CancellationToken);
+        await ClusterMonitor.RefreshAsync(cluster, context.Services, context.CancellationToken);
+        return Success($"{id} was removed from the cluster.", response);
+    }
+
+    private static async Task<ExecuteCommandResult> AddMemberAsync(
         KvStoreNodeResource node, ExecuteCommandContext context)
     {
-        var response = await PostToLeaderAsync(node.Cluster, $"/admin/handover/{node.Id}", body: null, context);
-        return Success($"{node.Id} is now the leader.", response);
+        var response = await ClusterClient.AddMemberAsync(node, context.CancellationToken);
+        await ClusterMonitor.RefreshAsync(node.Cluster, context.Services, context.CancellationToken);
+        return Success($"{node.Id} was added, and becomes a voter once it has caught up.", response);
+    }
+
+    private static async Task<ExecuteCommandResult> TransferLeadershipAsync(
+        KvStoreResource cluster, string id, ExecuteCommandContext context)
+    {
+        var path = $"/admin/handover/{Uri.EscapeDataString(id)}";
+        var response = await PostToLeaderAsync(cluster, path, body: null, context);
+        return Success($"{id} is now the leader.", response);
     }
 
     private static async Task<ExecuteCommandResult> PauseAsync(KvStoreNodeResource node, ExecuteCommandContext context)
@@ -199,6 +257,49 @@ internal static class ResourceCommands
     private static ExecuteCommandResult Success(string message, JsonElement response) =>
         CommandResults.Success(message, response.GetRawText(), CommandResultFormat.Json);
 
+    // A stopped node can be removed too: that is how a cluster gives up a node that will not come back.
+    private static ResourceCommandState GetRemoveState(KvStoreNodeResource node) => node.Cluster.Status switch
+    {
+        var status when status.IsNonMember(node.Id) => ResourceCommandState.Hidden,
+        { Members.Count: > 1 } => ResourceCommandState.Enabled,
+        _ => ResourceCommandState.Disabled,
+    };
+
+    private static ResourceCommandState GetAddState(KvStoreNodeResource node, CustomResourceSnapshot snapshot)
+    {
+        if (!node.Cluster.Status.IsNonMember(node.Id))
+        {
+            return ResourceCommandState.Hidden;
+        }
+
+        return snapshot.State?.Text == ClusterMonitor.RemovedState
+            ? ResourceCommandState.Enabled
+            : RequireRunning(snapshot);
+    }
+
+    private static ResourceCommandState RequireRunning(CustomResourceSnapshot snapshot) =>
+        snapshot.State?.Text == KnownResourceStates.Running
+            ? ResourceCommandState.Enabled
+            : ResourceCommandState.Disabled;
+
+    // The choices are read when the dialog opens, because the members change while the application runs.
+    private static InteractionInput CreateNodeInput(Func<IEnumerable<string>> getIds) => new()
+    {
+        Name = "node",
+        Label = "Node",
+        InputType = InputType.Choice,
+        Required = true,
+        DynamicLoading = new InputLoadOptions
+        {
+            AlwaysLoadOnStart = true,
+            LoadCallback = context =>
+            {
+                context.Input.Options = [.. getIds().Select(id => KeyValuePair.Create(id, id))];
+                return Task.CompletedTask;
+            },
+        },
+    };
+
     private static InteractionInput CreateDurationInput() =>
         CreateNumberInput("seconds", "Duration (s)", placeholder: "20");
 
@@ -211,8 +312,8 @@ internal static class ResourceCommands
         Required = true,
     };
 
-    // Adds a command that calls the nodes' HTTP API. The command is enabled only while the resource is running, and
-    // reports a failed request with the node's own error message.
+    // Adds a command that calls the nodes' HTTP API. It reports a failed request with the node's own error message.
+    // Unless getState says otherwise, it is enabled only while the resource is running.
     private static IResourceBuilder<T> WithApiCommand<T>(
         this IResourceBuilder<T> resource,
         string name,
@@ -220,7 +321,9 @@ internal static class ResourceCommands
         string icon,
         string description,
         InteractionInput[] arguments,
-        Func<ExecuteCommandContext, Task<ExecuteCommandResult>> execute)
+        Func<ExecuteCommandContext, Task<ExecuteCommandResult>> execute,
+        Func<CustomResourceSnapshot, ResourceCommandState>? getState = null,
+        string? confirmation = null)
         where T : IResource
     {
         return resource.WithCommand(name, displayName, ExecuteAsync, new CommandOptions
@@ -228,9 +331,8 @@ internal static class ResourceCommands
             Description = description,
             IconName = icon,
             Arguments = arguments,
-            UpdateState = context => context.ResourceSnapshot.State?.Text == KnownResourceStates.Running
-                ? ResourceCommandState.Enabled
-                : ResourceCommandState.Disabled,
+            ConfirmationMessage = confirmation,
+            UpdateState = context => (getState ?? RequireRunning)(context.ResourceSnapshot),
         });
 
         async Task<ExecuteCommandResult> ExecuteAsync(ExecuteCommandContext context)

@@ -32,6 +32,56 @@ public sealed class KvStoreResourceTests
     }
 
     [Fact]
+    public async Task WithPassword_replaces_the_generated_password_and_null_removes_it()
+    {
+        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        var password = builder.AddParameter("chosen", "value", secret: true);
+
+        var cluster = builder.AddKvStore("shop").WithPassword(password);
+        var node = cluster.Resource.Nodes[1];
+
+        Assert.DoesNotContain(builder.Resources, resource => resource.Name == "shop-password");
+        Assert.Contains(",password={chosen.value}", cluster.Resource.ConnectionStringExpression.ValueExpression);
+        Assert.Same(password.Resource, (await builder.GetEnvironmentAsync(node))["REDIS_PASSWORD"]);
+
+        cluster.WithPassword(null);
+
+        Assert.Contains(password.Resource, builder.Resources);
+        Assert.DoesNotContain("password", cluster.Resource.ConnectionStringExpression.ValueExpression);
+        Assert.Equal("", (await builder.GetEnvironmentAsync(node))["REDIS_PASSWORD"]);
+        var properties = ((IResourceWithConnectionString)cluster.Resource).GetConnectionProperties().ToList();
+        Assert.Equal(["Host", "Port", "Uri", "HttpUri"], properties.Select(property => property.Key));
+        Assert.All(properties, property => Assert.DoesNotContain("@", property.Value.ValueExpression));
+    }
+
+    [Fact]
+    public async Task WithHostPort_sets_the_port_of_the_connection_string()
+    {
+        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+
+        var cluster = builder.AddKvStore("shop").WithHostPort(6379);
+
+        Assert.Equal(6379, cluster.Resource.PrimaryEndpoint.EndpointAnnotation.Port);
+        Assert.Null(cluster.WithHostPort(null).Resource.PrimaryEndpoint.EndpointAnnotation.Port);
+    }
+
+    [Fact]
+    public async Task The_addresses_that_the_log_stores_contain_no_port()
+    {
+        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        var cluster = builder.AddKvStore("shop").WithFollowers(1).Resource;
+
+        foreach (var program in new IResource[] { cluster.Nodes[0], cluster.Primary, cluster.Page })
+        {
+            var variables = await builder.GetEnvironmentAsync(program);
+            Assert.Equal(
+                "leader=http://leader,follower1=http://follower1",
+                ((ReferenceExpression)variables["NODES"]).ValueExpression);
+            Assert.Same(cluster.Nodes[1], ((EndpointReference)variables["services__follower1__http__0"]).Resource);
+        }
+    }
+
+    [Fact]
     public async Task A_write_quorum_larger_than_the_follower_count_fails_at_startup()
     {
         await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();

@@ -19,7 +19,8 @@ internal static class ResourceCommands
     private const string RemoveDescription = "Removes the node from the cluster's members. Its data stays on disk.";
 
     /// <summary>Adds the cluster-wide commands.</summary>
-    internal static IResourceBuilder<KvStoreResource> WithClusterCommands(this IResourceBuilder<KvStoreResource> builder)
+    internal static IResourceBuilder<KvStoreResource> WithClusterCommands(
+        this IResourceBuilder<KvStoreResource> builder)
     {
         var cluster = builder.Resource;
         var memberInput = CreateNodeInput(() => cluster.Status.Members.Select(member => member.Id));

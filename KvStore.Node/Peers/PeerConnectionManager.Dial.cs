@@ -204,6 +204,9 @@ internal sealed partial class PeerConnectionManager
                 !peer.WasConnected),
             SocketException socketError =>
                 ($"{new SocketException((int)socketError.SocketErrorCode).Message} ({address?.Authority})", false),
+
+            // A connection that breaks during the TLS handshake says nothing about the certificates.
+            AuthenticationException { InnerException: IOException } => (e.Message, false),
             HttpRequestException { InnerException: AuthenticationException tlsError } => (tlsError.Message, true),
             OperationCanceledException =>
                 ($"{address} did not respond within {HandshakeTimeout.TotalSeconds:0} s.", false),

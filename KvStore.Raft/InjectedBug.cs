@@ -145,4 +145,19 @@ public enum InjectedBug
 
     /// <summary>A voter is added or removed by a single entry, which is safe only with majority quorums.</summary>
     SkipsJointConfiguration,
+
+    /// <summary>Under a joint configuration, a commit quorum of the old half is enough.</summary>
+    CommitsInOldConfigOnly,
+
+    /// <summary>Under a joint configuration, a majority of the new half elects a leader.</summary>
+    ElectsInNewConfigOnly,
+
+    /// <summary>The acknowledgement of a new member counts towards the write quorum before its promotion.</summary>
+    LearnerCountsTowardsWriteQuorum,
+
+    /// <summary>A vote request from a removed node is handled like any other, and so deposes the leader.</summary>
+    RemovedNodeGetsVotes,
+
+    /// <summary>A node that has missed its removal is not told of it, and keeps serving outdated data.</summary>
+    RemovedNodeIsNotTold,
 }

@@ -155,7 +155,9 @@ internal sealed class LeaderState(
         var count = 0;
         foreach (var follower in _followers)
         {
-            count += follower.Peer.Role != MemberRole.Learner && follower.Visible.Contains(index) ? 1 : 0;
+            var counts = follower.Peer.Role != MemberRole.Learner
+                || BugInjection.IsActive(InjectedBug.LearnerCountsTowardsWriteQuorum);
+            count += counts && follower.Visible.Contains(index) ? 1 : 0;
         }
 
         return count;

@@ -113,7 +113,9 @@ internal sealed class Membership(RaftState state)
     /// entries that this node lacks, but then its log would be more up-to-date than the committed one.
     /// </summary>
     public bool IsFormerMember(Peer peer, LogPosition lastPosition) =>
-        state.Roster.IsUnlisted(peer) && lastPosition.IsOlderThan(state.CommitPosition);
+        state.Roster.IsUnlisted(peer)
+        && lastPosition.IsOlderThan(state.CommitPosition)
+        && !BugInjection.IsActive(InjectedBug.RemovedNodeGetsVotes);
 
     /// <summary>Tells the connected nodes that are not members so, at intervals.</summary>
     public void NotifyNonMembers()
@@ -127,7 +129,8 @@ internal sealed class Membership(RaftState state)
         {
             if (peer is { IsConnected: true, Format: >= ClusterConfig.MinFormatForMemberChanges }
                 && state.Now >= peer.NextNoticeAt
-                && state.Roster.IsUnlisted(peer))
+                && state.Roster.IsUnlisted(peer)
+                && !BugInjection.IsActive(InjectedBug.RemovedNodeIsNotTold))
             {
                 peer.NextNoticeAt = state.Now + NoticeInterval;
                 state.Send(peer, new NotMember(state.CommitPosition));

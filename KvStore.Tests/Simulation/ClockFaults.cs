@@ -3,8 +3,22 @@ namespace KvStore.Tests.Simulation;
 /// <summary>Faults of the wall clocks and the monotonic clocks. See <see cref="FaultKind.Inject"/>.</summary>
 internal static class ClockFaults
 {
+    // Of two clocks the cluster follows the earlier one, even if that one is wrong (Rule 15).
+    private const int MinVotersWithClockBehind = 4;
+
     // After this time no node remembers a reading of a clock that has been corrected.
     private static readonly TimeSpan SettleTime = TimeSpan.FromSeconds(10);
+
+    /// <summary>Whether a cluster of this size outvotes the wall clock that is wrong, or has just been.</summary>
+    public static bool AreTolerated(World world, int voterCount)
+    {
+        var skew = world.Machines.Select(machine => machine.WallClockSkew).MaxBy(skew => skew.Duration());
+        var isSettling = world.WallClocksCorrectedAt > TimeSpan.Zero
+            && world.Time.Now - world.WallClocksCorrectedAt <= SettleTime;
+        return skew < TimeSpan.Zero || isSettling
+            ? voterCount >= MinVotersWithClockBehind
+            : skew == TimeSpan.Zero || voterCount > 1;
+    }
 
     // Keeps at most one wall clock wrong at a time, which the oracle's clock check relies on.
     public static string? SkewOrCorrect(FaultContext fault)
@@ -17,10 +31,10 @@ internal static class ClockFaults
             return $"the wall clock of {skewed.Name} is corrected";
         }
 
-        // Of two clocks the cluster follows the earlier one, even if that one is wrong (Rule 15).
         var seconds = fault.Random.Pick(0, 0, 10, -10, 3_600, -3_600);
-        seconds = world.Quorums.Election == 2 ? Math.Abs(seconds) : seconds;
-        if (seconds == 0 || world.Time.Now - world.WallClocksCorrectedAt <= SettleTime)
+        var voterCount = world.Oracle.PossibleConfigs.SelectMany(config => config.Halves).Min(half => half.Length);
+        seconds = voterCount < MinVotersWithClockBehind ? Math.Abs(seconds) : seconds;
+        if (seconds == 0 || voterCount == 1 || world.Time.Now - world.WallClocksCorrectedAt <= SettleTime)
         {
             return null;
         }

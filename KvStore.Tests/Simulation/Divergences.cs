@@ -28,7 +28,7 @@ internal sealed class Divergences(World world)
 
         // Any number of stores may diverge, but not while the leader may still count a lost one as healthy.
         if (!world.CanLoseStore(fault.Victim)
-            && world.Machines.Exists(other => !other.HasIntactStore && !HasOnlyDiverged(other)))
+            && world.Members.Exists(other => !other.HasIntactStore && !HasOnlyDiverged(other)))
         {
             return null;
         }
@@ -77,7 +77,9 @@ internal sealed class Divergences(World world)
     /// <summary>Checks that only a real difference is reported, and that only a majority outvotes a node.</summary>
     public void OnLogged(Machine machine, string? eventName)
     {
-        if (eventName == "StateDiverged" && _exposed.Count < world.Quorums.Election && ReadStrayRow(machine) == "")
+        if (eventName == "StateDiverged"
+            && _exposed.Count < ExpectedConfig.GetMajority(world.Oracle.FewestVoters)
+            && ReadStrayRow(machine) == "")
         {
             world.Oracle.Fail($"Durability: {machine.Name} gives up its data as divergent, but the data is correct.");
         }
@@ -108,20 +110,20 @@ internal sealed class Divergences(World world)
     // Either all nodes agree and none has the alarm, or no majority agrees and all have it.
     private string? FindUnsettledDivergence()
     {
-        if (world.Machines.Exists(machine => machine.Replica!.Raft.Format < MinFormat))
+        if (world.Members.Exists(machine => machine.Replica!.Raft.Format < MinFormat))
         {
             return null;
         }
 
-        var rows = world.Machines.ConvertAll(ReadStrayRow);
+        var rows = world.Members.ConvertAll(ReadStrayRow);
         var agreeingCount = rows.CountBy(row => row).Max(count => count.Value);
-        var hasMajority = agreeingCount >= world.Quorums.Election;
+        var hasMajority = agreeingCount >= ExpectedConfig.GetMajority(rows.Count);
         if (hasMajority && agreeingCount < rows.Count)
         {
             return $"the stray rows are '{string.Join("', '", rows)}'";
         }
 
-        return world.Machines.Select(machine => FindProblem(machine.Name, machine.Replica!)).Max();
+        return world.Members.Select(machine => FindProblem(machine.Name, machine.Replica!)).Max();
 
         string? FindProblem(string name, Replica replica)
         {

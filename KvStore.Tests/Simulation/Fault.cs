@@ -82,4 +82,13 @@ internal enum Fault
 
     /// <summary>Other programs leave some disks little more than their reserve, so that the quota applies.</summary>
     LowDiskSpace,
+
+    /// <summary>A node hands its leadership over, exits and restarts.</summary>
+    Shutdown,
+
+    /// <summary>The operator adds nodes, with an empty store or their old one, and removes nodes.</summary>
+    MembershipChange,
+
+    /// <summary>Nodes crash, or the network splits, right after a step of a membership change.</summary>
+    InterruptedChanges,
 }

@@ -26,7 +26,7 @@ internal sealed class FaultContext
     /// <summary>The time until the last repair that has been scheduled; null if there is none.</summary>
     public TimeSpan? Duration { get; private set; }
 
-    public Machine PickMachine() => World.Machines[Random.Next(World.Machines.Count)];
+    public Machine PickMachine() => World.PickMachine(Random);
 
     /// <summary>Returns the duration of a fault, which is often short and at most 20 s.</summary>
     public TimeSpan PickDuration() => Random.PickDuration(maxMs: Random.Pick(500, 5_000, 20_000));

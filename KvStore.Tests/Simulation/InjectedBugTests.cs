@@ -65,6 +65,12 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.IgnoresFullDisk] = RebuildTests.WriteWhileAFollowersDiskIsFull,
         [InjectedBug.RefusedWriteIsLogged] = QuotaScenarioTests.WriteToFullCluster,
         [InjectedBug.QuotaIgnoresFollowers] = QuotaScenarioTests.SendBurstToSmallFollowers,
+        [InjectedBug.SkipsJointConfiguration] = MembershipScenarioTests.AddSixthNodeDuringPartition,
+        [InjectedBug.CommitsInOldConfigOnly] = MembershipScenarioTests.RemoveOnlyReachableFollower,
+        [InjectedBug.ElectsInNewConfigOnly] = MembershipScenarioTests.SplitInHalvesDuringRemoval,
+        [InjectedBug.LearnerCountsTowardsWriteQuorum] = MembershipScenarioTests.WriteWhileLearnerCatchesUp,
+        [InjectedBug.RemovedNodeGetsVotes] = MembershipScenarioTests.CampaignAfterRemoval,
+        [InjectedBug.RemovedNodeIsNotTold] = MembershipScenarioTests.RestartAfterRemoval,
     };
 
     public static TheoryData<InjectedBug> Bugs =>
@@ -92,6 +98,15 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         });
 
         Assert.Null(failure);
+    }
+
+    // The oracle can object earlier, to a quorum or a lease. This checks that the scenario gets as far as the loss.
+    [Fact]
+    public void Without_a_joint_configuration_five_nodes_that_become_six_lose_a_committed_entry()
+    {
+        const InjectedBug Bug = InjectedBug.SkipsJointConfiguration;
+
+        Assert.StartsWith("Leader Completeness:", RunScenario(Bug, activeBug: Bug, afterwards: _ => { }));
     }
 
     // Three nodes try to elect a leader while the old leader still has a commit quorum.
@@ -365,12 +380,19 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
     private string? RunScenario(InjectedBug scenarioBug, InjectedBug activeBug, Action<Scenario> afterwards)
     {
         Scenario? cluster = null;
-        var nodeCount = scenarioBug == InjectedBug.CommitQuorumAssumesEvenSize ? 5 : World.DefaultMachineCount;
+        var (nodeCount, spareCount) = scenarioBug switch
+        {
+            InjectedBug.CommitQuorumAssumesEvenSize => (5, 0),
+            InjectedBug.SkipsJointConfiguration => (5, 1),
+            InjectedBug.LearnerCountsTowardsWriteQuorum => (3, 1),
+            InjectedBug.CommitsInOldConfigOnly or InjectedBug.ElectsInNewConfigOnly => (4, 0),
+            _ => (World.DefaultMachineCount, 0),
+        };
         var failure = Simulation.CaptureFailure(activeBug, () =>
         {
             cluster = scenarioBug == InjectedBug.LagOutlivesEntry
                 ? new Scenario(writeQuorum: 1, lagMs: 15_000)
-                : new Scenario(cacheBytes: 4_000, nodeCount: nodeCount);
+                : new Scenario(cacheBytes: 4_000, nodeCount: nodeCount, spareCount: spareCount);
             Scenarios[scenarioBug](cluster);
             afterwards(cluster);
         });

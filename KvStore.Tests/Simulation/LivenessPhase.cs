@@ -31,7 +31,12 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         }
 
         var outside = PickOutsideNodes(new Random(plan.Seed));
-        var core = string.Join(", ", world.Machines.Except(outside).Select(machine => machine.Name));
+        if (outside.Count == 0)
+        {
+            return; // The cluster has become too small.
+        }
+
+        var core = string.Join(", ", world.Members.Except(outside).Select(machine => machine.Name));
         world.Trace($"The liveness phase starts with the core {core}");
         world.Count("liveness phase");
 
@@ -40,22 +45,33 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         foreach (var planned in plan.Schedule.Where(fault => fault.Kind == Fault.Permanent))
         {
             // The numbers are consecutive, so each node keeps its fault when others are removed.
-            faults.Inject(planned, fault => InjectPermanentFault(fault, outside[planned.Number % outside.Count]));
+            if (outside.ElementAtOrDefault(planned.Number % plan.MaxOutsideCount) is { } machine)
+            {
+                faults.Inject(planned, fault => InjectPermanentFault(fault, machine));
+            }
         }
 
         RequireProgress(core, outside);
         _isOver = true;
         world.Network.Filter = null;
         outside.ForEach(machine => machine.SyncTime = null);
+        if (plan.Faults.Contains(Fault.MembershipChange))
+        {
+            RemoveAsLost(core, outside);
+        }
     }
 
     private static bool CanVote(Machine machine) =>
         machine is { HasIntactStore: true, StoreProblem: null, Replica.Raft.BelongsToCluster: true };
 
+    // A change that is in progress goes on, so the core must be a quorum in every configuration that it can lead to.
+    private bool CanDoWithout(List<Machine> machines) => world.Oracle.PossibleConfigs
+        .All(config => config.CanDoWithout(name => machines.Contains(world.GetMachine(name))));
+
     private bool WaitForIntactQuorum()
     {
         var deadline = world.Time.Now + Timeout;
-        while (world.Machines.Count(CanVote) < world.Quorums.Election && world.Time.Now < deadline)
+        while (!CanDoWithout(world.Members.FindAll(machine => !CanVote(machine))) && world.Time.Now < deadline)
         {
             world.Time.RunUntil(world.Time.Now + PollInterval);
         }
@@ -66,10 +82,19 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     // It is harder for the core if it has to replace the leader, so the leader is outside more often than not.
     private List<Machine> PickOutsideNodes(Random random)
     {
-        var machines = world.Machines.ToArray();
+        var machines = world.Members.ToArray();
         random.Shuffle(machines);
         var leader = random.OneIn(2) ? world.Leader : null;
-        return [.. machines.OrderBy(CanVote).ThenBy(machine => machine != leader).Take(world.Quorums.Commit)];
+        var outside = new List<Machine>();
+        foreach (var machine in machines.OrderBy(CanVote).ThenBy(machine => machine != leader))
+        {
+            if (CanDoWithout([.. outside, machine]))
+            {
+                outside.Add(machine);
+            }
+        }
+
+        return outside;
     }
 
     private string InjectPermanentFault(FaultContext fault, Machine machine)
@@ -179,17 +204,54 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             : world.Oracle.CommittedSuccessCount > successCount;
     }
 
-    // The other clients may be waiting for a node outside the core. Like an operator, this one first lowers the write
-    // quorum to the commit quorum. The log is kept for further followers only within a bound, so if writes outrun them
-    // they can need one snapshot after another (Rule 12).
-    private void Probe(Machine leader)
+    // The core must be able to finish any change in progress, and to remove the other nodes if they never return.
+    private void RemoveAsLost(string core, List<Machine> outside)
     {
-        var maxWriteQuorum = world.Quorums.Commit;
-        if (leader.Replica!.Raft.LatestSettings!.WriteQuorum > maxWriteQuorum)
+        if (!world.HasChangedMembers || !ClockFaults.AreTolerated(world, world.Members.Count - outside.Count))
         {
-            leader.ChangeSettings(settings => settings with { WriteQuorum = maxWriteQuorum });
+            return;
         }
 
+        world.Trace("The nodes outside the core are lost, and the operator removes them");
+        world.Count("lost nodes removed");
+        outside.ForEach(machine => machine.Crash());
+        world.Network.Heal();
+        var deadline = world.Time.Now + Timeout;
+        while (outside.Find(world.IsMember) is { } lost)
+        {
+            if (world.Time.Now >= deadline)
+            {
+                world.Oracle.Fail($"Availability: {core} are a healthy quorum, but cannot remove {lost.Name} from "
+                    + $"{world.Oracle.CommittedConfig}.");
+            }
+
+            if (world.Leader is { } leader && !TryLowerWriteQuorum(leader))
+            {
+                leader.Post(replica => world.RemoveMember(replica, lost));
+            }
+
+            world.Time.RunUntil(world.Time.Now + PollInterval);
+        }
+    }
+
+    // An operator lowers the write quorum to the commit quorum. The log is kept for further followers only within a
+    // bound, so if writes outrun them they can need one snapshot after another (Rule 12).
+    private bool TryLowerWriteQuorum(Machine leader)
+    {
+        var maxWriteQuorum = Math.Max(1, ExpectedConfig.GetTolerance(world.Oracle.CommittedConfig.NewHalf.Length));
+        if (leader.Replica!.Raft.LatestSettings!.WriteQuorum <= maxWriteQuorum)
+        {
+            return false;
+        }
+
+        leader.ChangeSettings(settings => settings with { WriteQuorum = maxWriteQuorum });
+        return true;
+    }
+
+    // The other clients may be waiting for a node outside the core.
+    private void Probe(Machine leader)
+    {
+        TryLowerWriteQuorum(leader);
         _probeCount++;
         var command = new SimulatedCommand(_probeCount, [(ProbeKey, KeyOperation.Put)]) { RequiresCommit = true };
         var knowledge = world.Oracle.CaptureClientKnowledge(command.Keys);

@@ -64,10 +64,12 @@ internal sealed partial class Machine : IDataDirectory
     public void SetAside()
     {
         Disk.Defects.ThrowIfFull();
-        var voterCount = world.Machines.Count(other => other != this && !other.IsAwaitingPromotion);
-        if (voterCount < world.Quorums.Election)
+        foreach (var config in world.Oracle.PossibleConfigs.Where(config => config.IsVoter(Name)))
         {
-            world.Oracle.Fail($"Availability: {Name} has set its store aside, but only {voterCount} voters remain.");
+            if (!config.IsElectionQuorum(other => other != Name && !world.GetMachine(other).IsAwaitingPromotion))
+            {
+                world.Oracle.Fail($"Availability: {Name} has set its store aside, but {config} then lack a majority.");
+            }
         }
 
         world.Count("store set aside");
@@ -88,14 +90,17 @@ internal sealed partial class Machine : IDataDirectory
     public bool HasRoom() => !Disk.Defects.IsFull;
 
     /// <inheritdoc />
-    public void SetPeers(IReadOnlyList<Member> peers)
-    {
-    }
-
     public void DisconnectPeers()
     {
-        world.Count("replica halted");
         world.Network.Disconnect(this);
+        if (Replica is { Raft.IsRemoved: true, Failure: null })
+        {
+            world.Time.Schedule(RedialInterval, () => world.Network.Connect(this));
+        }
+        else
+        {
+            world.Count("replica halted");
+        }
     }
 
     private Replica CreateReplica(ReplicaOptions options, NodeStore store)

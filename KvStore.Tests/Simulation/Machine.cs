@@ -11,6 +11,7 @@ namespace KvStore.Tests.Simulation;
 internal sealed partial class Machine(World world, string name, int index) : IReplicaOutput, ILogger
 {
     private static readonly TimeSpan ExpirationSweepInterval = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan RedialInterval = TimeSpan.FromMilliseconds(100);
 
     private readonly List<(PendingCommand Command, Action<WriteResult> OnResult)> _pendingWrites = [];
     private readonly MachineTime _time = new(world.Time);
@@ -24,6 +25,18 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
 
     /// <summary>The machine's position in <see cref="World.Machines"/>.</summary>
     public int Index { get; } = index;
+
+    /// <summary>The address at which peers reach the machine.</summary>
+    public string Url { get; } = $"http://{name}";
+
+    /// <summary>Whether the node starts with <c>JOIN</c> in place of <c>NODES</c>.</summary>
+    public bool Joins { get; set; }
+
+    /// <summary>Whether the process is not started again once the node is no member.</summary>
+    public bool IsRetiring { get; set; }
+
+    /// <summary>The nodes that the process keeps connected to.</summary>
+    public IReadOnlyList<string> PeerIds { get; private set; } = [];
 
     public MemoryDisk Disk { get; set; } = new();
 
@@ -46,9 +59,11 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
     /// </summary>
     public bool IsStoreDamaged { get; set; }
 
+    /// <summary>Whether the store or its disk has any damage, noticed or not.</summary>
+    public bool IsDamaged => IsStoreDamaged || Disk.Defects.HasDamage || Replica?.Damage is not null;
+
     /// <summary>Whether the store is an undamaged voter. See <see cref="World.CanLoseStore"/>.</summary>
-    public bool HasIntactStore =>
-        !IsAwaitingPromotion && !IsStoreDamaged && !Disk.Defects.HasDamage && Replica?.Damage is null;
+    public bool HasIntactStore => !IsAwaitingPromotion && !IsDamaged;
 
     /// <summary>The latest format that the installed release can read.</summary>
     public int Format { get; set; } = FormatVersions.Latest;
@@ -81,10 +96,10 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
     // The time that the current iteration has spent in fsyncs so far.
     private TimeSpan ElapsedSyncTime => (Disk.SyncCount - _syncCountBeforeIteration) * _iterationSyncTime;
 
-    /// <summary>Starts the process unless it is already running.</summary>
+    /// <summary>Starts the process unless it is already running, or has been retired.</summary>
     public void Start()
     {
-        if (IsRunning)
+        if (IsRunning || (IsRetiring && !world.IsMember(this)))
         {
             return;
         }
@@ -100,7 +115,8 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
         };
         try
         {
-            var options = world.Options with { NodeId = Name, Format = Format };
+            var nodes = Joins ? [] : world.Options.Nodes;
+            var options = world.Options with { NodeId = Name, Url = Url, Nodes = nodes, Format = Format };
             _supervisor ??= new StoreSupervisor(this, _time);
             (Store, Replica) = _supervisor.Open(options, _placeholderIds, this, CreateReplica);
         }
@@ -136,6 +152,13 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
         world.Network.Disconnect(this);
     }
 
+    /// <summary>Does what a node does between SIGTERM and its exit: it gives up leadership for good.</summary>
+    public void BeginShutdown() => Post(replica =>
+    {
+        replica.Raft.MarkStopping();
+        replica.Raft.TransferLeadership();
+    });
+
     /// <summary>Restarts the process with a release that reads formats up to <paramref name="format"/>.</summary>
     public void Upgrade(int format = FormatVersions.Latest)
     {
@@ -148,12 +171,13 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
     public void Wipe()
     {
         Crash();
-        var others = world.Machines
+        var others = world.Members
             .Where(other => other != this && other.IsAwaitingPromotion)
             .Select(other => other.Name);
         world.Trace($"{Name} is wiped; others awaiting promotion: [{string.Join(", ", others)}]");
         world.Count("wipe");
         world.Oracle.OnWiped(this);
+        Joins |= world.HasChangedMembers;
         Disk = new MemoryDisk();
         IsStoreDamaged = false;
         IsAwaitingPromotion = true;
@@ -277,6 +301,16 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
     public string? GetHandshakeError(string peer) => null;
 
     /// <inheritdoc />
+    public void SetPeers(IReadOnlyList<Member> peers)
+    {
+        if (!PeerIds.SequenceEqual(peers.Select(peer => peer.NodeId)))
+        {
+            PeerIds = [.. peers.Select(peer => peer.NodeId)];
+            world.Time.Schedule(TimeSpan.Zero, () => world.Network.Connect(this));
+        }
+    }
+
+    /// <inheritdoc />
     public void Flush()
     {
         // Send does not buffer.
@@ -285,7 +319,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
     /// <inheritdoc />
     public void Send(string to, Message message)
     {
-        world.Oracle.OnMessageSent(this, message);
+        world.Oracle.OnMessageSent(this, to, message);
         world.Divergences.OnMessageSent(this, to, message);
         world.Network.Send(Name, to, message, ElapsedSyncTime);
     }

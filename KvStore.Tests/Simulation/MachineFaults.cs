@@ -3,10 +3,39 @@ namespace KvStore.Tests.Simulation;
 /// <summary>Faults of a machine's process and disk. See <see cref="FaultKind.Inject"/>.</summary>
 internal static class MachineFaults
 {
-    public static string Crash(FaultContext fault)
+    public static string Crash(FaultContext fault) => Crash(fault, fault.Victim);
+
+    public static string Crash(FaultContext fault, Machine machine)
     {
-        CrashAndRestart(fault, fault.Victim);
-        return $"{fault.Victim.Name} crashes";
+        CrashAndRestart(fault, machine);
+        return $"{machine.Name} crashes";
+    }
+
+    // A real node exits once the transfer has ended, so the time until then is short but varies.
+    public static string? ShutDown(FaultContext fault)
+    {
+        var machine = fault.Victim;
+        if (machine.Replica is not { } stopping)
+        {
+            return null;
+        }
+
+        machine.BeginShutdown();
+        fault.ScheduleRepair(() =>
+        {
+            if (machine.Replica == stopping)
+            {
+                machine.Upgrade();
+            }
+        });
+        fault.World.Time.Schedule(fault.Random.PickDuration(maxMs: 3_000), () =>
+        {
+            if (machine.Replica == stopping)
+            {
+                CrashAndRestart(fault, machine);
+            }
+        });
+        return $"{machine.Name} shuts down";
     }
 
     public static string CrashAll(FaultContext fault)

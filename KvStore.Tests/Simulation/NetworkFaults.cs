@@ -4,17 +4,24 @@ namespace KvStore.Tests.Simulation;
 /// <remarks>The repair of a partition heals all links, including those that other faults have blocked.</remarks>
 internal static class NetworkFaults
 {
-    public static string Isolate(FaultContext fault)
+    public static string Isolate(FaultContext fault) => Isolate(fault, fault.Victim);
+
+    public static string Isolate(FaultContext fault, Machine machine)
     {
-        fault.World.Network.Isolate(fault.Victim.Name);
+        fault.World.Network.Isolate(machine.Name);
         fault.ScheduleRepair(fault.World.Network.Heal);
-        return $"{fault.Victim.Name} is isolated";
+        return $"{machine.Name} is isolated";
     }
 
-    public static string BlockOneDirection(FaultContext fault)
+    public static string? BlockOneDirection(FaultContext fault)
     {
         var sender = fault.Victim;
-        var others = fault.World.Machines.FindAll(other => other != sender);
+        var others = fault.World.Members.FindAll(other => other != sender);
+        if (others.Count == 0)
+        {
+            return null;
+        }
+
         var receiver = others.Find(_ => fault.Random.OneIn(3)) ?? others[^1];
         fault.World.Network.BlockOneWay(sender.Name, receiver.Name);
         fault.ScheduleRepair(fault.World.Network.Heal);

@@ -16,12 +16,13 @@ internal static class OperatorActions
 
     public static string? ChangeWriteQuorumAndLag(FaultContext fault)
     {
-        if (fault.World.Leader is not { } leader)
+        var voterCount = fault.World.Oracle.CommittedConfig.NewHalf.Length;
+        if (fault.World.Leader is not { } leader || voterCount == 1)
         {
             return null;
         }
 
-        var writeQuorum = fault.Random.Next(1, fault.World.Machines.Count);
+        var writeQuorum = fault.Random.Next(1, voterCount);
         var maxDelayMs = fault.Random.Pick(0, 300, 1_000);
         leader.ChangeSettings(settings => settings with { WriteQuorum = writeQuorum, MaxDelayMs = maxDelayMs });
         return $"the operator sets the write quorum to {writeQuorum} and the lag to at most {maxDelayMs} ms";

@@ -220,7 +220,7 @@ internal sealed partial class Oracle
         }
 
         var visibleOn = holders.Where(holder => !IsStillLagging(holder, position)).ToList();
-        var followerCount = visibleOn.Count - 1;
+        var followerCount = visibleOn.Count(name => name != machine.Name && CountsTowardsWriteQuorum(name, position));
         if (followerCount < success.WriteQuorum || success.ReplicatedTo < success.WriteQuorum)
         {
             Fail($"Write Quorum: {success}, but the entry was only visible on {string.Join(", ", visibleOn)}.");

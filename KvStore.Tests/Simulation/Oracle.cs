@@ -78,8 +78,9 @@ internal sealed partial class Oracle(World world)
     }
 
     /// <summary>Checks Durability: a follower acknowledges an entry only after it is on disk.</summary>
-    public void OnMessageSent(Machine machine, Message message)
+    public void OnMessageSent(Machine machine, string to, Message message)
     {
+        TrackVote(machine, to, message);
         if (message is not AppendResponse response)
         {
             return;
@@ -111,6 +112,9 @@ internal sealed partial class Oracle(World world)
     public void CheckAfterStep(Machine machine)
     {
         var raft = machine.Replica!.Raft;
+        TrackConfigs(machine, raft);
+        CheckRemoved(machine, raft);
+        CheckNotDeposedByRemovedNode(machine);
         if (raft.Role == Role.Leader)
         {
             CheckLeader(machine, raft);
@@ -252,6 +256,8 @@ internal sealed partial class Oracle(World world)
                 CheckLeaderHasEntry(leader, new LogPosition(_committedTerms[index], index));
             }
         }
+
+        CheckElectionQuorum(machine, raft);
     }
 
     // Checks that all nodes commit the same entries, and that the leaders of later terms were elected with them.
@@ -264,7 +270,7 @@ internal sealed partial class Oracle(World world)
             var position = raft.Terms.PositionAt(index);
             if (index > CommitIndex)
             {
-                OnFirstCommitted(position, raft.Term);
+                OnFirstCommitted(position, raft);
             }
             else if (!IsCommitted(position))
             {
@@ -279,30 +285,25 @@ internal sealed partial class Oracle(World world)
         }
     }
 
-    private void OnFirstCommitted(LogPosition position, long currentTerm)
+    private void OnFirstCommitted(LogPosition position, RaftNode raft)
     {
         _committedTerms.Add(position.Term);
-        _committedInTerms.Add(currentTerm);
+        _committedInTerms.Add(raft.Term);
         if (_reportedLost.Contains(position))
         {
             Fail($"Session Consistency: entry {position} was reported as lost, but is now committed.");
         }
 
-        // This finds a quorum that is too small even if no election happens to miss the entry.
-        var holderCount = _holders.GetValueOrDefault(position)?.Count ?? 0;
-        if (holderCount <= world.Quorums.Commit)
-        {
-            Fail($"Durability: entry {position} is committed on only {holderCount} of {world.MachineCount} disks.");
-        }
-
-        CheckNoEarlierLease(position);
         foreach (var leader in _leaders.Values)
         {
-            if (leader.Term > currentTerm)
+            if (leader.Term > raft.Term)
             {
                 CheckLeaderHasEntry(leader, position);
             }
         }
+
+        CheckCommitQuorum(position, raft);
+        CheckNoEarlierLease(position);
     }
 
     // Rule 17. This finds a lease that lasts too long even if no client reads from its holder at that moment.
@@ -352,7 +353,7 @@ internal sealed partial class Oracle(World world)
     }
 
     // If every node that knows the cluster time has received it late, a new leader inherits that delay (Rule 15).
-    private long GetLagOfBestFollowerClockMs() => world.Machines
+    private long GetLagOfBestFollowerClockMs() => world.Members
         .Where(machine => machine is { IsLeader: false, Replica.Raft.Clock.IsSynchronized: true })
         .Min(machine => (long?)(world.Time.NowMs - machine.Replica!.NowMs)) ?? 0;
 

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 using KvStore.Storage;
@@ -23,6 +24,7 @@ internal sealed class Scenario
     /// <param name="limits">Replaces all limits, including <paramref name="retainedLogBytes"/>.</param>
     /// <param name="configure">Changes further options of the nodes.</param>
     /// <param name="nodeCount">The size of the cluster.</param>
+    /// <param name="spareCount">The number of further nodes, which wait to be added.</param>
     public Scenario(
         int writeQuorum = 2,
         int lagMs = 0,
@@ -33,9 +35,10 @@ internal sealed class Scenario
         long cacheBytes = NodeStore.DefaultCacheBytes,
         RaftLimits? limits = null,
         Func<ReplicaOptions, ReplicaOptions>? configure = null,
-        int nodeCount = World.DefaultMachineCount)
+        int nodeCount = World.DefaultMachineCount,
+        int spareCount = 0)
     {
-        World = new World(seed, isTracing: true, nodeCount) { CacheBytes = cacheBytes };
+        World = new World(seed, isTracing: true, nodeCount, spareCount) { CacheBytes = cacheBytes };
         World.Options = World.Options with
         {
             WriteQuorum = writeQuorum,
@@ -202,6 +205,29 @@ internal sealed class Scenario
     /// <summary>Submits a change of the cluster settings to the leader.</summary>
     public void ChangeSettings(Func<ClusterSettings, ClusterSettings> change) => World.Leader!.ChangeSettings(change);
 
+    /// <summary>Asks the leader to add a node, and runs until it has responded.</summary>
+    /// <returns>Whether the leader has accepted the change.</returns>
+    public bool AddMember(string name) => AskLeader(leader => World.AddMember(leader, World.GetMachine(name)));
+
+    /// <summary>Asks the leader to remove a node, and runs until it has responded.</summary>
+    /// <returns>Whether the leader has accepted the change.</returns>
+    public bool RemoveMember(string name) => AskLeader(leader => World.RemoveMember(leader, World.GetMachine(name)));
+
+    /// <summary>Runs until a condition holds, in steps that are shorter than most latencies.</summary>
+    public void WaitUntil(Func<bool> condition, [CallerArgumentExpression(nameof(condition))] string text = "")
+    {
+        var deadline = World.Time.Now + TimeSpan.FromSeconds(3 * AvailabilityTimeoutSeconds);
+        while (!condition())
+        {
+            if (World.Time.Now > deadline)
+            {
+                World.Oracle.Fail($"Availability: {text} is still false at {deadline.TotalSeconds:0} s.");
+            }
+
+            Wait(0.0001);
+        }
+    }
+
     /// <summary>Sends a linearizable read to a node, and waits for 1 s.</summary>
     public void ReadLinearizable(string from)
     {
@@ -248,6 +274,14 @@ internal sealed class Scenario
             Assert.True(i < 2_000, "The lease was not renewed.");
             Wait(0.001);
         }
+    }
+
+    private bool AskLeader(Func<Replica, bool> request)
+    {
+        bool? isAccepted = null;
+        World.Leader!.Post(replica => isAccepted = request(replica));
+        WaitUntil(() => isAccepted is not null);
+        return isAccepted == true;
     }
 
     private SimulatedCommand CreateCommand(string key, KeyOperation operation)

@@ -10,7 +10,7 @@ internal sealed class SimulateOptions
           --seeds N        The number of seeds. The default is 1000, or no limit with --minutes.
           --minutes N      The time after which no further seed starts.
           --threads N      The number of seeds that run at once. The default is one per processor.
-          --nodes N        Skips the seeds with another cluster size.
+          --nodes N        Skips the seeds with another initial cluster size.
           --with NAME      Skips the seeds that do not enable this fault or workload. Can be repeated.
           --classic        Runs six nodes under a fixed mix of faults and workloads, to compare speed.
           --bug NAME       Injects a bug into the product.

@@ -3,8 +3,9 @@ using KvStore.Node.Replication;
 namespace KvStore.Tests.Simulation;
 
 /// <summary>
-/// A connection between each pair of machines. Messages arrive in order after a random delay, but some are lost and
-/// some arrive a second time much later. Each direction can be blocked separately.
+/// A connection between each pair of machines of which at least one lists the other as a peer. Messages arrive in order
+/// after a random delay, but some are lost and some arrive a second time much later. Each direction can be blocked
+/// separately.
 /// </summary>
 internal sealed class SimulatedNetwork(World world)
 {
@@ -84,7 +85,10 @@ internal sealed class SimulatedNetwork(World world)
         world.Machines.ForEach(Connect);
     }
 
-    /// <summary>Connects a running machine to every running machine that it can reach in both directions.</summary>
+    /// <summary>
+    /// Connects a running machine to every running peer that it can reach in both directions, and closes the
+    /// connections that neither side wants.
+    /// </summary>
     public void Connect(Machine machine)
     {
         if (!machine.IsReachable)
@@ -96,12 +100,16 @@ internal sealed class SimulatedNetwork(World world)
         {
             ref var outgoing = ref _links[machine.Index, other.Index];
             ref var incoming = ref _links[other.Index, machine.Index];
-            if (!outgoing.IsBlocked && !incoming.IsBlocked && !outgoing.IsConnected)
+            if (!machine.PeerIds.Contains(other.Name) && !other.PeerIds.Contains(machine.Name))
+            {
+                CloseConnection(machine.Name, other.Name);
+            }
+            else if (!outgoing.IsBlocked && !incoming.IsBlocked && !outgoing.IsConnected)
             {
                 outgoing.IsConnected = true;
                 incoming.IsConnected = true;
-                machine.Post(replica => replica.SetConnected(other.Name, true, other.Format));
-                other.Post(replica => replica.SetConnected(machine.Name, true, machine.Format));
+                machine.Post(replica => replica.SetConnected(other.Name, true, other.Format, other.Url));
+                other.Post(replica => replica.SetConnected(machine.Name, true, machine.Format, machine.Url));
             }
         }
     }
@@ -203,6 +211,17 @@ internal sealed class SimulatedNetwork(World world)
         }
     }
 
+    private void Receive(Replica replica, Envelope envelope)
+    {
+        var (sender, receiver, message, _) = envelope;
+        if (message.Term > replica.Raft.Term && receiver.IsLeader)
+        {
+            world.Oracle.OnLaterTermReceived(receiver, sender, message);
+        }
+
+        replica.Receive(sender.Name, message);
+    }
+
     /// <summary>One direction between two machines.</summary>
     private record struct Link(bool IsBlocked, bool IsConnected, TimeSpan LastArrivalAt);
 
@@ -217,7 +236,7 @@ internal sealed class SimulatedNetwork(World world)
 
         public Action<Replica> Receive => field ??= replica =>
         {
-            replica.Receive(Envelope.Sender.Name, Envelope.Message);
+            network.Receive(replica, Envelope);
             network._idleDeliveries.Push(this);
         };
     }

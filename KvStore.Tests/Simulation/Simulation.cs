@@ -18,11 +18,11 @@ internal static class Simulation
     /// <param name="isTracing">Whether to record <see cref="SimulationResult.Trace"/>.</param>
     public static SimulationResult Run(SimulationPlan plan, InjectedBug bug = InjectedBug.None, bool isTracing = false)
     {
-        var world = new World(plan.Seed, isTracing, plan.NodeCount) { Workloads = plan.Workloads };
+        var world = new World(plan.Seed, isTracing, plan.NodeCount, plan.SpareCount) { Workloads = plan.Workloads };
         var faults = new FaultInjector(world);
         var failure = CaptureFailure(bug, () =>
         {
-            RandomizeParameters(world, plan.HasShortLog);
+            RandomizeParameters(world, plan);
             world.Trace($"Seed {plan.Seed} has {plan}");
             world.Count($"cluster of {plan.NodeCount}");
 
@@ -68,7 +68,8 @@ internal static class Simulation
     }
 
     /// <summary>
-    /// Checks the Convergence guarantee: runs until all nodes follow the preferred leader and have equal state.
+    /// Checks the Convergence guarantee: runs until all members are voters, follow the preferred leader and have equal
+    /// state, and the other nodes have stopped serving.
     /// </summary>
     public static void AssertConvergence(World world)
     {
@@ -105,11 +106,11 @@ internal static class Simulation
 #endif
     }
 
-    private static void RandomizeParameters(World world, bool hasShortLog)
+    private static void RandomizeParameters(World world, SimulationPlan plan)
     {
         world.Options = world.Options with
         {
-            WriteQuorum = world.Random.Next(1, world.MachineCount),
+            WriteQuorum = plan.NodeCount == 1 ? 0 : world.Random.Next(1, plan.NodeCount),
             MaxDelayMs = world.Pick(0, 0, 300, 1000),
             Limits = world.Options.Limits with { MaxPendingEntries = world.Pick(5, 60, 60) },
         };
@@ -125,7 +126,7 @@ internal static class Simulation
         world.MaxThinkTimeMs = world.Pick(40, 200, 1000);
         world.MaxSyncMs = world.Pick(1, 5, 100);
         world.Network.MaxDelayMs = world.Pick(1, 10, 300);
-        if (hasShortLog)
+        if (plan.HasShortLog)
         {
             // Any node that was down needs a snapshot. With a single chunk, several snapshots can arrive in one step;
             // with many chunks, faults can interrupt the transfer.
@@ -135,12 +136,16 @@ internal static class Simulation
             world.MaxBackgroundWorkMs = world.Pick(20, 200);
         }
 
-        // The cluster usually starts in the middle of a rolling upgrade, unless that would rule out the databases.
+        // The cluster usually starts in the middle of a rolling upgrade, unless that would rule out the databases or
+        // the membership changes. A node that joins has the latest release.
         world.UsesDatabases = world.Workloads.Contains(Workload.Databases);
-        var oldestFormat = world.UsesDatabases && !world.OneIn(4)
-            ? DatabaseCatalog.MinFormat
+        var neededFormat = plan.Faults.Contains(Fault.MembershipChange) ? FormatVersions.Latest
+            : world.UsesDatabases ? DatabaseCatalog.MinFormat
+            : 0;
+        var oldestFormat = neededFormat > 0 && !world.OneIn(4)
+            ? neededFormat
             : world.Random.Next(FormatVersions.Latest + 1);
-        world.Machines.ForEach(machine => machine.Format = world.Random.Next(oldestFormat, FormatVersions.Latest + 1));
+        world.Members.ForEach(machine => machine.Format = world.Random.Next(oldestFormat, FormatVersions.Latest + 1));
     }
 
     // Runs before any node has started, so a workload may still change the options.
@@ -201,6 +206,15 @@ internal static class Simulation
         world.Machines.ForEach(machine => machine.Post(replica => replica.Raft.ResetFailbackBackoff()));
         AssertConvergence(world);
 
+        // The removed nodes that have stayed down return.
+        if (world.Machines.Exists(machine => !machine.IsRunning))
+        {
+            world.Count("removed node returns late");
+            world.Machines.ForEach(machine => machine.IsRetiring = false);
+            Heal(world);
+            AssertConvergence(world);
+        }
+
         // Upgrading restarts all nodes, which checks that the state is durable.
         world.Machines.ForEach(machine => machine.Upgrade());
         AssertConvergence(world);
@@ -215,18 +229,19 @@ internal static class Simulation
     }
 
     private static string? FindDivergence(World world) => FindReplicationDivergence(world)
+        ?? FindMembershipDivergence(world)
         ?? FindStateDivergence(world)
         ?? world.ConvergenceChecks.Select(check => check()).FirstOrDefault(divergence => divergence is not null);
 
-    // Returns null if all nodes are idle, follow the preferred leader and have applied the whole log.
+    // Returns null if all members are idle, follow the preferred leader and have applied the whole log.
     private static string? FindReplicationDivergence(World world)
     {
-        if (world.Machines.Find(machine => !machine.IsRunning) is { } stopped)
+        if (world.Members.Find(machine => !machine.IsRunning) is { } stopped)
         {
             return $"{stopped.Name} is down";
         }
 
-        if (world.Machines.Find(machine => machine.StoreProblem is not null) is { } broken)
+        if (world.Members.Find(machine => machine.StoreProblem is not null) is { } broken)
         {
             return $"the store of {broken.Name} has not recovered ({broken.StoreProblem})";
         }
@@ -236,20 +251,20 @@ internal static class Simulation
             return $"{busy.Name} has {busy.PendingWriteCount} pending writes";
         }
 
-        var nodes = world.Machines.ConvertAll(machine => machine.Replica!.Raft);
+        var nodes = world.Members.ConvertAll(machine => machine.Replica!.Raft);
         var latest = nodes.MaxBy(node => node.Term)!;
         if (latest.LeaderId is null || nodes.Exists(node => node.LeaderId != latest.LeaderId))
         {
             return $"the nodes follow {string.Join(", ", nodes.Select(DescribeLeader))}";
         }
 
-        if (latest.LeaderId != latest.Settings?.PreferredLeader)
+        if (latest.Settings?.PreferredLeader != "" && latest.LeaderId != latest.Settings?.PreferredLeader)
         {
             return $"the leader is {latest.LeaderId}, but the preferred leader is {latest.Settings?.PreferredLeader}";
         }
 
         var lastIndexes = nodes.ConvertAll(node => node.LastIndex);
-        var appliedIndexes = world.Machines.ConvertAll(machine => machine.Replica!.Status.AppliedIndex);
+        var appliedIndexes = world.Members.ConvertAll(machine => machine.Replica!.Status.AppliedIndex);
         if (appliedIndexes.Exists(index => index != lastIndexes.Max()))
         {
             return $"the last indexes are {string.Join(", ", lastIndexes)}, "
@@ -257,6 +272,23 @@ internal static class Simulation
         }
 
         return null;
+    }
+
+    // Returns null if no change is in progress, and every removed node that can find out knows that it is removed.
+    private static string? FindMembershipDivergence(World world)
+    {
+        if (world.Oracle.PossibleConfigs.FirstOrDefault(config => !config.IsSettled) is { } unsettled)
+        {
+            return $"the members are still {unsettled}";
+        }
+
+        // A node that has never had an entry waits to be added, and one whose peers have all left cannot find out.
+        var members = world.Members;
+        var uninformed = world.Machines.Except(members).FirstOrDefault(
+            machine => machine.Replica?.Raft is { IsRemoved: false } raft
+                && (raft.BelongsToCluster || raft.MemberStatus == MemberStatus.Active)
+                && members.Exists(member => machine.PeerIds.Contains(member.Name)));
+        return uninformed is null ? null : $"{uninformed.Name} does not know that it is no member";
     }
 
     // Returns null if every state machine has the expected keys, elements and counts, and nothing to sweep.
@@ -268,7 +300,7 @@ internal static class Simulation
         var expectedElements = string.Join(' ', expected.Collections
             .OrderBy(collection => collection.Key, StringComparer.Ordinal)
             .SelectMany(collection => collection.Value.Select(row => $"{collection.Key}{row.Key}={row.Value}")));
-        foreach (var machine in world.Machines)
+        foreach (var machine in world.Members)
         {
             using var view = machine.Replica!.OpenAppliedView();
             var keyRows = view.AllRows().Where(row => !ElementRow.IsElementKey(row.Key.Span)).ToList();

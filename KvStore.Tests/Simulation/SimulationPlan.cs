@@ -6,7 +6,7 @@ namespace KvStore.Tests.Simulation;
 /// <summary>What a seed simulates: the size of the cluster, the workloads, and the schedule of faults.</summary>
 internal sealed record SimulationPlan
 {
-    public const int MinNodeCount = 2;
+    public const int MinNodeCount = 1;
     public const int MaxNodeCount = 9;
 
     /// <summary>The time during which faults are injected.</summary>
@@ -31,7 +31,14 @@ internal sealed record SimulationPlan
     /// <summary>Whether the plan was made by <see cref="CreateClassic"/>.</summary>
     public bool IsClassic { get; init; }
 
+    /// <summary>The number of nodes that bootstrap the cluster.</summary>
     public required int NodeCount { get; init; }
+
+    /// <summary>The number of further nodes that the operator can add.</summary>
+    public int SpareCount { get; init; }
+
+    /// <summary>The most nodes that can be outside an election quorum.</summary>
+    public int MaxOutsideCount => ExpectedConfig.GetTolerance(NodeCount + SpareCount);
 
     public required IReadOnlySet<Workload> Workloads { get; init; }
 
@@ -45,7 +52,7 @@ internal sealed record SimulationPlan
     public bool HasShortLog { get; init; }
 
     /// <summary>Whether a <see cref="LivenessPhase"/> runs. Two nodes leave none outside a quorum.</summary>
-    public bool HasLivenessPhase => Faults.Contains(Fault.Permanent) && NodeCount > 2;
+    public bool HasLivenessPhase => Faults.Contains(Fault.Permanent) && MaxOutsideCount > 0;
 
     /// <summary>Varies the latencies, timeouts and requests, but not the parameters or the faults.</summary>
     public int Timing { get; init; }
@@ -59,13 +66,17 @@ internal sealed record SimulationPlan
         var random = CreateRandom(seed);
         var nodeCount = random.OneIn(4) ? random.Pick(3, 5, 6) : random.Next(MinNodeCount, MaxNodeCount + 1);
         var faults = PickSubset<Fault>(random, share: random.Pick(0.2, 0.5, 0.5, 0.9));
+        var spareCount = faults.Contains(Fault.MembershipChange)
+            ? Math.Min(random.Pick(1, 2, 3, 8), MaxNodeCount - nodeCount)
+            : 0;
         return new SimulationPlan
         {
             Seed = seed,
             NodeCount = nodeCount,
+            SpareCount = spareCount,
             Workloads = PickSubset<Workload>(random, share: random.Pick(0.3, 0.6, 0.9)),
             Faults = faults,
-            Schedule = CreateSchedule(random, faults, nodeCount),
+            Schedule = CreateSchedule(random, faults, nodeCount + spareCount),
             HasShortLog = random.OneIn(faults.Contains(Fault.InterruptedSnapshots) ? 3 : 8),
         };
     }
@@ -95,8 +106,8 @@ internal sealed record SimulationPlan
     }
 
     /// <inheritdoc />
-    public override string ToString() => $"{NodeCount} nodes{(HasShortLog ? ", a short log" : "")} "
-        + $"and the workloads [{string.Join(", ", Workloads.Order())}]";
+    public override string ToString() => $"{NodeCount} nodes{(SpareCount > 0 ? $", {SpareCount} spares" : "")}"
+        + $"{(HasShortLog ? ", a short log" : "")} and the workloads [{string.Join(", ", Workloads.Order())}]";
 
     // The first numbers of consecutive seeds are correlated, and the world draws from the plain seed.
     private static Random CreateRandom(int seed)
@@ -128,7 +139,7 @@ internal sealed record SimulationPlan
             at += random.PickDuration(maxIntervalMs);
         }
 
-        var outsideCoreCount = faults.Contains(Fault.Permanent) ? (nodeCount - 1) / 2 : 0;
+        var outsideCoreCount = faults.Contains(Fault.Permanent) ? ExpectedConfig.GetTolerance(nodeCount) : 0;
         for (var i = 0; i < outsideCoreCount; i++)
         {
             Add(FaultPhaseDuration, Fault.Permanent);

@@ -4,7 +4,8 @@ namespace KvStore.Tests.Simulation;
 /// <remarks>
 /// Raft assumes that a node remembers its votes and acknowledgements, and no node can tell that it has forgotten some.
 /// The guarantees hold only if an election quorum of other nodes has committed everything that the node forgets (see
-/// "Stale stores" in docs/replication.md). Otherwise this fault restarts the node from its current disk.
+/// "Stale stores" in docs/replication.md). The copy must also know the current voters, or the node could be elected by
+/// removed nodes. Otherwise this fault restarts the node from its current disk.
 /// </remarks>
 internal static class StaleDiskFault
 {
@@ -18,12 +19,13 @@ internal static class StaleDiskFault
         }
 
         var copy = machine.CopyDisk();
+        var copiedIndex = machine.Store!.AppliedIndex;
         var delay = fault.PickDuration();
-        fault.World.Time.Schedule(delay, () => StopAndRollBack(fault, copy));
+        fault.World.Time.Schedule(delay, () => StopAndRollBack(fault, copy, copiedIndex));
         return $"the disk of {machine.Name} is copied, and {delay.TotalSeconds:0.0} s later the node is rolled back";
     }
 
-    private static void StopAndRollBack(FaultContext fault, DiskCopy copy)
+    private static void StopAndRollBack(FaultContext fault, DiskCopy copy, long copiedIndex)
     {
         var world = fault.World;
         var machine = fault.Victim;
@@ -40,10 +42,11 @@ internal static class StaleDiskFault
         machine.Crash();
         fault.ScheduleRepair(() =>
         {
-            var witnessCount = world.Machines.Count(other => other != machine && HasCommitted(other, forgotten));
             if (machine.Incarnation == incarnation
                 && !world.AreFaultsOver
-                && witnessCount >= world.Quorums.Election
+                && copiedIndex >= world.Oracle.LastVoterChangeIndex
+                && world.Oracle.PossibleConfigs.All(config => !config.IsJoint
+                    && config.IsElectionQuorum(name => HasCommitted(world.GetMachine(name), forgotten)))
                 && world.CanLoseStore(machine))
             {
                 machine.RollBackDisk(copy);

@@ -72,7 +72,7 @@ internal static class StorageFaults
         if (!world.CanLoseStore(machine) || !machine.HasIntactStore)
         {
             // The leader may not know yet of a store that was wiped or has diverged, and would count it as healthy.
-            if (world.Machines.Exists(other => other is { IsAwaitingPromotion: true, Disk.IsRebuilding: false }
+            if (world.Members.Exists(other => other is { IsAwaitingPromotion: true, Disk.IsRebuilding: false }
                 or { IsStoreDamaged: true }))
             {
                 return false;

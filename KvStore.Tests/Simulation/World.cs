@@ -1,4 +1,5 @@
 using KvStore.Node.Configuration;
+using KvStore.Node.Replication;
 using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
@@ -10,23 +11,22 @@ internal sealed class World
 
     private readonly string[] _names;
 
-    public World(int seed, bool isTracing, int machineCount = DefaultMachineCount)
+    /// <param name="nodeCount">The number of machines that bootstrap the cluster.</param>
+    /// <param name="spareCount">The number of further machines, which wait to be added.</param>
+    public World(int seed, bool isTracing, int nodeCount = DefaultMachineCount, int spareCount = 0)
     {
-        _names = ["leader", .. Enumerable.Range(1, machineCount - 1).Select(number => $"follower{number}")];
-        MachineCount = machineCount;
-        Options = Options with { Nodes = _names };
+        MachineCount = nodeCount + spareCount;
+        _names = ["leader", .. Enumerable.Range(1, MachineCount - 1).Select(number => $"follower{number}")];
+        Options = Options with { Nodes = _names[..nodeCount] };
         Random = new Random(seed);
         IsTracing = isTracing;
         Network = new SimulatedNetwork(this);
         Oracle = new Oracle(this);
         Divergences = new Divergences(this);
-        Machines = [.. _names.Select((name, index) => new Machine(this, name, index))];
+        Machines = [.. _names.Select((name, index) => new Machine(this, name, index) { Joins = index >= nodeCount })];
     }
 
     public int MachineCount { get; }
-
-    /// <summary>The correct quorums. They are not the product's, in which a bug may be injected.</summary>
-    public Quorums Quorums => new(Election: (MachineCount / 2) + 1, Commit: (MachineCount - 1) / 2);
 
     /// <summary>The source of all randomness, except for that of the plan and of each fault.</summary>
     public Random Random { get; }
@@ -40,6 +40,12 @@ internal sealed class World
     public Divergences Divergences { get; }
 
     public List<Machine> Machines { get; }
+
+    /// <summary>The machines for which <see cref="IsMember"/> holds.</summary>
+    public List<Machine> Members => Machines.FindAll(IsMember);
+
+    /// <summary>Whether a leader has accepted a membership change, so that <c>NODES</c> may be outdated.</summary>
+    public bool HasChangedMembers { get; private set; }
 
     public SimulationCounts Counts { get; } = new();
 
@@ -118,18 +124,47 @@ internal sealed class World
 
     public Machine GetMachine(string name) => Machines[Array.IndexOf(_names, name)];
 
+    /// <summary>Whether a machine is in the committed configuration, or in one that may still be committed.</summary>
+    public bool IsMember(Machine machine) =>
+        (!HasChangedMembers && !machine.Joins) || Oracle.PossibleConfigs.Any(config => config.Contains(machine.Name));
+
     /// <summary>
     /// Whether the guarantees still hold if a machine's store is lost or damaged now. Every fault that harms a store
-    /// asks this first. A committed entry may be on as few as S + 1 disks, and an election needs all but S voters, so
-    /// at most S stores may be harmed at once: none of 2, one of 3 or 4, two of 5 or 6, and so on.
+    /// asks this first.
     /// </summary>
     public bool CanLoseStore(Machine machine) =>
-        Machines.Count(other => other != machine && !other.HasIntactStore) < Quorums.Commit;
+        Oracle.PossibleConfigs.All(config => IsWithinFaultBudget(config, alsoLost: machine));
+
+    /// <summary>
+    /// Whether a configuration tolerates the stores that are harmed. A committed entry may be on as few as S + 1 disks,
+    /// and an election needs all but S voters, so at most S stores of each half may be harmed at once: none of 1 or 2,
+    /// one of 3 or 4, two of 5 or 6, and so on.
+    /// </summary>
+    public bool IsWithinFaultBudget(ExpectedConfig config, Machine? alsoLost = null) =>
+        config.CanDoWithout(name => name == alsoLost?.Name || IsHarmed(GetMachine(name), config));
+
+    /// <summary>Asks a leader, on its loop, to add a machine.</summary>
+    /// <returns>Whether the request was accepted.</returns>
+    public bool AddMember(Replica leader, Machine machine) =>
+        OnChangeRequested($"add {machine.Name}", leader, leader.Raft.AddMember(machine.Name, machine.Url));
+
+    /// <summary>Asks a leader, on its loop, to remove a machine.</summary>
+    /// <returns>Whether the request was accepted.</returns>
+    public bool RemoveMember(Replica leader, Machine machine) =>
+        OnChangeRequested($"remove {machine.Name}", leader, leader.Raft.RemoveMember(machine.Name));
 
     /// <summary>Returns one of the choices at random.</summary>
     public T Pick<T>(params ReadOnlySpan<T> choices) => Random.Pick(choices);
 
-    public Machine PickMachine() => Machines[Random.Next(Machines.Count)];
+    /// <inheritdoc cref="PickMachine(System.Random)"/>
+    public Machine PickMachine() => PickMachine(Random);
+
+    /// <summary>Returns a random machine, which is usually a member.</summary>
+    public Machine PickMachine(Random random)
+    {
+        var machine = Machines[random.Next(Machines.Count)];
+        return IsMember(machine) || random.OneIn(4) ? machine : PickMachine(random);
+    }
 
     /// <summary>Returns a random whole number of milliseconds below a limit.</summary>
     public TimeSpan PickDuration(int maxMs) => Random.PickDuration(maxMs);
@@ -147,5 +182,18 @@ internal sealed class World
         {
             TraceLines.Add($"{Time.Now.TotalSeconds,9:0.0000}  {message}");
         }
+    }
+
+    // A learner becomes a voter only after its store has confirmed its promotion, so an empty store does no harm there.
+    private static bool IsHarmed(Machine machine, ExpectedConfig config) => machine.IsDamaged
+        || (machine.IsAwaitingPromotion && config.Members.Any(
+            member => member.NodeId == machine.Name && member is not { Role: MemberRole.Learner, StoreId: "" }));
+
+    private bool OnChangeRequested(string request, Replica leader, MemberChangeRefusal? refusal)
+    {
+        Trace($"The operator asks {leader.Status.NodeId} to {request}: {refusal?.Reason ?? "accepted"}");
+        Count($"membership change {refusal?.Kind.ToString() ?? "accepted"}");
+        HasChangedMembers |= refusal is null;
+        return refusal is null;
     }
 }

@@ -74,7 +74,10 @@ internal static class CliApplication
                 """,
             Subcommands =
             {
-                new MemberListCommand(context), new MemberAddCommand(context), new MemberRemoveCommand(context),
+                new MemberListCommand(context),
+                new MemberAddCommand(context),
+                new MemberRemoveCommand(context),
+                new MemberSyncCommand(context),
             },
         };
 

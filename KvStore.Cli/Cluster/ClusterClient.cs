@@ -154,7 +154,7 @@ internal sealed class ClusterClient : IDisposable
         }
     }
 
-    /// <summary>Sends one request to <c>/admin/members</c>. Only rejected credentials are an exception.</summary>
+    /// <summary>Sends one request that reads or changes the membership. Only rejected credentials throw.</summary>
     public async Task<MembersResult> SendMembersRequestAsync(
         HttpMethod method,
         Uri url,
@@ -181,7 +181,9 @@ internal sealed class ClusterClient : IDisposable
                     : new MembersResult(response.StatusCode, Members: null, error);
             }
 
-            var members = await response.Content.ReadFromJsonAsync<MembersInfo>(JsonOptions, deadline.Token);
+            var members = url.AbsolutePath.StartsWith(MembershipClient.MembersPath, StringComparison.Ordinal)
+                ? await response.Content.ReadFromJsonAsync<MembersInfo>(JsonOptions, deadline.Token)
+                : null;
             return new MembersResult(response.StatusCode, members, Error: null);
         }
         catch (Exception e) when (e is HttpRequestException or IOException or SocketException)

@@ -13,7 +13,9 @@ namespace KvStore.Cli.Cluster;
 internal sealed class MembershipClient(
     ClusterClient client, AuthenticationHeaderValue? credentials, Action<string> report)
 {
-    private const string MembersPath = "/admin/members";
+    public const string MembersPath = "/admin/members";
+
+    private const string QuorumPath = "/config/quorum";
     private const string NoLeader = "The cluster has no leader.";
 
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(250);
@@ -24,6 +26,9 @@ internal sealed class MembershipClient(
     private readonly List<Uri> _addresses = [.. client.Addresses];
     private string? _clusterId;
     private bool _hasResponse;
+
+    /// <summary>Whether to keep trying if no node has ever responded, which usually means a wrong address.</summary>
+    public bool WaitsForStartup { get; init; }
 
     /// <summary>Returns the members as the leader knows them, or else as another node does.</summary>
     public async Task<MembersInfo> ListAsync(CancellationToken cancellationToken)
@@ -41,6 +46,14 @@ internal sealed class MembershipClient(
         return result?.Members
             ?? throw new CliException($"The members could not be read. {result?.Error ?? "No node responds."}");
     }
+
+    /// <summary>Waits until the leader responds, and returns the members as it knows them.</summary>
+    public async Task<MembersInfo> ListOnLeaderAsync(CancellationToken cancellationToken) =>
+        (await SendToLeaderAsync(HttpMethod.Get, MembersPath, body: null, cancellationToken)).Members!;
+
+    /// <summary>Sets the write quorum, and returns once that is committed.</summary>
+    public Task SetWriteQuorumAsync(int quorum, CancellationToken cancellationToken) =>
+        SendToLeaderAsync(HttpMethod.Post, QuorumPath, new { quorum }, cancellationToken);
 
     /// <summary>Adds a learner, and returns once that is committed.</summary>
     public async Task<MembersInfo> AddAsync(string id, Uri url, CancellationToken cancellationToken)
@@ -123,6 +136,29 @@ internal sealed class MembershipClient(
         HttpMethod method, NodeResponse node, string path, object? body, CancellationToken cancellationToken) =>
         client.SendMembersRequestAsync(method, new Uri(node.Address, path), body, credentials, cancellationToken);
 
+    // For the requests that a follower does not forward.
+    private async Task<MembersResult> SendToLeaderAsync(
+        HttpMethod method, string path, object? body, CancellationToken cancellationToken)
+    {
+        while (true)
+        {
+            var node = await WaitForLeaderAsync(cancellationToken);
+            var result = node.IsLeader ? await SendAsync(method, node, path, body, cancellationToken) : null;
+            if (result is { Error: null })
+            {
+                return result;
+            }
+
+            // A node that has just lost its leadership no longer has the leader's paths.
+            if (result is null or { Status: HttpStatusCode.NotFound })
+            {
+                result = new MembersResult(null, null, $"The leader, {node.LeaderId}, does not respond.");
+            }
+
+            await WaitToRetryAsync(result, cancellationToken);
+        }
+    }
+
     private Task WaitToRetryAsync(MembersResult result, CancellationToken cancellationToken)
     {
         if (result.Status is not (null or HttpStatusCode.ServiceUnavailable))
@@ -170,7 +206,7 @@ internal sealed class MembershipClient(
         cancellationToken.ThrowIfCancellationRequested();
         var results = probes.Where(probe => !probe.IsCanceled).Select(probe => probe.Result).ToList();
         var responses = results.Select(result => result.Response).OfType<NodeResponse>().ToList();
-        if (responses.Count == 0 && !_hasResponse)
+        if (responses.Count == 0 && !_hasResponse && !WaitsForStartup)
         {
             throw ClusterClient.NoNodeResponded(results);
         }

@@ -10,6 +10,8 @@ namespace KvStore.Cli.Commands;
 /// <summary><c>kvstore member add</c>: adds a learner, and optionally waits for its promotion.</summary>
 internal sealed class MemberAddCommand : MemberChangeCommand
 {
+    private readonly Argument<string> _id = CreateIdArgument();
+
     private readonly Argument<Uri?> _url = new("url")
     {
         Description = "The HTTP address at which the other nodes reach it.",
@@ -38,17 +40,15 @@ internal sealed class MemberAddCommand : MemberChangeCommand
               1  The cluster refused the change, or it did not finish in time.
               2  Invalid usage.
             """;
+        AddPositional(_id);
         AddPositional(_url);
         Options.Add(_wait);
     }
 
     protected override async Task<(MembersInfo Members, string Outcome)> ChangeAsync(
-        MembershipClient client,
-        string id,
-        ParseResult parseResult,
-        Action liftDefaultLimit,
-        CancellationToken cancellationToken)
+        MembershipClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken)
     {
+        var id = parseResult.GetRequiredValue(_id);
         var members = await client.AddAsync(id, parseResult.GetValue(_url)!, cancellationToken);
         if (parseResult.GetValue(_wait))
         {

@@ -6,7 +6,7 @@ using KvStore.ServiceDefaults.Configuration;
 
 namespace KvStore.Cli.Commands;
 
-/// <summary>What <c>member add</c> and <c>member remove</c> share: the time limit, progress and the result.</summary>
+/// <summary>What the commands that change the members share: the time limit, progress and the result.</summary>
 internal abstract class MemberChangeCommand : CliCommand
 {
     private static readonly TimeSpan DefaultMaxTime = TimeSpan.FromMinutes(1);
@@ -15,7 +15,6 @@ internal abstract class MemberChangeCommand : CliCommand
     private readonly CliContext _context;
     private readonly ConnectionOptions _connection = new();
     private readonly Option<bool> _json = CreateJsonOption();
-    private readonly Argument<string> _id = new("node-id") { Description = "The node's NODE_ID." };
 
     private readonly Option<TimeSpan?> _maxTime = new("--max-time")
     {
@@ -33,29 +32,33 @@ internal abstract class MemberChangeCommand : CliCommand
         : base(name, description)
     {
         _context = context;
-        _id.Validators.Add(result =>
-        {
-            if (result.Tokens is [{ Value: var id }] && !NodeAddress.IsValidId(id))
-            {
-                result.AddError($"'{id}' is not a node ID, which is {NodeAddress.IdSyntax}.");
-            }
-        });
-        AddPositional(_id);
         _connection.AddTo(this);
         Options.Add(_maxTime);
         Options.Add(_json);
         SetHandler(ExecuteAsync);
     }
 
+    /// <summary>Whether to wait for a cluster in which no node responds yet, instead of failing at once.</summary>
+    protected bool WaitsForStartup { get; init; }
+
+    protected static Argument<string> CreateIdArgument()
+    {
+        var argument = new Argument<string>("node-id") { Description = "The node's NODE_ID." };
+        argument.Validators.Add(result =>
+        {
+            if (result.Tokens is [{ Value: var id }] && !NodeAddress.IsValidId(id))
+            {
+                result.AddError($"'{id}' is not a node ID, which is {NodeAddress.IdSyntax}.");
+            }
+        });
+        return argument;
+    }
+
     /// <summary>Makes the change.</summary>
     /// <param name="liftDefaultLimit">Removes the time limit, unless <c>--max-time</c> has set it.</param>
     /// <returns>The members afterwards, and a sentence that says what was done.</returns>
     protected abstract Task<(MembersInfo Members, string Outcome)> ChangeAsync(
-        MembershipClient client,
-        string id,
-        ParseResult parseResult,
-        Action liftDefaultLimit,
-        CancellationToken cancellationToken);
+        MembershipClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken);
 
     private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
@@ -67,8 +70,7 @@ internal abstract class MemberChangeCommand : CliCommand
         try
         {
             var (members, outcome) = await ChangeAsync(
-                new MembershipClient(client, credentials, Report),
-                parseResult.GetRequiredValue(_id),
+                new MembershipClient(client, credentials, Report) { WaitsForStartup = WaitsForStartup },
                 parseResult,
                 LiftDefaultLimit,
                 deadline.Token);

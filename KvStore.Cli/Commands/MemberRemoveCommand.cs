@@ -8,6 +8,8 @@ namespace KvStore.Cli.Commands;
 /// <summary><c>kvstore member remove</c>: removes a member, and returns when its node can be stopped.</summary>
 internal sealed class MemberRemoveCommand : MemberChangeCommand
 {
+    private readonly Argument<string> _id = CreateIdArgument();
+
     public MemberRemoveCommand(CliContext context)
         : base(context, "remove", "Remove a node. If it is the leader, it transfers leadership first.")
     {
@@ -23,12 +25,13 @@ internal sealed class MemberRemoveCommand : MemberChangeCommand
               1  It is not a member, the cluster refused the change, or that did not finish in time.
               2  Invalid usage.
             """;
+        AddPositional(_id);
     }
 
     protected override async Task<(MembersInfo Members, string Outcome)> ChangeAsync(
-        MembershipClient client,
-        string id,
-        ParseResult parseResult,
-        Action liftDefaultLimit,
-        CancellationToken cancellationToken) => (await client.RemoveAsync(id, cancellationToken), $"Removed {id}.");
+        MembershipClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken)
+    {
+        var id = parseResult.GetRequiredValue(_id);
+        return (await client.RemoveAsync(id, cancellationToken), $"Removed {id}.");
+    }
 }

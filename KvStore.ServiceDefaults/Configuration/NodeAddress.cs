@@ -5,6 +5,9 @@ namespace KvStore.ServiceDefaults.Configuration;
 /// <param name="Address">The URL at which peers reach the node. Service discovery may resolve its host name.</param>
 public sealed record NodeAddress(string Id, Uri Address)
 {
+    /// <summary>The maximum number of nodes in a cluster.</summary>
+    public const int MaxCount = 9;
+
     /// <summary>The maximum length of a node ID, which is that of a DNS name.</summary>
     public const int MaxIdLength = 253;
 
@@ -18,4 +21,25 @@ public sealed record NodeAddress(string Id, Uri Address)
     /// <summary>Parses a node's address. Returns null unless the text is an absolute http or https URL.</summary>
     public static Uri? ParseUrl(string? text) =>
         Uri.TryCreate(text, UriKind.Absolute, out var url) && url.Scheme is "http" or "https" ? url : null;
+
+    /// <summary>Parses a comma-separated list of <c>id=url</c> entries, such as <c>NODES</c>.</summary>
+    /// <returns>Null unless there are 1 to <see cref="MaxCount"/> entries, with distinct IDs and URLs.</returns>
+    public static IReadOnlyList<NodeAddress>? ParseList(string text)
+    {
+        var entries = text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+        var nodes = entries
+            .Select(Parse)
+            .OfType<NodeAddress>()
+            .DistinctBy(node => node.Id)
+            .DistinctBy(node => node.Address)
+            .ToList();
+        return nodes.Count is >= 1 and <= MaxCount && nodes.Count == entries.Length ? nodes : null;
+    }
+
+    private static NodeAddress? Parse(string entry) =>
+        entry.Split('=', 2, StringSplitOptions.TrimEntries) is [var id, var url]
+        && IsValidId(id)
+        && ParseUrl(url) is { } address
+            ? new NodeAddress(id, address)
+            : null;
 }

@@ -5,29 +5,18 @@ namespace KvStore.ServiceDefaults.Configuration;
 /// <summary>Reads the settings that describe the cluster to every service: its nodes and its secret.</summary>
 public static class SettingsReaderExtensions
 {
-    private const int MinNodes = 1;
-    private const int MaxNodes = 9;
-
     /// <summary>Reads <c>NODES</c>, a comma-separated list of <c>id=url</c> entries.</summary>
     /// <returns>The nodes in the configured order, or an empty list if the setting is invalid.</returns>
     public static IReadOnlyList<NodeAddress> GetNodes(this SettingsReader settings)
     {
-        var entries = (settings.GetString("NODES") ?? "")
-            .Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
-        var nodes = entries
-            .Select(ParseNode)
-            .OfType<NodeAddress>()
-            .DistinctBy(node => node.Id)
-            .DistinctBy(node => node.Address)
-            .ToList();
-        if (nodes.Count is >= MinNodes and <= MaxNodes && nodes.Count == entries.Length)
+        if (NodeAddress.ParseList(settings.GetString("NODES") ?? "") is { } nodes)
         {
             return nodes;
         }
 
         settings.AddError(
             "NODES",
-            $"a list of {MinNodes} to {MaxNodes} distinct nodes, such as leader=http://leader,"
+            $"a list of 1 to {NodeAddress.MaxCount} distinct nodes, such as leader=http://leader,"
             + "follower1=http://follower1 (each address is a URL or a service discovery name)");
         return [];
     }
@@ -96,11 +85,4 @@ public static class SettingsReaderExtensions
             ? new("Basic", Convert.ToBase64String(Encoding.UTF8.GetBytes($"default:{password}")))
             : null;
     }
-
-    private static NodeAddress? ParseNode(string entry) =>
-        entry.Split('=', 2, StringSplitOptions.TrimEntries) is [var id, var url]
-        && NodeAddress.IsValidId(id)
-        && NodeAddress.ParseUrl(url) is { } address
-            ? new NodeAddress(id, address)
-            : null;
 }

@@ -1,0 +1,66 @@
+using KvStore.Tests.Api;
+
+namespace KvStore.Tests.Cli;
+
+/// <summary><c>kvstore member sync</c> against three nodes with a secret and a write quorum of 2.</summary>
+public sealed class MemberSyncCommandTests : IAsyncLifetime
+{
+    private const string Secret = "s3cret";
+
+    private readonly TestCluster _cluster = new() { Size = 3, Secret = Secret, Settings = { ["WRITE_QUORUM"] = "2" } };
+
+    public Task InitializeAsync() => _cluster.InitializeAsync();
+
+    public Task DisposeAsync() => _cluster.DisposeAsync();
+
+    [Fact]
+    public async Task The_cluster_shrinks_to_one_node_and_grows_back()
+    {
+        var shrunk = (await SyncAsync("follower2", "--write-quorum 0")).AssertSuccess();
+        Assert.Matches(@"(?s)from 2 to 1\..*Removed follower1\..*Removed leader\.", shrunk.Error);
+        Assert.Contains("1 voter. Write quorum: 0.", shrunk.Output, StringComparison.Ordinal);
+
+        var grown = (await SyncAsync("follower2,follower1,leader", "--write-quorum 2")).AssertSuccess();
+        Assert.Contains("3 voters. Write quorum: 2.", grown.Output, StringComparison.Ordinal);
+
+        var repeated = (await SyncAsync("follower2,follower1,leader", "--write-quorum 2")).AssertSuccess();
+        Assert.DoesNotMatch("Added|Removed|Changed", repeated.Error);
+    }
+
+    [Fact]
+    public async Task Nothing_is_removed_or_raised_until_the_new_member_votes()
+    {
+        (await SyncAsync("leader,follower1,new", "--max-time 2")).AssertError(1, "Gave up after 2 s.");
+
+        var result = await SyncAsync("leader,follower1,follower2,new", "--write-quorum 3 --skip-catch-up");
+
+        Assert.Contains("3 voters and 1 learner. Write quorum: 2.", result.AssertSuccess().Output);
+    }
+
+    [Fact]
+    public async Task A_removal_that_would_lose_the_quorum_fails_with_the_reason()
+    {
+        await _cluster.StopNodeAsync("follower1");
+        await _cluster.WaitForFollowerAsync(
+            "follower1", follower => follower.GetString("state") == "unreachable", "follower1 to be unreachable");
+
+        var result = await SyncAsync("leader,follower1", "--write-quorum 1");
+
+        result.AssertError(1, "Start or remove follower1 first.");
+    }
+
+    [Fact]
+    public async Task The_command_waits_for_a_cluster_that_has_not_started()
+    {
+        await _cluster.StopAllAsync();
+        (await SyncAsync("leader,follower1,follower2", "--max-time 0.5")).AssertError(1, "Gave up after 0.5 s.");
+    }
+
+    private Task<CliResult> SyncAsync(string ids, string options)
+    {
+        var members = string.Join(',', ids.Split(',').Select(id => $"{id}={_cluster.GetUrl(id)}"));
+        return KvStoreCli.RunAsync(
+            ["member", "sync", members, .. options.Split(' ')],
+            new() { ["CLUSTER_SECRET"] = Secret, ["NODES"] = members });
+    }
+}

@@ -12,6 +12,7 @@ work=$(mktemp -d "${TMPDIR:-/tmp}/kvstore-ci.XXXXXX") || exit 1
 passed=0
 failed=0
 declare -A background_pids
+cleanup= # A function that `finish` calls, for what is not a background job.
 
 heading() {
   echo
@@ -84,10 +85,21 @@ run_tests() {
 
 trx_counter() { sed -n "s/.*<Counters.* $2=\"\([0-9]*\)\".*/\1/p" "$1" | head -n 1; }
 
+# A machine without access to a container registry may provide a script, next to the checkout, that builds base images.
+# They contain the NuGet packages, so they are rebuilt when the list of packages changes.
+prepare_base_images() {
+  [[ -f ../shared/docker/base-images.sh ]] || return 0
+  local packaged=${XDG_CACHE_HOME:-$HOME/.cache}/kvstore-ci/base-image-packages.props
+  REBUILD=$(cmp -s Directory.Packages.props "$packaged" || echo 1) \
+    step "the base images exist" 1500 bash ../shared/docker/base-images.sh &&
+    install -D -m 644 Directory.Packages.props "$packaged"
+}
+
 # Stops what is still running, repeats the failures below the long logs, and prints "N passed, N failed".
 finish() {
   trap - EXIT INT TERM
   ((${#background_pids[@]} == 0)) || kill -TERM "${background_pids[@]}" 2>/dev/null
+  [[ -z ${cleanup:-} ]] || "$cleanup"
   timeout 30 dotnet build-server shutdown --vbcscompiler </dev/null >/dev/null 2>&1
   if [[ -f $work/failures ]]; then
     heading "Failures"

@@ -21,6 +21,9 @@ internal static class Prerequisites
     /// <summary>The <c>node_modules</c> folder installed from <c>Libraries/package.json</c>.</summary>
     public static string NodeModules => GetVariable("KVSTORE_NODE_MODULES", "the installed node_modules folder");
 
+    /// <summary>The script that controls the running Kubernetes cluster, such as <c>.ci/kind.sh</c>.</summary>
+    public static string KubernetesScript => GetVariable("KVSTORE_KUBERNETES", "the script of a Kubernetes cluster");
+
     /// <summary>Returns the path of a program on the <c>PATH</c>.</summary>
     /// <exception cref="InvalidOperationException">The program is not installed.</exception>
     public static string FindProgram(string name) =>

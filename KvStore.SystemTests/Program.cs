@@ -1,4 +1,5 @@
 using KvStore.SystemTests.Comparison;
+using KvStore.SystemTests.Kubernetes;
 using KvStore.SystemTests.Namespaces;
 using KvStore.SystemTests.Suite;
 
@@ -9,11 +10,15 @@ switch (args)
         return await CompareCommand.RunAsync(rest);
     case ["distances", .. var rest]:
         return await DistanceCommand.RunAsync(rest);
+    case ["kubernetes"]:
+        return await PauseCommand.RunAsync();
+    case [WritersCommand.Name, var primaryHost, var sentinelHost]:
+        return await WritersCommand.RunAsync(primaryHost, sentinelHost);
     case ["suite", .. var rest]:
         return await SuiteCommand.RunAsync(rest);
     default:
         Console.Error.WriteLine(
             $"Usage: compare {CompareCommand.Arguments} | distances {DistanceCommand.Arguments} "
-            + $"| suite {SuiteCommand.Arguments}");
+            + $"| kubernetes | suite {SuiteCommand.Arguments}");
         return 1;
 }

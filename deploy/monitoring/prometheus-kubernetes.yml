@@ -1,5 +1,5 @@
-# Scrapes the pods of deploy/kubernetes from a Prometheus in the same Kubernetes cluster, which needs permission to
-# list and watch them. The namespace names the cluster, so add a namespace for each further one.
+# Scrapes every release of the Helm chart from a Prometheus in the same Kubernetes cluster, which needs permission to
+# list and watch pods. With the Prometheus Operator, set monitoring.serviceMonitor.enabled in the chart instead.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -10,17 +10,17 @@ scrape_configs:
   - job_name: kvstore
     kubernetes_sd_configs:
       - role: pod
-        namespaces: {names: [kvstore]}
-        selectors: [{role: pod, label: app=kvstore}]
+        selectors: [{role: pod, label: "app.kubernetes.io/name=kvstore,app.kubernetes.io/component=node"}]
     relabel_configs: &relabel
       - {source_labels: [__meta_kubernetes_pod_container_port_name], regex: http, action: keep}
-      - {source_labels: [__meta_kubernetes_namespace], target_label: kvstore_cluster}
+      - source_labels: [__meta_kubernetes_namespace, __meta_kubernetes_pod_label_app_kubernetes_io_instance]
+        separator: /
+        target_label: kvstore_cluster
       # Unlike its address, a node's pod name survives a restart.
       - {source_labels: [__meta_kubernetes_pod_name], target_label: instance}
 
   - job_name: kvstore-proxy
     kubernetes_sd_configs:
       - role: pod
-        namespaces: {names: [kvstore]}
-        selectors: [{role: pod, label: app=primary}]
+        selectors: [{role: pod, label: "app.kubernetes.io/name=kvstore,app.kubernetes.io/component=primary"}]
     relabel_configs: *relabel

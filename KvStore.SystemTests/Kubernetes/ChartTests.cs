@@ -1,0 +1,176 @@
+using System.Security.Cryptography.X509Certificates;
+using System.Text.Json.Nodes;
+using k8s;
+using k8s.Models;
+using KvStore.Node.Configuration;
+using KvStore.Node.Proxy;
+using KvStore.Tests.Deployment;
+using Microsoft.Extensions.Configuration;
+
+namespace KvStore.SystemTests.Kubernetes;
+
+/// <summary>Checks what the Helm chart renders. These tests need Helm, but no Kubernetes cluster.</summary>
+public sealed class ChartTests
+{
+    private const string Everything = """
+        replicas: 9
+        tls: {enabled: true}
+        web: {enabled: true}
+        primary: {onEveryMachine: true}
+        backup: {url: /backups, existingClaim: backups, existingSecret: aws}
+        restore: {enabled: true}
+        spread: {hosts: required, zones: required}
+        monitoring: {otlpEndpoint: "http://collector:4317", serviceMonitor: {enabled: true, labels: {release: a}}}
+        imagePullSecrets: [{name: registry}]
+        tolerations: [{key: storage, operator: Exists}]
+        priorityClassName: high
+        podLabels: {team: shop}
+        podAnnotations: {owner: shop}
+        extraEnv: [{name: SCRUB_RATE_MB, value: "8"}]
+        extraVolumes: [{name: extra, emptyDir: {}}]
+        extraVolumeMounts: [{name: extra, mountPath: /extra}]
+        """;
+
+    [Theory]
+    [InlineData("")]
+    [InlineData(Everything)]
+    public async Task Mounts_probes_and_Services_refer_to_declared_volumes_and_ports(string values)
+    {
+        var chart = await RenderedChart.CreateAsync(values);
+
+        foreach (var pod in chart.Pods.Select(pod => pod.Spec))
+        {
+            var volumes = pod.Volumes.Select(volume => volume.Name).Append("data").ToList();
+            foreach (var container in pod.Containers.Concat(pod.InitContainers ?? []))
+            {
+                Assert.All(container.VolumeMounts, mount => Assert.Contains(mount.Name, volumes));
+                V1Probe?[] probes = [container.StartupProbe, container.LivenessProbe, container.ReadinessProbe];
+                Assert.All(
+                    probes.OfType<V1Probe>(),
+                    probe => Assert.Contains(container.Ports, port => port.Name == probe.HttpGet.Port.Value));
+            }
+        }
+
+        foreach (var service in chart.GetAll<V1Service>().Select(service => service.Spec))
+        {
+            var pod = service.Selector.ContainsKey("statefulset.kubernetes.io/pod-name")
+                ? chart.Nodes.Spec.Template
+                : chart.Pods.Single(pod => service.Selector.All(pod.Metadata.Labels.Contains));
+            var ports = pod.Spec.Containers.Single().Ports.Select(port => port.ContainerPort);
+            Assert.Equal(ports, service.Ports.Select(port => port.Port));
+        }
+    }
+
+    [Theory]
+    [InlineData(1, 0)]
+    [InlineData(2, 1)]
+    [InlineData(6, 3)]
+    [InlineData(9, 4)]
+    public async Task Nodes_and_proxies_accept_their_settings(int replicas, int writeQuorum)
+    {
+        var chart = await RenderedChart.CreateAsync(
+            $"{{replicas: {replicas}, cache: {{size: 2Gi}}, storage: {{quota: 10Ti}}}}");
+        var proxy = chart.Get<V1Deployment>("shop-kvstore-primary").Spec.Template;
+
+        var options = NodeOptions.Read(Configure(chart.Nodes.Spec.Template));
+        ProxyOptions.Read(Configure(proxy));
+
+        Assert.Equal(replicas, options.Nodes.Count);
+        Assert.Equal(writeQuorum, options.WriteQuorum);
+        Assert.Equal(0, options.MaxDelayMs);
+        Assert.Equal("", options.PreferredLeader);
+        Assert.Equal(2L << 30, options.CacheBytes);
+        Assert.Equal(10L << 40, options.QuotaBytes);
+        Assert.Equal("shop-kvstore/redis-password", options.RedisPassword);
+
+        IConfiguration Configure(V1PodTemplateSpec pod) => new ConfigurationBuilder()
+            .AddInMemoryCollection(chart.GetEnvironment(pod.Spec.Containers.Single(), "shop-kvstore-0"))
+            .Build();
+    }
+
+    [Fact]
+    public async Task Scaling_changes_no_running_pod_and_no_Service()
+    {
+        var small = await RenderedChart.CreateAsync("{replicas: 1, web: {enabled: true}}");
+        var large = await RenderedChart.CreateAsync("{replicas: 9, writeQuorum: 2, web: {enabled: true}}");
+
+        Assert.Equal(Describe(small), Describe(large));
+
+        static string Describe(RenderedChart chart) => KubernetesJson.Serialize(
+            new object[] { chart.Nodes.Spec.Template, chart.GetAll<V1Deployment>(), chart.GetAll<V1Service>() });
+    }
+
+    [Fact]
+    public async Task The_certificate_names_every_Service_that_a_node_or_a_client_uses()
+    {
+        var chart = await RenderedChart.CreateAsync("tls: {enabled: true, extraHosts: [kv.example.com]}");
+        var largest = await RenderedChart.CreateAsync("replicas: 9");
+
+        var pem = chart.Get<V1Secret>("shop-kvstore-tls").Data["tls.crt"];
+        using var certificate = X509CertificateLoader.LoadCertificate(pem);
+        var nodes = largest.Get<V1ConfigMap>("shop-kvstore").Data["nodes"].Split(',');
+        string[] hosts =
+        [
+            .. nodes.Select(node => new Uri(node.Split('=')[1]).Host),
+            "shop-kvstore-primary", "shop-kvstore-primary.data", "shop-kvstore-primary.data.svc",
+            "shop-kvstore-read.data.svc.cluster.local", "localhost", "kv.example.com",
+        ];
+        Assert.All(hosts, host => Assert.True(certificate.MatchesHostname(host)));
+    }
+
+    [Theory]
+    [InlineData("replicas: 1", null)]
+    [InlineData("replicas: 2", "0")]
+    [InlineData("replicas: 3", "1")]
+    [InlineData("{replicas: 3, writeQuorum: 2}", "0")]
+    [InlineData("replicas: 9", "1")]
+    public async Task The_disruption_budget_keeps_both_quorums(string values, string? maxUnavailable)
+    {
+        var chart = await RenderedChart.CreateAsync(values);
+
+        var budget = chart.GetAll<V1PodDisruptionBudget>().SingleOrDefault(budget => budget.Name() == "shop-kvstore");
+        Assert.Equal(maxUnavailable, budget?.Spec.MaxUnavailable.Value);
+    }
+
+    [Theory]
+    [InlineData("10000000")]
+    [InlineData("'10000000'")]
+    public async Task A_large_restore_index_is_not_rendered_as_a_float(string index)
+    {
+        var chart = await RenderedChart.CreateAsync($"restore: {{enabled: true, url: 's3://b/p', index: {index}}}");
+
+        var arguments = chart.Nodes.Spec.Template.Spec.InitContainers.Single().Args;
+        Assert.Equal("backup restore --url s3://b/p --index 10000000", string.Join(' ', arguments));
+    }
+
+    [Fact]
+    public async Task The_alert_rules_are_copied_unchanged()
+    {
+        var file = Repository.GetPath("deploy", "monitoring", "alerts.yml");
+
+        var chart = await RenderedChart.CreateAsync("", "--set-file", $"monitoring.prometheusRule.rules={file}");
+
+        var expected = YamlDocuments.Parse(await File.ReadAllTextAsync(file)).Single();
+        var actual = chart.Documents.Single(document => $"{document["kind"]}" == "PrometheusRule")["spec"];
+        Assert.True(JsonNode.DeepEquals(expected, actual));
+    }
+
+    [Theory]
+    [InlineData("replicas: 10", "replicas")]
+    [InlineData("replicaCount: 5", "replicaCount")]
+    [InlineData("writeQuorum: 3", "must be from 1 to 2 for replicas=3")]
+    [InlineData("writeQuorum: 0", "must be from 1 to 2 for replicas=3")]
+    [InlineData("storage: {size: 10000000}", "storage/size")]
+    [InlineData("cache: {size: '512'}", "cache/size")]
+    [InlineData("extraEnv: [{name: A, value: 10000000}]", "extraEnv/0/value")]
+    [InlineData("backup: {url: /backups}", "Set backup.existingClaim")]
+    [InlineData("restore: {enabled: true}", "needs restore.url")]
+    [InlineData("restore: {enabled: true, index: 5, snapshotFile: /a}", "only one of")]
+    public async Task An_invalid_value_is_explained(string values, string message)
+    {
+        var result = await RenderedChart.RunAsync(values);
+
+        Assert.NotEqual(0, result.ExitCode);
+        Assert.Contains(message, result.Error, StringComparison.Ordinal);
+    }
+}

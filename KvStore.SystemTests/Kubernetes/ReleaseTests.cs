@@ -1,0 +1,115 @@
+using KvStore.Tests.Storage;
+
+namespace KvStore.SystemTests.Kubernetes;
+
+/// <summary>Installs, changes and restores releases of the chart on a real Kubernetes cluster, with TLS.</summary>
+[Collection(ExclusiveTests.Name)]
+public sealed class ReleaseTests : IAsyncLifetime
+{
+    private const string Values = "tls.enabled=true,primary.replicas=1";
+
+    private string _namespace = "";
+
+    private HelmRelease Release => new("kvstore", _namespace);
+
+    public async Task InitializeAsync() => _namespace = await KubernetesCluster.CreateNamespaceAsync();
+
+    public Task DisposeAsync() => KubernetesCluster.KubectlAsync($"delete namespace {_namespace}");
+
+    [Fact]
+    public async Task Data_and_credentials_survive_scaling_a_rollback_a_lost_volume_and_a_reinstallation()
+    {
+        await Release.InstallAsync($"{Values},replicas=1,primary.onEveryMachine=true");
+        var password = await Release.GetSecretAsync("redis-password");
+        var certificate = await Release.GetSecretAsync("tls.crt", "-tls");
+        await WriteAsync(Release, "Soroca");
+
+        await Release.ScaleAsync(3);
+        await Release.ScaleAsync(1);
+        await WriteAsync(Release, "Orhei");
+        await Release.HelmAsync("rollback", "--wait"); // The two nodes return with the volumes that they had.
+        await Release.AssertMembersAsync(3);
+
+        await DeleteVolumeAsync(Release, "kvstore-0");
+        await Release.HelmAsync("test");
+
+        await Release.HelmAsync("uninstall", "--wait", "--cascade", "foreground");
+        await Release.InstallAsync($"{Values},replicas=3");
+
+        Assert.Equal(password, await Release.GetSecretAsync("redis-password"));
+        Assert.Equal(certificate, await Release.GetSecretAsync("tls.crt", "-tls"));
+        await AssertValueAsync(Release, "Orhei");
+    }
+
+    [Fact]
+    public async Task A_scale_down_that_would_lose_the_quorum_fails_and_deletes_no_pod()
+    {
+        await Release.InstallAsync($"{Values},replicas=3");
+
+        // Without a volume, kvstore-1 cannot start again.
+        await Release.KubectlAsync("create quota volumes --hard persistentvolumeclaims=0");
+        await Release.KubectlAsync("delete pvc data-kvstore-1 --wait=false");
+        await Release.KubectlAsync("delete pod kvstore-1");
+        var result = await Release.TryScaleAsync(2);
+
+        Assert.NotEqual(0, result.ExitCode);
+        Assert.Contains("Start or remove kvstore-1 first", result.Output + result.Error, StringComparison.Ordinal);
+        Assert.Equal("3", await Release.KubectlAsync("get statefulset kvstore --output jsonpath={.spec.replicas}"));
+        await WriteAsync(Release, "Soroca");
+    }
+
+    [Fact]
+    public async Task A_backup_is_restored_only_into_a_new_cluster()
+    {
+        const string Backups = "backup.url=/backups,backup.existingClaim=backups";
+        using var folder = new TemporaryFolder();
+        var claim = Path.Combine(folder.Path, "claim.yaml");
+        await File.WriteAllTextAsync(claim, """
+            apiVersion: v1
+            kind: PersistentVolumeClaim
+            metadata: {name: backups}
+            spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+            """);
+        await Release.KubectlAsync($"create --filename {claim}");
+        await Release.InstallAsync($"{Values},{Backups},replicas=1");
+        await WriteAsync(Release, "Soroca");
+        await Release.KubectlAsync("exec kvstore-0 -- kvstore backup create");
+        await Release.HelmAsync("uninstall");
+
+        var copy = new HelmRelease("kvstore-copy", _namespace);
+        await copy.InstallAsync($"{Values},{Backups},replicas=3,restore.enabled=true");
+        await AssertValueAsync(copy, "Soroca");
+
+        await WriteAsync(copy, "Orhei");
+        await DeleteVolumeAsync(copy, "kvstore-copy-0");
+        await AssertValueAsync(copy, "Orhei");
+    }
+
+    private static async Task DeleteVolumeAsync(HelmRelease release, string pod)
+    {
+        await release.KubectlAsync($"delete pvc data-{pod} --wait=false");
+        await release.KubectlAsync($"delete pod {pod}");
+        await release.WaitUntilReadyAsync();
+    }
+
+    private static Task<string> WriteAsync(HelmRelease release, string city) =>
+        CurlAsync(release, "/keys", "--json", $$"""{"key":"city","value":"{{city}}"}""");
+
+    private static async Task AssertValueAsync(HelmRelease release, string city) =>
+        Assert.Contains($"\"value\":\"{city}\"", await CurlAsync(release, "/keys/city"), StringComparison.Ordinal);
+
+    // Calls the primary Service as an application would: with the password, and checking the certificate.
+    private static async Task<string> CurlAsync(HelmRelease release, string path, params string[] arguments)
+    {
+        using var folder = new TemporaryFolder();
+        var authority = Path.Combine(folder.Path, "ca.crt");
+        await File.WriteAllTextAsync(authority, await release.GetSecretAsync("ca.crt", "-tls"));
+        return await KubernetesCluster.RunAsync(
+        [
+            "run", "curl", "--silent", "--show-error", "--fail-with-body", "--noproxy", "*", "--cacert", authority,
+            "--retry", "20", "--retry-delay", "2", "--retry-all-errors", "--max-time", "5",
+            "--user", $"default:{await release.GetSecretAsync("redis-password")}",
+            $"https://{release.GetHost("primary")}:8090{path}", .. arguments,
+        ]);
+    }
+}

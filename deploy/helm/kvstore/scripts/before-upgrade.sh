@@ -1,0 +1,10 @@
+# Adds and removes members before an upgrade or a rollback changes the pods. Takes the arguments of kvstore member sync.
+# shellcheck shell=bash
+set -euo pipefail
+[[ -n ${INSTALLED_REPLICAS:-} ]] || exit 0
+if [[ $INSTALLED_REPLICAS != "$REPLICAS" ]]; then
+  exec kvstore member sync --skip-catch-up --max-time 120 "$@"
+fi
+
+# This undoes what a failed upgrade has left. It must not block an upgrade, which may be the repair of a broken cluster.
+kvstore member sync --skip-catch-up --max-time 10 "$@" || echo "Continuing, because the number of nodes does not change."

@@ -1,0 +1,20 @@
+# Creates the first node's data directory with the kvstore command in the arguments. It runs at every start of every
+# node's pod, and does nothing unless the cluster is new.
+# shellcheck shell=bash
+set -euo pipefail
+[[ $NODE_ID == *-0 ]] || exit 0
+if [[ -e $DATA_DIR ]]; then
+  echo "Nothing was restored, because $DATA_DIR exists."
+  exit 0
+fi
+
+# A node that has lost its volume must copy the current data from the others instead.
+if [[ $(kvstore status --json 2>/dev/null) == *'"cluster_id": "'[!\"]* ]]; then
+  echo "Nothing was restored, because the other nodes belong to a cluster."
+  exit 0
+fi
+
+# The pod can be killed at any time, so the directory gets its name only when it is complete.
+rm -rf "$DATA_DIR.partial"
+kvstore "$@" --data "$DATA_DIR.partial"
+mv "$DATA_DIR.partial" "$DATA_DIR"

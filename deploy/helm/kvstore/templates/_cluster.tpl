@@ -1,0 +1,53 @@
+{{- define "kvstore.maxReplicas" -}}9{{- end }}
+
+{{- define "kvstore.scheme" -}}
+{{- ternary "https" "http" .Values.tls.enabled -}}
+{{- end }}
+
+{{/* The value of NODES. */}}
+{{- define "kvstore.nodes" -}}
+{{- $nodes := list -}}
+{{- range until (int .Values.replicas) -}}
+  {{- $id := printf "%s-%d" (include "kvstore.fullname" $) . -}}
+  {{- $nodes = append $nodes (printf "%s=%s://%s.%s.svc:8080" $id (include "kvstore.scheme" $) $id $.Release.Namespace) -}}
+{{- end -}}
+{{- join "," $nodes -}}
+{{- end }}
+
+{{- define "kvstore.writeQuorum" -}}
+{{- $followers := sub .Values.replicas 1 -}}
+{{- if kindIs "invalid" .Values.writeQuorum -}}
+  {{- div .Values.replicas 2 -}}
+{{- else if or (gt (int .Values.writeQuorum) $followers) (lt (int .Values.writeQuorum) (min 1 $followers)) -}}
+  {{- fail (printf "writeQuorum is %d, but must be from %d to %d for replicas=%d. Change it, or set it to null for the default."
+      (int .Values.writeQuorum) (min 1 $followers) $followers (int .Values.replicas)) -}}
+{{- else -}}
+  {{- int .Values.writeQuorum -}}
+{{- end -}}
+{{- end }}
+
+{{/* How many nodes can be down while the others still elect a leader and acknowledge writes. */}}
+{{- define "kvstore.spareNodes" -}}
+{{- $majority := div .Values.replicas 2 | add1 -}}
+{{- sub .Values.replicas (max $majority (include "kvstore.writeQuorum" . | add1)) -}}
+{{- end }}
+
+{{/* The names that the certificate needs, as a JSON array. They include the nodes that may be added later. */}}
+{{- define "kvstore.hosts" -}}
+{{- $fullname := include "kvstore.fullname" . -}}
+{{- $hosts := list "localhost" -}}
+{{- range list (include "kvstore.primaryName" .) (printf "%s-read" $fullname) -}}
+  {{- $host := printf "%s.%s" . $.Release.Namespace -}}
+  {{- $hosts = concat $hosts (list . $host (printf "%s.svc" $host) (printf "%s.svc.%s" $host $.Values.tls.clusterDomain)) -}}
+{{- end -}}
+{{- range until (include "kvstore.maxReplicas" . | int) -}}
+  {{- $hosts = append $hosts (printf "%s-%d.%s.svc" $fullname . $.Release.Namespace) -}}
+{{- end -}}
+{{- concat $hosts .Values.tls.extraHosts | toJson -}}
+{{- end }}
+
+{{/* Converts a size such as 2Gi to a number of MiB. */}}
+{{- define "kvstore.mebibytes" -}}
+{{- $factors := dict "Mi" 1 "Gi" 1024 "Ti" 1048576 -}}
+{{- mul (regexFind "^[0-9]+" . | atoi) (get $factors (regexFind "[MGT]i$" .)) -}}
+{{- end }}

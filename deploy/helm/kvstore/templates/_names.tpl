@@ -1,0 +1,33 @@
+{{/* Short enough for the suffixes of all Services, and for the revision label of the StatefulSet's pods. */}}
+{{- define "kvstore.fullname" -}}
+{{- $default := ternary .Release.Name (printf "%s-kvstore" .Release.Name) (contains "kvstore" .Release.Name) -}}
+{{- .Values.fullnameOverride | default $default | replace "." "-" | trunc 48 | trimSuffix "-" -}}
+{{- end }}
+
+{{- define "kvstore.primaryName" -}}
+{{- .Values.primary.service.name | default (printf "%s-primary" (include "kvstore.fullname" .)) -}}
+{{- end }}
+
+{{- define "kvstore.secretName" -}}
+{{- .Values.auth.existingSecret | default (include "kvstore.fullname" .) -}}
+{{- end }}
+
+{{- define "kvstore.tlsSecretName" -}}
+{{- .Values.tls.existingSecret | default (printf "%s-tls" (include "kvstore.fullname" .)) -}}
+{{- end }}
+
+{{/* The labels that select one component's pods. Takes (list $ component). */}}
+{{- define "kvstore.selector" -}}
+app.kubernetes.io/name: kvstore
+app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+app.kubernetes.io/component: {{ last . }}
+{{- end }}
+
+{{/* The labels of one component's resources. Takes (list $ component). */}}
+{{- define "kvstore.labels" -}}
+{{- $ := first . -}}
+{{ include "kvstore.selector" . }}
+app.kubernetes.io/version: {{ $.Chart.AppVersion | replace "+" "_" | quote }}
+app.kubernetes.io/managed-by: {{ $.Release.Service }}
+helm.sh/chart: {{ printf "%s-%s" $.Chart.Name $.Chart.Version | replace "+" "_" }}
+{{- end }}

@@ -1,0 +1,18 @@
+{{- $fullname := include "kvstore.fullname" . }}
+{{- $installed := dig "data" "nodes" "" (lookup "v1" "ConfigMap" .Release.Namespace $fullname) }}
+{{- if and $installed (ne (contains "=https://" $installed) .Values.tls.enabled) }}
+{{- fail "tls.enabled cannot change in an upgrade, because nodes with and without TLS cannot form one cluster. See \"TLS\" in docs/kubernetes.md." }}
+{{- end }}
+# The values that depend on the number of nodes. They are not part of any pod template, so scaling restarts no pod.
+# NODES always lists every pod: a new cluster is bootstrapped only if none of them has data, so a pod with an empty
+# volume waits for the existing cluster instead of starting a second one.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $fullname }}
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "kvstore.labels" (list . "node") | nindent 4 }}
+data:
+  replicas: {{ int .Values.replicas | quote }}
+  nodes: {{ include "kvstore.nodes" . | quote }}
+  write-quorum: {{ include "kvstore.writeQuorum" . | quote }}

@@ -1,0 +1,99 @@
+{{- $fullname := include "kvstore.fullname" . }}
+{{- $scheme := include "kvstore.scheme" . }}
+{{- if and .Values.backup.url (not (hasPrefix "s3://" .Values.backup.url)) (not .Values.backup.existingClaim) (not .Values.extraVolumes) }}
+{{- fail "backup.url is a directory, which all nodes must share. Set backup.existingClaim to a ReadWriteMany claim, or use s3://bucket/prefix." }}
+{{- end }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $fullname }}
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "kvstore.labels" (list . "node") | nindent 4 }}
+spec:
+  serviceName: {{ $fullname }}
+  replicas: {{ int .Values.replicas }}
+  # A pod is ready only once it has joined a cluster, so the pods cannot start one after another.
+  podManagementPolicy: Parallel
+  persistentVolumeClaimRetentionPolicy:
+    whenScaled: {{ .Values.storage.whenScaled }}
+    whenDeleted: {{ .Values.storage.whenDeleted }}
+  selector:
+    matchLabels: {{- include "kvstore.selector" (list . "node") | nindent 6 }}
+  template:
+    metadata: {{- include "kvstore.podMetadata" (list . "node") | nindent 6 }}
+    spec:
+      {{- include "kvstore.podSpec" . | nindent 6 }}
+      {{- include "kvstore.placement" . | nindent 6 }}
+      {{- include "kvstore.spread" (list . "node") | nindent 6 }}
+      serviceAccountName: {{ .Values.serviceAccount.name | default $fullname }}
+      {{- if .Values.restore.enabled }}
+      initContainers:
+        - name: restore
+          {{- include "kvstore.nodeContainer" . | nindent 10 }}
+          command:
+            - bash
+            - -c
+            - {{ .Files.Get "scripts/restore.sh" | toYaml | indent 12 | trim }}
+            - restore
+          args: {{ include "kvstore.restoreArguments" . }}
+      {{- end }}
+      containers:
+        - name: node
+          {{- include "kvstore.nodeContainer" . | nindent 10 }}
+          ports:
+            - {name: http, containerPort: 8080}
+            - {name: redis, containerPort: 6379}
+          # A node that was killed under load has to replay its log before it responds.
+          startupProbe:
+            httpGet: {path: /alive, port: http, scheme: {{ upper $scheme }}}
+            periodSeconds: 1
+            timeoutSeconds: 5
+            failureThreshold: 600
+          # Only an unresponsive process is restarted. A restart rarely fixes a problem that /health reports.
+          livenessProbe:
+            httpGet: {path: /alive, port: http, scheme: {{ upper $scheme }}}
+            timeoutSeconds: 5
+          # Succeeds once the node has rejoined and caught up, which is when a rollout or a drain may stop the next one.
+          readinessProbe:
+            httpGet: {path: /health, port: http, scheme: {{ upper $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 3
+          # The read Service stops sending connections to a pod only some time after the pod is told to terminate.
+          lifecycle:
+            preStop:
+              exec: {command: [sleep, "2"]}
+      volumes:
+        {{- include "kvstore.volumes" . | nindent 8 }}
+        {{- with .Values.backup.existingClaim }}
+        - name: backups
+          persistentVolumeClaim: {claimName: {{ quote . }}}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ quote .Values.storage.size }}}
+{{- if and .Values.podDisruptionBudget.enabled (gt (int .Values.replicas) 1) }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $fullname }}
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "kvstore.labels" (list . "node") | nindent 4 }}
+spec:
+  # Never more than one, so that a larger cluster keeps a margin for a failure during the drain.
+  maxUnavailable: {{ include "kvstore.spareNodes" . | min 1 }}
+  selector:
+    matchLabels: {{- include "kvstore.selector" (list . "node") | nindent 6 }}
+{{- end }}

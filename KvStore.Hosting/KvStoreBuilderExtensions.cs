@@ -42,7 +42,6 @@ public static class KvStoreBuilderExtensions
             .WithHealthCheck(ClusterResourceExtensions.GetHealthCheckName(resource))
             .WithLag(0, 0)
             .OnInitializeResource(InitializeAsync)
-            .WithClusterCommands()
             .WithRedisTls()
             .WithFollowers(DefaultFollowers);
         cluster.AddPrimary();
@@ -85,7 +84,7 @@ public static class KvStoreBuilderExtensions
         ArgumentOutOfRangeException.ThrowIfNegative(count);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(count, KvStoreResource.MaxFollowers);
         cluster.Resource.FollowerCount = count;
-        return cluster.UpdateNodes();
+        return cluster.UpdateNodes().WithClusterCommands();
     }
 
     /// <summary>

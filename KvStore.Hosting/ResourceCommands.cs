@@ -18,13 +18,13 @@ internal static class ResourceCommands
 
     private const string RemoveDescription = "Removes the node from the cluster's members. Its data stays on disk.";
 
-    /// <summary>Adds the cluster-wide commands.</summary>
+    /// <summary>Adds the cluster-wide commands, replacing any that were added for an earlier set of nodes.</summary>
     internal static IResourceBuilder<KvStoreResource> WithClusterCommands(
         this IResourceBuilder<KvStoreResource> builder)
     {
         var cluster = builder.Resource;
-        var memberInput = CreateNodeInput(() => cluster.Status.Members.Select(member => member.Id));
-        var ownNodeInput = CreateNodeInput(() => cluster.Nodes.Select(node => node.Id));
+        var memberInput = CreateNodeInput(cluster, allowsOtherNodes: true);
+        var ownNodeInput = CreateNodeInput(cluster, allowsOtherNodes: false);
         return builder
             .WithApiCommand(
                 name: "backup",
@@ -283,22 +283,16 @@ internal static class ResourceCommands
             ? ResourceCommandState.Enabled
             : ResourceCommandState.Disabled;
 
-    // The choices are read when the dialog opens, because the members change while the application runs.
-    private static InteractionInput CreateNodeInput(Func<IEnumerable<string>> getIds) => new()
+    // The ID of a member that the AppHost did not start has to be typed. The dashboard of Aspire 13.6 does not reliably
+    // open a dialog whose first input loads its choices dynamically.
+    private static InteractionInput CreateNodeInput(KvStoreResource cluster, bool allowsOtherNodes) => new()
     {
         Name = "node",
         Label = "Node",
         InputType = InputType.Choice,
         Required = true,
-        DynamicLoading = new InputLoadOptions
-        {
-            AlwaysLoadOnStart = true,
-            LoadCallback = context =>
-            {
-                context.Input.Options = [.. getIds().Select(id => KeyValuePair.Create(id, id))];
-                return Task.CompletedTask;
-            },
-        },
+        Options = [.. cluster.Nodes.Select(node => KeyValuePair.Create(node.Id, node.Id))],
+        AllowCustomChoice = allowsOtherNodes,
     };
 
     private static InteractionInput CreateDurationInput() =>

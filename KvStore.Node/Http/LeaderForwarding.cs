@@ -28,16 +28,18 @@ internal static class LeaderForwarding
             var status = loop.Status;
             return loop.FindPeer(status.LeaderId) is { Address: { } address } leader
                 && !context.Request.Headers.ContainsKey(ForwardedHeader)
-                    ? await ForwardAsync(context, status.NodeId, leader, address)
+                    ? await ForwardAsync(context, loop, leader, address)
                     : await next(invocation);
         });
 
-    private static async Task<IResult> ForwardAsync(HttpContext context, string nodeId, RemoteNode leader, Uri address)
+    private static async Task<IResult> ForwardAsync(
+        HttpContext context, ReplicationLoop loop, RemoteNode leader, Uri address)
     {
+        var nodeId = loop.Status.NodeId;
         var http = context.RequestServices.GetRequiredService<NodeHttpClient>();
         using var request = CreateRequest(context.Request, nodeId);
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
-        timeout.CancelAfter(Timeout);
+        var watchdog = CancelWhenReplacedAsync(loop, leader.Id, timeout);
         try
         {
             using var response = await http.SendAsync(request, leader.Id, address, leader.LastKnownIp, timeout.Token);
@@ -48,11 +50,36 @@ internal static class LeaderForwarding
         }
         catch (Exception e) when (NodeHttpClient.IsNetworkFailure(e) || e is OperationCanceledException)
         {
-            var reason = e is OperationCanceledException ? "It did not respond" : e.Message.TrimEnd('.');
+            var reason = e switch
+            {
+                OperationCanceledException => await watchdog ? "It is no longer the leader" : "It did not respond",
+                _ => e.Message.TrimEnd('.'),
+            };
             return ApiProblem.Unavailable(
                 $"{nodeId} could not forward the request to the leader, {leader.Id}: {reason}. The request may or may "
                 + "not have taken effect, and repeating it is safe.");
         }
+        finally
+        {
+            await timeout.CancelAsync();
+            loop.Post(static _ => { }); // Lets the watchdog see the cancellation.
+            await watchdog;
+        }
+    }
+
+    // A leader that is frozen or cut off never responds. One that removes itself does, although it has a successor.
+    private static async Task<bool> CancelWhenReplacedAsync(
+        ReplicationLoop loop, string leaderId, CancellationTokenSource cancellation)
+    {
+        var isReplaced = await loop.ReadWhenAsync(
+            raft => cancellation.IsCancellationRequested || IsReplaced(raft),
+            Timeout,
+            replica => IsReplaced(replica.Raft));
+        await cancellation.CancelAsync();
+        return isReplaced;
+
+        bool IsReplaced(RaftNode raft) =>
+            raft.LeaderId != leaderId && raft.FindPeer(leaderId) is { IsMember: true } peer && !raft.IsActive(peer);
     }
 
     private static HttpRequestMessage CreateRequest(HttpRequest original, string nodeId)

@@ -1,5 +1,8 @@
 using System.Net;
 using System.Text.Json;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Api;
 
@@ -51,6 +54,26 @@ public sealed class MemberChangeTests
 
         static void AssertRefused(ApiResponse response, string reason) => Assert.Contains(
             reason, response.AssertProblem(HttpStatusCode.Conflict).GetString("detail"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_forwarded_request_fails_as_soon_as_its_silent_leader_is_replaced()
+    {
+        var blackHole = new MemberRequestBlackHole();
+        await using var cluster = await TestCluster.StartAsync(new TestCluster
+        {
+            Size = 3,
+            Secret = "secret",
+            Settings = { ["WRITE_QUORUM"] = "1" },
+            ConfigureLeaderServices = services => services.AddSingleton<IStartupFilter>(blackHole),
+        });
+
+        var removal = cluster.SendAdminAsync(cluster.Followers[0], HttpMethod.Delete, "/admin/members/follower2");
+        await blackHole.Entered.Task;
+        (await cluster.PostAdminAsync("/admin/cut/600")).AssertOk();
+
+        var problem = (await removal).AssertProblem(HttpStatusCode.ServiceUnavailable);
+        Assert.Contains("no longer the leader", problem.GetString("detail"), StringComparison.Ordinal);
     }
 
     [Fact]
@@ -218,4 +241,18 @@ public sealed class MemberChangeTests
 
     private static IEnumerable<string> GetIds(JsonElement body) =>
         body.GetArray("members").Select(member => member.GetString("id"));
+
+    /// <summary>Makes a node accept requests to remove a member, and never answer them.</summary>
+    private sealed class MemberRequestBlackHole : IStartupFilter
+    {
+        public TaskCompletionSource Entered { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        public Action<IApplicationBuilder> Configure(Action<IApplicationBuilder> next) => app =>
+        {
+            app.Use((context, handle) => context.Request.Method == "DELETE" && Entered.TrySetResult()
+                ? Task.Delay(Timeout.Infinite, context.RequestAborted)
+                : handle(context));
+            next(app);
+        };
+    }
 }

@@ -401,6 +401,8 @@ internal sealed partial class Proposer(
             // As for a compacted entry, the original quorum is unknown, so the current setting applies.
         }
 
+        // If members have been removed since, the original quorum could never be reached.
+        writeQuorum = Math.Min(writeQuorum, raft.FollowerCount);
         Track(command, new LogPosition(raft.Terms.TermAt(index), index), writeQuorum, isDuplicate: true);
     }
 

@@ -1,3 +1,5 @@
+using KvStore.Node.Replication;
+
 namespace KvStore.Tests.Simulation;
 
 /// <summary>Scenarios in which nodes are added and removed (Rule 22).</summary>
@@ -61,6 +63,22 @@ public sealed class MembershipScenarioTests
 
         cluster.AssertWritesResume();
         AssertMembers(cluster, remaining);
+    }
+
+    [Fact]
+    public void A_retry_succeeds_although_fewer_followers_remain_than_its_first_attempt_needed()
+    {
+        var cluster = new Scenario(writeQuorum: 1, nodeCount: 2);
+        var command = new SimulatedCommand(Id: 100, [("key", KeyOperation.Put)], IsIdempotent: true);
+        cluster.Submit("leader", command);
+        cluster.Wait(1);
+        Remove(cluster, "follower1");
+
+        WriteResult? result = null;
+        cluster.Submit("leader", command.CreateRetry(), retried => result = retried);
+        cluster.Wait(1);
+
+        Assert.True(result is WriteResult.Success { IsDuplicate: true }, $"The result is {result}.");
     }
 
     // One node commits alone in a cluster of two, so the second may know nothing of the last two entries.

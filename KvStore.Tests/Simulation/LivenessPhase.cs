@@ -217,7 +217,9 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         outside.ForEach(machine => machine.Crash());
         world.Network.Heal();
         var deadline = world.Time.Now + Timeout;
-        while (outside.Find(world.IsMember) is { } lost)
+
+        // A stray row can have reached the core unnoticed, in a snapshot. It is then no healthy quorum after all.
+        while (outside.Find(world.IsMember) is { } lost && !world.Members.Except(outside).Any(m => m.IsDamaged))
         {
             if (world.Time.Now >= deadline)
             {

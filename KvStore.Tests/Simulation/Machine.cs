@@ -86,6 +86,12 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
     /// <inheritdoc cref="MachineTime.TotalDriftError"/>
     public TimeSpan TotalDriftError => _time.TotalDriftError;
 
+    /// <summary>
+    /// How far a time that a process has found on its disk can have been in the future. An iteration writes at once
+    /// (see <see cref="MachineTime.SyncDelay"/>), so the next process can start before its fsyncs would have ended.
+    /// </summary>
+    public TimeSpan TimeAheadOnDisk { get; private set; }
+
     /// <summary>The number of writes whose result has not been reported yet.</summary>
     public int PendingWriteCount => _pendingWrites.Count;
 
@@ -105,6 +111,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
         }
 
         Incarnation++;
+        TimeAheadOnDisk = TimeSpans.Max(TimeAheadOnDisk, _syncEndsAt - world.Time.Now);
         WakeTimer.Cancel();
         _busyUntil = world.Time.Now;
         _syncEndsAt = world.Time.Now;

@@ -345,7 +345,8 @@ internal sealed partial class Oracle(World world)
             _inheritedLagMs = Math.Max(_inheritedLagMs, GetLagOfBestFollowerClockMs());
         }
 
-        var isWrong = errorMs > maxErrorMs || (machine.IsLeader && errorMs < -maxErrorMs - _inheritedLagMs);
+        var isWrong = errorMs > maxErrorMs + world.Machines.Max(other => other.TimeAheadOnDisk.TotalMilliseconds)
+            || (machine.IsLeader && errorMs < -maxErrorMs - _inheritedLagMs);
         if (isWrong && machine.Replica.Raft.Clock.IsSynchronized && _restoredIndex == 0)
         {
             Fail($"Expiration Accuracy: the cluster time on {machine.Name} is off by {errorMs} ms.");

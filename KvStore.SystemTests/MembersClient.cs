@@ -16,8 +16,7 @@ internal sealed record MembersReply(HttpStatusCode? Code, string Body)
         ? Json.GetArray("members").ToDictionary(member => member.GetString("id"), member => member.GetString("role"))
         : [];
 
-    /// <summary>The body of a successful response.</summary>
-    public JsonElement Json => JsonElement.Parse(Body);
+    private JsonElement Json => JsonElement.Parse(Body);
 
     /// <summary>Whether the members are exactly these voters, with no change in progress.</summary>
     public bool HasVoters(IEnumerable<string> nodes) =>

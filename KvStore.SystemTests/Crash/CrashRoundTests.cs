@@ -108,9 +108,7 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
         Assert.Empty(history.FindViolations());
         await AssertDurableAsync(writers.Writes, keyPrefix);
         await AssertExpiredAsync([.. writers.Writes.Where(write => write.ExpiresSoon).Select(write => write.Key)]);
-
-        // Peers dial a node that was added back at its own address, and so bypass the links that a partition breaks.
-        Cluster.NeedsReplacement = changesMembers;
+        Cluster.NeedsReplacement = false;
     }
 
     private async Task HealAndRestoreMembersAsync()

@@ -1,22 +1,20 @@
 using System.Net;
-using KvStore.Tests.Api;
 using KvStore.Tests.Integration;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Crash;
 
 /// <summary>An operator who keeps removing random nodes and adding them back, in spite of all faults.</summary>
-internal sealed class MembershipChurn(IClusterEndpoints cluster, int seed, ITestOutputHelper output) : IAsyncDisposable
+internal sealed class MembershipChurn(Cluster cluster, int seed, ITestOutputHelper output) : IAsyncDisposable
 {
     private const int MaxThinkTimeMs = 500;
 
     private readonly MembersClient _members = new(cluster);
     private readonly Random _random = new(seed);
-    private readonly Dictionary<string, string> _urls = [];
     private Task _running = Task.CompletedTask;
     private volatile bool _isStopping;
 
-    /// <summary>Starts the changes. Every node must be a member.</summary>
+    /// <summary>Starts or resumes the changes.</summary>
     public void Start()
     {
         _isStopping = false;
@@ -31,15 +29,15 @@ internal sealed class MembershipChurn(IClusterEndpoints cluster, int seed, ITest
         await Eventually.WaitForAsync(
             async () =>
             {
-                foreach (var (id, url) in _urls)
+                foreach (var id in Cluster.Nodes)
                 {
-                    await _members.AddAsync(cluster.PickNode(_random), id, url);
+                    await AddAsync(PickNode(), id); // This has no effect on a member.
                 }
 
-                return await Task.WhenAll(cluster.NodeIds.Select(_members.ListAsync));
+                return await Task.WhenAll(Cluster.Nodes.Select(_members.ListAsync));
             },
-            replies => replies.All(reply => reply.HasVoters(cluster.NodeIds)),
-            replies => string.Join(Environment.NewLine, cluster.NodeIds.Zip(replies)),
+            replies => replies.All(reply => reply.HasVoters(Cluster.Nodes)),
+            replies => string.Join(Environment.NewLine, Cluster.Nodes.Zip(replies)),
             "every node to be a voter again");
     }
 
@@ -50,6 +48,11 @@ internal sealed class MembershipChurn(IClusterEndpoints cluster, int seed, ITest
         _members.Dispose();
     }
 
+    private string PickNode() => Cluster.Nodes[_random.Next(Cluster.Nodes.Count)];
+
+    private Task<MembersReply> AddAsync(string node, string id) =>
+        _members.AddAsync(node, id, cluster.GetLinkedUrl(id));
+
     private async Task RunAsync()
     {
         while (!_isStopping)
@@ -57,21 +60,16 @@ internal sealed class MembershipChurn(IClusterEndpoints cluster, int seed, ITest
             await Task.Delay(_random.Next(MaxThinkTimeMs));
 
             // The node that is asked may be outdated or removed, so some of the requests make no sense.
-            var node = cluster.PickNode(_random);
+            var node = PickNode();
             var list = await _members.ListAsync(node);
             if (list.Code != HttpStatusCode.OK)
             {
                 continue;
             }
 
-            foreach (var member in list.Json.GetArray("members"))
-            {
-                _urls.TryAdd(member.GetString("id"), member.GetString("url"));
-            }
-
-            var id = cluster.PickNode(_random);
+            var id = PickNode();
             var isRemoval = list.Roles.ContainsKey(id);
-            var reply = isRemoval ? await _members.RemoveAsync(node, id) : await _members.AddAsync(node, id, _urls[id]);
+            var reply = isRemoval ? await _members.RemoveAsync(node, id) : await AddAsync(node, id);
             output.WriteLine($"{(isRemoval ? "Remove" : "Add")} {id} through {node}: {reply.Code}");
             Assert.True(
                 reply.Code is null or HttpStatusCode.OK or HttpStatusCode.NotFound or HttpStatusCode.Conflict

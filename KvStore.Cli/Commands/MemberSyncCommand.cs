@@ -33,8 +33,8 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
     {
         _context = context;
         Epilog = """
-            Adds the missing nodes, waits until all listed nodes are voters, sets the write
-            quorum, and removes every member that is not listed. The wait has no time limit
+            Adds the missing nodes, waits until all listed nodes are voters, removes every
+            member that is not listed, and sets the write quorum. The wait has no time limit
             without --max-time. Repeating the command is safe.
 
             Examples:
@@ -78,32 +78,51 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
             }
         }
 
-        if (parseResult.GetValue(_writeQuorum) is { } writeQuorum)
-        {
-            await SetWriteQuorumAsync(client, writeQuorum, mayRaise: waitsForVoters, cancellationToken);
-        }
-
         // An earlier removal of the leader could hand leadership to a node that is about to be removed too.
+        var writeQuorum = parseResult.GetValue(_writeQuorum);
         foreach (var id in surplus.OrderBy(id => id == current.Leader))
         {
+            await PrepareRemovalAsync(client, writeQuorum, cancellationToken);
             await client.RemoveAsync(id, cancellationToken);
             _context.Error.WriteLine($"Removed {id}.");
         }
 
-        return (await client.ListOnLeaderAsync(cancellationToken), "The members match the list.");
+        var members = await client.ListOnLeaderAsync(cancellationToken);
+        if (writeQuorum is > 0 and int quorum
+            && (quorum < members.WriteQuorum || (quorum > members.WriteQuorum && waitsForVoters)))
+        {
+            await SetWriteQuorumAsync(client, members, quorum, cancellationToken);
+            members = await client.ListOnLeaderAsync(cancellationToken);
+        }
+
+        return (members, "The members match the list.");
+    }
+
+    // The write quorum falls in step with the voters, because any removal can be refused. With that of a smaller
+    // cluster, a leader that is cut off with a few followers would acknowledge writes that it cannot commit.
+    private async Task PrepareRemovalAsync(MembershipClient client, int? wanted, CancellationToken cancellationToken)
+    {
+        if (wanted is null)
+        {
+            return;
+        }
+
+        var members = await client.ListOnLeaderAsync(cancellationToken);
+        var followers = members.Members.Count(member => member.Role != MemberInfo.Learner) - 1;
+
+        // Only the cluster itself changes the write quorum to 0, when it has a single voter.
+        var quorum = Math.Max(Math.Max(wanted.Value, 1), followers / 2);
+        if (quorum < members.WriteQuorum)
+        {
+            await SetWriteQuorumAsync(client, members, quorum, cancellationToken);
+        }
     }
 
     private async Task SetWriteQuorumAsync(
-        MembershipClient client, int wanted, bool mayRaise, CancellationToken cancellationToken)
+        MembershipClient client, MembersInfo current, int quorum, CancellationToken cancellationToken)
     {
-        // Only the cluster itself changes the write quorum to and from 0, when it has a single voter.
-        var quorum = Math.Max(wanted, 1);
-        var current = (await client.ListOnLeaderAsync(cancellationToken)).WriteQuorum;
-        if (quorum < current || (wanted > current && mayRaise))
-        {
-            await client.SetWriteQuorumAsync(quorum, cancellationToken);
-            _context.Error.WriteLine($"Changed the write quorum from {current} to {quorum}.");
-        }
+        await client.SetWriteQuorumAsync(quorum, cancellationToken);
+        _context.Error.WriteLine($"Changed the write quorum from {current.WriteQuorum} to {quorum}.");
     }
 
     private void Validate(CommandResult result)

@@ -41,12 +41,28 @@ public sealed class MemberSyncCommandTests : IAsyncLifetime
     public async Task A_removal_that_would_lose_the_quorum_fails_with_the_reason()
     {
         await _cluster.StopNodeAsync("follower1");
-        await _cluster.WaitForFollowerAsync(
-            "follower1", follower => follower.GetString("state") == "unreachable", "follower1 to be unreachable");
+        await WaitUntilUnreachableAsync("follower1");
 
         var result = await SyncAsync("leader,follower1", "--write-quorum 1");
 
         result.AssertError(1, "Start or remove follower1 first.");
+    }
+
+    [Fact]
+    public async Task A_refused_removal_leaves_a_write_quorum_that_suits_the_remaining_voters()
+    {
+        await _cluster.AddNodeAsync("fourth");
+        await _cluster.AddNodeAsync("fifth");
+        foreach (var id in new[] { "follower1", "follower2" })
+        {
+            await _cluster.StopNodeAsync(id);
+            await WaitUntilUnreachableAsync(id);
+        }
+
+        var result = await SyncAsync("leader,follower1,follower2", "--write-quorum 1");
+
+        result.AssertError(1, "Start or remove follower1, follower2 first.");
+        Assert.Equal(2, (await _cluster.Client.GetJsonAsync("/replication")).GetInt64("write_quorum"));
     }
 
     [Fact]
@@ -55,6 +71,9 @@ public sealed class MemberSyncCommandTests : IAsyncLifetime
         await _cluster.StopAllAsync();
         (await SyncAsync("leader,follower1,follower2", "--max-time 0.5")).AssertError(1, "Gave up after 0.5 s.");
     }
+
+    private async Task WaitUntilUnreachableAsync(string id) => await _cluster.WaitForFollowerAsync(
+        id, follower => follower.GetString("state") == "unreachable", $"{id} to be unreachable");
 
     private Task<CliResult> SyncAsync(string ids, string options)
     {

@@ -71,7 +71,7 @@ internal static class ClusterClient
     /// <inheritdoc cref="SendToLeaderAsync"/>
     public static Task<JsonElement> AddMemberAsync(KvStoreNodeResource node, CancellationToken cancellationToken)
     {
-        var body = new { id = node.Id, url = node.PeerUrl };
+        var body = new { id = node.Id, url = KvStoreNodeResource.GetPeerUrl(node.Id) };
         return SendToLeaderAsync(node.Cluster, HttpMethod.Post, "/admin/members", body, cancellationToken);
     }
 

@@ -54,6 +54,11 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
         }
     }
 
+    // A member that was started by hand has a real address instead of a service discovery name.
+    private static bool IsOwn(NodeStatus.Member member) =>
+        member.Url?.TrimEnd('/') == KvStoreNodeResource.GetPeerUrl(member.Id)
+        && Enumerable.Range(0, KvStoreResource.MaxFollowers + 1).Select(KvStoreNodeResource.GetId).Contains(member.Id);
+
     // Makes at most one change, and returns whether the cluster has its final size.
     private async Task<bool> StepAsync(CancellationToken cancellationToken)
     {
@@ -63,6 +68,9 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
             return false;
         }
 
+        // The previous run has ended before the node was promoted, and so before it set the write quorum.
+        _hasChangedMembers |= status.Members.Any(member => member.Role != "voter" && IsOwn(member));
+
         var candidates = cluster.Nodes
             .Where(node => status.IsNonMember(node.Id) && !status.IsRemoved(node.Id))
             .ToList();
@@ -71,6 +79,16 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
             _hasChangedMembers = true;
             await ClusterClient.AddMemberAsync(newNode, cancellationToken);
             _logger.LogInformation("Added {Node} to {Cluster}.", newNode.Id, cluster.Name);
+            return false;
+        }
+
+        // A surplus node whose directory was deleted is not started, and would count as a failed member for ever.
+        var deleted = status.Members.FirstOrDefault(
+            member => IsOwn(member) && cluster.AllNodes.All(node => node.Id != member.Id));
+        if (deleted is not null)
+        {
+            await RemoveAsync(deleted.Id, status, writeQuorum, cancellationToken);
+            _logger.LogInformation("Removed {Node}, which has no data, from {Cluster}.", deleted.Id, cluster.Name);
             return false;
         }
 
@@ -95,21 +113,27 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
         return true;
     }
 
+    private async Task RemoveAsync(
+        string id, ClusterStatus status, int writeQuorum, CancellationToken cancellationToken)
+    {
+        _hasChangedMembers = true;
+
+        // The cluster refuses a removal that leaves fewer followers than W, except that of the last follower.
+        var remainingFollowers = Math.Max(1, status.Members.Count(member => member.Role == "voter") - 2);
+        if (writeQuorum > remainingFollowers)
+        {
+            await SetWriteQuorumAsync(remainingFollowers, cancellationToken);
+        }
+
+        await ClusterClient.RemoveMemberAsync(cluster, id, cancellationToken);
+    }
+
     private async Task RetireAsync(
         KvStoreNodeResource node, ClusterStatus status, int writeQuorum, CancellationToken cancellationToken)
     {
         if (!status.IsNonMember(node.Id))
         {
-            _hasChangedMembers = true;
-
-            // The cluster refuses a removal that leaves fewer followers than W, except that of the last follower.
-            var remainingFollowers = Math.Max(1, status.Members.Count(member => member.Role == "voter") - 2);
-            if (writeQuorum > remainingFollowers)
-            {
-                await SetWriteQuorumAsync(remainingFollowers, cancellationToken);
-            }
-
-            await ClusterClient.RemoveMemberAsync(cluster, node.Id, cancellationToken);
+            await RemoveAsync(node.Id, status, writeQuorum, cancellationToken);
         }
 
         // The node may be needed for a quorum until the configuration without it is committed.

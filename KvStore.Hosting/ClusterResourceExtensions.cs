@@ -221,7 +221,7 @@ internal static class ClusterResourceExtensions
             }
             else
             {
-                list.AppendLiteral(node.PeerUrl);
+                list.AppendLiteral(KvStoreNodeResource.GetPeerUrl(node.Id));
                 variables[$"services__{node.Id}__http__0"] = node.HttpEndpoint;
             }
         }

@@ -23,15 +23,15 @@ public sealed class KvStoreNodeResource : ExecutableResource
     /// <summary>The endpoint for Redis clients.</summary>
     public EndpointReference RedisEndpoint => new(this, "redis");
 
-    /// <summary>
-    /// The address at which peers reach the node in run mode. It is a service discovery name, because the cluster's log
-    /// stores it, and the node's port can be another one in the next run.
-    /// </summary>
-    internal string PeerUrl => $"http://{Id}";
-
     /// <summary>The node's data directory in run mode.</summary>
     internal string DataPath => Path.Combine(Cluster.DataPath, Id);
 
     /// <summary>Returns the ID of the node at a zero-based position in the cluster.</summary>
     internal static string GetId(int index) => index == 0 ? "leader" : $"follower{index}";
+
+    /// <summary>
+    /// Returns the address at which peers reach a node in run mode. It is a service discovery name, because the
+    /// cluster's log stores it, and the node's port can be another one in the next run.
+    /// </summary>
+    internal static string GetPeerUrl(string id) => $"http://{id}";
 }

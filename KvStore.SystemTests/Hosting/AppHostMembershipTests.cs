@@ -45,6 +45,23 @@ public sealed class AppHostMembershipTests(ITestOutputHelper output) : IDisposab
     }
 
     [Fact]
+    public async Task A_surplus_node_is_removed_even_if_its_directory_was_deleted()
+    {
+        await using (var run = await StartAsync(followers: 2))
+        {
+            (await run.Primary.PutKeyAsync("city", "Orhei")).AssertOk();
+        }
+
+        Directory.Delete(Path.Combine(_folder.Path, "data", "follower2"), recursive: true);
+
+        await using (var run = await StartAsync(followers: 1))
+        {
+            await run.WaitForVotersAsync(writeQuorum: 1, "leader", "follower1");
+            Assert.Equal("Orhei", await run.Primary.GetValueAsync("city"));
+        }
+    }
+
+    [Fact]
     public async Task A_removed_node_is_shown_as_removed_until_it_is_added_back()
     {
         await using (var run = await StartAsync(followers: 2))

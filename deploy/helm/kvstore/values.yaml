@@ -21,7 +21,8 @@ auth:
   existingSecret: ""
   # Whether clients need the default user's password.
   requirePassword: true
-  # The password for the generated Secret. The default is random.
+  # The password for the generated Secret. The default is random. Nodes read it when they start, so follow a change with
+  # `kubectl rollout restart statefulset`.
   password: ""
 
 storage:

@@ -147,16 +147,24 @@ internal sealed class Membership(RaftState state)
         var config = state.Log.ConfigAt(state.LastIndex)!;
         var previous = state.StartupSettings;
         var current = state.Options.Settings;
+        var keepsWriteQuorum = state.Options.IsWriteQuorumDefault;
+        if (keepsWriteQuorum && previous is not null)
+        {
+            // The default changes when NODES is edited or replaced by JOIN, which must not affect the cluster.
+            current = current with { WriteQuorum = previous.WriteQuorum };
+        }
+
         var isPreferredLeader = config.Settings.PreferredLeader == state.Options.NodeId;
         _uncommittedStartupSettings = isPreferredLeader && previous != current ? current : null;
         if (_uncommittedStartupSettings is not null)
         {
-            state.Emit(new RaftEvent.StartupSettingsChanged(current.WriteQuorum));
+            var writeQuorum = keepsWriteQuorum ? config.Settings.WriteQuorum : current.WriteQuorum;
+            state.Emit(new RaftEvent.StartupSettingsChanged(writeQuorum));
 
             // The first time that a node leads, its startup settings are only recorded for later comparison.
             if (previous is not null)
             {
-                config = (config with { Settings = current }).WithFittedSettings();
+                config = (config with { Settings = current with { WriteQuorum = writeQuorum } }).WithFittedSettings();
             }
         }
 

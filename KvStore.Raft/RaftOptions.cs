@@ -23,6 +23,11 @@ public record RaftOptions
     /// <summary>The write quorum in <see cref="Settings"/>.</summary>
     public int WriteQuorum { get; init; } = 3;
 
+    /// <summary>
+    /// Whether <see cref="WriteQuorum"/> is derived from <see cref="Nodes"/>, and so applies only to a new cluster.
+    /// </summary>
+    public bool IsWriteQuorumDefault { get; init; }
+
     /// <summary>The minimum simulated lag in <see cref="Settings"/>.</summary>
     public int MinDelayMs { get; init; }
 

@@ -117,6 +117,7 @@ internal sealed record NodeOptions : ReplicaOptions
             PreferredLeader = GetPreferredLeader(settings, nodes),
             WriteQuorum = GetInteger(
                 "WRITE_QUORUM", minQuorum, followers, defaultQuorum, "how many followers must acknowledge a write"),
+            IsWriteQuorumDefault = settings.GetString("WRITE_QUORUM") is null,
             MinDelayMs = GetInteger("MIN_DELAY_MS", 0, MaxDurationMs, 0, "the shortest simulated lag"),
             MaxDelayMs = GetInteger("MAX_DELAY_MS", 0, MaxDurationMs, 1000, "the longest simulated lag"),
             WriteTimeout = TimeSpan.FromMilliseconds(

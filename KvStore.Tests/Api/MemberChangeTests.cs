@@ -167,6 +167,20 @@ public sealed class MemberChangeTests
     }
 
     [Fact]
+    public async Task Replacing_NODES_with_JOIN_on_the_preferred_leader_keeps_the_write_quorum()
+    {
+        await using var cluster = await StartAsync(size: 1);
+        var second = await cluster.AddNodeAsync("second");
+        await cluster.AddNodeAsync("third");
+
+        await cluster.StopNodeAsync("leader");
+        await cluster.StartJoiningNodeAsync("leader", via: second);
+        await cluster.WaitUntilHealthyAsync();
+
+        Assert.Equal(1, (await cluster.Client.PutKeyAsync("k", "v")).AssertOk().GetInt64("write_quorum"));
+    }
+
+    [Fact]
     public async Task A_node_that_cannot_join_says_why_and_keeps_trying()
     {
         await using var cluster = await StartAsync(size: 1);

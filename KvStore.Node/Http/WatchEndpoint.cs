@@ -32,7 +32,8 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
 
     private int _watcherCount;
 
-    private bool IsStopping => lifetime.ApplicationStopping.IsCancellationRequested;
+    // A node that has been removed receives no more changes. Its watchers must resume on another, as after a shutdown.
+    private bool MustEnd => lifetime.ApplicationStopping.IsCancellationRequested || loop.Unavailability is not null;
 
     public static void Map(IEndpointRouteBuilder app) => app
         .MapGet("/watch", HandleAsync)
@@ -136,7 +137,7 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
         return await loop.QueryAsync(replica => WatchCursor.Open(replica, database, fromIndex, resumeId));
     }
 
-    // Streams the changes from the cursor on, until the client disconnects or the node stops.
+    // Streams the changes from the cursor on, until the client disconnects or the node stops serving.
     private async Task StreamChangesAsync(HttpContext context, WatchCursor cursor, byte[] prefix)
     {
         var body = context.Response.BodyWriter;
@@ -159,7 +160,7 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
             {
                 var entries = await GetSharedRead(cursor.NextIndex).WaitAsync(context.RequestAborted)
                     ?? throw ChangesLostException.Compacted(cursor.NextIndex);
-                if (IsStopping)
+                if (MustEnd)
                 {
                     return;
                 }
@@ -218,7 +219,7 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
     private async Task<List<WatchedEntry<WatchEvent>>?> ReadEntriesAsync(long fromIndex)
     {
         var readChanges = await loop.ReadWhenAsync(
-            raft => raft.ApplicableIndex >= fromIndex || IsStopping,
+            raft => raft.ApplicableIndex >= fromIndex || MustEnd,
             KeepAliveInterval,
             replica => replica.CreateChangeReader(fromIndex));
         await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Text.Json;
+using KvStore.Tests.Redis;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.Extensions.DependencyInjection;
@@ -167,6 +168,22 @@ public sealed class MemberChangeTests
     }
 
     [Fact]
+    public async Task An_empty_node_drops_its_clients_when_it_learns_that_it_is_not_a_member()
+    {
+        await using var cluster = await StartAsync(size: 1);
+        var nodes = $"{cluster.NodesSetting},new={cluster.GetUrl("new")}";
+        var leader = cluster.Leader;
+        await cluster.StopAllAsync();
+        await cluster.StartJoiningNodeAsync("new", leader, new() { ["JOIN"] = "", ["NODES"] = nodes });
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("new"));
+        Assert.Equal("+PONG", await client.ExecuteAsync("PING"));
+
+        await cluster.StartNodeAsync("leader");
+
+        Assert.Null(await client.ReadReplyAsync());
+    }
+
+    [Fact]
     public async Task Replacing_NODES_with_JOIN_on_the_preferred_leader_keeps_the_write_quorum()
     {
         await using var cluster = await StartAsync(size: 1);
@@ -178,6 +195,17 @@ public sealed class MemberChangeTests
         await cluster.WaitUntilHealthyAsync();
 
         Assert.Equal(1, (await cluster.Client.PutKeyAsync("k", "v")).AssertOk().GetInt64("write_quorum"));
+    }
+
+    [Fact]
+    public async Task A_removed_node_ends_its_watches()
+    {
+        await using var cluster = await StartAsync(size: 2);
+        using var watcher = await Watcher.StartAsync(cluster.Followers[0], "/watch");
+
+        (await cluster.RemoveMemberAsync(cluster.Leader, "follower1")).AssertOk();
+
+        await watcher.AssertEndOfStreamAsync();
     }
 
     [Fact]

@@ -5,7 +5,7 @@ namespace KvStore.Node.Redis.Connection;
 
 /// <summary>
 /// Tells Redis clients about changes of membership. It publishes the events with which Sentinel announces a new or lost
-/// replica and sentinel, and disconnects every client when this node is removed.
+/// replica and sentinel, and disconnects every client when this node learns that it is not a voting member.
 /// </summary>
 internal sealed class MembershipNotifier(RedisListener listener)
 {
@@ -16,22 +16,24 @@ internal sealed class MembershipNotifier(RedisListener listener)
 
     /// <summary>Runs until the node stops.</summary>
     public Task RunAsync(CancellationToken stopping) =>
-        Task.WhenAll(AnnounceChangesAsync(stopping), DisconnectWhenRemovedAsync(stopping));
+        Task.WhenAll(AnnounceChangesAsync(stopping), DisconnectUnlessMemberAsync(stopping));
 
-    // Subscribers and caching clients would otherwise wait for messages that never come. A client that reconnects gets
-    // an error that says why.
-    private async Task DisconnectWhenRemovedAsync(CancellationToken stopping)
+    // Subscribers and caching clients would otherwise wait for messages that never come, and the clients of an empty
+    // node would keep finding every key missing. A client that reconnects gets an error that says why.
+    private async Task DisconnectUnlessMemberAsync(CancellationToken stopping)
     {
         while (true)
         {
-            await listener.Loop.ReadWhenAsync(static raft => raft.IsRemoved, static _ => true, stopping);
+            await listener.Loop.ReadWhenAsync(static raft => !IsActive(raft), static _ => true, stopping);
             foreach (var connection in listener.Connections)
             {
                 connection.RequestClose();
             }
 
-            await listener.Loop.ReadWhenAsync(static raft => !raft.IsRemoved, static _ => true, stopping);
+            await listener.Loop.ReadWhenAsync(IsActive, static _ => true, stopping);
         }
+
+        static bool IsActive(RaftNode raft) => raft.MemberStatus == MemberStatus.Active;
     }
 
     // A new member's Redis address is known only once it has connected, which the log does not show.

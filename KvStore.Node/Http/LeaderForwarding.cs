@@ -1,5 +1,7 @@
+using System.Net.Sockets;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
+using KvStore.ServiceDefaults.Configuration;
 using Microsoft.Net.Http.Headers;
 
 namespace KvStore.Node.Http;
@@ -36,13 +38,11 @@ internal static class LeaderForwarding
         HttpContext context, ReplicationLoop loop, RemoteNode leader, Uri address)
     {
         var nodeId = loop.Status.NodeId;
-        var http = context.RequestServices.GetRequiredService<NodeHttpClient>();
-        using var request = CreateRequest(context.Request, nodeId);
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
         var watchdog = CancelWhenReplacedAsync(loop, leader.Id, timeout);
         try
         {
-            using var response = await http.SendAsync(request, leader.Id, address, leader.LastKnownIp, timeout.Token);
+            using var response = await SendAsync(context, nodeId, leader, address, timeout.Token);
             var body = await response.Content.ReadAsByteArrayAsync(timeout.Token);
             context.Response.StatusCode = (int)response.StatusCode;
             context.Response.Headers.RetryAfter = response.Headers.RetryAfter?.ToString();
@@ -66,6 +66,31 @@ internal static class LeaderForwarding
             await watchdog;
         }
     }
+
+    // The leader's address can be a service discovery name that this node was not configured with.
+    private static async Task<HttpResponseMessage> SendAsync(
+        HttpContext context, string nodeId, RemoteNode leader, Uri address, CancellationToken cancellationToken)
+    {
+        var http = context.RequestServices.GetRequiredService<NodeHttpClient>();
+        try
+        {
+            return await SendToAsync(address);
+        }
+        catch (SocketException) when (GetFallbackUrl(leader, address) is { } url)
+        {
+            return await SendToAsync(url); // No connection was opened, so the body is still unread.
+        }
+
+        async Task<HttpResponseMessage> SendToAsync(Uri url)
+        {
+            using var request = CreateRequest(context.Request, nodeId);
+            return await http.SendAsync(request, leader.Id, url, leader.LastKnownIp, cancellationToken);
+        }
+    }
+
+    // The credentials must not leave a cluster that uses TLS in plain text.
+    private static Uri? GetFallbackUrl(RemoteNode leader, Uri address) =>
+        NodeAddress.ParseUrl(leader.Url) is { } url && url != address && url.Scheme == address.Scheme ? url : null;
 
     // A leader that is frozen or cut off never responds. One that removes itself does, although it has a successor.
     private static async Task<bool> CancelWhenReplacedAsync(

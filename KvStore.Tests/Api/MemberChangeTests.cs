@@ -209,6 +209,20 @@ public sealed class MemberChangeTests
     }
 
     [Fact]
+    public async Task A_follower_that_cannot_reach_the_address_of_the_leader_forwards_to_its_public_URL()
+    {
+        await using var cluster = new TestCluster { Size = 2, Secret = "secret" };
+        var nodes = $"leader=http://127.0.0.1:{FreePort.Next()},follower1={cluster.GetUrl("follower1")}";
+        await cluster.StartNodeAsync("leader");
+        var follower = await cluster.StartNodeAsync("follower1", new() { ["NODES"] = nodes });
+        await cluster.WaitUntilHealthyAsync();
+
+        var response = await cluster.AddMemberAsync(follower, "new", cluster.GetUrl("new"));
+
+        Assert.Contains("new", GetIds(response.AssertOk()));
+    }
+
+    [Fact]
     public async Task A_node_that_cannot_join_says_why_and_keeps_trying()
     {
         await using var cluster = await StartAsync(size: 1);

@@ -359,7 +359,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         var preVotes = GetRecentPreVotes().ToList();
         if (preVotes.Count == state.Peers.Count
             && preVotes.TrueForAll(preVote => !preVote.Response.BelongsToCluster)
-            && !state.Roster.All.Any(peer => peer is { IsMember: false, IsConnected: true }))
+            && !state.ConnectedNonMemberIds.Any())
         {
             membership.Bootstrap(peer => _preVotes[peer].Response.StoreId);
 

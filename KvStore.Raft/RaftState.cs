@@ -177,6 +177,10 @@ public abstract class RaftState(
     /// </summary>
     public ReadOnlyList<Peer> Peers => Roster.Peers;
 
+    /// <summary>The connected nodes that are not <see cref="Peers"/>. They prevent a bootstrap (Rule 11).</summary>
+    public IEnumerable<string> ConnectedNonMemberIds =>
+        Roster.All.Where(peer => peer is { IsMember: false, IsConnected: true }).Select(peer => peer.Id);
+
     /// <summary>The addresses and roles of the <see cref="Peers"/>. The list is replaced when they change.</summary>
     public IReadOnlyList<Member> PeerMembers => Roster.PeerMembers;
 

@@ -92,6 +92,9 @@ internal static class MemberEndpoints
 
     private static ApiProblem ToProblem(MemberChangeRefusal refusal, ReplicationLoop loop) => refusal.Kind switch
     {
+        RefusalKind.NotLeader when loop.Status.LeaderId is null => ApiProblem.Unavailable(
+            "The cluster has no leader, and a change of members needs one. Try again. If this persists, GET /health "
+            + "says which nodes are missing.").AsNotLeader(),
         RefusalKind.NotLeader =>
             ApiProblem.Unavailable(refusal.Reason).AsNotLeader(loop.FindPeer(loop.Status.LeaderId)?.Url),
         RefusalKind.Busy => ApiProblem.Unavailable(refusal.Reason),

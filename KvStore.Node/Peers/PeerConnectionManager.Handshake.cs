@@ -40,7 +40,13 @@ internal sealed partial class PeerConnectionManager
             ?? ValidateNodeList(request);
         if (error is not null)
         {
-            member?.RecordRefusal(error); // Both nodes record it, because the operator might inspect either one.
+            // Both nodes record it, because the operator might inspect either one. A member that is connected has
+            // dialed this address for another node, which is not a problem of this one.
+            if (member is { Connection: null })
+            {
+                member.RecordRefusal(error);
+            }
+
             return new Refusal(hasSecret ? HttpStatusCode.Conflict : HttpStatusCode.Unauthorized, error);
         }
 

@@ -121,7 +121,8 @@ internal sealed partial class Replica
 
     private static bool IsVoting(Peer peer) => peer.Role != MemberRole.Learner;
 
-    // While this node has a leader, a refused connection is the other node's problem.
+    // While this node has a leader, a refused connection is the other node's problem. So is one to a learner, whose
+    // address can be a mistake, and which cannot help to elect a leader.
     private string? DescribeRefusedConnections()
     {
         if (_raft.ActiveLeaderId is not null)
@@ -132,7 +133,7 @@ internal sealed partial class Replica
         string? refusals = null;
         foreach (var peer in _raft.Peers)
         {
-            if (_output.GetHandshakeError(peer.Id) is { } refusal)
+            if (IsVoting(peer) && _output.GetHandshakeError(peer.Id) is { } refusal)
             {
                 refusals = refusals is null ? refusal : $"{refusals} {refusal}";
             }
@@ -177,7 +178,7 @@ internal sealed partial class Replica
     {
         foreach (var peer in _raft.Peers)
         {
-            if (peer is { RejectionReason: { } reason, IsConnected: true })
+            if (IsVoting(peer) && peer is { RejectionReason: { } reason, IsConnected: true })
             {
                 return reason;
             }
@@ -189,6 +190,13 @@ internal sealed partial class Replica
         {
             return $"{reachable} of {nodes} nodes are reachable; all are needed to bootstrap a new cluster. "
                 + $"Start {ListDisconnectedPeers()}.";
+        }
+
+        if (_raft.ClusterId.Length == 0 && _raft.ConnectedNonMemberIds.ToList() is [_, ..] others)
+        {
+            var ids = string.Join(", ", others);
+            return $"NODES lacks {ids}, which connected to this node, so a cluster exists already, and this node waits "
+                + $"for its leader. To bootstrap a new cluster instead, stop {ids}.";
         }
 
         var electionQuorum = Quorums.ForClusterSize(nodes).Election;

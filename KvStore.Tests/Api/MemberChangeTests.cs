@@ -209,6 +209,25 @@ public sealed class MemberChangeTests
     }
 
     [Fact]
+    public async Task A_learner_with_a_wrong_address_does_not_make_a_follower_without_a_leader_unhealthy()
+    {
+        await using var cluster = await StartAsync(size: 2);
+        var follower = cluster.Followers[0];
+        var wrongUrl = follower.Url.Replace("127.0.0.1", "localhost", StringComparison.Ordinal);
+        (await cluster.AddMemberAsync(cluster.Leader, "typo", wrongUrl)).AssertOk();
+        await Eventually.IsTrueAsync(
+            "the follower to be refused at the learner's address",
+            async () => (await follower.Client.FetchAsync("/replication")).Text
+                .Contains("expected typo", StringComparison.Ordinal));
+
+        (await cluster.PostAdminAsync("/admin/cut/600")).AssertOk();
+
+        await follower.WaitForHealthAsync(HttpStatusCode.OK, "are needed to elect a leader");
+        var removal = await cluster.SendAdminAsync(follower, HttpMethod.Delete, "/admin/members/typo");
+        Assert.Contains("has no leader", removal.Text, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_follower_that_cannot_reach_the_address_of_the_leader_forwards_to_its_public_URL()
     {
         await using var cluster = new TestCluster { Size = 2, Secret = "secret" };
@@ -220,6 +239,26 @@ public sealed class MemberChangeTests
         var response = await cluster.AddMemberAsync(follower, "new", cluster.GetUrl("new"));
 
         Assert.Contains("new", GetIds(response.AssertOk()));
+    }
+
+    [Fact]
+    public async Task Wiped_initial_nodes_name_the_added_member_that_keeps_them_from_bootstrapping()
+    {
+        await using var cluster = await StartAsync(size: 2);
+        await cluster.AddNodeAsync("added");
+        await cluster.StopAllAsync();
+        var added = await cluster.StartNodeAsync("added");
+
+        var wiped = await cluster.StartNodeAsync("leader", wipeData: true);
+        await Eventually.IsTrueAsync(
+            "the added node to connect",
+            async () => (await added.Client.GetJsonAsync("/replication")).GetArray("nodes")
+                .Any(node => node.GetProperty("connected").GetBoolean()));
+        await cluster.StartNodeAsync("follower1", wipeData: true);
+        await wiped.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, "a new cluster instead, stop added");
+
+        await cluster.StopNodeAsync("added");
+        await wiped.WaitForHealthAsync(HttpStatusCode.OK);
     }
 
     [Fact]

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Mime;
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
@@ -31,6 +32,12 @@ internal sealed partial class JoinService(
         // A store that is being rebuilt is empty too, but its node is a member already, or has been removed.
         if (options.JoinUrls.Count == 0 || loop.Replica.StoreState != StoreState.Normal)
         {
+            return;
+        }
+
+        if (loop.Status.ClusterId is { } clusterId)
+        {
+            await Task.WhenAll(options.JoinUrls.Select(url => WarnIfOtherClusterAsync(url, clusterId, stoppingToken)));
             return;
         }
 
@@ -72,6 +79,35 @@ internal sealed partial class JoinService(
     [LoggerMessage(4802, LogLevel.Warning, "{NodeId} cannot join the cluster yet, and keeps trying. {Reason}")]
     private static partial void LogCannotJoin(ILogger logger, string nodeId, string reason);
 
+    [LoggerMessage(4803, LogLevel.Warning,
+        "JOIN is ignored: {NodeId} has the data of cluster {ClusterId}, but {Url} belongs to cluster {OtherClusterId}. "
+        + "To join that cluster, start this node with an empty DATA_DIR.")]
+    private static partial void LogOtherCluster(
+        ILogger logger, string nodeId, string clusterId, string url, string otherClusterId);
+
+    // A node that was first started as a single node looks healthy, so nothing else would tell that it has not joined.
+    private async Task WarnIfOtherClusterAsync(Uri url, string clusterId, CancellationToken stoppingToken)
+    {
+        var name = url.GetLeftPart(UriPartial.Authority);
+        using var request = new HttpRequestMessage(HttpMethod.Get, "/");
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken);
+        timeout.CancelAfter(RequestTimeout);
+        try
+        {
+            using var response = await http.SendAsync(request, name, url, knownIp: null, timeout.Token);
+            var body = JsonNode.Parse(await response.Content.ReadAsByteArrayAsync(timeout.Token)) as JsonObject;
+            if (body?["cluster_id"]?.ToString() is { } otherClusterId && otherClusterId != clusterId)
+            {
+                LogOtherCluster(logger, options.NodeId, clusterId, name, otherClusterId);
+            }
+        }
+        catch (Exception e)
+            when (NodeHttpClient.IsNetworkFailure(e) || e is JsonException or OperationCanceledException)
+        {
+            // JOIN can stay set long after the node that it names is gone.
+        }
+    }
+
     // Returns null if this node is a member now, and otherwise a message for the operator.
     private async Task<string?> RequestAsync(Uri url, CancellationToken stoppingToken)
     {
@@ -98,7 +134,11 @@ internal sealed partial class JoinService(
         }
         catch (Exception e) when (NodeHttpClient.IsNetworkFailure(e))
         {
-            return $"{name} cannot be reached: {e.Message.TrimEnd('.')}.";
+            // The message of a failed TLS handshake only refers to its inner exception.
+            var cause = e is HttpRequestException { HttpRequestError: HttpRequestError.SecureConnectionError }
+                ? $"The TLS handshake failed. {e.InnerException?.Message}"
+                : e.Message;
+            return $"{name} cannot be reached: {cause.TrimEnd('.')}.";
         }
         catch (OperationCanceledException) when (!stoppingToken.IsCancellationRequested)
         {

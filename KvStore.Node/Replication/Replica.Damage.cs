@@ -174,6 +174,12 @@ internal sealed partial class Replica
                 : null;
         }
 
+        if (_raft.Members is [var only] && only.NodeId == nodeId)
+        {
+            return $"The data of {nodeId} is damaged, and it knows no other node to rebuild it from. Restore a backup; "
+                + $"see Corruption in the operations guide. The error was: {damage}";
+        }
+
         var remedy = _options.CanRebuild
             ? "The node rebuilds it as soon as a majority of the voters is healthy and active without it. If this "
                 + "persists, start the nodes that are down, and see Corruption in the operations guide."

@@ -1,9 +1,12 @@
 using System.Net;
 using System.Text.Json;
+using KvStore.Node.Replication;
+using KvStore.Tests.Integration;
 using KvStore.Tests.Redis;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
 
 namespace KvStore.Tests.Api;
 
@@ -262,11 +265,44 @@ public sealed class MemberChangeTests
     }
 
     [Fact]
+    public async Task A_node_with_the_data_of_another_cluster_warns_that_it_ignores_JOIN()
+    {
+        using var log = new ClusterLog();
+        await using var other = await StartAsync(size: 1);
+        await using var cluster = await TestCluster.StartAsync(new TestCluster
+        {
+            Size = 1,
+            ConfigureLeaderServices = services => services.AddLogging(
+                logging => logging.AddProvider(log).AddFilter<ClusterLog>(category: null, LogLevel.Warning)),
+        });
+        await cluster.StopAllAsync();
+
+        await cluster.StartJoiningNodeAsync("leader", via: other.Leader);
+
+        await Eventually.IsTrueAsync("a warning", () => Task.FromResult(
+            log.Since(0).Any(line => line.Contains("JOIN is ignored", StringComparison.Ordinal))));
+    }
+
+    [Fact]
+    public async Task A_damaged_single_node_does_not_promise_a_rebuild()
+    {
+        await using var cluster = await StartAsync(size: 1);
+
+        cluster.Leader.Services.GetRequiredService<ReplicationLoop>().Replica.ReportDamage("A bit has flipped.");
+
+        await cluster.Leader.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, "Restore a backup");
+    }
+
+    [Fact]
     public async Task A_node_that_cannot_join_says_why_and_keeps_trying()
     {
         await using var cluster = await StartAsync(size: 1);
         var wrong = await cluster.StartJoiningNodeAsync("new", cluster.Leader, new() { ["CLUSTER_SECRET"] = "wrong" });
         await wrong.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, "CLUSTER_SECRET");
+        await cluster.StopNodeAsync("new");
+        var httpsUrl = cluster.Leader.Url.Replace("http:", "https:", StringComparison.Ordinal);
+        wrong = await cluster.StartNodeAsync("new", new() { ["JOIN"] = httpsUrl });
+        await wrong.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, "The TLS handshake failed");
         await cluster.StopAllAsync();
 
         var node = await cluster.StartNodeAsync("new");

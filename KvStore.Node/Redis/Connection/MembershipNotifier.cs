@@ -12,7 +12,7 @@ internal sealed class MembershipNotifier(RedisListener listener)
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
     // The other members that clients know of. The address is null until this node has been connected to the member.
-    private Dictionary<string, (Uri? Url, string? RunId)>? _announced;
+    private readonly Dictionary<string, (Uri? Url, string? RunId)> _announced = [];
 
     /// <summary>Runs until the node stops.</summary>
     public Task RunAsync(CancellationToken stopping) =>
@@ -39,6 +39,14 @@ internal sealed class MembershipNotifier(RedisListener listener)
     // A new member's Redis address is known only once it has connected, which the log does not show.
     private async Task AnnounceChangesAsync(CancellationToken stopping)
     {
+        // These are read on the loop, because a member that is added before the first poll must be announced too.
+        var initialPeers = await listener.Loop.ReadWhenAsync(
+            static raft => raft.IsCaughtUp, static replica => replica.Raft.PeerMembers, stopping);
+        foreach (var peer in initialPeers.Where(peer => peer.Role != MemberRole.Learner))
+        {
+            _announced[peer.NodeId] = default;
+        }
+
         while (true)
         {
             var status = listener.Loop.Status;
@@ -54,9 +62,6 @@ internal sealed class MembershipNotifier(RedisListener listener)
 
     private void AnnounceChanges(ReplicaStatus status, Uri leaderUrl)
     {
-        _announced ??= status.Peers
-            .Where(peer => peer.Role != MemberRole.Learner)
-            .ToDictionary(peer => peer.NodeId, _ => default((Uri?, string?)));
         foreach (var (url, peer) in ReplicationView.GetConnectedVoters(listener.Loop, status))
         {
             if (!_announced.ContainsKey(peer.NodeId))

@@ -44,6 +44,7 @@ jobs:
       - name: Build and push the images
         run: |
           unzip -q "artifacts/KvStore.Hosting.$RELEASE.nupkg" 'tools/*' -d "$RUNNER_TEMP"
+          chmod -R a+rX "$RUNNER_TEMP/tools"
           for target in node web; do
             docker buildx build "$RUNNER_TEMP/tools" --target "$target" --platform linux/amd64,linux/arm64 --push \
               --tag "$REGISTRY/kvstore-$target:$RELEASE" \

@@ -18,3 +18,4 @@ fi
 rm -rf "$DATA_DIR.partial"
 kvstore "$@" --data "$DATA_DIR.partial"
 mv "$DATA_DIR.partial" "$DATA_DIR"
+echo "Renamed the directory to $DATA_DIR. The cluster now starts from it by itself."

@@ -13,7 +13,7 @@ redis() {
     printf %s "$requests" | timeout 15 openssl s_client -quiet -verify_quiet -verify_return_error \
       -CAfile "$TLS_CA_CERT_FILE" -verify_hostname "${1%:*}" -connect "$1"
   else
-    exec 3<>"/dev/tcp/${1/://}"
+    exec 3<>"/dev/tcp/${1/://}" || return
     printf %s "$requests" >&3
     timeout 15 cat <&3
   fi

@@ -22,6 +22,7 @@ spec:
             - {name: http, containerPort: 8010}
           env:
             {{- include "kvstore.env" . | nindent 12 }}
+            - {name: HTTP_PORTS, value: "8010"}
             {{- include "kvstore.telemetryEnv" (list . $name) | nindent 12 }}
             {{- with .Values.web.extraEnv }}
             {{- toYaml . | nindent 12 }}

@@ -92,13 +92,13 @@ public static class KvStoreBuilderExtensions
     /// are fewer.
     /// </summary>
     /// <param name="cluster">The cluster.</param>
-    /// <param name="followers">The write quorum, from 1 to the number of followers.</param>
-    /// <exception cref="ArgumentOutOfRangeException"><paramref name="followers"/> is less than 1.</exception>
+    /// <param name="followers">The write quorum, from 1 to the number of followers; 0 for a single node.</param>
+    /// <exception cref="ArgumentOutOfRangeException"><paramref name="followers"/> is negative.</exception>
     [AspireExport]
     public static IResourceBuilder<KvStoreResource> WithWriteQuorum(
         this IResourceBuilder<KvStoreResource> cluster, int followers)
     {
-        ArgumentOutOfRangeException.ThrowIfLessThan(followers, 1);
+        ArgumentOutOfRangeException.ThrowIfNegative(followers);
         cluster.Resource.WriteQuorum = followers;
         return cluster.WithIntegerSetting("WRITE_QUORUM", followers);
     }
@@ -150,6 +150,12 @@ public static class KvStoreBuilderExtensions
 
     private static void ValidateWriteQuorum(KvStoreResource cluster)
     {
+        if (cluster is { WriteQuorum: 0, FollowerCount: > 0 })
+        {
+            throw new DistributedApplicationException(
+                $"WithWriteQuorum(0) is only for a single node, but '{cluster.Name}' has followers. Use at least 1.");
+        }
+
         if (cluster.WriteQuorum > cluster.FollowerCount)
         {
             throw new DistributedApplicationException(

@@ -110,8 +110,8 @@ public sealed class KvStoreResource
     /// <summary>The prefix of the names of the child resources and the generated secrets.</summary>
     internal string Prefix { get; }
 
-    /// <summary>The quorum passed to <c>WithWriteQuorum</c>, or 0 if that method was not called.</summary>
-    internal int WriteQuorum { get; set; }
+    /// <summary>The quorum passed to <c>WithWriteQuorum</c>, or null if that method was not called.</summary>
+    internal int? WriteQuorum { get; set; }
 
     /// <summary>The directory that contains each node's data directory in run mode.</summary>
     internal string DataPath { get; set; } = Path.Combine(Path.GetTempPath(), $"kvstore-{Path.GetRandomFileName()}");

@@ -81,18 +81,18 @@ public sealed class KvStoreResourceTests
         }
     }
 
-    [Fact]
-    public async Task A_write_quorum_larger_than_the_follower_count_fails_at_startup()
+    [Theory]
+    [InlineData(4, "WithWriteQuorum(4) exceeds the number of followers in 'shop', which is 3.")]
+    [InlineData(0, "WithWriteQuorum(0) is only for a single node, but 'shop' has followers. Use at least 1.")]
+    public async Task A_write_quorum_that_does_not_suit_the_follower_count_fails_at_startup(int quorum, string message)
     {
         await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
-        builder.AddKvStore("shop").WithWriteQuorum(4).WithFollowers(3);
+        builder.AddKvStore("shop").WithWriteQuorum(quorum).WithFollowers(3);
         await using var app = await builder.BuildAsync();
 
         var error = await Assert.ThrowsAsync<AggregateException>(() => app.StartAsync());
 
-        Assert.Equal(
-            "WithWriteQuorum(4) exceeds the number of followers in 'shop', which is 3.",
-            Assert.Single(error.InnerExceptions).Message);
+        Assert.Equal(message, Assert.Single(error.InnerExceptions).Message);
     }
 
     [Theory]

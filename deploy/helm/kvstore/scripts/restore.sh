@@ -8,11 +8,20 @@ if [[ -e $DATA_DIR ]]; then
   exit 0
 fi
 
-# A node that has lost its volume must copy the current data from the others instead.
-if [[ $(kvstore status --json 2>/dev/null) == *'"cluster_id": "'[!\"]* ]]; then
-  echo "Nothing was restored, because the other nodes belong to a cluster."
-  exit 0
-fi
+# A node that has lost its volume must copy the current data from the others instead. A silent node may have that data,
+# and a new cluster needs all nodes anyway.
+for node in ${NODES//,/ }; do
+  [[ ${node%%=*} != "$NODE_ID" ]] || continue
+  # The exit code reports problems, such as a missing leader, so only the output shows whether the node has responded.
+  until status=$(kvstore status --json --node "${node#*=}" 2>/dev/null || true) && [[ $status == *'"responded": true'* ]]; do
+    echo "Waiting for ${node%%=*}, to see whether it belongs to a cluster."
+    sleep 2
+  done
+  if [[ $status == *'"cluster_id": "'[!\"]* ]]; then
+    echo "Nothing was restored, because the other nodes belong to a cluster."
+    exit 0
+  fi
+done
 
 # The pod can be killed at any time, so the directory gets its name only when it is complete.
 rm -rf "$DATA_DIR.partial"

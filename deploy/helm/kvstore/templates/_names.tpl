@@ -1,6 +1,8 @@
 {{/* Short enough for the suffixes of all Services, and for the revision label of the StatefulSet's pods. */}}
 {{- define "kvstore.fullname" -}}
 {{- $default := ternary .Release.Name (printf "%s-kvstore" .Release.Name) (contains "kvstore" .Release.Name) -}}
+{{- /* A release name can start with a digit, but a Service name cannot. */ -}}
+{{- $default = ternary (printf "kvstore-%s" .Release.Name) $default (regexMatch "^[0-9]" .Release.Name) -}}
 {{- .Values.fullnameOverride | default $default | replace "." "-" | trunc 48 | trimSuffix "-" -}}
 {{- end }}
 

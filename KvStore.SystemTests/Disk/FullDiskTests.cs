@@ -63,9 +63,8 @@ public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
     [Fact]
     public async Task The_cluster_resumes_after_all_disks_were_full()
     {
-        Array.ForEach([.. Cluster.Nodes], Fill);
-        await FillUntilHaltedAsync(Cluster.Nodes[0]);
-        await AssertReportsFullDiskAsync(Cluster.Nodes[0]);
+        // The first node to halt ends all writes, and leadership can move while the disks are being filled.
+        await AssertReportsFullDiskAsync(await FillUntilHaltedAsync([.. Cluster.Nodes]));
 
         Array.ForEach([.. Cluster.Nodes], Free);
 
@@ -105,14 +104,25 @@ public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
 
     // RocksDB allocates its write-ahead log in advance, so a node notices only after some megabytes. The quota would
     // refuse a plain SET before that.
-    private Task FillUntilHaltedAsync(ProcessNode node) => Eventually.IsTrueAsync($"{node.Id} to halt", async () =>
+    private async Task<ProcessNode> FillUntilHaltedAsync(params ProcessNode[] nodes)
     {
-        Fill(node);
-        foreach (var candidate in Cluster.Nodes)
+        ProcessNode? halted = null;
+        await Eventually.IsTrueAsync($"{string.Join(" or ", nodes.Select(node => node.Id))} to halt", async () =>
         {
-            await candidate.ExecuteAsync($"EVAL {UnlimitedSet} 1 key0001 {Cluster.Written["key0001"]}");
-        }
+            Array.ForEach(nodes, Fill);
+            foreach (var candidate in Cluster.Nodes)
+            {
+                await candidate.ExecuteAsync($"EVAL {UnlimitedSet} 1 key0001 {Cluster.Written["key0001"]}");
+            }
 
-        return (await node.Http.FetchAsync("/replication")).Text.Contains("disk_full", StringComparison.Ordinal);
-    });
+            foreach (var node in nodes)
+            {
+                var status = await node.Http.FetchAsync("/replication");
+                halted ??= status.Text.Contains("disk_full", StringComparison.Ordinal) ? node : null;
+            }
+
+            return halted is not null;
+        });
+        return halted!;
+    }
 }

@@ -13,6 +13,8 @@ public sealed class ServerComparisonTests
         await using var server = await RedisServer.StartAsync(Prerequisites.RedisServer);
         using var comparison = new ServerComparison(server.Port);
 
-        Assert.Empty(Enumerable.Range(1, Seeds).Select(comparison.Compare).OfType<string>());
+        var differences = Enumerable.Range(1, Seeds).Select(comparison.Compare).OfType<string>().ToList();
+
+        Assert.True(differences.Count == 0, string.Join('\n', differences)); // Assert.Empty would truncate them.
     }
 }

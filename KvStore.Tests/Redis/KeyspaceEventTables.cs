@@ -70,6 +70,7 @@ public static class KeyspaceEventTables
             BITFIELD bits INCRBY u8 0 0 →
             BITFIELD bits OVERFLOW FAIL INCRBY u8 0 1000 →
             BITFIELD bits OVERFLOW FAIL INCRBY u8 800 1000 →
+            BITFIELD bits OVERFLOW FAIL INCRBY u8 1600 1000 GET u8 0 →
             BITOP NOT not bits → new not, set not
             BITOP NOT not bits → overwritten not, set not
             BITOP NOT not missing → del not

@@ -174,14 +174,16 @@ internal static class BitmapCommands
     {
         var bitmap = StoredString.Open(txn, key);
         var replies = new Reply[operations.Count];
+        var hasWritten = false;
         for (var i = 0; i < replies.Length; i++)
         {
             var operation = operations[i];
             CommandException.ThrowIfValueTooLong(operation.IsWrite ? operation.Field.RequiredBytes : 0);
             replies[i] = operation.Apply(bitmap) ?? Reply.Null;
+            hasWritten |= operation.IsWrite && replies[i].Kind != ReplyKind.Null;
         }
 
-        var isChanged = bitmap.IsModified && replies.Any(static reply => reply.Kind != ReplyKind.Null);
+        var isChanged = bitmap.IsModified && hasWritten;
         bitmap.Save();
         if (isChanged)
         {

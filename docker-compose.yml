@@ -202,7 +202,7 @@ services:
     image: ${KVSTORE_WEB_IMAGE:-kvstore-web}
     build:
       context: .
-      dockerfile: KvStore.Web/Dockerfile
+      dockerfile: src/KvStore.Web/Dockerfile
     environment:
       NODES: leader=http://leader:8080,follower1=http://follower1:8080,follower2=http://follower2:8080,follower3=http://follower3:8080,follower4=http://follower4:8080,follower5=http://follower5:8080
       CLUSTER_SECRET: ${CLUSTER_SECRET:-}

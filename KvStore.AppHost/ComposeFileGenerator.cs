@@ -109,7 +109,7 @@ internal static partial class ComposeFileGenerator
         return new
         {
             image = GetImage(resource),
-            build = project is null ? null : new { context = ".", dockerfile = $"{project}/Dockerfile" },
+            build = project is null ? null : new { context = ".", dockerfile = GetDockerfile(project) },
             command = arguments.Length == 0 ? null : arguments,
             environment,
             ports = ports.ToArray(),
@@ -127,6 +127,9 @@ internal static partial class ComposeFileGenerator
             deploy = new { resources = new { limits = new { memory = "${MEMORY_LIMIT:-1G}" } } },
         };
     }
+
+    private static string GetDockerfile(string project) =>
+        project == NodeProject ? $"{project}/Dockerfile" : $"src/{project}/Dockerfile";
 
     private static object CreateHealthCheck(string project) => new
     {

@@ -6,27 +6,27 @@ WORKDIR /source
 # Packages change less often than source files, so they are restored in a separate, cached layer.
 COPY global.json Directory.Build.props Directory.Packages.props ./
 COPY KvStore.ServiceDefaults/KvStore.ServiceDefaults.csproj KvStore.ServiceDefaults/
-COPY KvStore.Raft/KvStore.Raft.csproj KvStore.Raft/
-COPY KvStore.Storage/KvStore.Storage.csproj KvStore.Storage/
-COPY KvStore.Resp/KvStore.Resp.csproj KvStore.Resp/
-COPY KvStore.Scripting/KvStore.Scripting.csproj KvStore.Scripting/
-COPY KvStore.Backup/KvStore.Backup.csproj KvStore.Backup/
-COPY KvStore.Cli/KvStore.Cli.csproj KvStore.Cli/
+COPY src/KvStore.Raft/KvStore.Raft.csproj src/KvStore.Raft/
+COPY src/KvStore.Storage/KvStore.Storage.csproj src/KvStore.Storage/
+COPY src/KvStore.Resp/KvStore.Resp.csproj src/KvStore.Resp/
+COPY src/KvStore.Scripting/KvStore.Scripting.csproj src/KvStore.Scripting/
+COPY src/KvStore.Backup/KvStore.Backup.csproj src/KvStore.Backup/
+COPY tools/KvStore.Cli/KvStore.Cli.csproj tools/KvStore.Cli/
 COPY KvStore.Node/KvStore.Node.csproj KvStore.Node/
-RUN dotnet restore KvStore.Cli --use-current-runtime && dotnet restore KvStore.Node --use-current-runtime
+RUN dotnet restore tools/KvStore.Cli --use-current-runtime && dotnet restore KvStore.Node --use-current-runtime
 
 COPY KvStore.ServiceDefaults KvStore.ServiceDefaults
-COPY KvStore.Raft KvStore.Raft
-COPY KvStore.Storage KvStore.Storage
-COPY KvStore.Resp KvStore.Resp
-COPY KvStore.Scripting KvStore.Scripting
-COPY KvStore.Backup KvStore.Backup
-COPY KvStore.Cli KvStore.Cli
+COPY src/KvStore.Raft src/KvStore.Raft
+COPY src/KvStore.Storage src/KvStore.Storage
+COPY src/KvStore.Resp src/KvStore.Resp
+COPY src/KvStore.Scripting src/KvStore.Scripting
+COPY src/KvStore.Backup src/KvStore.Backup
+COPY tools/KvStore.Cli tools/KvStore.Cli
 COPY KvStore.Node KvStore.Node
 
 # Both programs share /app, so the image contains RocksDB once. The node is published last, so that its ReadyToRun
 # builds of the shared assemblies replace the tool's copies.
-RUN for project in KvStore.Cli KvStore.Node; do \
+RUN for project in tools/KvStore.Cli KvStore.Node; do \
         dotnet publish $project --no-restore --configuration Release --use-current-runtime --self-contained false \
             -p:UseAppHost=false -p:RunAnalyzers=false --output /app || exit 1; \
     done

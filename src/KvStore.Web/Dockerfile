@@ -1,16 +1,16 @@
-# The cluster page's image. Build it from the repository root: docker build -f KvStore.Web/Dockerfile -t kvstore-web .
+# The cluster page's image. Build it from the repository root: docker build -f src/KvStore.Web/Dockerfile -t kvstore-web .
 FROM mcr.microsoft.com/dotnet/sdk:10.0 AS build
 WORKDIR /source
 
 # Restore in a separate layer, because dependencies change less often than the sources.
 COPY global.json Directory.Build.props Directory.Packages.props ./
 COPY KvStore.ServiceDefaults/KvStore.ServiceDefaults.csproj KvStore.ServiceDefaults/
-COPY KvStore.Web/KvStore.Web.csproj KvStore.Web/
-RUN dotnet restore KvStore.Web --use-current-runtime
+COPY src/KvStore.Web/KvStore.Web.csproj src/KvStore.Web/
+RUN dotnet restore src/KvStore.Web --use-current-runtime
 
 COPY KvStore.ServiceDefaults KvStore.ServiceDefaults
-COPY KvStore.Web KvStore.Web
-RUN dotnet publish KvStore.Web --no-restore --configuration Release --use-current-runtime --self-contained false \
+COPY src/KvStore.Web src/KvStore.Web
+RUN dotnet publish src/KvStore.Web --no-restore --configuration Release --use-current-runtime --self-contained false \
     -p:UseAppHost=false -p:RunAnalyzers=false --output /app
 
 FROM mcr.microsoft.com/dotnet/aspnet:10.0

@@ -166,7 +166,7 @@ internal static class ReadEndpoints
         KeysInfo ReadKeyspace(Transaction txn)
         {
             txn.Select(database);
-            var range = StoredKey.GetRange(txn.Space, prefixBytes, after);
+            var range = StoredKey.GetRange(txn.Namespace, prefixBytes, after);
             var result = TakePage(txn.Keyspace.Scan(range).Select(item => item.Key));
             txn.DiscardReadSet(); // Otherwise every new key would force a retry.
             return result;

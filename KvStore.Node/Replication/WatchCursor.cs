@@ -12,7 +12,7 @@ namespace KvStore.Node.Replication;
 internal sealed class WatchCursor
 {
     private readonly int _database;
-    private int? _space; // Holds the database as of the cursor's position.
+    private int? _namespace; // Holds the database as of the cursor's position.
 
     private WatchCursor(int database, long nextIndex, LogPosition? lastEventId)
     {
@@ -31,7 +31,7 @@ internal sealed class WatchCursor
     public LogPosition? ResumeId { get; private set; }
 
     /// <summary>Whether this node has committed the entry before <see cref="NextIndex"/>.</summary>
-    public bool IsAnchored => _space is not null;
+    public bool IsAnchored => _namespace is not null;
 
     /// <summary>Starts a watch. Call it on the loop.</summary>
     /// <param name="fromIndex">The first index to watch; null for the next entry that this node commits.</param>
@@ -79,7 +79,7 @@ internal sealed class WatchCursor
             throw ChangesLostException.DatabaseReplaced(_database, catalog.GetAssignedIndex(_database));
         }
 
-        _space = catalog.GetSpace(_database);
+        _namespace = catalog.GetNamespace(_database);
         ResumeId = start;
         return true;
     }
@@ -105,7 +105,7 @@ internal sealed class WatchCursor
         var events = new List<TEvent>();
         foreach (var change in entry.Changes)
         {
-            if (change.Space == _space && change.Key.Span.StartsWith(prefix) && canRead(change.Key))
+            if (change.Namespace == _namespace && change.Key.Span.StartsWith(prefix) && canRead(change.Key))
             {
                 events.Add(change.Event);
             }

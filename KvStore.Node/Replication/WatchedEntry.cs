@@ -7,7 +7,9 @@ namespace KvStore.Node.Replication;
 /// <param name="ReplacedDatabases">The databases that the entry flushes or swaps.</param>
 /// <param name="Changes">One for each key that the entry writes or deletes.</param>
 internal sealed record WatchedEntry<TEvent>(
-    LogPosition Position, int[] ReplacedDatabases, List<(int Space, ReadOnlyMemory<byte> Key, TEvent Event)> Changes);
+    LogPosition Position,
+    int[] ReplacedDatabases,
+    List<(int Namespace, ReadOnlyMemory<byte> Key, TEvent Event)> Changes);
 
 /// <summary>Creates instances of <see cref="WatchedEntry{TEvent}"/>.</summary>
 internal static class WatchedEntry
@@ -23,7 +25,7 @@ internal static class WatchedEntry
             where !ElementRow.IsElementKey(write.Key.Span)
             let key = StoredKey.Decode(write.Key.Memory)
             let value = ReadResult.FromRow(StateRow.FromWrite(write), position)
-            select (StoredKey.GetSpace(write.Key.Span), key, createEvent(key, value));
+            select (StoredKey.GetNamespace(write.Key.Span), key, createEvent(key, value));
         return new WatchedEntry<TEvent>(position, entry.GetReplacedDatabases(), [.. changes]);
     }
 }

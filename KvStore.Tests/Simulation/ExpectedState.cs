@@ -31,7 +31,7 @@ internal sealed record ExpectedState(
     public IEnumerable<KeyValuePair<string, ExpectedWrite>> StoredKeys =>
         Keys.Where(key => key.Value.Value is not null);
 
-    /// <summary>Returns the <see cref="KeyName"/> of a stored key, or null if its space is abandoned.</summary>
+    /// <summary>Returns the <see cref="KeyName"/> of a stored key, or null if its namespace is abandoned.</summary>
     public string? Resolve(string storedKey) =>
         Catalog.Resolve(KeyName.ToBytes(storedKey)) is { } key ? KeyName.Create(key) : null;
 

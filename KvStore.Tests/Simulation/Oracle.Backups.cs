@@ -39,7 +39,7 @@ internal sealed partial class Oracle
             "catalog", [Convert.ToHexString(view.Catalog.Encode())], [Convert.ToHexString(expected.Catalog.Encode())]);
 
         var counts = store.Cache.AppliedCounts;
-        Compare("key count", [$"{counts.Spaces.Sum(space => counts[space].Keys)}"], [$"{keys.Count}"]);
+        Compare("key count", [$"{counts.Namespaces.Sum(ns => counts[ns].Keys)}"], [$"{keys.Count}"]);
 
         static string Describe(string key, ExpectedWrite write) =>
             $"{key}={Convert.ToHexString(write.Value!.Value.Span)}@{write.Index}/{write.ExpiresAtMs}";

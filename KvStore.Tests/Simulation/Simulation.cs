@@ -331,18 +331,18 @@ internal static class Simulation
             }
 
             var counts = machine.Store!.Cache.AppliedCounts;
-            var spaces = keyRows.ToLookup(row => StoredKey.GetSpace(row.Key.Span));
-            foreach (var space in counts.Spaces.Union(spaces.Select(rows => rows.Key)))
+            var namespaces = keyRows.ToLookup(row => StoredKey.GetNamespace(row.Key.Span));
+            foreach (var ns in counts.Namespaces.Union(namespaces.Select(rows => rows.Key)))
             {
-                if (counts[space].Keys != spaces[space].Count()
-                    || counts[space].KeysWithExpiry != spaces[space].Count(row => row.ExpiresAtMs > 0))
+                if (counts[ns].Keys != namespaces[ns].Count()
+                    || counts[ns].KeysWithExpiry != namespaces[ns].Count(row => row.ExpiresAtMs > 0))
                 {
-                    return $"{machine.Name} has {counts[space]} in space {space} for the keys {keys}";
+                    return $"{machine.Name} has {counts[ns]} in namespace {ns} for the keys {keys}";
                 }
 
-                if (expected.Catalog.FindDatabase(space) is null)
+                if (expected.Catalog.FindDatabase(ns) is null)
                 {
-                    return $"{machine.Name} has not deleted the keys of the abandoned space {space}: {keys}";
+                    return $"{machine.Name} has not deleted the keys of the abandoned namespace {ns}: {keys}";
                 }
             }
 

@@ -106,7 +106,7 @@ internal sealed class RandomHistory : IDisposable
         var txn = Begin(_store.LogTail);
         var state = _log[^1].State;
         var expired = state.Keys
-            .Where(key => !key.Value.IsLive(_nowMs) || !state.Spaces.Contains(StoreModel.GetSpace(key.Key)))
+            .Where(key => !key.Value.IsLive(_nowMs) || !state.Namespaces.Contains(StoreModel.GetNamespace(key.Key)))
             .Select(key => key.Key)
             .ToList();
 
@@ -332,7 +332,7 @@ internal sealed class RandomHistory : IDisposable
         var indexRowCount = rows.LowerBound([ExpiryIndexRow.Marker + 1]);
         Assert.Equal(
             expected.Where(key => key.Value.ExpiresAtMs > 0)
-                .OrderBy(key => StoreModel.GetSpace(key.Key))
+                .OrderBy(key => StoreModel.GetNamespace(key.Key))
                 .ThenBy(key => key.Value.ExpiresAtMs)
                 .Select(key => ExpiryIndexRow.CreateName(key.Value.ExpiresAtMs, KeyName.ToBytes(key.Key))),
             Enumerable.Range(0, indexRowCount).Select(position => rows[position].Key[1..]));
@@ -343,9 +343,9 @@ internal sealed class RandomHistory : IDisposable
 
         var counts = _store.Cache.AppliedCounts;
         Assert.Equal(
-            expected.GroupBy(key => StoreModel.GetSpace(key.Key), key => key.Value.ExpiresAtMs)
-                .Select(space => (space.Key, space.LongCount(), space.LongCount(expiresAtMs => expiresAtMs > 0))),
-            counts.Spaces.Order().Select(space => (space, counts[space].Keys, counts[space].KeysWithExpiry)));
+            expected.GroupBy(key => StoreModel.GetNamespace(key.Key), key => key.Value.ExpiresAtMs)
+                .Select(ns => (ns.Key, ns.LongCount(), ns.LongCount(expiresAtMs => expiresAtMs > 0))),
+            counts.Namespaces.Order().Select(ns => (ns, counts[ns].Keys, counts[ns].KeysWithExpiry)));
     }
 
     /// <param name="State">The keyspace after the entry.</param>

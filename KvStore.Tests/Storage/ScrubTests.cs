@@ -78,7 +78,7 @@ public sealed class ScrubTests : IDisposable
         byte[][] keys =
         [
             "a"u8.ToArray(),
-            StoredKey.Encode(space: 7, "b"u8.ToArray()).ToArray(),
+            StoredKey.Encode(ns: 7, "b"u8.ToArray()).ToArray(),
             ElementRow.CreateKey(ElementRow.FunctionsId.Span, "library"u8),
             ElementRow.CreateKey(ElementRow.UsersId.Span, "user"u8),
             DatabaseCatalog.RowKey.ToArray(),

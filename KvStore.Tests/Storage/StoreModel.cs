@@ -16,10 +16,10 @@ internal sealed record ModelValue(string? Text, Elements? Elements, long Expires
 
 /// <summary>A naive model of the databases, which knows nothing of rows, IDs or caches. It is immutable.</summary>
 /// <param name="Keys">The values by stored key. The methods take a <see cref="KeyName"/> instead.</param>
-/// <param name="Spaces">The space of each database.</param>
-/// <param name="NextSpace">The space that the next flushed database gets.</param>
+/// <param name="Namespaces">The namespace of each database.</param>
+/// <param name="NextNamespace">The namespace that the next flushed database gets.</param>
 internal sealed record StoreModel(
-    ImmutableSortedDictionary<string, ModelValue> Keys, ImmutableArray<int> Spaces, int NextSpace)
+    ImmutableSortedDictionary<string, ModelValue> Keys, ImmutableArray<int> Namespaces, int NextNamespace)
 {
     private const int ElementCount = 300;
 
@@ -45,7 +45,7 @@ internal sealed record StoreModel(
         return keys[random.Next(Math.Min(among, keys.Length))];
     }
 
-    public static int GetSpace(string storedKey) => StoredKey.GetSpace(KeyName.ToBytes(storedKey));
+    public static int GetNamespace(string storedKey) => StoredKey.GetNamespace(KeyName.ToBytes(storedKey));
 
     /// <summary>Asserts what a transaction reads under a key, including a random range of its elements.</summary>
     /// <param name="read">The key's row, which the transaction may have read long ago.</param>
@@ -107,7 +107,7 @@ internal sealed record StoreModel(
     /// <summary>Asserts the keys that a transaction scans and counts in each database.</summary>
     public void AssertKeyspace(Transaction txn)
     {
-        for (var database = 0; database < Spaces.Length; database++)
+        for (var database = 0; database < Namespaces.Length; database++)
         {
             txn.Select(database);
             var counts = txn.Keyspace.Count();
@@ -118,16 +118,16 @@ internal sealed record StoreModel(
                     .Select(key => $"{KeyName.ToText(key.Key.Span)} {key.Summary.Type} {key.Summary.ExpiresAtMs}"));
             Assert.Equal(live.Count, counts.Keys);
             Assert.Equal(live.Count(key => key.Value.ExpiresAtMs > 0), counts.KeysWithExpiry);
-            Assert.Equal(Keys.Keys.Count(key => GetSpace(key) == Spaces[database]), txn.Keyspace.RowCount);
+            Assert.Equal(Keys.Keys.Count(key => GetNamespace(key) == Namespaces[database]), txn.Keyspace.RowCount);
         }
 
-        Assert.Equal(Keys.Keys.Select(GetSpace).Distinct().Order(), txn.Keyspace.Spaces.Order());
+        Assert.Equal(Keys.Keys.Select(GetNamespace).Distinct().Order(), txn.Keyspace.Namespaces.Order());
     }
 
     /// <summary>Asserts the keys that a view has in each database.</summary>
     public void AssertView(StateView view)
     {
-        for (var database = 0; database < Spaces.Length; database++)
+        for (var database = 0; database < Namespaces.Length; database++)
         {
             Assert.Equal(
                 GetLiveKeys(database, view.NowMs).Select(key => key.Key),
@@ -154,7 +154,8 @@ internal sealed record StoreModel(
                 var first = txn.Database;
                 var second = KeyName.GetNextDatabase(first);
                 txn.SwapDatabases(first, second);
-                return this with { Spaces = Spaces.SetItem(first, Spaces[second]).SetItem(second, Spaces[first]) };
+                var swapped = Namespaces.SetItem(first, Namespaces[second]).SetItem(second, Namespaces[first]);
+                return this with { Namespaces = swapped };
             case < 40 when current?.Elements is null || random.Next(5) == 0:
                 var text = new string('v', random.Next(300)) + random.Next();
                 txn.Put(key, ToBytes(text), expiresAtMs);
@@ -181,14 +182,14 @@ internal sealed record StoreModel(
     private string ToStoredKey(string name)
     {
         var (database, key) = KeyName.Parse(name);
-        return KeyName.ToText(StoredKey.Encode(Spaces[database], key).Span);
+        return KeyName.ToText(StoredKey.Encode(Namespaces[database], key).Span);
     }
 
     private StoreModel With(string key, ModelValue? value) => WithStored(ToStoredKey(key), value);
 
     private List<(string Key, ModelValue Value)> GetLiveKeys(int database, long nowMs) =>
     [
-        .. Keys.Where(key => GetSpace(key.Key) == Spaces[database] && key.Value.IsLive(nowMs))
+        .. Keys.Where(key => GetNamespace(key.Key) == Namespaces[database] && key.Value.IsLive(nowMs))
             .Select(key => (KeyName.ToText(StoredKey.Decode(KeyName.ToBytes(key.Key)).Span), key.Value)),
     ];
 
@@ -196,15 +197,15 @@ internal sealed record StoreModel(
     private StoreModel ClearDatabase(Transaction txn)
     {
         txn.ClearDatabase();
-        var space = Spaces[txn.Database];
-        var usedSpaces = Keys.Keys.Select(GetSpace).Intersect(Spaces).ToList();
-        if (usedSpaces.TrueForAll(used => used == space))
+        var ns = Namespaces[txn.Database];
+        var usedNamespaces = Keys.Keys.Select(GetNamespace).Intersect(Namespaces).ToList();
+        if (usedNamespaces.TrueForAll(used => used == ns))
         {
             return WithoutKeys();
         }
 
-        return usedSpaces.Contains(space)
-            ? new StoreModel(Keys, Spaces.SetItem(txn.Database, NextSpace), NextSpace + 1)
+        return usedNamespaces.Contains(ns)
+            ? new StoreModel(Keys, Namespaces.SetItem(txn.Database, NextNamespace), NextNamespace + 1)
             : this;
     }
 

@@ -8,19 +8,20 @@ internal sealed partial class NodeStore
 {
     private const int MaxIndexRowsPerBatch = 50_000;
 
-    // The applied index followed by the SpaceCounts at that index. An older release advances only the applied index.
+    // The applied index followed by the NamespaceCounts at that index. An older release advances only the applied
+    // index.
     private static readonly byte[] CountsKey = "counts"u8.ToArray();
 
-    private static void PutCounts(IStorageBatch batch, long index, SpaceCounts counts) =>
+    private static void PutCounts(IStorageBatch batch, long index, NamespaceCounts counts) =>
         batch.Put(ColumnFamily.Meta, CountsKey, [.. ToBigEndian(index), .. counts.Encode()]);
 
-    private SpaceCounts LoadCounts(ColumnFamily family) =>
+    private NamespaceCounts LoadCounts(ColumnFamily family) =>
         _engine.Get(ColumnFamily.Meta, CountsKey) is { } row && BinaryPrimitives.ReadInt64BigEndian(row) == AppliedIndex
-            ? SpaceCounts.Decode(row.AsSpan(sizeof(long)))
+            ? NamespaceCounts.Decode(row.AsSpan(sizeof(long)))
             : RecomputeCounts(family);
 
     // Scans all keys, and rebuilds the expiry index, in which older releases leave stale rows.
-    private SpaceCounts RecomputeCounts(ColumnFamily family)
+    private NamespaceCounts RecomputeCounts(ColumnFamily family)
     {
         if (AppliedIndex == 0)
         {

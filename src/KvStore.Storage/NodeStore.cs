@@ -316,7 +316,7 @@ internal sealed partial class NodeStore : IDisposable
         return bytes;
     }
 
-    private StateCache CreateCache(ColumnFamily family, SpaceCounts counts) =>
+    private StateCache CreateCache(ColumnFamily family, NamespaceCounts counts) =>
         new(
             _engine,
             family,
@@ -327,7 +327,7 @@ internal sealed partial class NodeStore : IDisposable
             () => Terms);
 
     // Replaces the cache with one that holds only the unapplied entries up to an index.
-    private void RebuildCache(long lastIndex, SpaceCounts appliedCounts)
+    private void RebuildCache(long lastIndex, NamespaceCounts appliedCounts)
     {
         var cache = CreateCache(LatestCache.Family, appliedCounts);
         UnappliedBytes = 0;

@@ -277,10 +277,10 @@ internal sealed partial class RedisConnection
         Span<Range> keys = stackalloc Range[CacheTable.MaxPrefetchCount];
         Span<int> hashes = stackalloc int[CacheTable.MaxPrefetchCount];
         var count = RequestReader.PeekFirstArguments(pipelined, keys);
-        var space = listener.Loop.Visible.Catalog.GetSpace(Database);
+        var ns = listener.Loop.Visible.Catalog.GetNamespace(Database);
         for (var i = 0; i < count; i++)
         {
-            hashes[i] = StoredKey.Hash(space, pipelined[keys[i]]);
+            hashes[i] = StoredKey.Hash(ns, pipelined[keys[i]]);
         }
 
         listener.Loop.Visible.Cache.Prefetch(hashes[..count]);

@@ -6,7 +6,7 @@ namespace KvStore.Node.Redis.Connection;
 
 /// <summary>A key that a client watches with <c>WATCH</c>.</summary>
 /// <param name="Key">The key, in the database that was selected when the watch started.</param>
-/// <param name="Space">The space that held the database.</param>
+/// <param name="Namespace">The namespace that held the database.</param>
 /// <param name="AssignedIndex">The database's <see cref="DatabaseCatalog.GetAssignedIndex"/>.</param>
 /// <param name="Position">The position of the key's last write, or null if the key did not exist.</param>
 /// <param name="FieldCount">
@@ -14,7 +14,7 @@ namespace KvStore.Node.Redis.Connection;
 /// </param>
 /// <param name="Sequence">The <see cref="KeyChangeTracker"/> sequence at which the watch started.</param>
 internal readonly record struct WatchedKey(
-    DatabaseKey Key, int Space, long AssignedIndex, LogPosition? Position, long FieldCount, long Sequence)
+    DatabaseKey Key, int Namespace, long AssignedIndex, LogPosition? Position, long FieldCount, long Sequence)
 {
     /// <summary>Stands for the keys that the client watched on an earlier leader. It counts as changed.</summary>
     public static WatchedKey Lost { get; } = new() { Sequence = -1 };
@@ -26,7 +26,7 @@ internal readonly record struct WatchedKey(
         var row = txn.Read(key);
         return new WatchedKey(
             new DatabaseKey(txn.Database, copy),
-            txn.Space,
+            txn.Namespace,
             txn.Catalog.GetAssignedIndex(txn.Database),
             row.Value is null ? null : row.Position,
             row.Type == DataType.Hash ? RedisHash.Find(txn, copy)!.Count : 0,
@@ -54,7 +54,7 @@ internal readonly record struct WatchedKey(
         return hasChanged;
     }
 
-    // SWAPDB or FLUSHDB can have taken the key away together with the database's earlier space.
+    // SWAPDB or FLUSHDB can have taken the key away together with the database's earlier namespace.
     private bool WasCreated(Transaction txn) =>
-        txn.WasCreated(Space, Key.Key.Span, Sequence) || txn.WasCreated(txn.Space, Key.Key.Span, Sequence);
+        txn.WasCreated(Namespace, Key.Key.Span, Sequence) || txn.WasCreated(txn.Namespace, Key.Key.Span, Sequence);
 }

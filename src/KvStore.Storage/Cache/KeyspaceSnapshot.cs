@@ -4,4 +4,5 @@ namespace KvStore.Storage;
 /// <param name="Position">The end of the prefix.</param>
 /// <param name="Counts">The counts at the end of the prefix.</param>
 /// <param name="LaterEntries">The entries whose simulated lag has elapsed out of order, in log order.</param>
-internal readonly record struct KeyspaceSnapshot(LogPosition Position, SpaceCounts Counts, List<Entry> LaterEntries);
+internal readonly record struct KeyspaceSnapshot(
+    LogPosition Position, NamespaceCounts Counts, List<Entry> LaterEntries);

@@ -16,7 +16,7 @@ internal sealed partial class StateCache
     public long LastEventIndex { get; private set; }
 
     /// <summary>The counts at the applied index.</summary>
-    public SpaceCounts AppliedCounts { get; private set; }
+    public NamespaceCounts AppliedCounts { get; private set; }
 
     public long LastIndex => AppliedIndex + _entries.Count;
 

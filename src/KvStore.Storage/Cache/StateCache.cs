@@ -45,7 +45,7 @@ internal sealed partial class StateCache
         IStorageEngine engine,
         ColumnFamily family,
         long appliedIndex,
-        SpaceCounts counts,
+        NamespaceCounts counts,
         CacheTable table,
         KeyChangeTracker changes,
         Func<LogTerms> getTerms)

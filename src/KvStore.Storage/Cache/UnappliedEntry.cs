@@ -4,7 +4,8 @@ namespace KvStore.Storage;
 /// A log entry that the state machine does not contain yet. It also serves as the <see cref="Change"/> in the lists of
 /// the two keyspace trees, which saves an object per entry.
 /// </summary>
-internal sealed class UnappliedEntry(Entry entry, UnappliedEntry? previous, SpaceCounts counts, DatabaseCatalog catalog)
+internal sealed class UnappliedEntry(
+    Entry entry, UnappliedEntry? previous, NamespaceCounts counts, DatabaseCatalog catalog)
     : Change(null, previous)
 {
     private volatile bool _isVisible;
@@ -16,7 +17,7 @@ internal sealed class UnappliedEntry(Entry entry, UnappliedEntry? previous, Spac
     public LogPosition Position => new(entry.Term, Index);
 
     /// <summary>The counts after this entry and all before it.</summary>
-    public SpaceCounts Counts { get; set; } = counts;
+    public NamespaceCounts Counts { get; set; } = counts;
 
     /// <summary>The catalog after this entry and all before it.</summary>
     public DatabaseCatalog Catalog => catalog;

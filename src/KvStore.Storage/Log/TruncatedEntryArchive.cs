@@ -65,16 +65,16 @@ internal sealed class TruncatedEntryArchive(string directory)
         var sources = new JsonObject();
         for (var database = 0; database < DatabaseCatalog.DatabaseCount; database++)
         {
-            if (after.GetSpace(database) != before.GetSpace(database))
+            if (after.GetNamespace(database) != before.GetNamespace(database))
             {
-                sources[$"{database}"] = before.FindDatabase(after.GetSpace(database));
+                sources[$"{database}"] = before.FindDatabase(after.GetNamespace(database));
             }
         }
 
         return new JsonObject { ["version"] = entry.Index, ["term"] = entry.Term, ["replaces_databases"] = sources };
     }
 
-    // Returns null for a write to an abandoned space, which no client can observe.
+    // Returns null for a write to an abandoned namespace, which no client can observe.
     private static JsonObject? ToJson(
         Entry write, Dictionary<ByteString, ByteString> keysByCollectionId, DatabaseCatalog catalog)
     {

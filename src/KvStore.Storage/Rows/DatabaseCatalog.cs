@@ -1,13 +1,13 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// Maps each numbered database to the <i>space</i>, a range of <see cref="StoredKey"/>s, that holds its keys. The
+/// Maps each numbered database to the <i>namespace</i>, a range of <see cref="StoredKey"/>s, that holds its keys. The
 /// indirection lets <c>SWAPDB</c> and <c>FLUSHDB</c> take constant time. Immutable.
 /// </summary>
 /// <remarks>
 /// The catalog is one row of the state machine, so snapshots and backups include it. Until that row is written,
-/// database n is in space n. A flushed database gets a space that has never been used, and the keys of its abandoned
-/// space are deleted in the background by <see cref="Transactions.ActiveExpiration"/>.
+/// database n is in namespace n. A flushed database gets a namespace that has never been used, and the keys of its
+/// abandoned namespace are deleted in the background by <see cref="Transactions.ActiveExpiration"/>.
 /// The catalog also holds <see cref="KeyspaceEvents"/>, because every transaction has it at hand and validates it.
 /// </remarks>
 internal sealed class DatabaseCatalog
@@ -22,8 +22,8 @@ internal sealed class DatabaseCatalog
     public static readonly DatabaseCatalog Initial = new(
         new StoredCatalog
         {
-            Databases = { Enumerable.Range(0, DatabaseCount).Select(space => new StoredDatabase { Space = space }) },
-            NextSpace = DatabaseCount,
+            Databases = { Enumerable.Range(0, DatabaseCount).Select(ns => new StoredDatabase { Namespace = ns }) },
+            NextNamespace = DatabaseCount,
         },
         index: 0);
 
@@ -51,7 +51,7 @@ internal sealed class DatabaseCatalog
     /// <summary>The cluster's <c>notify-keyspace-events</c>, or null if no client has set it.</summary>
     public KeyspaceEventFlags? KeyspaceEvents { get; }
 
-    /// <summary>Whether the entry that wrote the catalog gave any database another space.</summary>
+    /// <summary>Whether the entry that wrote the catalog gave any database another namespace.</summary>
     public bool HasNewAssignments => _stored.Databases.Any(database => database.AssignedIndex == Index);
 
     /// <summary>Decodes the catalog's row.</summary>
@@ -73,21 +73,21 @@ internal sealed class DatabaseCatalog
     /// <summary>Returns the value of the catalog's row.</summary>
     public byte[] Encode() => _stored.ToByteArray();
 
-    /// <summary>Returns the space that holds a database's keys.</summary>
-    public int GetSpace(int database) => _stored.Databases[database].Space;
+    /// <summary>Returns the namespace that holds a database's keys.</summary>
+    public int GetNamespace(int database) => _stored.Databases[database].Namespace;
 
     /// <summary>
-    /// Returns the log index of the entry that last gave a database another space, or 0 if none has. The writes to the
-    /// space before that entry were not writes to this database.
+    /// Returns the log index of the entry that last gave a database another namespace, or 0 if none has. The writes to
+    /// the namespace before that entry were not writes to this database.
     /// </summary>
     public long GetAssignedIndex(int database) => _stored.Databases[database].AssignedIndex;
 
-    /// <summary>Returns the database whose keys a space holds, or null if the space is abandoned.</summary>
-    public int? FindDatabase(int space)
+    /// <summary>Returns the database whose keys a namespace holds, or null if the namespace is abandoned.</summary>
+    public int? FindDatabase(int ns)
     {
         for (var database = 0; database < DatabaseCount; database++)
         {
-            if (GetSpace(database) == space)
+            if (GetNamespace(database) == ns)
             {
                 return database;
             }
@@ -96,30 +96,30 @@ internal sealed class DatabaseCatalog
         return null;
     }
 
-    /// <summary>Translates a stored key, or returns null if its space is abandoned.</summary>
+    /// <summary>Translates a stored key, or returns null if its namespace is abandoned.</summary>
     public DatabaseKey? Resolve(ReadOnlyMemory<byte> storedKey) =>
-        FindDatabase(StoredKey.GetSpace(storedKey.Span)) is { } database
+        FindDatabase(StoredKey.GetNamespace(storedKey.Span)) is { } database
             ? new DatabaseKey(database, StoredKey.Decode(storedKey))
             : null;
 
     /// <summary>Returns the stored key under which a database has a key.</summary>
-    public ReadOnlyMemory<byte> ToStoredKey(DatabaseKey key) => StoredKey.Encode(GetSpace(key.Database), key.Key);
+    public ReadOnlyMemory<byte> ToStoredKey(DatabaseKey key) => StoredKey.Encode(GetNamespace(key.Database), key.Key);
 
-    /// <summary>Returns a catalog in which two databases have exchanged their spaces.</summary>
+    /// <summary>Returns a catalog in which two databases have exchanged their namespaces.</summary>
     public DatabaseCatalog Swap(int first, int second)
     {
         var stored = _stored.Clone();
-        stored.Databases[first] = Assign(GetSpace(second));
-        stored.Databases[second] = Assign(GetSpace(first));
+        stored.Databases[first] = Assign(GetNamespace(second));
+        stored.Databases[second] = Assign(GetNamespace(first));
         return new DatabaseCatalog(stored, Index);
     }
 
-    /// <summary>Returns a catalog in which a database has a new, empty space.</summary>
+    /// <summary>Returns a catalog in which a database has a new, empty namespace.</summary>
     public DatabaseCatalog Clear(int database)
     {
         var stored = _stored.Clone();
-        stored.Databases[database] = Assign(stored.NextSpace);
-        stored.NextSpace = checked(stored.NextSpace + 1);
+        stored.Databases[database] = Assign(stored.NextNamespace);
+        stored.NextNamespace = checked(stored.NextNamespace + 1);
         return new DatabaseCatalog(stored, Index);
     }
 
@@ -127,5 +127,5 @@ internal sealed class DatabaseCatalog
     public DatabaseCatalog WithKeyspaceEvents(KeyspaceEventFlags flags) =>
         new(new StoredCatalog(_stored) { KeyspaceEvents = (int)flags }, Index);
 
-    private static StoredDatabase Assign(int space) => new() { Space = space, AssignedIndex = OwnIndex };
+    private static StoredDatabase Assign(int ns) => new() { Namespace = ns, AssignedIndex = OwnIndex };
 }

@@ -5,7 +5,7 @@ namespace KvStore.Storage;
 /// <summary>
 /// The layout of the expiry index, through which the leader finds expired keys without scanning the keyspace. Each key
 /// with a <see cref="KeySummary.NextExpiryMs"/> has an empty row whose key is <see cref="Marker"/> followed by its
-/// name: the prefix of the key's space, the big-endian time and the stored key. Each node derives it from the log.
+/// name: the prefix of the key's namespace, the big-endian time and the stored key. Each node derives it from the log.
 /// </summary>
 internal static class ExpiryIndexRow
 {
@@ -13,23 +13,23 @@ internal static class ExpiryIndexRow
     public const byte Marker = 0;
 
     public static byte[] CreateName(long expiresAtMs, ReadOnlySpan<byte> storedKey) =>
-        CreateName(StoredKey.GetSpace(storedKey), expiresAtMs, storedKey);
+        CreateName(StoredKey.GetNamespace(storedKey), expiresAtMs, storedKey);
 
     /// <summary>Returns the row's key in the state machine.</summary>
     public static byte[] CreateKey(ReadOnlySpan<byte> name) => [Marker, .. name];
 
     /// <summary>Extracts the stored key that a row lists from the row's name.</summary>
     public static ReadOnlyMemory<byte> GetKey(ReadOnlyMemory<byte> name) =>
-        name[((StoredKey.GetSpace(name.Span) == 0 ? 0 : StoredKey.MaxPrefixBytes) + sizeof(long))..];
+        name[((StoredKey.GetNamespace(name.Span) == 0 ? 0 : StoredKey.MaxPrefixBytes) + sizeof(long))..];
 
-    /// <summary>Returns the range of a space's names whose time is at or before <paramref name="nowMs"/>.</summary>
-    public static KeyRange GetDueRange(int space, long nowMs) =>
-        new(StoredKey.GetSpacePrefix(space), CreateName(space, nowMs + 1, storedKey: default));
+    /// <summary>Returns the range of a namespace's names whose time is at or before <paramref name="nowMs"/>.</summary>
+    public static KeyRange GetDueRange(int ns, long nowMs) =>
+        new(StoredKey.GetNamespacePrefix(ns), CreateName(ns, nowMs + 1, storedKey: default));
 
-    // Times are positive, so the names of space 0 cannot be mistaken for those with a prefix.
-    private static byte[] CreateName(int space, long expiresAtMs, ReadOnlySpan<byte> storedKey)
+    // Times are positive, so the names of namespace 0 cannot be mistaken for those with a prefix.
+    private static byte[] CreateName(int ns, long expiresAtMs, ReadOnlySpan<byte> storedKey)
     {
         var name = FieldExpiryRow.CreateName(expiresAtMs, storedKey);
-        return space == 0 ? name : [.. StoredKey.GetSpacePrefix(space).Span, .. name];
+        return ns == 0 ? name : [.. StoredKey.GetNamespacePrefix(ns).Span, .. name];
     }
 }

@@ -3,13 +3,14 @@ using KvStore.Storage.Trees;
 namespace KvStore.Storage;
 
 /// <summary>
-/// The layout of the rows of top-level keys. A <i>stored key</i> combines a client's key with the <i>space</i> that
+/// The layout of the rows of top-level keys. A <i>stored key</i> combines a client's key with the <i>namespace</i> that
 /// holds its database; see <see cref="DatabaseCatalog"/>. The log, the cache and the engine know only stored keys.
 /// </summary>
 /// <remarks>
-/// Space 0 stores a key as it is, like the releases that had one database of text keys. Only a key that is empty, or
-/// starts with a byte that the state machine reserves, follows <see cref="EscapeMarker"/>. In any other space, the key
-/// follows <see cref="SpaceMarker"/> and the space's number (32 bits, big-endian). Each space is thus one key range.
+/// Namespace 0 stores a key as it is, like the releases that had one database of text keys. Only a key that is empty,
+/// or starts with a byte that the state machine reserves, follows <see cref="EscapeMarker"/>. In any other namespace,
+/// the key follows <see cref="NamespaceMarker"/> and the namespace's number (32 bits, big-endian). Each namespace is
+/// thus one key range.
 /// </remarks>
 internal static class StoredKey
 {
@@ -18,41 +19,41 @@ internal static class StoredKey
 
     // No UTF-8 text starts with either byte.
     private const byte EscapeMarker = 0xF5;
-    private const byte SpaceMarker = 0xF6;
+    private const byte NamespaceMarker = 0xF6;
 
     private const int MaxStackBytes = 256;
 
     /// <summary>Returns whether a key is its own stored key.</summary>
-    public static bool IsVerbatim(int space, ReadOnlySpan<byte> key) =>
-        space == 0 && key is [> ExpiryIndexRow.Marker and < EscapeMarker, ..];
+    public static bool IsVerbatim(int ns, ReadOnlySpan<byte> key) =>
+        ns == 0 && key is [> ExpiryIndexRow.Marker and < EscapeMarker, ..];
 
     /// <summary>Returns the stored key, which may be the given memory itself.</summary>
-    public static ReadOnlyMemory<byte> Encode(int space, ReadOnlyMemory<byte> key)
+    public static ReadOnlyMemory<byte> Encode(int ns, ReadOnlyMemory<byte> key)
     {
-        if (IsVerbatim(space, key.Span))
+        if (IsVerbatim(ns, key.Span))
         {
             return key;
         }
 
-        var stored = new byte[(space == 0 ? 1 : MaxPrefixBytes) + key.Length];
-        Encode(space, key.Span, stored);
+        var stored = new byte[(ns == 0 ? 1 : MaxPrefixBytes) + key.Length];
+        Encode(ns, key.Span, stored);
         return stored;
     }
 
     /// <summary>Returns the stored key without allocating: either the key itself, or the start of a buffer.</summary>
     /// <param name="buffer">Room for the key and <see cref="MaxPrefixBytes"/>.</param>
-    public static ReadOnlySpan<byte> Encode(int space, ReadOnlySpan<byte> key, Span<byte> buffer)
+    public static ReadOnlySpan<byte> Encode(int ns, ReadOnlySpan<byte> key, Span<byte> buffer)
     {
-        if (IsVerbatim(space, key))
+        if (IsVerbatim(ns, key))
         {
             return key;
         }
 
-        buffer[0] = space == 0 ? EscapeMarker : SpaceMarker;
+        buffer[0] = ns == 0 ? EscapeMarker : NamespaceMarker;
         var prefixBytes = 1;
-        if (space != 0)
+        if (ns != 0)
         {
-            BinaryPrimitives.WriteInt32BigEndian(buffer[1..], space);
+            BinaryPrimitives.WriteInt32BigEndian(buffer[1..], ns);
             prefixBytes = MaxPrefixBytes;
         }
 
@@ -64,44 +65,46 @@ internal static class StoredKey
     public static ReadOnlyMemory<byte> Decode(ReadOnlyMemory<byte> stored) => stored.Span[0] switch
     {
         EscapeMarker => stored[1..],
-        SpaceMarker => stored[MaxPrefixBytes..],
+        NamespaceMarker => stored[MaxPrefixBytes..],
         _ => stored,
     };
 
-    /// <summary>Extracts the space.</summary>
-    public static int GetSpace(ReadOnlySpan<byte> stored) =>
-        stored is [SpaceMarker, ..] ? BinaryPrimitives.ReadInt32BigEndian(stored[1..]) : 0;
+    /// <summary>Extracts the namespace.</summary>
+    public static int GetNamespace(ReadOnlySpan<byte> stored) =>
+        stored is [NamespaceMarker, ..] ? BinaryPrimitives.ReadInt32BigEndian(stored[1..]) : 0;
 
-    /// <summary>Returns the bytes with which all stored keys of a space start. There are none for space 0.</summary>
-    public static ReadOnlyMemory<byte> GetSpacePrefix(int space) => space == 0 ? default : Encode(space, default);
+    /// <summary>
+    /// Returns the bytes with which all stored keys of a namespace start. There are none for namespace 0.
+    /// </summary>
+    public static ReadOnlyMemory<byte> GetNamespacePrefix(int ns) => ns == 0 ? default : Encode(ns, default);
 
-    /// <summary>Returns the range of the stored keys of a space whose client's key starts with a prefix.</summary>
+    /// <summary>Returns the range of the stored keys of a namespace whose client's key starts with a prefix.</summary>
     /// <remarks>The range is in the byte order of the client's keys, except that escaped keys come last.</remarks>
     /// <param name="after">A client's key after which the range starts, or null.</param>
-    public static KeyRange GetRange(int space, ReadOnlyMemory<byte> prefix = default, byte[]? after = null)
+    public static KeyRange GetRange(int ns, ReadOnlyMemory<byte> prefix = default, byte[]? after = null)
     {
-        var range = space == 0 && prefix.IsEmpty
-            ? new KeyRange(default, [SpaceMarker])
-            : KeyRange.WithPrefix(Encode(space, prefix));
+        var range = ns == 0 && prefix.IsEmpty
+            ? new KeyRange(default, [NamespaceMarker])
+            : KeyRange.WithPrefix(Encode(ns, prefix));
         if (after is null)
         {
             return range;
         }
 
-        var start = KeyRange.Successor(Encode(space, after).Span);
+        var start = KeyRange.Successor(Encode(ns, after).Span);
         return KeyRange.IsBefore(range.Start.Span, start) ? range with { Start = start } : range;
     }
 
     /// <summary>Computes <see cref="KeyChangeTracker.HashKey"/> of the stored key.</summary>
-    public static int Hash(int space, ReadOnlySpan<byte> key)
+    public static int Hash(int ns, ReadOnlySpan<byte> key)
     {
-        return IsVerbatim(space, key) ? KeyChangeTracker.HashKey(key) : HashEncoded(space, key);
+        return IsVerbatim(ns, key) ? KeyChangeTracker.HashKey(key) : HashEncoded(ns, key);
 
-        static int HashEncoded(int space, ReadOnlySpan<byte> key)
+        static int HashEncoded(int ns, ReadOnlySpan<byte> key)
         {
             var maxBytes = MaxPrefixBytes + key.Length;
             var buffer = maxBytes <= MaxStackBytes ? stackalloc byte[MaxStackBytes] : new byte[maxBytes];
-            return KeyChangeTracker.HashKey(Encode(space, key, buffer));
+            return KeyChangeTracker.HashKey(Encode(ns, key, buffer));
         }
     }
 }

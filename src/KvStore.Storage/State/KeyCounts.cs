@@ -1,6 +1,6 @@
 namespace KvStore.Storage;
 
-/// <summary>Totals over the keys of one space, including the expired keys that have not been deleted yet.</summary>
+/// <summary>Totals over the keys of one namespace, including the expired keys that have not been deleted yet.</summary>
 /// <param name="ExpirySumMs">The sum of the expiry times of the keys with a TTL, for their average.</param>
 internal readonly record struct KeyCounts(
     long Keys, long KeysWithExpiry, long HashesWithFieldExpiry, Int128 ExpirySumMs)

@@ -8,12 +8,12 @@ internal sealed class KeyIndexer
 {
     private readonly List<ExpiringKey> _expiringKeys = [];
     private readonly ArrayBufferWriter<byte> _keyBytes = new();
-    private SpaceCounts _counts; // Outdated for the current space.
-    private int _space;
-    private KeyCounts _countsOfSpace;
+    private NamespaceCounts _counts; // Outdated for the current namespace.
+    private int _namespace;
+    private KeyCounts _countsOfNamespace;
 
     /// <summary>The counts of all keys that have been added.</summary>
-    public SpaceCounts Counts => _counts.With(_space, _countsOfSpace);
+    public NamespaceCounts Counts => _counts.With(_namespace, _countsOfNamespace);
 
     /// <summary>The number of rows that the next <see cref="WriteIndexRows"/> will write.</summary>
     public int PendingIndexRowCount => _expiringKeys.Count;
@@ -26,19 +26,19 @@ internal sealed class KeyIndexer
             return;
         }
 
-        var space = StoredKey.GetSpace(key);
-        if (space != _space)
+        var ns = StoredKey.GetNamespace(key);
+        if (ns != _namespace)
         {
             _counts = Counts;
-            _space = space;
-            _countsOfSpace = _counts[space];
+            _namespace = ns;
+            _countsOfNamespace = _counts[ns];
         }
 
         var summary = KeySummary.OfStored(row);
-        _countsOfSpace = _countsOfSpace.Replace(KeySummary.Missing, summary);
+        _countsOfNamespace = _countsOfNamespace.Replace(KeySummary.Missing, summary);
         if (summary.NextExpiryMs > 0)
         {
-            _expiringKeys.Add(new ExpiringKey(summary.NextExpiryMs, space, _keyBytes.WrittenCount, key.Length));
+            _expiringKeys.Add(new ExpiringKey(summary.NextExpiryMs, ns, _keyBytes.WrittenCount, key.Length));
             _keyBytes.Write(key);
         }
     }
@@ -58,14 +58,14 @@ internal sealed class KeyIndexer
     }
 
     /// <summary>Sorts like the key's index row. Keys are added in order, so the offset stands for the key.</summary>
-    private readonly record struct ExpiringKey(long ExpiresAtMs, int Space, int Offset, int Length)
+    private readonly record struct ExpiringKey(long ExpiresAtMs, int Namespace, int Offset, int Length)
         : IComparable<ExpiringKey>
     {
         public int CompareTo(ExpiringKey other)
         {
-            if (Space != other.Space)
+            if (Namespace != other.Namespace)
             {
-                return Space.CompareTo(other.Space);
+                return Namespace.CompareTo(other.Namespace);
             }
 
             return ExpiresAtMs == other.ExpiresAtMs ? Offset - other.Offset : ExpiresAtMs.CompareTo(other.ExpiresAtMs);

@@ -1,41 +1,44 @@
 namespace KvStore.Storage;
 
-/// <summary>The <see cref="KeyCounts"/> of every space that has keys. Immutable; the default value has none.</summary>
-internal readonly struct SpaceCounts
+/// <summary>
+/// The <see cref="KeyCounts"/> of every namespace that has keys. Immutable; the default value has none.
+/// </summary>
+internal readonly struct NamespaceCounts
 {
-    private readonly (int Space, KeyCounts Counts)[]? _items;
+    private readonly (int Namespace, KeyCounts Counts)[]? _items;
 
-    private SpaceCounts((int Space, KeyCounts Counts)[] items) => _items = items;
+    private NamespaceCounts((int Namespace, KeyCounts Counts)[] items) => _items = items;
 
-    /// <summary>The spaces that have keys, expired or not.</summary>
-    public IEnumerable<int> Spaces => (_items ?? []).Select(item => item.Space);
+    /// <summary>The namespaces that have keys, expired or not.</summary>
+    public IEnumerable<int> Namespaces => (_items ?? []).Select(item => item.Namespace);
 
-    /// <summary>The counts of one space.</summary>
-    public KeyCounts this[int space] => IndexOf(space) is >= 0 and var position ? _items![position].Counts : default;
+    /// <summary>The counts of one namespace.</summary>
+    public KeyCounts this[int ns] => IndexOf(ns) is >= 0 and var position ? _items![position].Counts : default;
 
     /// <summary>Decodes the output of <see cref="Encode"/>.</summary>
-    public static SpaceCounts Decode(ReadOnlySpan<byte> bytes)
+    public static NamespaceCounts Decode(ReadOnlySpan<byte> bytes)
     {
-        var counts = default(SpaceCounts).With(space: 0, KeyCounts.Decode(bytes));
+        var counts = default(NamespaceCounts).With(ns: 0, KeyCounts.Decode(bytes));
         for (bytes = bytes[KeyCounts.EncodedBytes..]; !bytes.IsEmpty; bytes = bytes[KeyCounts.EncodedBytes..])
         {
-            var space = BinaryPrimitives.ReadInt32BigEndian(bytes);
+            var ns = BinaryPrimitives.ReadInt32BigEndian(bytes);
             bytes = bytes[sizeof(int)..];
-            counts = counts.With(space, KeyCounts.Decode(bytes));
+            counts = counts.With(ns, KeyCounts.Decode(bytes));
         }
 
         return counts;
     }
 
     /// <summary>Returns the totals after one key has changed.</summary>
-    public SpaceCounts Replace(ReadOnlySpan<byte> storedKey, in KeySummary before, in KeySummary after)
+    public NamespaceCounts Replace(ReadOnlySpan<byte> storedKey, in KeySummary before, in KeySummary after)
     {
-        var space = StoredKey.GetSpace(storedKey);
-        return With(space, this[space].Replace(before, after));
+        var ns = StoredKey.GetNamespace(storedKey);
+        return With(ns, this[ns].Replace(before, after));
     }
 
     /// <summary>
-    /// Returns the counts of space 0, which is all that format 2 has, then the number and counts of each other space.
+    /// Returns the counts of namespace 0, which is all that format 2 has, then the number and counts of each other
+    /// namespace.
     /// </summary>
     public byte[] Encode()
     {
@@ -46,41 +49,41 @@ internal readonly struct SpaceCounts
 
         var bytes = new ArrayBufferWriter<byte>();
         bytes.Write(this[0].Encode());
-        foreach (var space in Spaces.Where(space => space != 0))
+        foreach (var ns in Namespaces.Where(ns => ns != 0))
         {
-            BinaryPrimitives.WriteInt32BigEndian(bytes.GetSpan(sizeof(int)), space);
+            BinaryPrimitives.WriteInt32BigEndian(bytes.GetSpan(sizeof(int)), ns);
             bytes.Advance(sizeof(int));
-            bytes.Write(this[space].Encode());
+            bytes.Write(this[ns].Encode());
         }
 
         return bytes.WrittenSpan.ToArray();
     }
 
-    /// <summary>Returns a copy in which one space has other counts.</summary>
-    public SpaceCounts With(int space, in KeyCounts counts)
+    /// <summary>Returns a copy in which one namespace has other counts.</summary>
+    public NamespaceCounts With(int ns, in KeyCounts counts)
     {
         var items = _items.AsSpan();
-        var position = IndexOf(space);
+        var position = IndexOf(ns);
         if (position < 0)
         {
-            return counts == default ? this : new SpaceCounts([.. items, (space, counts)]);
+            return counts == default ? this : new NamespaceCounts([.. items, (ns, counts)]);
         }
 
         if (counts == default)
         {
-            return new SpaceCounts([.. items[..position], .. items[(position + 1)..]]);
+            return new NamespaceCounts([.. items[..position], .. items[(position + 1)..]]);
         }
 
         var copy = items.ToArray();
         copy[position].Counts = counts;
-        return new SpaceCounts(copy);
+        return new NamespaceCounts(copy);
     }
 
-    private int IndexOf(int space)
+    private int IndexOf(int ns)
     {
         for (var i = 0; i < _items?.Length; i++)
         {
-            if (_items[i].Space == space)
+            if (_items[i].Namespace == ns)
             {
                 return i;
             }

@@ -58,7 +58,7 @@ internal sealed class StateView(IStorageView state, IEnumerable<Entry> unapplied
     /// <param name="after">The key after which to start, or null to start with the first.</param>
     public IEnumerable<StateRow> Rows(
         int database = 0, bool withStrings = true, byte[]? prefix = null, byte[]? after = null) =>
-        Scan(StoredKey.GetRange(Catalog.GetSpace(database), prefix, after), withStrings)
+        Scan(StoredKey.GetRange(Catalog.GetNamespace(database), prefix, after), withStrings)
             .Where(row => !HasOnlyExpiredFields(row))
             .Select(row => row with { Key = StoredKey.Decode(row.Key) });
 
@@ -66,7 +66,7 @@ internal sealed class StateView(IStorageView state, IEnumerable<Entry> unapplied
     public StateRow WithWholeString(StateRow row) => row.Type == DataType.ChunkedString ? AssembleString(row) : row;
 
     /// <summary>
-    /// Enumerates the live top-level rows of all spaces under their stored keys, and then the element rows of all
+    /// Enumerates the live top-level rows of all namespaces under their stored keys, and then the element rows of all
     /// collections, in key order.
     /// </summary>
     public IEnumerable<StateRow> AllRows(ReadOnlyMemory<byte> from = default) => Scan(new KeyRange(from));

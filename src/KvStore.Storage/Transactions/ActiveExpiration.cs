@@ -3,9 +3,9 @@ using KvStore.Storage.Trees;
 namespace KvStore.Storage.Transactions;
 
 /// <summary>
-/// Deletes expired keys and hash fields, and the keys that <c>FLUSHDB</c> has left in an abandoned space. Reads already
-/// treat them as missing; the leader runs this as an ordinary transaction so that every node reclaims their space at
-/// the same log index.
+/// Deletes expired keys and hash fields, and the keys that <c>FLUSHDB</c> has left in an abandoned namespace. Reads
+/// already treat them as missing; the leader runs this as an ordinary transaction so that every node reclaims their
+/// space at the same log index.
 /// </summary>
 internal static class ActiveExpiration
 {
@@ -27,12 +27,12 @@ internal static class ActiveExpiration
         hasMore = false;
         try
         {
-            // Each space gets a share, so that a backlog in one database does not delay the events of the others.
-            var spaces = txn.Keyspace.Spaces.Take(maxCount).ToList();
-            for (var i = 0; i < spaces.Count; i++)
+            // Each namespace gets a share, so that a backlog in one database does not delay the events of the others.
+            var namespaces = txn.Keyspace.Namespaces.Take(maxCount).ToList();
+            for (var i = 0; i < namespaces.Count; i++)
             {
-                txn.SelectSpace(spaces[i]);
-                var shares = spaces.Count - i;
+                txn.SelectNamespace(namespaces[i]);
+                var shares = namespaces.Count - i;
                 hasMore |= AddCandidates(txn, keys, (maxCount - keys.Count) / shares, MaxBytesPerEntry / shares);
             }
 
@@ -53,15 +53,15 @@ internal static class ActiveExpiration
         foreach (var storedKey in storedKeys)
         {
             var key = StoredKey.Decode(storedKey);
-            var space = StoredKey.GetSpace(storedKey);
-            if (txn.Catalog.FindDatabase(space) is { } database)
+            var ns = StoredKey.GetNamespace(storedKey);
+            if (txn.Catalog.FindDatabase(ns) is { } database)
             {
                 txn.Select(database);
                 remainingFields -= DeleteIfExpired(txn, key, remainingFields);
             }
             else
             {
-                txn.SelectSpace(space);
+                txn.SelectNamespace(ns);
                 txn.DeleteElements(key.Span);
                 txn.DeleteRow(key);
             }
@@ -79,7 +79,7 @@ internal static class ActiveExpiration
     private static bool AddCandidates(Transaction txn, List<byte[]> keys, int maxCount, int maxBytes)
     {
         var keyspace = txn.Keyspace;
-        var isAbandoned = txn.Catalog.FindDatabase(txn.Space) is null;
+        var isAbandoned = txn.Catalog.FindDatabase(txn.Namespace) is null;
         foreach (var key in isAbandoned ? keyspace.Rows.ScanKeys(keyspace.GetRange()) : keyspace.ScanDue())
         {
             keys.Add(key.ToArray());

@@ -3,9 +3,9 @@ using KvStore.Storage.Trees;
 namespace KvStore.Storage.Transactions;
 
 /// <summary>
-/// The keys of the space that a <see cref="Transaction"/> has selected: in order, with their types and TTLs but without
-/// their values, and including the transaction's own writes. A key that has expired is left out whether or not active
-/// expiration has deleted it.
+/// The keys of the namespace that a <see cref="Transaction"/> has selected: in order, with their types and TTLs but
+/// without their values, and including the transaction's own writes. A key that has expired is left out whether or not
+/// active expiration has deleted it.
 /// </summary>
 /// <remarks>
 /// Using the keyspace makes the transaction conflict with every write that creates or deletes a key, or changes a key's
@@ -15,7 +15,7 @@ internal sealed class Keyspace
 {
     private readonly Transaction _txn;
     private readonly OrderedRows _expiryIndex;
-    private SpaceCounts _counts;
+    private NamespaceCounts _counts;
 
     public Keyspace(Transaction txn, KeyspaceSnapshot snapshot)
     {
@@ -34,19 +34,21 @@ internal sealed class Keyspace
     }
 
     /// <summary>
-    /// One row per <see cref="StoredKey"/> of all spaces, expired or not, for access by rank. Restrict it with
+    /// One row per <see cref="StoredKey"/> of all namespaces, expired or not, for access by rank. Restrict it with
     /// <see cref="GetRange"/>, and pass a row to <see cref="Resolve"/> before using it.
     /// </summary>
     public OrderedRows Rows { get; }
 
-    /// <summary>The number of <see cref="Rows"/> in the selected space, in O(1).</summary>
-    public long RowCount => _counts[_txn.Space].Keys;
+    /// <summary>The number of <see cref="Rows"/> in the selected namespace, in O(1).</summary>
+    public long RowCount => _counts[_txn.Namespace].Keys;
 
-    /// <summary>All spaces that have keys, expired or not, including the abandoned ones.</summary>
-    public IEnumerable<int> Spaces => _counts.Spaces;
+    /// <summary>All namespaces that have keys, expired or not, including the abandoned ones.</summary>
+    public IEnumerable<int> Namespaces => _counts.Namespaces;
 
-    /// <summary>Returns the range of the <see cref="Rows"/> in the selected space whose keys have a prefix.</summary>
-    public KeyRange GetRange(ReadOnlyMemory<byte> prefix = default) => StoredKey.GetRange(_txn.Space, prefix);
+    /// <summary>
+    /// Returns the range of the <see cref="Rows"/> in the selected namespace whose keys have a prefix.
+    /// </summary>
+    public KeyRange GetRange(ReadOnlyMemory<byte> prefix = default) => StoredKey.GetRange(_txn.Namespace, prefix);
 
     /// <summary>Lazily enumerates the live keys in a range, as clients name them.</summary>
     /// <param name="range">All or a part of <see cref="GetRange"/>.</param>
@@ -77,7 +79,7 @@ internal sealed class Keyspace
     /// </returns>
     public KeyCounts Count()
     {
-        var counts = _counts[_txn.Space];
+        var counts = _counts[_txn.Namespace];
         if (counts.HashesWithFieldExpiry == 0)
         {
             var expired = counts.KeysWithExpiry == 0 ? 0 : _expiryIndex.Count(GetDueRange());
@@ -98,11 +100,11 @@ internal sealed class Keyspace
 
     /// <summary>Lazily enumerates the stored keys that have expired or may have expired fields, oldest first.</summary>
     public IEnumerable<ReadOnlyMemory<byte>> ScanDue() =>
-        _counts[_txn.Space] is { KeysWithExpiry: 0, HashesWithFieldExpiry: 0 }
+        _counts[_txn.Namespace] is { KeysWithExpiry: 0, HashesWithFieldExpiry: 0 }
             ? []
             : _expiryIndex.Scan(GetDueRange()).Select(row => ExpiryIndexRow.GetKey(row.Key));
 
-    /// <summary>Reflects a write of the transaction to a stored key in any space.</summary>
+    /// <summary>Reflects a write of the transaction to a stored key in any namespace.</summary>
     public void OnWrite(ReadOnlyMemory<byte> key, KeySummary summary)
     {
         var previous = Rows.Find(key.Span) is { } row ? KeySummary.Decode(row.Value.Span) : KeySummary.Missing;
@@ -140,7 +142,7 @@ internal sealed class Keyspace
         _expiryIndex.Detach();
     }
 
-    private KeyRange GetDueRange() => ExpiryIndexRow.GetDueRange(_txn.Space, _txn.NowMs);
+    private KeyRange GetDueRange() => ExpiryIndexRow.GetDueRange(_txn.Namespace, _txn.NowMs);
 
     private bool IsLive(ReadOnlySpan<byte> key, KeySummary summary)
     {

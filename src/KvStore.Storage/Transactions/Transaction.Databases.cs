@@ -16,12 +16,12 @@ internal sealed partial class Transaction
     /// <summary>The selected database. <see cref="Begin"/> selects database 0.</summary>
     public int Database { get; private set; }
 
-    /// <summary>The space that holds the selected keys.</summary>
-    public int Space { get; private set; }
+    /// <summary>The namespace that holds the selected keys.</summary>
+    public int Namespace { get; private set; }
 
     /// <summary>
-    /// The position of the entry that last gave the selected database another space; <c>default</c> if none has. Valid
-    /// only while the transaction has not changed the catalog.
+    /// The position of the entry that last gave the selected database another namespace; <c>default</c> if none has.
+    /// Valid only while the transaction has not changed the catalog.
     /// </summary>
     public LogPosition AssignedPosition =>
         Catalog.GetAssignedIndex(Database) is > 0 and var index ? source.Cache.GetPosition(Catalog, index) : default;
@@ -33,17 +33,19 @@ internal sealed partial class Transaction
     /// <param name="database">A number below <see cref="DatabaseCatalog.DatabaseCount"/>.</param>
     public void Select(int database)
     {
-        SelectSpace(Catalog.GetSpace(database));
+        SelectNamespace(Catalog.GetNamespace(database));
         Database = database;
     }
 
-    /// <summary>Selects a space, even an abandoned one, for the sweep. <see cref="Database"/> is unchanged.</summary>
-    public void SelectSpace(int space)
+    /// <summary>
+    /// Selects a namespace, even an abandoned one, for the sweep. <see cref="Database"/> is unchanged.
+    /// </summary>
+    public void SelectNamespace(int ns)
     {
-        if (space != Space)
+        if (ns != Namespace)
         {
-            FlushCollections(); // Their keys belong to the previous space.
-            Space = space;
+            FlushCollections(); // Their keys belong to the previous namespace.
+            Namespace = ns;
         }
     }
 
@@ -59,8 +61,8 @@ internal sealed partial class Transaction
     /// <summary>Deletes every key of the selected database, in constant time.</summary>
     public void ClearDatabase()
     {
-        // Range deletions are much cheaper than sweeping an abandoned space, but cannot tell the databases apart.
-        if (Keyspace.Spaces.All(space => space == Space || Catalog.FindDatabase(space) is null))
+        // Range deletions are much cheaper than sweeping an abandoned namespace, but cannot tell the databases apart.
+        if (Keyspace.Namespaces.All(ns => ns == Namespace || Catalog.FindDatabase(ns) is null))
         {
             // After earlier writes, another database may be empty only because this transaction has emptied it.
             var isFirstWrite = WriteCount == 0;
@@ -78,7 +80,7 @@ internal sealed partial class Transaction
         _startCatalog = source.Catalog;
         Catalog = _startCatalog;
         Database = 0;
-        Space = Catalog.GetSpace(0);
+        Namespace = Catalog.GetNamespace(0);
     }
 
     private void PutCatalog(DatabaseCatalog catalog)
@@ -102,7 +104,7 @@ internal sealed partial class Transaction
     // The result is valid until the next call.
     private ReadOnlySpan<byte> ToStoredKey(ReadOnlySpan<byte> key)
     {
-        if (StoredKey.IsVerbatim(Space, key))
+        if (StoredKey.IsVerbatim(Namespace, key))
         {
             return key;
         }
@@ -112,6 +114,6 @@ internal sealed partial class Transaction
             _storedKeyBuffer = new byte[StoredKey.MaxPrefixBytes + key.Length];
         }
 
-        return StoredKey.Encode(Space, key, _storedKeyBuffer);
+        return StoredKey.Encode(Namespace, key, _storedKeyBuffer);
     }
 }

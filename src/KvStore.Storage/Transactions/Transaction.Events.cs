@@ -85,9 +85,9 @@ internal sealed partial class Transaction
 
     private void AddEvent(string name, ReadOnlyMemory<byte> key, IEnumerable<ReadOnlyMemory<byte>>? fields)
     {
-        if (IsTooLarge || Space != Catalog.GetSpace(Database))
+        if (IsTooLarge || Namespace != Catalog.GetNamespace(Database))
         {
-            return; // The keys of an abandoned space were deleted by FLUSHDB, which has no events.
+            return; // The keys of an abandoned namespace were deleted by FLUSHDB, which has no events.
         }
 
         var added = new KeyspaceEvent { Database = Database, Name = name, Key = UnsafeByteOperations.UnsafeWrap(key) };

@@ -472,8 +472,8 @@ internal sealed partial class Transaction
 
     private ReadOnlyMemory<byte> ToWrittenKey(ReadOnlyMemory<byte> key)
     {
-        NeedsNewerFormat |= Format < DatabaseCatalog.MinFormat && (Space != 0 || !Limits.IsTextKey(key.Span));
-        return StoredKey.Encode(Space, key);
+        NeedsNewerFormat |= Format < DatabaseCatalog.MinFormat && (Namespace != 0 || !Limits.IsTextKey(key.Span));
+        return StoredKey.Encode(Namespace, key);
     }
 
     private void AddWrite(in StateRow row)

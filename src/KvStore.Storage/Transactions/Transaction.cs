@@ -264,11 +264,11 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
     }
 
     /// <summary>
-    /// Returns whether a key may have been created in a space after a change sequence number, even if it was then
+    /// Returns whether a key may have been created in a namespace after a change sequence number, even if it was then
     /// deleted again. False positives are possible.
     /// </summary>
-    public bool WasCreated(int space, ReadOnlySpan<byte> key, long since) =>
-        !source.Changes.IsUnchanged(KeyChangeTracker.HashCreation(StoredKey.Hash(space, key)), since);
+    public bool WasCreated(int ns, ReadOnlySpan<byte> key, long since) =>
+        !source.Changes.IsUnchanged(KeyChangeTracker.HashCreation(StoredKey.Hash(ns, key)), since);
 
     /// <summary>
     /// Exempts the reads so far from <see cref="Validate"/>. Only a read-only command may call this, as its last step.

@@ -95,7 +95,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
     {
         var counts = store.Cache.OpenKeyspace(includeHidden: true).Counts;
         var catalog = store.Cache.GetCatalog(includeHidden: true);
-        return counts.Spaces.Where(space => catalog.FindDatabase(space) is not null).Sum(space => counts[space].Keys);
+        return counts.Namespaces.Where(ns => catalog.FindDatabase(ns) is not null).Sum(ns => counts[ns].Keys);
     }
 
     private void ValidatePoint(CommandResult result)

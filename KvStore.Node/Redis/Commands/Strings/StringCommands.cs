@@ -47,7 +47,7 @@ internal static class StringCommands
             var count = Math.Min(hashes.Length, values.Length - first);
             for (var i = 0; i < count; i++)
             {
-                hashes[i] = StoredKey.Hash(txn.Space, request[first + i + 1].Span);
+                hashes[i] = StoredKey.Hash(txn.Namespace, request[first + i + 1].Span);
             }
 
             txn.Prefetch(hashes[..count]);

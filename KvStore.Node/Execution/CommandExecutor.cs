@@ -169,7 +169,7 @@ internal sealed class CommandExecutor(
             ApplyLimits(txn, thread);
 
             // A blocking command can keep state between executions, so it must not mistake a miss for a missing key.
-            txn.DefersCacheMiss = command.BlockingKeys is null;
+            txn.ContinuesAfterCacheMiss = command.BlockingKeys is null;
             command.Execute!(txn);
             if (txn.HasCacheMiss)
             {

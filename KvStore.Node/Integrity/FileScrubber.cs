@@ -105,7 +105,9 @@ internal sealed partial class FileScrubber(
         }
 
         // The write-ahead log is rewritten in place and cannot be checked while in use. The flush makes it obsolete.
-        var files = loop.ListFiles(flush: true).Where(file => file.Number > _progress.VerifiedFileNumber).ToList();
+        var files = loop.ListFiles(persistMemtables: true)
+            .Where(file => file.Number > _progress.VerifiedFileNumber)
+            .ToList();
         var buffer = FileVerifier.CreateBuffer();
         var bytes = 0L;
         var owedPause = TimeSpan.Zero;
@@ -146,7 +148,7 @@ internal sealed partial class FileScrubber(
         }
         catch (CorruptionException)
         {
-            if (loop.ListFiles(flush: false).Any(live => live.Path == file.Path))
+            if (loop.ListFiles(persistMemtables: false).Any(live => live.Path == file.Path))
             {
                 throw;
             }

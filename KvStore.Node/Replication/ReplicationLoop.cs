@@ -149,7 +149,7 @@ internal sealed partial class ReplicationLoop : IDisposable
     public StateComparison Comparison => _replica.Comparison;
 
     /// <inheritdoc cref="NodeStore.ListFiles"/>
-    public IReadOnlyList<LiveFile> ListFiles(bool flush) => _store.ListFiles(flush);
+    public IReadOnlyList<LiveFile> ListFiles(bool persistMemtables) => _store.ListFiles(persistMemtables);
 
     /// <summary>Gets an up-to-date status from the loop, for a caller that must observe its own change.</summary>
     public Task<ReplicaStatus> ReadStatusAsync() => QueryAsync(static replica => replica.RefreshStatus());

@@ -53,7 +53,7 @@ internal sealed class BlockingPop
             if (RedisList.Find(txn, KeyName.Select(txn, key)) is { } list)
             {
                 Popped = (key, Convert.ToHexString(list.Pop(isLeft: true).Span));
-                txn.FlushCollections();
+                txn.SaveCollections();
                 break;
             }
         }

@@ -219,7 +219,7 @@ internal sealed record SimulatedCommand(
             }
         }
 
-        txn.FlushCollections();
+        txn.SaveCollections();
         if (TtlMs > 0 && operation != KeyOperation.Pop)
         {
             txn.SetExpiry(key, txn.Read(key), GetExpiresAtMs(txn));

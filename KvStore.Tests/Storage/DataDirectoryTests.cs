@@ -49,7 +49,7 @@ public sealed class DataDirectoryTests : IDisposable
     [Fact]
     public async Task A_compaction_that_meets_a_flipped_bit_fails_writes_until_the_store_is_opened_as_damaged()
     {
-        // Each opening flushes the previous writes to a file. With compactions off, the files pile up.
+        // Each opening persists the previous writes in a file. With compactions off, the files pile up.
         for (var i = 0; i < 10; i++)
         {
             using var writer = new RocksDbEngine(DatabasePath, isDamaged: true);

@@ -18,7 +18,7 @@ public sealed class ManifestDamageTests : IDisposable
         using var engine = new RocksDbEngine(_folder.Path);
         for (byte key = 0; key < RowCount; key++)
         {
-            engine.ListFiles(flush: true);
+            engine.ListFiles(persistMemtables: true);
             using var batch = engine.CreateBatch();
             batch.Put(ColumnFamily.StateA, [key], [key]);
             engine.Commit(batch, sync: true);

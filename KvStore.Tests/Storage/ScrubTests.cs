@@ -18,11 +18,11 @@ public sealed class ScrubTests : IDisposable
     }
 
     [Fact]
-    public void Every_flushed_or_ingested_file_and_the_manifest_are_listed_and_pass()
+    public void Every_persisted_or_ingested_file_and_the_manifest_are_listed_and_pass()
     {
         WriteFiles();
 
-        var files = _engine.ListFiles(flush: false);
+        var files = _engine.ListFiles(persistMemtables: false);
 
         var expected = Directory.GetFiles(_folder.Path, "*.sst").Concat(Directory.GetFiles(_folder.Path, "MANIFEST*"));
         Assert.Equal(expected.Order(), files.Select(file => file.Path).Order());
@@ -35,7 +35,7 @@ public sealed class ScrubTests : IDisposable
     {
         WriteFiles();
         Assert.NotNull(_engine.Get(ColumnFamily.StateA, "key"u8));
-        foreach (var file in _engine.ListFiles(flush: false))
+        foreach (var file in _engine.ListFiles(persistMemtables: false))
         {
             foreach (var offset in new[] { 0, 4, file.Bytes / 2, file.Bytes - 60, file.Bytes - 1 })
             {
@@ -50,7 +50,7 @@ public sealed class ScrubTests : IDisposable
     public void A_truncated_or_missing_file_is_found()
     {
         WriteFiles();
-        var files = _engine.ListFiles(flush: false);
+        var files = _engine.ListFiles(persistMemtables: false);
 
         File.WriteAllBytes(files[0].Path, File.ReadAllBytes(files[0].Path)[..^1]);
         File.Delete(files[1].Path);
@@ -66,10 +66,10 @@ public sealed class ScrubTests : IDisposable
         for (var i = 1; i <= 6; i++)
         {
             Put(ColumnFamily.StateA, [.. Enumerable.Repeat((byte)i, 9_001 * i)], [1]);
-            Assert.All(_engine.ListFiles(flush: true), Verify);
+            Assert.All(_engine.ListFiles(persistMemtables: true), Verify);
         }
 
-        Assert.True(_engine.ListFiles(flush: false).Single(file => file.Checksum is null).Bytes > 100_000);
+        Assert.True(_engine.ListFiles(persistMemtables: false).Single(file => file.Checksum is null).Bytes > 100_000);
     }
 
     [Fact]
@@ -137,7 +137,7 @@ public sealed class ScrubTests : IDisposable
         Put(ColumnFamily.StateA, "key"u8, "value"u8);
         Put(ColumnFamily.Log, "key"u8, "value"u8);
         Put(ColumnFamily.Meta, "key"u8, "value"u8);
-        _engine.ListFiles(flush: true);
+        _engine.ListFiles(persistMemtables: true);
     }
 
     private void Put(ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)

@@ -69,7 +69,7 @@ public sealed class StateCacheTests
                 var txn = new Transaction(store.LogTail);
                 txn.Begin(nowMs: 1);
                 RedisSet.FindOrCreate(txn, key).Add(BitConverter.GetBytes(index));
-                txn.FlushCollections();
+                txn.SaveCollections();
 
                 // Adding these keys takes long enough for the reader to see the entry half added.
                 for (var i = 0; i < 5_000; i++)

@@ -232,7 +232,7 @@ internal sealed record StoreModel(
         }
 
         collection.Metadata.Count = elements.Count;
-        txn.FlushCollections();
+        txn.SaveCollections();
         return With(key, elements.IsEmpty ? null : new ModelValue(null, elements, current?.ExpiresAtMs ?? 0));
     }
 }

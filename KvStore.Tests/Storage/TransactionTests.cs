@@ -77,7 +77,7 @@ public sealed class TransactionTests : IDisposable
     }
 
     [Fact]
-    public void Collection_metadata_is_written_when_collections_are_flushed()
+    public void Collection_metadata_is_written_when_collections_are_saved()
     {
         var txn = new Transaction(Source);
         txn.Begin(nowMs: 10_000);
@@ -87,7 +87,7 @@ public sealed class TransactionTests : IDisposable
         set.Add("b"u8.ToArray());
         Assert.Null(RedisSet.Find(txn, key));
 
-        txn.FlushCollections();
+        txn.SaveCollections();
 
         Assert.Equal(2, RedisSet.Find(txn, key)!.Count);
     }

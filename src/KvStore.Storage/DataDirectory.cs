@@ -15,7 +15,7 @@ internal sealed class DataDirectory(
     /// <summary>The folder with the database that was last set aside.</summary>
     public const string SetAsideName = "damaged";
 
-    // Opening flushes the write-ahead log, which holds about one write buffer, and the next writes need room too.
+    // Opening persists the memtables, which hold about one write buffer, and the next writes need room too.
     private const long MinRoomBytes = 16 << 20;
 
     // Covers what a rebuild writes between two checks of the free space.

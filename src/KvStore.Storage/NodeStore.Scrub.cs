@@ -9,7 +9,7 @@ internal sealed partial class NodeStore
     public byte[]? InitialComparisonProgress { get; }
 
     /// <inheritdoc cref="IStorageEngine.ListFiles"/>
-    public IReadOnlyList<LiveFile> ListFiles(bool flush) => _engine.ListFiles(flush);
+    public IReadOnlyList<LiveFile> ListFiles(bool persistMemtables) => _engine.ListFiles(persistMemtables);
 
     /// <summary>Prepares to hash a range of the state machine as it is now, at the applied index.</summary>
     /// <returns>A function that reads the range on any thread. Call it exactly once: it closes a view.</returns>

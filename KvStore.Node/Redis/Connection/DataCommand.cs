@@ -47,7 +47,7 @@ internal class DataCommand : ExecutableCommand
 
     /// <summary>
     /// Wraps a handler with the two steps that complete every data command. After a success, the wrapper calls
-    /// <see cref="Transaction.FlushCollections"/>, which writes the metadata of each collection that the handler
+    /// <see cref="Transaction.SaveCollections"/>, which writes the metadata of each collection that the handler
     /// modified; without it, those changes would be incomplete. After a failure, it turns the exception into an error
     /// reply, so that the other commands of a <c>MULTI</c> still take effect.
     /// </summary>
@@ -58,7 +58,7 @@ internal class DataCommand : ExecutableCommand
         {
             txn.IsAddingData = addsData;
             var reply = handler(txn, request);
-            txn.FlushCollections();
+            txn.SaveCollections();
             return reply;
         }
         catch (CommandException e)

@@ -71,7 +71,7 @@ internal static class RdbConverter
                 break;
         }
 
-        collection.Flush();
+        collection.Save();
     }
 
     private static RdbStream DumpStream(RedisStream stream) => new(

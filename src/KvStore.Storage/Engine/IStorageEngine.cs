@@ -61,9 +61,11 @@ internal interface IStorageEngine : IDisposable
         Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit);
 
     /// <summary>Lists the files that hold the data and have checksums. It can block on the disk. Thread-safe.</summary>
-    /// <param name="flush">Whether to move the contents of the write-ahead log into such files first.</param>
+    /// <param name="persistMemtables">
+    /// Whether to move the contents of the write-ahead log into such files first.
+    /// </param>
     /// <exception cref="StorageException">The engine failed.</exception>
-    IReadOnlyList<LiveFile> ListFiles(bool flush) => [];
+    IReadOnlyList<LiveFile> ListFiles(bool persistMemtables) => [];
 
     /// <summary>Creates an empty write batch, which has no effect until it is committed.</summary>
     IStorageBatch CreateBatch();

@@ -9,12 +9,12 @@ namespace KvStore.Storage;
 /// </content>
 internal sealed unsafe partial class RocksDbEngine
 {
-    public IReadOnlyList<LiveFile> ListFiles(bool flush)
+    public IReadOnlyList<LiveFile> ListFiles(bool persistMemtables)
     {
         using var lease = _handle.AcquireLease();
         var options = rocksdb_livefiles_storage_info_options_create();
         rocksdb_livefiles_storage_info_options_set_include_checksum_info(options, 1);
-        rocksdb_livefiles_storage_info_options_set_wal_size_for_flush(options, flush ? 0 : ulong.MaxValue);
+        rocksdb_livefiles_storage_info_options_set_wal_size_for_flush(options, persistMemtables ? 0 : ulong.MaxValue);
         var list = rocksdb_get_livefiles_storage_info(_db, options, out var error);
         rocksdb_livefiles_storage_info_options_destroy(options);
         ThrowIfError(error);

@@ -64,8 +64,8 @@ internal sealed unsafe partial class RocksDbEngine
         var fields = text.Split("; ");
         var deletions = GetField("# deletions=");
         var rangeDeletions = GetField("# range deletions=");
-        var unflushed = GetProperty(family, "rocksdb.num-deletes-active-mem-table");
-        return (GetField("# entries=") - deletions, deletions - rangeDeletions + unflushed, rangeDeletions);
+        var inMemtable = GetProperty(family, "rocksdb.num-deletes-active-mem-table");
+        return (GetField("# entries=") - deletions, deletions - rangeDeletions + inMemtable, rangeDeletions);
 
         long GetField(string name) =>
             Array.Find(fields, field => field.StartsWith(name, StringComparison.Ordinal)) is { } found
@@ -74,7 +74,7 @@ internal sealed unsafe partial class RocksDbEngine
     }
 
     /// <summary>Writes all memtables to SST files, and waits for that.</summary>
-    public void Flush()
+    public void PersistMemtables()
     {
         using var lease = _handle.AcquireLease();
         rocksdb_flush_cfs(_db, FlushOptions, _families, _families.Length, out var error);
@@ -107,11 +107,13 @@ internal sealed unsafe partial class RocksDbEngine
             batch.Delete(ColumnFamily.Meta, "unused"u8);
             rocksdb_write(_db, SyncedWriteOptions, batch.Handle, out var error);
             ThrowIfError(error);
-            Flush();
+            PersistMemtables();
         }
     }
 
-    /// <summary>Interrupts <see cref="Compact"/> and <see cref="Flush"/> before the engine is disposed.</summary>
+    /// <summary>
+    /// Interrupts <see cref="Compact"/> and <see cref="PersistMemtables"/> before the engine is disposed.
+    /// </summary>
     public void CancelBackgroundWork()
     {
         rocksdb_disable_manual_compaction(_db);
@@ -126,7 +128,7 @@ internal sealed unsafe partial class RocksDbEngine
         var budget = Math.Max(budgetBytes, MinBudgetBytes);
 
         // Larger buffers mean fewer files but worse memory locality for each insert. The size is random so that the
-        // nodes do not all flush at once while clients wait for a quorum.
+        // nodes do not all persist their memtables at once while clients wait for a quorum.
         var bufferBytes = Math.Min(8 << 20, budget / 100) * Random.Shared.Next(75, 125) / 100;
         return $"write_buffer_size={bufferBytes}; target_file_size_base={budget / 64}; "
             + $"max_bytes_for_level_base={budget / 16}; max_compaction_bytes={budget / 8}; "

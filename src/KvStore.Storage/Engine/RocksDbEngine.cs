@@ -28,7 +28,7 @@ internal sealed unsafe partial class RocksDbEngine : IStorageEngine
     // atomic_flush: otherwise "meta", which rarely fills a write buffer, would keep every WAL file alive.
     // level0_slowdown_writes_trigger: RocksDB throttles all column families together, at times to a few KB/s, which
     //   stops the log and with it the heartbeats. A backlog only slows reads, and one compaction takes all of it.
-    // memtable_op_scan_flush_trigger: a scan that meets this many deleted rows in the memtable has it flushed.
+    // memtable_op_scan_flush_trigger: a scan that meets this many deleted rows in the memtable has it persisted.
     private const string OptionsText = """
         create_if_missing=true; create_missing_column_families=true;
         wal_recovery_mode=kPointInTimeRecovery; recycle_log_file_num=2; atomic_flush=true; paranoid_checks=true;

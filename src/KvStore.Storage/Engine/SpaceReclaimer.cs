@@ -112,7 +112,7 @@ internal sealed class SpaceReclaimer : IDisposable
         var isShortOfSpace = IsShortOfSpace;
         if (isShortOfSpace && HasSpaceToRewrite(_engine.GetMemtableBytes(family)))
         {
-            FlushIfWorthwhile(family, hasChanged: writtenBytes > 0 || hasNewRanges);
+            PersistMemtablesIfWorthwhile(family, hasChanged: writtenBytes > 0 || hasNewRanges);
         }
 
         var fileBytes = _engine.GetFileBytes(family);
@@ -131,12 +131,12 @@ internal sealed class SpaceReclaimer : IDisposable
         }
     }
 
-    // The quota counts a memtable at its full size, and a flush compresses it and drops its garbage.
-    private void FlushIfWorthwhile(ColumnFamily family, bool hasChanged)
+    // The quota counts a memtable at its full size, and persisting it compresses it and drops its garbage.
+    private void PersistMemtablesIfWorthwhile(ColumnFamily family, bool hasChanged)
     {
         if (hasChanged && _engine.GetMemtableBytes(family) >= _engine.GetFileBytes(family) / 100)
         {
-            _engine.Flush();
+            _engine.PersistMemtables();
         }
     }
 
@@ -183,7 +183,7 @@ internal sealed class SpaceReclaimer : IDisposable
     private void Compact(Garbage garbage, bool isWholeFamily)
     {
         var startedAtMs = Environment.TickCount64;
-        _engine.Flush();
+        _engine.PersistMemtables();
         if (isWholeFamily)
         {
             _engine.Compact(garbage.Family);

@@ -44,7 +44,7 @@ internal sealed partial class Transaction
     {
         if (ns != Namespace)
         {
-            FlushCollections(); // Their keys belong to the previous namespace.
+            SaveCollections(); // Their keys belong to the previous namespace.
             Namespace = ns;
         }
     }

@@ -11,14 +11,15 @@ namespace KvStore.Storage.Transactions;
 /// <see cref="Validate"/>. If that fails, the command is re-executed.
 /// </para>
 /// <para>
-/// The lifecycle is <see cref="Begin"/>, the command handler, <see cref="FlushCollections"/>, <see cref="CreateEntry"/>
+/// The lifecycle is <see cref="Begin"/>, the command handler, <see cref="SaveCollections"/>, <see cref="CreateEntry"/>
 /// and <see cref="Validate"/>. Any read or write may throw <see cref="OffloadRequiredException"/>; see
 /// <see cref="StepBudget"/> and <see cref="IsCacheOnly"/>.
 /// </para>
 /// </remarks>
 /// <param name="isSingleKey">
 /// Whether the transaction is a local read that usually names one key. One key is read as a snapshot, elements
-/// included, so <see cref="Validate"/> then has nothing to check. It also implies <see cref="DefersCacheMiss"/>.
+/// included, so <see cref="Validate"/> then has nothing to check. It also implies
+/// <see cref="ContinuesAfterCacheMiss"/>.
 /// </param>
 internal sealed partial class Transaction(KeySource source, bool isSingleKey = false)
 {
@@ -134,7 +135,7 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
 
     /// <summary>
     /// Whether the current thread must not block on disk. A cache miss then throws
-    /// <see cref="OffloadRequiredException"/>, unless the transaction <see cref="DefersCacheMiss"/>.
+    /// <see cref="OffloadRequiredException"/>, unless the transaction <see cref="ContinuesAfterCacheMiss"/>.
     /// </summary>
     public bool IsCacheOnly { get; set; }
 
@@ -142,10 +143,11 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
     /// Whether a cache miss on the transaction's first key sets <see cref="HasCacheMiss"/> instead of throwing. The key
     /// then reads as missing. Letting a simple command finish is cheaper than an exception.
     /// </summary>
-    public bool DefersCacheMiss { get; set; } = isSingleKey;
+    public bool ContinuesAfterCacheMiss { get; set; } = isSingleKey;
 
     /// <summary>
-    /// Whether a cache miss was deferred. The result is then wrong, and <see cref="Validate"/> fails.
+    /// Whether the transaction has continued after a cache miss. The result is then wrong, and <see cref="Validate"/>
+    /// fails.
     /// </summary>
     public bool HasCacheMiss { get; private set; }
 
@@ -284,7 +286,7 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
     /// <summary>Declares the format version that the writes need. See <see cref="NeedsNewerFormat"/>.</summary>
     public void RequireFormat(int format) => NeedsNewerFormat |= format > Format;
 
-    /// <summary>Registers a collection whose metadata <see cref="FlushCollections"/> must write.</summary>
+    /// <summary>Registers a collection whose metadata <see cref="SaveCollections"/> must write.</summary>
     public void TrackModified(IModifiedCollection collection)
     {
         _modifiedCollections ??= [];
@@ -295,7 +297,7 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
     /// Writes the metadata row of every collection that the current command has modified. It must be called after each
     /// command handler, because later commands in the transaction and the log entry see only what has been written.
     /// </summary>
-    public void FlushCollections()
+    public void SaveCollections()
     {
         if (_modifiedCollections is null)
         {
@@ -304,7 +306,7 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
 
         foreach (var collection in _modifiedCollections)
         {
-            collection.Flush();
+            collection.Save();
         }
 
         _modifiedCollections.Clear();
@@ -352,7 +354,7 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
         if (result.IsNotCached)
         {
             // The read set repeats its last result, so a command can go on to write the key that it has missed.
-            if (!DefersCacheMiss || !_reads.IsSingleKey)
+            if (!ContinuesAfterCacheMiss || !_reads.IsSingleKey)
             {
                 throw new OffloadRequiredException();
             }

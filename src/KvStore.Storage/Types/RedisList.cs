@@ -33,8 +33,8 @@ internal sealed class RedisList(StoredCollection collection)
     public static RedisList FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
         new(StoredCollection.FindOrCreate(txn, key, DataType.List));
 
-    /// <inheritdoc cref="StoredCollection.Flush"/>
-    public void Flush() => collection.Flush();
+    /// <inheritdoc cref="StoredCollection.Save"/>
+    public void Save() => collection.Save();
 
     /// <summary>Returns the element at a valid index.</summary>
     public ReadOnlyMemory<byte> Get(long index) => collection.Get(EncodePosition(GetPosition(index))) ?? default;

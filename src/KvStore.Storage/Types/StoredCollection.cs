@@ -10,7 +10,7 @@ namespace KvStore.Storage.Types;
 /// </summary>
 /// <remarks>
 /// Element rows are written to the transaction immediately. The metadata is modified in memory and written once per
-/// command: the first change registers the collection, and <see cref="Transaction.FlushCollections"/> flushes it.
+/// command: the first change registers the collection, and <see cref="Transaction.SaveCollections"/> saves it.
 /// </remarks>
 /// <param name="version">The log index of the entry that wrote the metadata, or 0 for a new collection.</param>
 internal sealed class StoredCollection(
@@ -63,7 +63,7 @@ internal sealed class StoredCollection(
     /// <inheritdoc cref="Transaction.CheckMemberLength"/>
     public void CheckMemberLength(int length) => txn.CheckMemberLength(length);
 
-    /// <summary>Creates an empty collection that replaces the key's current value when it is flushed.</summary>
+    /// <summary>Creates an empty collection that replaces the key's current value when it is saved.</summary>
     /// <param name="expiresAtMs">The key's expiry in cluster time, or 0 for no TTL.</param>
     public static StoredCollection Create(
         Transaction txn, ReadOnlyMemory<byte> key, DataType type, long expiresAtMs = 0) =>
@@ -115,8 +115,8 @@ internal sealed class StoredCollection(
         return value with { Value = copy.ToByteArray() };
     }
 
-    // Whether the elements of the key's previous value have yet to be deleted. That waits for the flush, so that a
-    // command that fails after creating the collection writes nothing.
+    // Whether the elements of the key's previous value have yet to be deleted. That waits until the collection is
+    // saved, so that a command that fails after creating the collection writes nothing.
     private bool ReplacesKey { get; set; }
 
     /// <summary>Opens the rows under another ID in the metadata, such as a hash's field expiry index.</summary>
@@ -202,10 +202,10 @@ internal sealed class StoredCollection(
     }
 
     /// <summary>
-    /// Records keyspace events for the changes since the last flush, and does nothing if there are none. The events
+    /// Records keyspace events for the changes since it was last saved, and does nothing if there are none. The events
     /// follow <c>new</c> if the changes create the key, and precede <c>del</c> if they delete it.
     /// </summary>
-    /// <remarks>This may flush the collection, so call it after the changes that it describes.</remarks>
+    /// <remarks>This may save the collection, so call it after the changes that it describes.</remarks>
     /// <param name="names">Redis's names for the events, which have the class of the collection's type.</param>
     public void Notify(params ReadOnlySpan<string> names)
     {
@@ -214,7 +214,7 @@ internal sealed class StoredCollection(
             return;
         }
 
-        Flush();
+        Save();
         var eventClass = type switch
         {
             DataType.Hash => KeyspaceEventFlags.Hash,
@@ -251,7 +251,7 @@ internal sealed class StoredCollection(
     /// Writes the metadata row if the collection was modified. As in Redis, an empty collection is deleted instead,
     /// unless it is a stream. Call this directly only if the command itself reads the key again.
     /// </summary>
-    public void Flush()
+    public void Save()
     {
         if (!_isModified)
         {

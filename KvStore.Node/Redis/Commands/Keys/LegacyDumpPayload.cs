@@ -50,6 +50,6 @@ internal static class LegacyDumpPayload
             collection.PutRow(row.Key.Memory, row.Value.Memory);
         }
 
-        collection.Flush();
+        collection.Save();
     }
 }

@@ -213,7 +213,7 @@ internal static class ConsumerGroupCommands
         }
 
         // The metadata is written now because the request can name the same stream again.
-        stream.Collection.Flush();
+        stream.Collection.Save();
         return (key, entries, isHistory);
     }
 

@@ -85,7 +85,7 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
 
         var keys = entry.AffectsUnlistedKeys && !BugInjection.IsActive(InjectedBug.SwapWakesNoClient)
             ? _byKey.Keys
-            : ElementRow.GetTopLevelWrites(entry).Select(write => catalog.Resolve(write.Key.Memory))
+            : entry.GetKeyMutations().Select(write => catalog.Resolve(write.Key.Memory))
                 .OfType<DatabaseKey>();
         foreach (var key in keys.Where(_byKey.ContainsKey))
         {

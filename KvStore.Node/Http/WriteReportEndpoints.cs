@@ -79,7 +79,7 @@ internal static class WriteReportEndpoints
     private static WriteStatusInfo DescribeWrite(Entry write, Caller caller, Replica replica)
     {
         // A batch is reported under its first key. An entry without keys, such as a script load, has an empty one.
-        var storedKey = ElementRow.GetTopLevelWrites(write).FirstOrDefault()?.Key
+        var storedKey = write.GetKeyMutations().FirstOrDefault()?.Key
             ?? (write.Fragment is { FirstKey.IsEmpty: false } last ? last.FirstKey : null);
         var key = storedKey is null ? default : StoredKey.Decode(storedKey.Memory);
         caller.Authorize("get", key);

@@ -21,10 +21,10 @@ internal static class WatchedEntry
     {
         var position = new LogPosition(entry.Term, entry.Index);
         var changes =
-            from write in ChunkRow.AssembleWrites(entry)
+            from write in entry.GetMutationsWithWholeStrings()
             where !ElementRow.IsElementKey(write.Key.Span)
             let key = StoredKey.Decode(write.Key.Memory)
-            let value = ReadResult.FromRow(StateRow.FromWrite(write), position)
+            let value = ReadResult.FromRow(write.ToRow(), position)
             select (StoredKey.GetNamespace(write.Key.Span), key, createEvent(key, value));
         return new WatchedEntry<TEvent>(position, entry.GetReplacedDatabases(), [.. changes]);
     }

@@ -46,7 +46,7 @@ internal sealed class CommandHarness : IDisposable
     public int Database { get; set; }
 
     /// <summary>The rows that the last command wrote or deleted.</summary>
-    public IReadOnlyCollection<Entry> Changes => [.. LastEntry?.Writes ?? []];
+    public IReadOnlyCollection<Mutation> Changes => [.. LastEntry?.GetMutations() ?? []];
 
     /// <summary>The log entry of the last command, or null if it wrote nothing.</summary>
     public Entry? LastEntry { get; private set; }

@@ -109,7 +109,7 @@ public sealed class PendingEntryIndexTests
         return store;
     }
 
-    private static bool IsIndexRow(Entry write) =>
+    private static bool IsIndexRow(Mutation write) =>
         ElementRow.IsElementKey(write.Key.Span)
         && write.Key[ElementRow.PrefixBytes] is StreamRow.PendingByConsumerTag or StreamRow.PendingByTimeTag;
 

@@ -65,7 +65,7 @@ internal sealed record ExpectedState(
             state = Empty with { Keys = Keys.SetItems(deletions), Catalog = Catalog };
         }
 
-        foreach (var write in entry.Writes)
+        foreach (var write in entry.GetMutations())
         {
             var value = write.IsDelete ? (ReadOnlyMemory<byte>?)null : write.Value.Memory;
             state = state.With(write.Key.Span, new ExpectedWrite(entry.Index, value, write.ExpiresAtMs));

@@ -385,8 +385,7 @@ internal sealed partial class Oracle(World world)
         /// <summary>
         /// The entry's writes by stored key. Elements are left out, because their key's metadata changes with them.
         /// </summary>
-        public Dictionary<string, Entry> Writes { get; } = Entry.Writes
-            .Where(write => !ElementRow.IsElementKey(write.Key.Span))
+        public Dictionary<string, Mutation> Writes { get; } = Entry.GetKeyMutations()
             .ToDictionary(write => KeyName.ToText(write.Key.Span));
     }
 }

@@ -303,7 +303,7 @@ public sealed class NodeStoreTests : IDisposable
         using (var store = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1)))
         {
             // Like the entries of older releases, the logged entry does not say what its writes replace.
-            var rows = RowBlock.Pack([CreateWrite(1, "a"), CreateWrite(1, "b")]);
+            var rows = RowBlock.Pack([CreateWrite(1, "a").GetRow(0), CreateWrite(1, "b").GetRow(0)]);
             var entry = new Entry { Index = 1, Term = 1, PackedRows = rows };
             store.Add(entry.Clone());
             store.AppendRow(new LogSlice(1, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
@@ -470,7 +470,8 @@ public sealed class NodeStoreTests : IDisposable
     {
         using var store = Open();
         Append(store, 1, 2);
-        var entry = new Entry { Index = 3, Term = 1, Mutations = { CreateWrite(3, "k1"), CreateWrite(3, "k2") } };
+        var mutations = CreateWrite(3, "k1").GetMutations().Concat(CreateWrite(3, "k2").GetMutations());
+        var entry = new Entry { Index = 3, Term = 1, ListedMutations = { mutations } };
         store.Add(entry);
         store.AppendRow(new LogSlice(3, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
         Assert.Equal(["k1=v1@1", "k2=v2@2"], DescribeState(store));

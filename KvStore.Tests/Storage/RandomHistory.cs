@@ -147,7 +147,7 @@ internal sealed class RandomHistory : IDisposable
             var index = _hiddenIndexes.Order().ElementAt(_random.Next(2) * _random.Next(_hiddenIndexes.Count));
 
             // A change of the catalog is a barrier: it neither overtakes an entry nor is overtaken.
-            var barrier = _log.FindLastIndex((int)index, logged => logged.Entry.CatalogPosition is not null);
+            var barrier = _log.FindLastIndex((int)index, logged => logged.Entry.FindCatalog() is not null);
             _hiddenIndexes.RemoveWhere(hidden => hidden == index || hidden <= barrier);
             _store.MakeVisible(index);
         }
@@ -295,7 +295,7 @@ internal sealed class RandomHistory : IDisposable
         {
             if (!_hiddenIndexes.Contains(entry.Index))
             {
-                state = ElementRow.GetTopLevelWrites(entry)
+                state = entry.GetKeyMutations()
                     .Select(write => KeyName.ToText(write.Key.Span))
                     .Aggregate(
                         entry.DeletesAll ? state.WithoutKeys() : state,

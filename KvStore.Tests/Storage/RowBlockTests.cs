@@ -116,7 +116,7 @@ public sealed class RowBlockTests
         Index = index,
         Term = 1,
         PackedRows = RowBlock.Pack(writes.Select(write =>
-            new Entry { Key = ByteString.CopyFromUtf8(write.Key), Value = ByteString.CopyFromUtf8(write.Value) })),
+            new StateRow(Encoding.UTF8.GetBytes(write.Key), Index: 0, Encoding.UTF8.GetBytes(write.Value)))),
     };
 
     private static void Append(NodeStore store, Entry entry)

@@ -95,7 +95,7 @@ internal sealed class TrackingTable
                 }
 
                 // As in Redis, tracking knows keys by name only, whatever their database.
-                foreach (var write in ElementRow.GetTopLevelWrites(entry))
+                foreach (var write in entry.GetKeyMutations())
                 {
                     Invalidate(UnsafeByteOperations.UnsafeWrap(StoredKey.Decode(write.Key.Memory)), entry.Writer);
                 }

@@ -46,7 +46,7 @@ internal sealed partial class StateCache
             LastEventIndex = entry.Index;
         }
 
-        var catalog = DatabaseCatalog.FindIn(entry) ?? _tail.Catalog;
+        var catalog = entry.FindCatalog() ?? _tail.Catalog;
         var added = new UnappliedEntry(entry, _tail, entry.DeletesAll ? default : _tail.Counts, catalog)
         {
             ChangesKeyspace = entry.DeletesAll,

@@ -1,6 +1,6 @@
 namespace KvStore.Storage;
 
-/// <content>The members of a log entry that are not serialized. The serialized fields are in log.proto.</content>
+// The serialized fields are generated from log.proto.
 internal sealed partial class Entry
 {
     private RowBlock? _block;
@@ -17,63 +17,29 @@ internal sealed partial class Entry
     /// </summary>
     public HashSet<ReadOnlyMemory<byte>>? NewCollections { get; set; }
 
-    /// <summary>The entry's writes in key order, or null if it writes nothing or only one top-level key.</summary>
+    /// <summary>The entry's rows in key order, or null if it writes nothing or only one top-level key.</summary>
     public RowBlock? Block => _block ??= CreateBlock();
 
     /// <summary>The number of rows that the entry writes or deletes.</summary>
-    public int RowCount => Block?.Count ?? (IsSingleWrite ? 1 : 0);
+    public int RowCount => Block?.Count ?? (HasInlineMutation ? 1 : 0);
 
     /// <summary>The number of those rows that are top-level keys.</summary>
-    public int KeyCount => Block?.KeyCount ?? (IsSingleWrite ? 1 : 0);
+    public int KeyCount => Block?.KeyCount ?? (HasInlineMutation ? 1 : 0);
 
     /// <summary>The approximate size of the entry's keys, values and events.</summary>
     public int DataBytes =>
-        Mutations.Count == 0 ? Key.Length + Value.Length + PackedRows.Length + Events.Length : CalculateSize();
-
-    /// <summary>
-    /// The entry's writes, each as a single-row <see cref="Entry"/>. Enumerating packed writes allocates an object per
-    /// row, so hot paths use <see cref="GetRow"/> instead.
-    /// </summary>
-    public IEnumerable<Entry> Writes
-    {
-        get
-        {
-            if (!PackedRows.IsEmpty)
-            {
-                return Block!.Rows.Select(ToWrite);
-            }
-
-            return IsSingleWrite ? [this] : Mutations;
-        }
-    }
-
-    /// <summary>The position of the row of the <see cref="DatabaseCatalog"/>, or null if it is not written.</summary>
-    public int? CatalogPosition
-    {
-        get
-        {
-            // The reserved collections precede all others.
-            if (Block is not { } block || KeyCount == RowCount || !ElementRow.IsReservedKey(block.GetKey(KeyCount)))
-            {
-                return null;
-            }
-
-            var position = block.LowerBound(DatabaseCatalog.RowKey);
-            var isFound = position < RowCount && block.GetKey(position).SequenceEqual(DatabaseCatalog.RowKey);
-            return isFound ? position : null;
-        }
-    }
+        ListedMutations.Count == 0 ? Key.Length + Value.Length + PackedRows.Length + Events.Length : CalculateSize();
 
     /// <summary>Whether the entry can change keys that it does not name, by flushing or swapping databases.</summary>
-    public bool AffectsUnlistedKeys => DeletesAll || DatabaseCatalog.FindIn(this) is { HasNewAssignments: true };
+    public bool AffectsUnlistedKeys => DeletesAll || FindCatalog() is { HasNewAssignments: true };
 
     /// <summary>Whether the entry stands for a client's write, unlike a configuration or a piece of a write.</summary>
     public bool IsWrite => !IsConfig && Fragment is null or { Type: Fragment.Types.Kind.Last };
 
-    private bool IsSingleWrite =>
-        Fragment is null && !IsConfig && !DeletesAll && Mutations.Count == 0 && PackedRows.IsEmpty;
+    private bool HasInlineMutation =>
+        Fragment is null && !IsConfig && !DeletesAll && ListedMutations.Count == 0 && PackedRows.IsEmpty;
 
-    /// <summary>Creates the single-row entry that writes a row, without a log position.</summary>
+    /// <summary>Creates an entry whose only mutation writes a row or a tombstone, without a log position.</summary>
     public static Entry FromRow(StateRow row) => new()
     {
         Key = UnsafeByteOperations.UnsafeWrap(row.Key),
@@ -92,7 +58,7 @@ internal sealed partial class Entry
             return [];
         }
 
-        var catalog = DatabaseCatalog.FindIn(this);
+        var catalog = FindCatalog();
         return [.. Enumerable.Range(0, DatabaseCatalog.DatabaseCount).Where(IsReplaced)];
 
         bool IsReplaced(int database) => (DeletesAll && (!HasFlushedDatabase || FlushedDatabase == database))
@@ -101,16 +67,85 @@ internal sealed partial class Entry
 
     /// <summary>Returns one of the entry's rows. They are in key order, so the top-level keys come first.</summary>
     public StateRow GetRow(int position) =>
-        Block is { } block ? block[position] with { Index = Index } : StateRow.FromWrite(this);
+        Block is { } block ? block[position] with { Index = Index } : GetInlineRow();
+
+    /// <summary>
+    /// Returns the entry's mutations, however they are encoded. This can allocate an object per row, so hot paths use
+    /// <see cref="GetRow"/> instead.
+    /// </summary>
+    public IEnumerable<Mutation> GetMutations() =>
+        ListedMutations.Count > 0 ? ListedMutations : Enumerable.Range(0, RowCount).Select(GetMutation);
+
+    /// <summary>
+    /// Returns the mutations of top-level keys. These include every modified collection, because a change to an element
+    /// always rewrites the collection's metadata.
+    /// </summary>
+    public IEnumerable<Mutation> GetKeyMutations() => ListedMutations.Count > 0
+        ? ListedMutations.Where(mutation => !ElementRow.IsElementKey(mutation.Key.Span))
+        : Enumerable.Range(0, KeyCount).Select(GetMutation);
+
+    /// <summary>
+    /// Returns the mutations, with each chunked string that the entry holds in full as one mutation of a plain string.
+    /// </summary>
+    public IEnumerable<Mutation> GetMutationsWithWholeStrings()
+    {
+        var mutations = GetMutations().ToList();
+        if (!mutations.Exists(static mutation => mutation.Type == DataType.ChunkedString))
+        {
+            return mutations;
+        }
+
+        var elementsById = mutations.Where(IsElement).ToLookup(GetCollectionId, mutation => mutation.ToRow());
+        var assembledIds = new HashSet<ByteString>();
+        for (var i = 0; i < mutations.Count; i++)
+        {
+            if (mutations[i].Type != DataType.ChunkedString)
+            {
+                continue;
+            }
+
+            // Only the entry that creates a string writes extents, so such an entry has all of the string's rows.
+            var metadata = CollectionMetadata.Parser.ParseFrom(mutations[i].Value);
+            var elements = elementsById[metadata.Id];
+            if (elements.Any(static element => ElementRow.GetElement(element.Key).Span[0] == ChunkRow.ExtentKind))
+            {
+                var value = UnsafeByteOperations.UnsafeWrap(ChunkRow.Assemble(metadata, elements));
+                mutations[i] = new Mutation(mutations[i]) { Type = DataType.String, Value = value };
+                assembledIds.Add(metadata.Id);
+            }
+        }
+
+        return mutations.Where(mutation => !IsElement(mutation) || !assembledIds.Contains(GetCollectionId(mutation)));
+
+        static bool IsElement(Mutation mutation) => ElementRow.IsElementKey(mutation.Key.Span);
+
+        static ByteString GetCollectionId(Mutation mutation) =>
+            ByteString.CopyFrom(mutation.Key.Span.Slice(1, ElementRow.IdBytes));
+    }
+
+    /// <summary>Returns the catalog that the entry writes, or null if it leaves the catalog alone.</summary>
+    public DatabaseCatalog? FindCatalog()
+    {
+        // The reserved collections precede all others.
+        if (Block is not { } block || KeyCount == RowCount || !ElementRow.IsReservedKey(block.GetKey(KeyCount)))
+        {
+            return null;
+        }
+
+        var position = block.LowerBound(DatabaseCatalog.RowKey);
+        var isFound = position < RowCount && block.GetKey(position).SequenceEqual(DatabaseCatalog.RowKey);
+        return isFound ? DatabaseCatalog.Decode(GetRow(position), Term) : null;
+    }
 
     /// <summary>Sets the index and the term of the entry and of its mutations.</summary>
     public void SetPosition(long term, long index)
     {
         Index = index;
         Term = term;
-        for (var i = 0; i < Mutations.Count; i++)
+        for (var i = 0; i < ListedMutations.Count; i++)
         {
-            Mutations[i].SetPosition(term, index);
+            ListedMutations[i].Index = index;
+            ListedMutations[i].Term = term;
         }
     }
 
@@ -121,15 +156,23 @@ internal sealed partial class Entry
             return new RowBlock(PackedRows.Memory);
         }
 
-        return Mutations.Count > 0 || ElementRow.IsElementKey(Key.Span)
-            ? new RowBlock(RowBlock.Pack(Writes).Memory)
-            : null;
+        if (ListedMutations.Count > 0)
+        {
+            return new RowBlock(RowBlock.Pack(ListedMutations.Select(mutation => mutation.ToRow())).Memory);
+        }
+
+        return ElementRow.IsElementKey(Key.Span) ? new RowBlock(RowBlock.Pack([GetInlineRow()]).Memory) : null;
     }
 
-    private Entry ToWrite(StateRow row)
+    private StateRow GetInlineRow() => IsDelete || IsExpiration
+        ? StateRow.Deletion(Key.Memory, IsExpiration) with { Index = Index }
+        : new StateRow(Key.Memory, Index, Value.Memory, ExpiresAtMs, Type);
+
+    private Mutation GetMutation(int position)
     {
-        var write = FromRow(row);
-        write.SetPosition(Term, Index);
-        return write;
+        var mutation = Mutation.FromRow(GetRow(position));
+        mutation.Index = Index;
+        mutation.Term = Term;
+        return mutation;
     }
 }

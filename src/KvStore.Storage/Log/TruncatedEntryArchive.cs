@@ -34,21 +34,21 @@ internal sealed class TruncatedEntryArchive(string directory)
                 writer.WriteLine(line.ToJsonString());
             }
 
-            if (DatabaseCatalog.FindIn(entry) is { } changed)
+            if (entry.FindCatalog() is { } changed)
             {
                 writer.WriteLine(DescribeCatalogChange(entry, catalog, changed).ToJsonString());
                 catalog = changed;
             }
 
-            var writes = ChunkRow.AssembleWrites(entry)
-                .Where(write => !write.Key.Span.SequenceEqual(DatabaseCatalog.RowKey))
+            var mutations = entry.GetMutationsWithWholeStrings()
+                .Where(mutation => !mutation.Key.Span.SequenceEqual(DatabaseCatalog.RowKey))
                 .ToList();
-            var keysByCollectionId = writes
-                .Where(write => write.Type != DataType.String)
-                .ToDictionary(write => CollectionMetadata.Parser.ParseFrom(write.Value).Id, write => write.Key);
-            foreach (var write in writes)
+            var keysByCollectionId = mutations
+                .Where(mutation => mutation.Type != DataType.String)
+                .ToDictionary(key => CollectionMetadata.Parser.ParseFrom(key.Value).Id, key => key.Key);
+            foreach (var mutation in mutations)
             {
-                if (ToJson(write, keysByCollectionId, catalog) is { } line)
+                if (ToJson(mutation, keysByCollectionId, catalog) is { } line)
                 {
                     writer.WriteLine(line.ToJsonString());
                 }
@@ -76,18 +76,18 @@ internal sealed class TruncatedEntryArchive(string directory)
 
     // Returns null for a write to an abandoned namespace, which no client can observe.
     private static JsonObject? ToJson(
-        Entry write, Dictionary<ByteString, ByteString> keysByCollectionId, DatabaseCatalog catalog)
+        Mutation mutation, Dictionary<ByteString, ByteString> keysByCollectionId, DatabaseCatalog catalog)
     {
-        var isElement = ElementRow.IsElementKey(write.Key.Span);
-        var key = write.Key;
+        var isElement = ElementRow.IsElementKey(mutation.Key.Span);
+        var key = mutation.Key;
         if (isElement)
         {
             // The key is null if the entry deleted the collection, because it then has no metadata with this ID.
-            var collectionId = ByteString.CopyFrom(write.Key.Span.Slice(1, ElementRow.IdBytes));
+            var collectionId = ByteString.CopyFrom(mutation.Key.Span.Slice(1, ElementRow.IdBytes));
             key = keysByCollectionId.GetValueOrDefault(collectionId);
         }
 
-        var line = new JsonObject { ["version"] = write.Index, ["term"] = write.Term };
+        var line = new JsonObject { ["version"] = mutation.Index, ["term"] = mutation.Term };
         if (key is null)
         {
             line["key"] = null;
@@ -108,20 +108,20 @@ internal sealed class TruncatedEntryArchive(string directory)
 
         if (isElement)
         {
-            AddBytes(line, "element", ElementRow.GetElement(write.Key.Memory).Span);
+            AddBytes(line, "element", ElementRow.GetElement(mutation.Key.Memory).Span);
         }
 
-        if (write.IsDelete)
+        if (mutation.IsDelete)
         {
             line["value"] = null;
         }
-        else if (write.Type == DataType.String)
+        else if (mutation.Type == DataType.String)
         {
-            AddBytes(line, "value", write.Value.Span);
+            AddBytes(line, "value", mutation.Value.Span);
         }
         else
         {
-            line["type"] = write.Type.ToString();
+            line["type"] = mutation.Type.ToString();
         }
 
         return line;

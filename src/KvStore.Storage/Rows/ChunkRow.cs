@@ -32,45 +32,6 @@ internal static class ChunkRow
         return value;
     }
 
-    /// <summary>
-    /// Returns an entry's writes, with each chunked string that the entry holds in full as one write of a plain string.
-    /// </summary>
-    public static IEnumerable<Entry> AssembleWrites(Entry entry)
-    {
-        var writes = entry.Writes.ToList();
-        if (!writes.Exists(static write => write.Type == DataType.ChunkedString))
-        {
-            return writes;
-        }
-
-        var elementsById = writes.Where(IsElement).ToLookup(GetCollectionId, StateRow.FromWrite);
-        var assembledIds = new HashSet<ByteString>();
-        for (var i = 0; i < writes.Count; i++)
-        {
-            if (writes[i].Type != DataType.ChunkedString)
-            {
-                continue;
-            }
-
-            // Only the entry that creates a string writes extents, so such an entry has all of the string's rows.
-            var metadata = CollectionMetadata.Parser.ParseFrom(writes[i].Value);
-            var elements = elementsById[metadata.Id];
-            if (elements.Any(static element => ElementRow.GetElement(element.Key).Span[0] == ExtentKind))
-            {
-                var value = UnsafeByteOperations.UnsafeWrap(Assemble(metadata, elements));
-                writes[i] = new Entry(writes[i]) { Type = DataType.String, Value = value };
-                assembledIds.Add(metadata.Id);
-            }
-        }
-
-        return writes.Where(write => !IsElement(write) || !assembledIds.Contains(GetCollectionId(write)));
-
-        static bool IsElement(Entry write) => ElementRow.IsElementKey(write.Key.Span);
-
-        static ByteString GetCollectionId(Entry write) =>
-            ByteString.CopyFrom(write.Key.Span.Slice(1, ElementRow.IdBytes));
-    }
-
     /// <summary>Copies the bytes that two ranges of one string have in common.</summary>
     public static void CopyOverlap(int sourceOffset, ReadOnlySpan<byte> source, int offset, Span<byte> destination)
     {

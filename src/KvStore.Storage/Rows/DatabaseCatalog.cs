@@ -66,10 +66,6 @@ internal sealed class DatabaseCatalog
         return new DatabaseCatalog(stored, row.Index) { Term = term };
     }
 
-    /// <summary>Returns the catalog that a log entry writes, or null if it leaves the catalog alone.</summary>
-    public static DatabaseCatalog? FindIn(Entry entry) =>
-        entry.CatalogPosition is { } position ? Decode(entry.GetRow(position), entry.Term) : null;
-
     /// <summary>Returns the value of the catalog's row.</summary>
     public byte[] Encode() => _stored.ToByteArray();
 

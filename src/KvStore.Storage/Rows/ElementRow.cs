@@ -41,14 +41,6 @@ internal static class ElementRow
 
     public static byte[] CreateKey(ReadOnlySpan<byte> id, ReadOnlySpan<byte> element) => [Marker, .. id, .. element];
 
-    /// <summary>
-    /// Returns an entry's writes to top-level keys. These include every modified collection, because a change to an
-    /// element always rewrites the collection's metadata.
-    /// </summary>
-    public static IEnumerable<Entry> GetTopLevelWrites(Entry entry) => entry.PackedRows.IsEmpty
-        ? entry.Writes.Where(write => !IsElementKey(write.Key.Span))
-        : entry.Writes.Take(entry.KeyCount);
-
     /// <summary>Extracts the marker and the collection ID from an element key.</summary>
     public static ReadOnlySpan<byte> GetCollectionPrefix(ReadOnlySpan<byte> key) => key[..PrefixBytes];
 

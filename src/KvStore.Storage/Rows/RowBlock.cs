@@ -69,11 +69,11 @@ internal sealed class RowBlock
         }
     }
 
-    /// <summary>Encodes single-row writes, which must have distinct keys, as a row block.</summary>
-    public static ByteString Pack(IEnumerable<Entry> writes)
+    /// <summary>Encodes rows, which must have distinct keys, as a row block.</summary>
+    public static ByteString Pack(IEnumerable<StateRow> rows)
     {
         var builder = RowBlockBuilder.Create();
-        foreach (var row in WriteSorter.Sort<StateRow>([.. writes.Select(StateRow.FromWrite)]))
+        foreach (var row in WriteSorter.Sort<StateRow>([.. rows]))
         {
             builder.Add(row);
         }

@@ -32,18 +32,6 @@ internal readonly record struct StateRow(
     public static StateRow Deletion(ReadOnlyMemory<byte> key, bool isExpiration = false) =>
         new(key, 0, default, isExpiration ? ExpiredMs : DeletedMs);
 
-    /// <summary>Returns the row or tombstone that a write produces.</summary>
-    public static StateRow FromWrite(Entry write)
-    {
-        var expiresAtMs = write switch
-        {
-            { IsExpiration: true } => ExpiredMs,
-            { IsDelete: true } => DeletedMs,
-            _ => write.ExpiresAtMs,
-        };
-        return new StateRow(write.Key.Memory, write.Index, write.Value.Memory, expiresAtMs, write.Type);
-    }
-
     /// <summary>Decodes a stored row. The result refers to the given memory, which must not change.</summary>
     public static StateRow Decode(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> row)
     {

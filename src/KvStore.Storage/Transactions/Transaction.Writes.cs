@@ -431,10 +431,11 @@ internal sealed partial class Transaction
 
         foreach (ref readonly var write in KeyWrites)
         {
-            entry.Mutations.Add(Entry.FromRow(write.Row));
+            entry.ListedMutations.Add(Mutation.FromRow(write.Row));
         }
 
-        entry.Mutations.AddRange(new RowBlock(packed.Memory).Rows.Skip(sortedKeys.Length).Select(Entry.FromRow));
+        var elements = new RowBlock(packed.Memory).Rows.Skip(sortedKeys.Length);
+        entry.ListedMutations.AddRange(elements.Select(Mutation.FromRow));
         return entry;
     }
 

@@ -1,18 +1,12 @@
 namespace KvStore.Storage;
 
 /// <summary>A link in the list of the unapplied entries that change one tree, from the newest to the oldest.</summary>
-internal class Change
+internal abstract class Change(Change? older)
 {
-    private volatile Change? _older;
+    private volatile Change? _older = older;
 
-    /// <param name="owner">The entry, or null if this object is the entry.</param>
-    public Change(UnappliedEntry? owner, Change? older)
-    {
-        Owner = owner ?? (UnappliedEntry)this;
-        _older = older;
-    }
-
-    public UnappliedEntry Owner { get; }
+    /// <summary>The entry that makes the change.</summary>
+    public abstract UnappliedEntry Owner { get; }
 
     /// <summary>The previous change. The list is cut behind the latest applied one.</summary>
     public Change? Older
@@ -20,4 +14,10 @@ internal class Change
         get => _older;
         set => _older = value;
     }
+}
+
+/// <summary>An entry's change to the elements of one collection.</summary>
+internal sealed class CollectionChange(UnappliedEntry owner, Change? older) : Change(older)
+{
+    public override UnappliedEntry Owner => owner;
 }

@@ -273,7 +273,7 @@ internal sealed partial class StateCache
 
             if (tree.Changes?.Owner != added)
             {
-                tree.Changes = new Change(added, tree.Changes);
+                tree.Changes = new CollectionChange(added, tree.Changes);
                 _addedItems.Add(tree);
             }
         }

@@ -5,10 +5,11 @@ namespace KvStore.Storage;
 /// the two keyspace trees, which saves an object per entry.
 /// </summary>
 internal sealed class UnappliedEntry(
-    Entry entry, UnappliedEntry? previous, NamespaceCounts counts, DatabaseCatalog catalog)
-    : Change(null, previous)
+    Entry entry, UnappliedEntry? previous, NamespaceCounts counts, DatabaseCatalog catalog) : Change(previous)
 {
     private volatile bool _isVisible;
+
+    public override UnappliedEntry Owner => this;
 
     public Entry Entry => entry;
 

@@ -52,7 +52,7 @@ internal sealed class BackupContext(
 
         // Task.WaitAsync would continue on the thread pool, outside the simulation's control.
         using var registration = cancellationToken.Register(() => result.TrySetCanceled(cancellationToken));
-        replica.Post(_ => replica.ConfirmLinearizableRead(
+        replica.Post(_ => replica.Reads.ConfirmLinearizableRead(
             after: default,
             read: replica.Raft.Terms.PositionAt(replica.Raft.LastIndex),
             outcome => result.TrySetResult(outcome == ReadOutcome.Ready ? replica.Raft.CommitIndex : null)));

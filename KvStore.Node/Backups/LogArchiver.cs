@@ -114,7 +114,7 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
         var nowMs = context.NowMs;
         var firstIndex = _archivedIndex + 1;
         var (reader, format) = await context.QueryAsync(
-            replica => (replica.OpenCommittedLog(firstIndex), replica.Raft.Format));
+            replica => (replica.Views.OpenCommittedLog(firstIndex), replica.Raft.Format));
         if (reader is null)
         {
             context.Log.BackupGap(firstIndex);
@@ -250,7 +250,8 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
     private async Task ThrowIfNotInLogAsync(Entry archived)
     {
         var (reader, term) = await context.QueryAsync(replica =>
-            (replica.OpenCommittedLog(archived.Index, archived.Index), replica.Raft.Terms.TermAt(archived.Index)));
+            (replica.Views.OpenCommittedLog(archived.Index, archived.Index),
+                replica.Raft.Terms.TermAt(archived.Index)));
         using (reader)
         {
             // Only the term is known of a compacted entry.
@@ -266,7 +267,7 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
     private async Task ThrowIfNotInLogAsync(BackupSnapshot snapshot)
     {
         var index = snapshot.Index;
-        using var reader = await context.QueryAsync(replica => replica.OpenCommittedLog(index, index));
+        using var reader = await context.QueryAsync(replica => replica.Views.OpenCommittedLog(index, index));
         if (reader is not null
             && !(reader.CopyTo(new MemoryStream(), maxBytes: 1)?.TimeMs <= snapshot.TimeMs + MaxClockErrorMs))
         {
@@ -286,7 +287,7 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
     // Skips to the applied index, which is where the next snapshot will be at the earliest.
     private async Task RestartAsync()
     {
-        var index = await context.QueryAsync(static replica => replica.RefreshStatus().AppliedIndex);
+        var index = await context.QueryAsync(static replica => replica.StatusPublisher.Refresh().AppliedIndex);
         ForgetSmallSegments();
         AdvanceTo(index);
         Volatile.Write(ref _restartIndex, index);

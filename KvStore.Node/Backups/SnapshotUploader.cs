@@ -27,7 +27,7 @@ internal sealed class SnapshotUploader(BackupContext context)
         while (context.Status.AppliedIndex < commitIndex)
         {
             await context.DelayAsync(context.Options.ArchiveInterval / 10, cancellationToken);
-            commitIndex = await context.QueryAsync(replica => replica.GetApplyTarget(commitIndex));
+            commitIndex = await context.QueryAsync(replica => replica.Store.GetApplyTarget(commitIndex));
         }
 
         var location = context.Location;
@@ -36,7 +36,7 @@ internal sealed class SnapshotUploader(BackupContext context)
         try
         {
             var partBytes = context.Options.PartBytes;
-            using var reader = await context.QueryAsync(replica => replica.OpenAppliedBackup(partBytes));
+            using var reader = await context.QueryAsync(replica => replica.Views.OpenAppliedBackup(partBytes));
             while (true)
             {
                 var startedAt = context.Time.GetTimestamp();

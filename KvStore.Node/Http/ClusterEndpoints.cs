@@ -95,8 +95,8 @@ internal static class ClusterEndpoints
         // Measuring a follower's lag may read the log from disk, so the replication loop only prepares the readers.
         var (status, lagReaders) = await loop.QueryAsync(static replica =>
         {
-            var current = replica.RefreshStatus();
-            return (current, current.Peers.Select(replica.CreateLagReader).ToList());
+            var current = replica.StatusPublisher.Refresh();
+            return (current, current.Peers.Select(replica.Views.CreateLagReader).ToList());
         });
 
         List<FollowerInfo>? followers = null;

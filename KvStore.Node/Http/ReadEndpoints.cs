@@ -153,7 +153,7 @@ internal static class ReadEndpoints
         // The view is opened second, so that its token covers the keys above. A page is small and buffered, so it does
         // not count against StateStreamer's limit on concurrent streams.
         var (outcome, openedView) =
-            await loop.ReadAfterAsync(session ?? default, replica => replica.OpenView(session is not null));
+            await loop.ReadAfterAsync(session ?? default, replica => replica.Views.OpenView(session is not null));
         using var view = openedView;
         SessionToken.ThrowIfReadFailed(outcome, session ?? default, context, loop);
         await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
@@ -205,7 +205,8 @@ internal static class ReadEndpoints
     private static Task GetDigestAsync(HttpContext context, StateStreamer streamer)
     {
         Caller.Authenticate(context).Authorize("dbsize");
-        return streamer.WithViewAsync(context, static (replica, _) => replica.OpenAppliedView(), WriteDigestAsync);
+        return streamer.WithViewAsync(
+            context, static (replica, _) => replica.Store.OpenAppliedView(), WriteDigestAsync);
     }
 
     private static Task WriteDigestAsync(StateView view, HttpContext context)

@@ -80,7 +80,8 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
         var caller = Caller.Authenticate(context);
         caller.Authorize("scan");
         var database = caller.SelectDatabase();
-        return WithViewAsync(context, static (replica, hasSession) => replica.OpenView(hasSession), WriteObjectAsync);
+        return WithViewAsync(
+            context, static (replica, hasSession) => replica.Views.OpenView(hasSession), WriteObjectAsync);
 
         async Task WriteObjectAsync(StateView view, HttpContext httpContext)
         {

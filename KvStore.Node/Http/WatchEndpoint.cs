@@ -221,7 +221,7 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
         var readChanges = await loop.ReadWhenAsync(
             raft => raft.ApplicableIndex >= fromIndex || MustEnd,
             KeepAliveInterval,
-            replica => replica.CreateChangeReader(fromIndex));
+            replica => replica.Views.CreateChangeReader(fromIndex));
         await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
         if (readChanges() is not { } entries)
         {

@@ -32,7 +32,7 @@ internal static class WriteReportEndpoints
     private static IResult LookUpWrite(Replica replica, Caller caller, string version, long? expectedTerm)
     {
         var raft = replica.Raft;
-        var lastIndex = replica.RefreshStatus().LastIndex;
+        var lastIndex = replica.StatusPublisher.Refresh().LastIndex;
         var isInteger = long.TryParse(version, NumberStyles.None, CultureInfo.InvariantCulture, out var index);
 
         // With a term, an index beyond the log can be a write that an earlier leader accepted and then lost.
@@ -57,7 +57,7 @@ internal static class WriteReportEndpoints
                 + $"Version {index} now belongs to term {raft.Terms.TermAt(index)}.");
         }
 
-        if (replica.FindWrite(index) is { } write)
+        if (replica.Views.FindWrite(index) is { } write)
         {
             return JsonResponse.Create(DescribeWrite(write, caller, replica));
         }
@@ -106,7 +106,7 @@ internal static class WriteReportEndpoints
     // Earlier catalogs are not kept, so the result is null once the database has been swapped or flushed.
     private static int? FindDatabase(ByteString storedKey, long index, Replica replica)
     {
-        var catalog = replica.GetCatalogAt(replica.Raft.LastIndex);
+        var catalog = replica.Store.GetCatalogAt(replica.Raft.LastIndex);
         return catalog.Resolve(storedKey.Memory) is { Database: var database }
             && catalog.GetAssignedIndex(database) <= index
                 ? database
@@ -130,7 +130,7 @@ internal static class WriteReportEndpoints
 
     private static WriteStatisticsInfo DescribeStatistics(Replica replica, Caller caller)
     {
-        var settings = replica.RefreshStatus().Settings;
+        var settings = replica.StatusPublisher.Refresh().Settings;
         var statistics = replica.Statistics;
         var latencyByQuorum = statistics.ByQuorum
             .Select((latency, quorum) =>

@@ -55,7 +55,8 @@ internal sealed partial class JoinService(
                 if (await RequestAsync(url, stoppingToken) is not { } error)
                 {
                     LogAdded(logger, options.NodeId, OwnUrl);
-                    loop.Replica.JoinProblem = $"{options.NodeId} has been added to the cluster, and waits for the "
+                    loop.Replica.StatusPublisher.JoinProblem =
+                        $"{options.NodeId} has been added to the cluster, and waits for the "
                         + $"leader to connect to {OwnUrl}. If that address is wrong, remove the member, and start "
                         + "this node with the right one in PEER_URL.";
                     return;
@@ -68,7 +69,8 @@ internal sealed partial class JoinService(
                 }
             }
 
-            loop.Replica.JoinProblem = $"{options.NodeId} cannot join the cluster yet. {string.Join(' ', errors)}";
+            loop.Replica.StatusPublisher.JoinProblem =
+                $"{options.NodeId} cannot join the cluster yet. {string.Join(' ', errors)}";
             await Task.Delay(RetryInterval, time, stoppingToken);
         }
     }

@@ -20,15 +20,6 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
     /// <summary>The time at which the next write times out; <see cref="TimeSpan.MaxValue"/> if none waits.</summary>
     public TimeSpan NextDeadline => _byDeadline.TryPeek(out var first) ? first.Deadline : TimeSpan.MaxValue;
 
-    /// <summary>Formats the error of a leader that reaches too few followers to confirm its leadership.</summary>
-    public static string DescribeLostQuorum(RaftNode raft)
-    {
-        var followers = raft.Peers.Where(peer => peer.Role != MemberRole.Learner).ToList();
-        var inactive = followers.Where(peer => !raft.IsActive(peer)).Select(peer => peer.Id).ToList();
-        return $"Only {followers.Count - inactive.Count} of {followers.Count} followers respond to this leader, "
-            + $"so another node may have been elected: try {string.Join(", ", inactive)}.";
-    }
-
     /// <summary>Starts waiting for a new entry, or for an existing one if the client has retried its write.</summary>
     public void Add(LoggedWrite write)
     {
@@ -102,7 +93,8 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
     {
         var activeFollowers = raft.Peers.Count(peer => peer.Role != MemberRole.Learner && raft.IsActive(peer));
         CompleteWhere(
-            write => write.Command.RequiresCommit || write.WriteQuorum > activeFollowers, DescribeLostQuorum(raft));
+            write => write.Command.RequiresCommit || write.WriteQuorum > activeFollowers,
+            ClusterDiagnosis.DescribeLostQuorum(raft));
     }
 
     private bool HasSucceeded(LoggedWrite write)

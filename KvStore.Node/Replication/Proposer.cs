@@ -244,7 +244,7 @@ internal sealed partial class Proposer(
         if (command.RequiresCommit && raft.HasLostQuorum)
         {
             return new Verdict.Respond(
-                new WriteResult.Rejected(PendingWrites.DescribeLostQuorum(raft)) { IsLeadershipInDoubt = true });
+                new WriteResult.Rejected(ClusterDiagnosis.DescribeLostQuorum(raft)) { IsLeadershipInDoubt = true });
         }
 
         if (isLogFull)

@@ -20,7 +20,6 @@ internal sealed partial class Replica
     private volatile StorageException? _failure;
     private volatile StoreState _storeState;
     private volatile bool _mayRebuild;
-    private string? _storeProblem;
 
     /// <summary>What was first found to be wrong with the store; null if nothing was. Thread-safe.</summary>
     public string? Damage => Volatile.Read(ref _damage);
@@ -49,7 +48,7 @@ internal sealed partial class Replica
         StoreState.Placeholder => $"{_options.NodeId} cannot open its data, which is damaged. Try another node.",
         StoreState.Rebuilding when !BugInjection.IsActive(InjectedBug.RebuildingStoreServesReads) =>
             $"{_options.NodeId} is rebuilding its data from the other nodes. Try again later, or on another node.",
-        _ => DescribeMemberStatus(),
+        _ => Membership.Problem,
     };
 
     /// <summary>
@@ -97,11 +96,11 @@ internal sealed partial class Replica
         _failure = failure;
         _raft.Halt();
         PublishStoreState();
-        RefreshStatus();
-        _leaderReads?.Depose();
+        StatusPublisher.Refresh();
+        Reads.Depose();
         _proposer.Stop(WriteResult.Rejected.Stopping with { Reason = reason });
         _writes.CompleteAllAsUnknown(reason);
-        CloseSnapshots();
+        Sender.CloseSnapshots();
         _output.DisconnectPeers();
     }
 
@@ -121,7 +120,7 @@ internal sealed partial class Replica
     {
         if (_failure is not null)
         {
-            throw new StorageException(_storeProblem!, _failure);
+            throw new StorageException(StatusPublisher.StoreProblem!, _failure);
         }
     }
 
@@ -136,12 +135,12 @@ internal sealed partial class Replica
         _mayRebuild = _raft.MayRebuild;
         var corruption = DescribeCorruption();
         var problem = DescribeFullDisk() ?? corruption;
-        if (problem == _storeProblem)
+        if (problem == StatusPublisher.StoreProblem)
         {
             return;
         }
 
-        _storeProblem = problem;
+        StatusPublisher.StoreProblem = problem;
         if (_failure is DiskFullException)
         {
             Alarms.Raise(AlarmKind.DiskFull, problem!);
@@ -156,7 +155,7 @@ internal sealed partial class Replica
             Alarms.Raise(AlarmKind.Corruption, corruption);
         }
 
-        RefreshStatus();
+        StatusPublisher.Refresh();
     }
 
     private string? DescribeFullDisk() => _failure is DiskFullException

@@ -22,7 +22,6 @@ internal sealed partial class Replica
     private readonly NodeStore _store;
     private readonly IReplicaOutput _output;
     private readonly TimeProvider _time;
-    private readonly Random _random;
     private readonly ILogger _log;
     private readonly RaftNode _raft;
     private readonly ClusterTime _clock;
@@ -30,7 +29,7 @@ internal sealed partial class Replica
     private readonly Proposer _proposer;
     private readonly PendingWrites _writes;
     private readonly PendingReads _reads;
-    private readonly FollowerSpans _spans;
+    private readonly Applier _applier;
     private readonly ConcurrentQueue<Action<Replica>> _posted = new();
     private readonly List<RaftInput> _raftInputs = []; // For the next iteration.
 
@@ -49,12 +48,10 @@ internal sealed partial class Replica
         _store = store;
         _output = output;
         _time = time;
-        _random = random;
         _log = log;
         Alarms = alarms ?? new Alarms(time, log);
         _raft = new RaftNode(options, store.StoreId, store.HardState, store.Bounds, random);
         _clock = new ClusterTime(time);
-        _spans = new FollowerSpans(time);
         Statistics = new WriteStatistics(time);
         Commands = new CommandQueue(options.Limits, store.LogTail, _clock, time, output);
         Executor = new CommandExecutor(store.LogTail, Commands, _clock, output, log);
@@ -66,14 +63,37 @@ internal sealed partial class Replica
         _proposer = new Proposer(options, store, _raft, Commands, _scheduler, Executor, _writes, _reads, Quota, _clock);
         _storeState = options.StoreState;
         Comparison = new StateComparison(options, store, _raft, _clock, output, RunOnWorker, ReportDamage, Alarms, log);
+        Membership = new MembershipPublisher(options.NodeId, _raft, output);
+        StatusPublisher = new StatusPublisher(options.NodeId, store, _raft, Membership, output, _clock, time, log);
+        Reads = new ReadCoordinator(store, _raft, _reads, StatusPublisher, _clock, output);
+        Views = new StoreViews(options.NodeId, store, _raft, _clock, ThrowIfHalted, () => Damage);
+        LogWriter = new LogWriter(store, _raft, _writes, Statistics, Comparison, _clock, time);
+        Sender = new MessageSender(options.Limits, store, _raft, Statistics, output, RunOnWorker);
+        _applier = new Applier(options, store, _raft, Comparison, _clock, random, RunOnWorker);
         Tick();
-        _status = CreateStatus();
         PublishMembers();
         store.OnCorruption = e => ReportDamage(e.Message);
     }
 
     /// <summary>The Raft core, for inspection and for operator requests such as a leadership transfer.</summary>
     public RaftNode Raft => _raft;
+
+    public NodeStore Store => _store;
+
+    public MembershipPublisher Membership { get; }
+
+    public StatusPublisher StatusPublisher { get; }
+
+    /// <inheritdoc cref="StatusPublisher.Current"/>
+    public ReplicaStatus Status => StatusPublisher.Current;
+
+    public ReadCoordinator Reads { get; }
+
+    public StoreViews Views { get; }
+
+    public LogWriter LogWriter { get; }
+
+    public MessageSender Sender { get; }
 
     /// <summary>The node's alarms. Thread-safe.</summary>
     public Alarms Alarms { get; }
@@ -146,66 +166,6 @@ internal sealed partial class Replica
     /// <inheritdoc cref="Proposer.CancelBlocking"/>
     public void CancelBlocking(PendingCommand command) => _proposer.CancelBlocking(command);
 
-    /// <summary>Calls <paramref name="complete"/> once a condition is true or a timeout has elapsed.</summary>
-    /// <param name="condition">Evaluated after each iteration.</param>
-    public void WaitUntil(Func<RaftNode, bool> condition, TimeSpan timeout, Action complete) =>
-        _reads.Add(() => condition(_raft) ? ReadOutcome.Ready : null, Now + timeout, _ => complete());
-
-    /// <summary>
-    /// Prepares to read a batch of committed, visible log entries that starts at <paramref name="from"/>.
-    /// </summary>
-    /// <returns>
-    /// A function that does the disk read, to be called off the loop. It returns null if the entries were compacted.
-    /// A large write lacks its rows until it is passed to <see cref="NodeStore.TryReadFragments"/>.
-    /// </returns>
-    public Func<IReadOnlyList<Entry>?> CreateChangeReader(long from)
-    {
-        ThrowIfHalted();
-        var lastIndex = BugInjection.IsActive(InjectedBug.WatchReadsUncommitted)
-            ? _raft.VisibleIndex
-            : _raft.ApplicableIndex;
-        if (from > lastIndex)
-        {
-            return static () => [];
-        }
-
-        if (from < _raft.FirstIndex)
-        {
-            return static () => null;
-        }
-
-        var read = _store.PrepareEntryRead(from);
-        return () => read()?.TakeWhile(entry => entry.Index <= lastIndex).ToList();
-    }
-
-    /// <summary>Opens a point-in-time view of the visible keys. Any single thread can read it.</summary>
-    /// <param name="prefixOnly">
-    /// Whether the view stops before the first entry that is not visible, so that it reflects a prefix of the log.
-    /// </param>
-    public StateView OpenView(bool prefixOnly)
-    {
-        ThrowIfHalted();
-        return _store.OpenView(_raft.VisibleIndex, prefixOnly, _clock.NowMs);
-    }
-
-    /// <summary>
-    /// Opens a snapshot that includes the whole log, committed or not. A new cluster can be bootstrapped from it.
-    /// </summary>
-    public SnapshotReader OpenBackup() => _store.OpenBackup(_clock.NowMs);
-
-    /// <summary>
-    /// Opens a view of the state machine at <see cref="ReplicaStatus.AppliedIndex"/>. It is identical on all nodes that
-    /// have applied the same index.
-    /// </summary>
-    public StateView OpenAppliedView() => _store.OpenAppliedView();
-
-    /// <inheritdoc cref="NodeStore.GetCatalogAt"/>
-    public DatabaseCatalog GetCatalogAt(long index) => _store.GetCatalogAt(index);
-
-    /// <summary>Reads the write at a log index; null if the entry is missing, compacted or no write.</summary>
-    public Entry? FindWrite(long index) =>
-        index >= _raft.FirstIndex && _store.ReadEntry(index) is { IsWrite: true } entry ? entry : null;
-
     /// <summary>Completes all pending requests and rejects new writes, because the node is shutting down.</summary>
     public void Stop()
     {
@@ -221,7 +181,7 @@ internal sealed partial class Replica
         RunPostedActions();
         PublishStoreState();
         Tick();
-        _leaderReads?.StartConfirmation(_reads, _clock);
+        Reads.StartConfirmation();
 
         var batchDelay = _scheduler.Exclusive is null ? Commands.GetBatchDelay(Executor.OffloadedCount) : TimeSpan.Zero;
 
@@ -245,8 +205,8 @@ internal sealed partial class Replica
         Comparison.Tick();
         Flush();
 
-        var untilApply = ApplyIfDue();
-        var untilStatus = PublishStatusIfDue();
+        var untilApply = _applier.ApplyIfDue();
+        var untilStatus = StatusPublisher.PublishIfDue();
         if (!_posted.IsEmpty || (shouldPropose && _proposer.HasPending && !_raft.IsAwaitingHeadroom))
         {
             return TimeSpan.Zero;
@@ -261,6 +221,93 @@ internal sealed partial class Replica
         }
 
         return wait > TimeSpan.Zero ? wait : TimeSpan.Zero;
+    }
+
+    // The order is the protocol. Entries are sent before the fsync, so that followers write them in parallel with the
+    // leader. Messages that claim that something is on disk are sent only after the fsync (Durability).
+    private void ProcessReady(in Ready ready)
+    {
+        _clock.Offset = _raft.ClockOffset;
+        ReportEvents(ready.Events);
+        foreach (var change in ready.LogChanges)
+        {
+            LogWriter.ProcessLogChange(change);
+        }
+
+        // Peers redirect their clients as soon as they learn of a new leader, so its status must be published first.
+        Reads.PublishLeaderReads(ready);
+        PublishMembers();
+        StatusPublisher.PublishIfDue();
+
+        if (ready.FirstIndex is { } firstIndex)
+        {
+            _store.Compact(firstIndex);
+        }
+
+        HandleFollowerProgress(ready.ProgressUpdates);
+        _reads.CompleteLinearizable(Now);
+        foreach (var request in ready.SendRequests)
+        {
+            Sender.Send(request);
+        }
+
+        Flush();
+        var fsyncTime = LogWriter.Persist(ready);
+        LogWriter.MakeVisible(ready.NewlyVisible);
+        foreach (var (to, message) in ready.MessagesAfterSync)
+        {
+            _output.Send(to, message);
+        }
+
+        _raft.Advance(fsyncTime, _store.GetCompactionLimit(Quota.IsTrimmingLog ? 0 : _raft.RetainedLogBytes));
+        Reads.PublishLeaderReads(ready); // The fsync can have advanced the commit index.
+        PublishMembers();
+        Sender.CloseFinishedSnapshots();
+    }
+
+    private void ReportEvents(ReadOnlyList<RaftEvent> events)
+    {
+        foreach (var raftEvent in events)
+        {
+            if (raftEvent is RaftEvent.BecameLeader or RaftEvent.LeaderDiscovered)
+            {
+                StatusPublisher.OnLeaderKnown();
+            }
+
+            RaftEventLog.Write(_log, raftEvent);
+        }
+    }
+
+    // All updates are recorded before any write completes, so that its timeline lists every acknowledgement.
+    private void HandleFollowerProgress(ReadOnlyList<ProgressUpdate> updates)
+    {
+        if (updates.Count == 0)
+        {
+            return;
+        }
+
+        var now = _time.GetTimestamp();
+        foreach (var update in updates)
+        {
+            Statistics.OnProgress(update, now);
+        }
+
+        foreach (var update in updates)
+        {
+            if (update.IsVisible)
+            {
+                _writes.CompleteAcknowledged(update.FirstIndex, update.LastIndex);
+            }
+        }
+    }
+
+    private void PublishMembers()
+    {
+        if (Membership.Publish())
+        {
+            Statistics.Followers = Membership.VotingPeerIds;
+            StatusPublisher.Refresh();
+        }
     }
 
     private void RunPostedActions()

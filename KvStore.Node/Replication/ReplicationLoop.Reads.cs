@@ -8,8 +8,8 @@ internal sealed partial class ReplicationLoop
 {
     private const int MaxReadRetries = 10;
 
-    /// <inheritdoc cref="Replica.BeginRead"/>
-    public ReadTicket BeginRead() => _replica.BeginRead();
+    /// <inheritdoc cref="ReadCoordinator.BeginRead"/>
+    public ReadTicket BeginRead() => _replica.Reads.BeginRead();
 
     /// <summary>Runs a read-only handler against a consistent view of the keys.</summary>
     /// <remarks>
@@ -77,7 +77,7 @@ internal sealed partial class ReplicationLoop
         void ConfirmRead(Replica replica, Action<Func<(ReadOutcome, T?)>> complete)
         {
             ReexecuteIfStale();
-            replica.ConfirmLinearizableRead(
+            replica.Reads.ConfirmLinearizableRead(
                 after ?? default, txn.ReadPosition, outcome => complete(() => (outcome, result)));
         }
 
@@ -103,7 +103,7 @@ internal sealed partial class ReplicationLoop
         return RunOnLoopAsync<(ReadOutcome, T?)>(Start);
 
         void Start(Replica replica, Action<Func<(ReadOutcome, T?)>> complete) =>
-            replica.ReadAfter(after, outcome => complete(() => GetResult(replica, outcome)));
+            replica.Reads.ReadAfter(after, outcome => complete(() => GetResult(replica, outcome)));
 
         (ReadOutcome, T?) GetResult(Replica replica, ReadOutcome outcome) =>
             (outcome, outcome == ReadOutcome.Ready ? read(replica) : default);
@@ -113,7 +113,7 @@ internal sealed partial class ReplicationLoop
     /// <param name="condition">Evaluated on the loop after each iteration.</param>
     public Task<T> ReadWhenAsync<T>(Func<RaftNode, bool> condition, TimeSpan timeout, Func<Replica, T> read) =>
         RunOnLoopAsync<T>(
-            (replica, complete) => replica.WaitUntil(condition, timeout, () => complete(() => read(replica))));
+            (replica, complete) => replica.Reads.WaitUntil(condition, timeout, () => complete(() => read(replica))));
 
     /// <inheritdoc cref="NodeStore.TryReadFragments"/>
     public bool TryReadFragments(Entry entry) => _store.TryReadFragments(entry);

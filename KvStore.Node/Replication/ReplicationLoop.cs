@@ -42,7 +42,7 @@ internal sealed partial class ReplicationLoop : IDisposable
         PeerDirectory = new PeerDirectory(options.NodeId, options.Addresses, time);
         _output = new LoopOutput(PeerDirectory, signal, threads);
         (_store, _replica) = supervisor.Open(options, Random.Shared, logger, CreateReplica);
-        _replica.OnFsync = metrics.RecordFsync;
+        _replica.LogWriter.OnFsync = metrics.RecordFsync;
         using (ExecutionContext.SuppressFlow())
         {
             _thread = new LoopThread(options.NodeId, _replica, signal, PeerDirectory, time);
@@ -53,7 +53,7 @@ internal sealed partial class ReplicationLoop : IDisposable
             () => (Status.Term, Status.IsLeader), () => _followerLags.Select(lag => (lag.Id, lag.Entries, lag.Age())));
         metrics.ObserveAvailability(
             () => Status.HasLeader, () => Status.GetFollowerHealth(), () => Status.GetQuorums());
-        metrics.ObserveMembers(() => Status.CountMembers(), () => _replica.MemberStatus == MemberStatus.Removed);
+        metrics.ObserveMembers(() => Status.CountMembers(), () => _replica.Membership.Status == MemberStatus.Removed);
         metrics.ObserveAlarms(Alarms);
         DirectorySize = new DirectorySize(options.DataDirectory, time);
         Volume = new Volume(options.DataDirectory);
@@ -152,7 +152,7 @@ internal sealed partial class ReplicationLoop : IDisposable
     public IReadOnlyList<LiveFile> ListFiles(bool persistMemtables) => _store.ListFiles(persistMemtables);
 
     /// <summary>Gets an up-to-date status from the loop, for a caller that must observe its own change.</summary>
-    public Task<ReplicaStatus> ReadStatusAsync() => QueryAsync(static replica => replica.RefreshStatus());
+    public Task<ReplicaStatus> ReadStatusAsync() => QueryAsync(static replica => replica.StatusPublisher.Refresh());
 
     /// <inheritdoc cref="PeerDirectory.Find"/>
     public RemoteNode? FindPeer(string? id) => PeerDirectory.Find(id);
@@ -284,7 +284,7 @@ internal sealed partial class ReplicationLoop : IDisposable
         _maintenance.Wait();
         _stopping.Dispose();
         _output.Dispose();
-        _replica.CloseSnapshots();
+        _replica.Sender.CloseSnapshots();
         _store.Dispose();
     }
 
@@ -349,6 +349,13 @@ internal sealed partial class ReplicationLoop : IDisposable
         }
     }
 
+    private void SampleFollowerLags(Replica replica)
+    {
+        var followers = replica.Status is { IsLeader: true } status ? status.Peers : [];
+        _followerLags =
+            [.. followers.Select(peer => (peer.NodeId, peer.LagEntries, replica.Views.CreateLagReader(peer)))];
+    }
+
     // Sweeps expired keys, which reads the disk and therefore runs on the thread pool, and samples the lag gauges.
     private async Task RunMaintenanceAsync()
     {
@@ -357,7 +364,7 @@ internal sealed partial class ReplicationLoop : IDisposable
             try
             {
                 var hasMoreExpired = _replica.Expiration.Sweep(_replica.Status.IsLeader);
-                Post(replica => _followerLags = replica.GetFollowerLags());
+                Post(SampleFollowerLags);
                 await Task.Delay(hasMoreExpired ? BacklogSweepInterval : SweepInterval, _stopping.Token)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }

@@ -6,7 +6,7 @@ namespace KvStore.Node.Replication;
 /// </summary>
 /// <remarks>
 /// The class does no I/O, so that the simulation can drive it as <c>GET /watch</c> does: read the entries from
-/// <see cref="NextIndex"/> with <see cref="Replica.CreateChangeReader"/>, and pass each to <see cref="Advance"/>.
+/// <see cref="NextIndex"/> with <see cref="StoreViews.CreateChangeReader"/>, and pass each to <see cref="Advance"/>.
 /// It can be used on any thread, but not concurrently.
 /// </remarks>
 internal sealed class WatchCursor
@@ -37,7 +37,7 @@ internal sealed class WatchCursor
     /// <param name="fromIndex">The first index to watch; null for the next entry that this node commits.</param>
     /// <param name="lastEventId">
     /// The <see cref="ResumeId"/> of an earlier stream, which overrides <paramref name="fromIndex"/>. It must have
-    /// passed <see cref="Replica.ReadAfter"/>.
+    /// passed <see cref="ReadCoordinator.ReadAfter"/>.
     /// </param>
     /// <exception cref="ChangesLostException">The first change is no longer available.</exception>
     public static WatchCursor Open(Replica replica, int database, long? fromIndex, LogPosition? lastEventId)
@@ -73,7 +73,7 @@ internal sealed class WatchCursor
         }
 
         // Earlier catalogs are not kept. The stream would end at the replacement anyway, if not before.
-        var catalog = replica.GetCatalogAt(raft.ApplicableIndex);
+        var catalog = replica.Store.GetCatalogAt(raft.ApplicableIndex);
         if (catalog.GetAssignedIndex(_database) > start.Index)
         {
             throw ChangesLostException.DatabaseReplaced(_database, catalog.GetAssignedIndex(_database));

@@ -71,7 +71,7 @@ public sealed class ReplicationLoopReadTests : IDisposable
 
         Task ScanAsync() => streamer.WithViewAsync(
             new DefaultHttpContext(),
-            static (replica, _) => replica.OpenAppliedView(),
+            static (replica, _) => replica.Store.OpenAppliedView(),
             (_, _) =>
             {
                 scansOffPoller += Poller.Current is null ? 1 : 0;

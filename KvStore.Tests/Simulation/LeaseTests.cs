@@ -88,9 +88,9 @@ public sealed class LeaseTests
         cluster.World.Network.Filter = (_, to, message) => to != "leader" || message is Rejected;
         cluster.Wait(2);
 
-        Assert.False(deposed.BeginRead().IsLeader);
-        Assert.True(deposed.BeginRead().IsConfirmed(committed));
-        Assert.False(deposed.BeginRead().IsConfirmed(uncommitted));
+        Assert.False(deposed.Reads.BeginRead().IsLeader);
+        Assert.True(deposed.Reads.BeginRead().IsConfirmed(committed));
+        Assert.False(deposed.Reads.BeginRead().IsConfirmed(uncommitted));
     }
 
     [Fact]
@@ -103,7 +103,7 @@ public sealed class LeaseTests
         {
             // The probes leave before the fsync of the step in which their sender is elected.
             var sender = cluster.World.GetMachine(from);
-            if (message is Probe && from != "leader" && sender.Replica!.BeginRead().IsLeader)
+            if (message is Probe && from != "leader" && sender.Replica!.Reads.BeginRead().IsLeader)
             {
                 readsOnElection.Add(sender.Store!.Visible.Read("key"u8).Value is not null);
             }

@@ -241,7 +241,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
         }
 
         var knowledge = world.Oracle.CaptureClientKnowledge(key);
-        var ticket = replica.BeginRead();
+        var ticket = replica.Reads.BeginRead();
         ReadResult read = default;
         if (!TryRead(() => read = KeyName.Read(Store!.Visible, key, ticket.NowMs)) || !ticket.IsLeader)
         {

@@ -311,7 +311,7 @@ internal sealed partial class Oracle(World world)
     {
         foreach (var machine in world.Machines)
         {
-            if (machine.Replica is { } replica && replica.BeginRead().HasLease
+            if (machine.Replica is { } replica && replica.Reads.BeginRead().HasLease
                 && (replica.Raft.Term < committed.Term || !machine.IsLeader))
             {
                 Fail($"Linearizability: {machine.Name} uses a lease of an earlier term, but {committed} is committed.");

@@ -236,7 +236,7 @@ internal sealed class Scenario
         machine.Post(replica =>
         {
             var read = machine.Store!.LogTail.Read(Encoding.UTF8.GetBytes(DefaultKey));
-            replica.ConfirmLinearizableRead(
+            replica.Reads.ConfirmLinearizableRead(
                 default,
                 read.Position,
                 outcome => World.Oracle.OnLinearizableRead(knowledge, DefaultKey, replica.NowMs, outcome, read));

@@ -174,14 +174,14 @@ internal sealed class SimulatedClient(World world, int clientId)
                 return;
             }
 
-            replica.ConfirmLinearizableRead(token, read.Position, outcome =>
+            replica.Reads.ConfirmLinearizableRead(token, read.Position, outcome =>
             {
                 world.Oracle.OnLinearizableRead(knowledge, key, readAtMs, outcome, read);
                 OnResponse(outcome, token.Max(read.Position));
             });
         }
 
-        void ReadInSession(Replica replica) => replica.ReadAfter(token, outcome =>
+        void ReadInSession(Replica replica) => replica.Reads.ReadAfter(token, outcome =>
         {
             world.Count($"session read {outcome}");
             var newToken = token;

@@ -59,7 +59,7 @@ internal sealed class SimulatedWatcher(World world)
             return;
         }
 
-        RunOnLoop(connection, () => connection.Replica.ReadAfter(lastEventId, outcome =>
+        RunOnLoop(connection, () => connection.Replica.Reads.ReadAfter(lastEventId, outcome =>
         {
             world.Count($"watch resume {outcome}");
             if (outcome == ReadOutcome.SessionLost)
@@ -106,12 +106,12 @@ internal sealed class SimulatedWatcher(World world)
     private void WaitForEntries(Connection connection, WatchCursor cursor)
     {
         var replica = connection.Replica;
-        RunOnLoop(connection, () => replica.WaitUntil(
+        RunOnLoop(connection, () => replica.Reads.WaitUntil(
             raft => raft.ApplicableIndex >= cursor.NextIndex, KeepAliveInterval, () => Run(connection, OnWoken)));
 
         void OnWoken()
         {
-            var readChanges = replica.CreateChangeReader(cursor.NextIndex);
+            var readChanges = replica.Views.CreateChangeReader(cursor.NextIndex);
             RunLater(connection, () =>
             {
                 var entries = readChanges() ?? throw ChangesLostException.Compacted(cursor.NextIndex);

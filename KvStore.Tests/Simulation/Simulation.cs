@@ -302,7 +302,7 @@ internal static class Simulation
             .SelectMany(collection => collection.Value.Select(row => $"{collection.Key}{row.Key}={row.Value}")));
         foreach (var machine in world.Members)
         {
-            using var view = machine.Replica!.OpenAppliedView();
+            using var view = machine.Replica!.Store.OpenAppliedView();
             var keyRows = view.AllRows().Where(row => !ElementRow.IsElementKey(row.Key.Span)).ToList();
             var keys = string.Join(' ', keyRows.Select(DescribeKey));
             if (keys != expectedKeys)

@@ -92,7 +92,7 @@ public sealed class SnapshotScenarioTests
         _cluster.Wait(2);
         Assert.Equal(1, leader.Disk.OpenViewCount);
 
-        leader.Replica!.CloseSnapshots();
+        leader.Replica!.Sender.CloseSnapshots();
 
         Assert.Equal(0, leader.Disk.OpenViewCount);
     }

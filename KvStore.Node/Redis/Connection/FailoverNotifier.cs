@@ -29,7 +29,9 @@ internal sealed class FailoverNotifier(RedisListener listener)
         while (true)
         {
             var (leaderId, leaderKnownAt) = await listener.Loop.ReadWhenAsync(
-                HasLeaderChanged, replica => (GetLeaderId(replica.Raft), replica.LeaderKnownAt), stopping);
+                HasLeaderChanged,
+                replica => (GetLeaderId(replica.Raft), replica.StatusPublisher.LeaderKnownAt),
+                stopping);
             var previousLeaderId = _leaderId;
             _leaderId = leaderId;
             CloseStaleConnections(previousLeaderId, leaderKnownAt);

@@ -17,7 +17,7 @@ internal static class KeyspaceNotifications
         while (true)
         {
             var readEntries = await loop.ReadWhenAsync(
-                HasNewEvents, replica => replica.CreateChangeReader(nextIndex), stopping);
+                HasNewEvents, replica => replica.Views.CreateChangeReader(nextIndex), stopping);
             var entries = readEntries();
 
             // Entries that have been compacted away are skipped, as pub/sub delivers at most once.

@@ -1,10 +1,21 @@
+using KvStore.Node.Configuration;
+using KvStore.Storage;
+
 namespace KvStore.Node.Replication;
 
-/// <content>
+/// <summary>
 /// Schedules the application of committed, visible entries to the state machine. Readers see unapplied entries in
-/// memory, so applying is not on the path of any request and is done in bulk.
-/// </content>
-internal sealed partial class Replica
+/// memory, so applying is not on the path of any request and is done in bulk. Used only on the replication loop.
+/// </summary>
+/// <param name="runOnWorker">Runs its first argument on a worker thread, and then its second on the loop.</param>
+internal sealed class Applier(
+    ReplicaOptions options,
+    NodeStore store,
+    RaftNode raft,
+    StateComparison comparison,
+    ClusterTime clock,
+    Random random,
+    Action<Action, Action> runOnWorker)
 {
     // This many bytes count as one entry towards _applyThreshold.
     private const int BytesPerEntry = 512;
@@ -20,48 +31,48 @@ internal sealed partial class Replica
 
     /// <summary>Applies entries if enough of them have accumulated or the interval has elapsed.</summary>
     /// <returns>The time until the next apply is due; <see cref="TimeSpan.MaxValue"/> if none is scheduled.</returns>
-    private TimeSpan ApplyIfDue()
+    public TimeSpan ApplyIfDue()
     {
-        var targetIndex = Math.Min(_store.GetApplyTarget(_raft.ApplicableIndex), Comparison.ApplyLimit);
-        var backlog = targetIndex - _store.AppliedIndex;
+        var targetIndex = Math.Min(store.GetApplyTarget(raft.ApplicableIndex), comparison.ApplyLimit);
+        var backlog = targetIndex - store.AppliedIndex;
 
         // Applying bulk writes takes fsyncs, during which the target of a leadership transfer could not catch up.
-        var isLeavingSlowDisk = _raft.IsTransferringLeadership && _raft.IsDiskSlow;
+        var isLeavingSlowDisk = raft.IsTransferringLeadership && raft.IsDiskSlow;
         if (backlog <= 0 || _isApplyingOnWorker || isLeavingSlowDisk)
         {
             return TimeSpan.MaxValue;
         }
 
-        var now = Now;
-        var dueAt = _lastAppliedAt + (_store.BlockBytes > 0 ? BlockApplyInterval : ApplyInterval);
-        var weightedBacklog = Math.Max(backlog, _store.UnappliedBytes / BytesPerEntry);
+        var now = clock.Elapsed;
+        var dueAt = _lastAppliedAt + (store.BlockBytes > 0 ? BlockApplyInterval : ApplyInterval);
+        var weightedBacklog = Math.Max(backlog, store.UnappliedBytes / BytesPerEntry);
         if (weightedBacklog < _applyThreshold && now < dueAt)
         {
             return dueAt - now;
         }
 
         // The threshold is random, because writes would wait for their quorum if all nodes applied at the same time.
-        _applyThreshold = _random.Next(_options.MaxApplyEntries / 4, _options.MaxApplyEntries);
+        _applyThreshold = random.Next(options.MaxApplyEntries / 4, options.MaxApplyEntries);
         _lastAppliedAt = now;
 
-        var write = _store.BeginApply(targetIndex, _options.MaxApplyEntries, out var isBulk);
+        var write = store.BeginApply(targetIndex, options.MaxApplyEntries, out var isBulk);
         if (isBulk)
         {
             _isApplyingOnWorker = true;
-            RunOnWorker(write, EndApply);
+            runOnWorker(write, EndApply);
             return TimeSpan.MaxValue;
         }
 
         write();
         EndApply();
-        return _store.AppliedIndex < _store.GetApplyTarget(_raft.ApplicableIndex) ? TimeSpan.Zero : TimeSpan.MaxValue;
+        return store.AppliedIndex < store.GetApplyTarget(raft.ApplicableIndex) ? TimeSpan.Zero : TimeSpan.MaxValue;
     }
 
     private void EndApply()
     {
-        _store.EndApply();
-        _raft.AppliedTo(_store.AppliedIndex);
+        store.EndApply();
+        raft.AppliedTo(store.AppliedIndex);
         _isApplyingOnWorker = false;
-        Comparison.HashIfDue();
+        comparison.HashIfDue();
     }
 }

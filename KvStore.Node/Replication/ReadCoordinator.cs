@@ -1,19 +1,30 @@
+using KvStore.Storage;
+
 namespace KvStore.Node.Replication;
 
-/// <content>Session reads and linearizable reads (Rule 14 in docs/replication.md).</content>
-internal sealed partial class Replica
+/// <summary>
+/// Decides when the result of a local, session or linearizable read may be returned (Rule 14 in docs/replication.md).
+/// Members must be used on the replication loop unless they are documented as thread-safe.
+/// </summary>
+internal sealed class ReadCoordinator(
+    NodeStore store,
+    RaftNode raft,
+    PendingReads pending,
+    StatusPublisher status,
+    ClusterTime clock,
+    IReplicaOutput output)
 {
     // Outlives its term until the log shows which of that term's entries were committed. Null on other followers.
     private volatile LeaderReads? _leaderReads;
 
     /// <summary>Starts a read of the visible state. Call it before the read looks at any key. Thread-safe.</summary>
-    public ReadTicket BeginRead() => new(_leaderReads, _clock);
+    public ReadTicket BeginRead() => new(_leaderReads, clock);
 
     /// <summary>
     /// Calls <paramref name="complete"/> once every entry up to a session's position is visible, or the wait fails.
     /// </summary>
     public void ReadAfter(LogPosition after, Action<ReadOutcome> complete) =>
-        _reads.AddSessionRead(after, Now, complete);
+        pending.AddSessionRead(after, clock.Elapsed, complete);
 
     /// <summary>
     /// Confirms a linearizable read (Rule 14): calls <paramref name="complete"/> once what was read is committed and
@@ -23,16 +34,16 @@ internal sealed partial class Replica
     /// <param name="read">The position that the read depends on. It must have been validated in this iteration.</param>
     public void ConfirmLinearizableRead(LogPosition after, LogPosition read, Action<ReadOutcome> complete)
     {
-        switch (_reads.CheckLeaderAccess(after))
+        switch (pending.CheckLeaderAccess(after))
         {
             case null:
-                _reads.AddLinearizableRead(read.Index, Now, complete);
+                pending.AddLinearizableRead(read.Index, clock.Elapsed, complete);
                 break;
             case ReadOutcome.SessionLost:
                 // The loss is certain only once the entries that replaced the session's position are committed.
-                _reads.AddLinearizableRead(
-                    _raft.LastIndex,
-                    Now,
+                pending.AddLinearizableRead(
+                    raft.LastIndex,
+                    clock.Elapsed,
                     outcome => complete(outcome == ReadOutcome.Ready ? ReadOutcome.SessionLost : outcome));
                 break;
             default:
@@ -41,29 +52,40 @@ internal sealed partial class Replica
         }
     }
 
+    /// <summary>Calls <paramref name="complete"/> once a condition is true or a timeout has elapsed.</summary>
+    /// <param name="condition">Evaluated after each iteration.</param>
+    public void WaitUntil(Func<RaftNode, bool> condition, TimeSpan timeout, Action complete) =>
+        pending.Add(() => condition(raft) ? ReadOutcome.Ready : null, clock.Elapsed + timeout, _ => complete());
+
+    /// <summary>Starts to confirm the reads that other threads have queued since the last iteration.</summary>
+    public void StartConfirmation() => _leaderReads?.StartConfirmation(pending, clock);
+
+    /// <summary>Gives up the lease, if this node has one, and fails the reads that wait for a confirmation.</summary>
+    public void Depose() => _leaderReads?.Depose();
+
     /// <summary>
     /// Tells the threads that serve reads about this node's role, commit index and lease. It must precede the messages
     /// of an iteration: a response in a later term tells the next leader that this node has given up its lease.
     /// </summary>
-    private void PublishLeaderReads(in Ready ready)
+    public void PublishLeaderReads(in Ready ready)
     {
         var reads = _leaderReads;
-        var isLeader = _raft.Role == Role.Leader;
-        if (reads is { IsDeposed: false } && reads.Term != _raft.Term)
+        var isLeader = raft.Role == Role.Leader;
+        if (reads is { IsDeposed: false } && reads.Term != raft.Term)
         {
-            if (BugInjection.IsActive(InjectedBug.DeposedLeaderKeepsLease) && reads.HasLease(Now))
+            if (BugInjection.IsActive(InjectedBug.DeposedLeaderKeepsLease) && reads.HasLease(clock.Elapsed))
             {
                 return;
             }
 
-            RefreshStatus(); // No client may be told that this node leads, and then get a local read.
+            status.Refresh(); // No client may be told that this node leads, and then get a local read.
             reads.Depose();
         }
 
         if (!isLeader)
         {
             // The store's terms change with the fsync, when an installed snapshot also replaces the old entries.
-            if (reads is not null && _store.Terms.TermAt(_raft.CommitIndex) > reads.Term)
+            if (reads is not null && store.Terms.TermAt(raft.CommitIndex) > reads.Term)
             {
                 _leaderReads = null;
             }
@@ -71,21 +93,21 @@ internal sealed partial class Replica
             return;
         }
 
-        if (reads?.Term != _raft.Term)
+        if (reads?.Term != raft.Term)
         {
             // The entries whose simulated lag the election has cancelled may be committed, so no read may miss them.
             foreach (var index in ready.NewlyVisible)
             {
-                if (index <= _raft.PersistedIndex)
+                if (index <= raft.PersistedIndex)
                 {
-                    _store.MakeVisible(index);
+                    store.MakeVisible(index);
                 }
             }
 
-            reads = new LeaderReads(_raft.Term, _output);
+            reads = new LeaderReads(raft.Term, output);
         }
 
-        reads.Publish(_raft.CommitIndex, _raft.LeaseExpiresAt);
+        reads.Publish(raft.CommitIndex, raft.LeaseExpiresAt);
         _leaderReads = reads;
     }
 }

@@ -1,0 +1,108 @@
+using KvStore.Storage;
+
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// Writes the log changes and the hard state of a <see cref="Ready"/> to the store. A leader's own entries come from
+/// <see cref="Proposer"/> instead, and share the fsync. Used only on the replication loop.
+/// </summary>
+internal sealed class LogWriter(
+    NodeStore store,
+    RaftNode raft,
+    PendingWrites writes,
+    WriteStatistics statistics,
+    StateComparison comparison,
+    ClusterTime clock,
+    TimeProvider time)
+{
+    private readonly FollowerSpans _spans = new(time);
+
+    /// <summary>Called on the loop with the duration of each fsync of the log.</summary>
+    public Action<TimeSpan>? OnFsync { get; set; }
+
+    /// <summary>Adds a change of the log to what the next <see cref="Persist"/> writes.</summary>
+    public void ProcessLogChange(LogChange change)
+    {
+        switch (change)
+        {
+            case LogChange.Truncate truncate:
+                store.Truncate(truncate.LastIndex);
+                writes.Truncate(truncate.LastIndex);
+                _spans.Truncate(truncate.LastIndex);
+                break;
+            case LogChange.AppendConfig config:
+                store.AppendConfig(config.Index, config.Term, clock.NowMs);
+                break;
+            case LogChange.Append append:
+                AppendReceivedEntries(append.Message, append.FirstIndex);
+                break;
+            case LogChange.InstallChunk install:
+                store.InstallSnapshot((SnapshotChunk)install.Chunk.Payload!);
+                comparison.DiscardHash();
+                break;
+        }
+    }
+
+    /// <summary>Writes this iteration's log changes and hard state to disk.</summary>
+    /// <returns>The duration of the fsync; null if none was needed.</returns>
+    public TimeSpan? Persist(in Ready ready)
+    {
+        if (ready.NewStoreId is { } storeId)
+        {
+            store.SetStoreId(storeId);
+        }
+
+        var skipFsync = BugInjection.IsActive(InjectedBug.LeaderCountsBeforeFsync) && raft.Role == Role.Leader;
+        var startedAt = clock.Elapsed;
+        var isSynced = false;
+        try
+        {
+            isSynced = store.Commit(ready.HardState, sync: !skipFsync);
+        }
+        catch (DiskFullException) when (BugInjection.IsActive(InjectedBug.IgnoresFullDisk))
+        {
+            // The step continues as if it were durable.
+        }
+
+        var duration = clock.Elapsed - startedAt;
+        _spans.OnPersisted();
+        if (isSynced)
+        {
+            OnFsync?.Invoke(duration);
+        }
+
+        return isSynced ? duration : null;
+    }
+
+    /// <summary>Lets readers see entries that are on disk and whose simulated lag has passed.</summary>
+    public void MakeVisible(ReadOnlyList<long> indexes)
+    {
+        if (indexes.Count == 0)
+        {
+            return;
+        }
+
+        var now = time.GetTimestamp();
+        foreach (var index in indexes)
+        {
+            store.MakeVisible(index);
+            statistics.FindByIndex(index)?.OnPersisted(now);
+            _spans.OnVisible(index);
+        }
+    }
+
+    // The entries are decoded once, for readers. The log stores the bytes as they were received.
+    private void AppendReceivedEntries(EntriesMessage message, long firstNewIndex)
+    {
+        var payload = (EntriesPayload)message.Payload!;
+        var entries = EntryBatch.Parser.ParseFrom(payload.Batch.Span).Entries;
+        for (var i = (int)(firstNewIndex - message.FirstIndex); i < entries.Count; i++)
+        {
+            store.Add(entries[i]);
+        }
+
+        var received = new LogSlice(message.FirstIndex, message.Count, payload.Batch);
+        store.AppendRow(received.Slice(firstNewIndex, message.LastIndex));
+        _spans.OnEntriesReceived(payload.Traced, message as AppendEntries, firstNewIndex);
+    }
+}

@@ -1,0 +1,90 @@
+using KvStore.Storage;
+
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// Carries out the Raft core's requests to send. The core never sees data, so the entries and snapshot chunks are read
+/// from the store here. Used only on the replication loop.
+/// </summary>
+/// <param name="runOnWorker">Runs its first argument on a worker thread, and then its second on the loop.</param>
+internal sealed class MessageSender(
+    RaftLimits limits,
+    NodeStore store,
+    RaftNode raft,
+    WriteStatistics statistics,
+    IReplicaOutput output,
+    Action<Action, Action> runOnWorker)
+{
+    private readonly Dictionary<string, SnapshotSender> _snapshotSenders = []; // By peer ID.
+
+    /// <summary>Buffers the message that the Raft core has requested, with its payload.</summary>
+    public void Send(SendRequest request)
+    {
+        switch (request)
+        {
+            case SendRequest.WithoutPayload plain:
+                output.Send(plain.To, plain.Message);
+                break;
+            case SendRequest.Entries entries:
+                SendEntries(entries);
+                break;
+            case SendRequest.Chunk chunk:
+                SendChunk(chunk);
+                break;
+        }
+    }
+
+    /// <summary>Releases the snapshots that the Raft core is no longer sending.</summary>
+    public void CloseFinishedSnapshots()
+    {
+        if (_snapshotSenders.Count == 0)
+        {
+            return;
+        }
+
+        foreach (var peerId in _snapshotSenders.Keys.Where(id => raft.FindPeer(id)?.SnapshotIndex is not > 0).ToList())
+        {
+            CloseSnapshot(peerId);
+        }
+    }
+
+    /// <summary>
+    /// Cancels all outgoing snapshots, which would keep the store open. Call it after the last iteration.
+    /// </summary>
+    public void CloseSnapshots()
+    {
+        foreach (var peerId in _snapshotSenders.Keys.ToList())
+        {
+            CloseSnapshot(peerId);
+        }
+    }
+
+    private void SendEntries(SendRequest.Entries request)
+    {
+        var batch = store.ReadLog(request.Template.FirstIndex, request.Template.LastIndex);
+        var traced = request.Template is AppendEntries append ? statistics.OnSent(request.To, append) : [];
+        var payload = new EntriesPayload { Batch = batch, Traced = { traced } };
+        output.Send(request.To, request.CreateMessage(payload, batch.Length));
+    }
+
+    private void SendChunk(SendRequest.Chunk request)
+    {
+        var to = request.To;
+        if (request.Template.ChunkNumber == 0)
+        {
+            CloseSnapshot(to);
+            var reader = store.OpenSnapshot(limits.MaxMessageBytes, limits.MaxEntryBytes);
+            _snapshotSenders[to] = new SnapshotSender(reader, runOnWorker, chunk => output.Send(to, chunk));
+        }
+
+        _snapshotSenders[to].Send(request);
+    }
+
+    private void CloseSnapshot(string peerId)
+    {
+        if (_snapshotSenders.Remove(peerId, out var sender))
+        {
+            sender.Dispose();
+        }
+    }
+}

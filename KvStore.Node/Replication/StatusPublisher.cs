@@ -1,0 +1,116 @@
+using KvStore.Node.Telemetry;
+using KvStore.Storage;
+
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// Publishes the <see cref="ReplicaStatus"/>, from which other threads learn the state of the replication loop. Members
+/// must be used on the loop unless they are documented as thread-safe.
+/// </summary>
+internal sealed class StatusPublisher(
+    string nodeId,
+    NodeStore store,
+    RaftNode raft,
+    MembershipPublisher membership,
+    IReplicaOutput output,
+    ClusterTime clock,
+    TimeProvider time,
+    ILogger log)
+{
+    private static readonly string[] RoleNames = ["follower", "candidate", "leader"]; // Indexed by Role.
+    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(20);
+
+    private readonly ClusterDiagnosis _diagnosis = new(raft, output);
+    private volatile ReplicaStatus _current = null!; // The replica's constructor publishes the first one.
+    private volatile string? _joinProblem;
+    private TimeSpan _publishedAt;
+    private DateTimeOffset? _leaderSince;
+    private string? _loggedExclusion;
+
+    /// <summary>The most recently published status. Thread-safe.</summary>
+    public ReplicaStatus Current => _current;
+
+    /// <summary>What <c>JOIN</c> is waiting for, for the status of a node without a cluster. Thread-safe.</summary>
+    public string? JoinProblem { set => _joinProblem = value; }
+
+    /// <summary>What is wrong with the store or its disk; null if nothing is. It hides any other problem.</summary>
+    public string? StoreProblem { get; set; }
+
+    /// <summary>
+    /// The timestamp at which this node learned of the current leader. It precedes every message and response in which
+    /// this node names that leader.
+    /// </summary>
+    public long LeaderKnownAt { get; private set; }
+
+    /// <summary>Records that this node has become the leader, or has learned of another one.</summary>
+    public void OnLeaderKnown()
+    {
+        _leaderSince = time.GetUtcNow();
+        LeaderKnownAt = time.GetTimestamp();
+    }
+
+    /// <summary>Publishes and returns an up-to-date status.</summary>
+    public ReplicaStatus Refresh()
+    {
+        _current = CreateStatus();
+        return _current;
+    }
+
+    /// <summary>Publishes a change of leadership immediately, and other changes at a limited rate.</summary>
+    /// <returns>The time until a postponed update is due; <see cref="TimeSpan.MaxValue"/> if there is none.</returns>
+    public TimeSpan PublishIfDue()
+    {
+        var published = _current;
+        var hasLeadershipChanged = published.Term != raft.Term
+            || published.LeaderId != raft.ActiveLeaderId
+            || published.Role != RoleNames[(int)raft.Role]
+            || published.HasLostQuorum != raft.HasLostQuorum
+            || published.HasRejoined != membership.HasRejoined;
+        var now = clock.Elapsed;
+        var dueAt = _publishedAt + Interval;
+        if (hasLeadershipChanged || now >= dueAt)
+        {
+            _current = CreateStatus();
+            _publishedAt = now;
+            return TimeSpan.MaxValue;
+        }
+
+        var hasLogAdvanced = published.LastIndex != raft.PersistedIndex
+            || published.CommitIndex != raft.CommitIndex
+            || published.AppliedIndex != store.AppliedIndex;
+        return hasLogAdvanced ? dueAt - now : TimeSpan.MaxValue;
+    }
+
+    private ReplicaStatus CreateStatus()
+    {
+        var exclusion = raft.ExclusionReason ?? _diagnosis.DescribeRefusedConnections();
+        if (exclusion is not null && exclusion != _loggedExclusion)
+        {
+            log.NodeExcluded(nodeId, exclusion);
+        }
+
+        _loggedExclusion = exclusion;
+        exclusion ??= (raft.ClusterId.Length == 0 ? _joinProblem : null) ?? membership.Problem;
+        return new ReplicaStatus(
+            NodeId: nodeId,
+            Role: RoleNames[(int)raft.Role],
+            HasLostQuorum: raft.HasLostQuorum,
+            LeaderId: raft.ActiveLeaderId,
+            Term: raft.Term,
+            LeaderSince: raft.ActiveLeaderId is null ? null : _leaderSince,
+            ClusterId: raft.ClusterId.Length > 0 ? raft.ClusterId : null,
+            StoreId: store.StoreId,
+            LastIndex: raft.PersistedIndex,
+            CommitIndex: raft.CommitIndex,
+            AppliedIndex: store.AppliedIndex,
+            FirstIndex: raft.FirstIndex,
+            Settings: raft.Settings,
+            Problem: StoreProblem ?? exclusion ?? _diagnosis.DescribeProblem(),
+            IsExcluded: StoreProblem is not null || exclusion is not null,
+            Peers: _diagnosis.CreatePeerStatuses(clock.Elapsed),
+            Members: raft.Members,
+            IsChangingMembers: raft.IsChangingMembers,
+            FollowerCount: raft.FollowerCount,
+            HasRejoined: membership.HasRejoined);
+    }
+}

@@ -6,7 +6,7 @@ namespace KvStore.Storage;
 /// <param name="cacheBytes">The memory for the store's caches.</param>
 /// <param name="reservedBytes">The free space below which the cluster stops accepting writes.</param>
 /// <param name="quotaBytes">The limit on the size of the data; null for none.</param>
-internal sealed class DataDirectory(
+public sealed class DataDirectory(
     string path, string nodeId, long cacheBytes, long reservedBytes, long? quotaBytes = null) : IDataDirectory
 {
     /// <summary>The folder with the database.</summary>

@@ -4,7 +4,7 @@ namespace KvStore.Storage;
 /// The place that holds a node's store: a <see cref="DataDirectory"/>, or a disk in the simulation. Members throw
 /// <see cref="DiskFullException"/> if they need space that is not there.
 /// </summary>
-internal interface IDataDirectory
+public interface IDataDirectory
 {
     /// <summary>True from <see cref="SetAside"/> to <see cref="EndRebuild"/>, across restarts.</summary>
     bool IsRebuilding { get; }

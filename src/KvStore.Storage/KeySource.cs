@@ -5,19 +5,19 @@ namespace KvStore.Storage;
 /// <see cref="NodeStore.LogTail"/>.
 /// </summary>
 /// <param name="random">The source of collection IDs.</param>
-internal sealed class KeySource(NodeStore store, bool includesHidden, Random random)
+public sealed class KeySource(NodeStore store, bool includesHidden, Random random)
 {
     /// <summary>Whether the view includes the entries that are not visible yet.</summary>
     public bool IncludesHidden => includesHidden;
 
     /// <summary>Detects whether a key has changed since it was read.</summary>
-    public KeyChangeTracker Changes { get; } = store.Changes;
+    internal KeyChangeTracker Changes { get; } = store.Changes;
 
     /// <summary>The cluster's format version, which every node can read. See <see cref="FormatVersions"/>.</summary>
     public int Format => store.HardState.Format;
 
     /// <inheritdoc cref="NodeStore.Cache"/>
-    public StateCache Cache => store.Cache;
+    internal StateCache Cache => store.Cache;
 
     /// <summary>The latest catalog in the view.</summary>
     public DatabaseCatalog Catalog => Cache.GetCatalog(includesHidden);

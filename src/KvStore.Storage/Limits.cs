@@ -3,7 +3,7 @@ using System.Text.Unicode;
 namespace KvStore.Storage;
 
 /// <summary>The limits on keys and values, shared by the HTTP API and the Redis protocol.</summary>
-internal static class Limits
+public static class Limits
 {
     public const int MaxKeyBytes = 64 << 10;
 

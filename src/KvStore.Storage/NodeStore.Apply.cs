@@ -7,7 +7,7 @@ namespace KvStore.Storage;
 /// reaches the engine, and become durable with the next <see cref="Commit"/>. The rows of bulk writes are written as
 /// SST files and ingested, which is several times faster.
 /// </content>
-internal sealed partial class NodeStore
+public sealed partial class NodeStore
 {
     // A batch takes several times its size in memory, and a regular one blocks the loop while it is committed.
     private const int MaxBatchBytes = 4 << 20;

@@ -4,7 +4,7 @@ namespace KvStore.Storage;
 /// The key counts and the expiry index on disk. Both are derived from the keys, and each apply updates them. They are
 /// computed from scratch for a snapshot, and for a store that an older release has written to.
 /// </content>
-internal sealed partial class NodeStore
+public sealed partial class NodeStore
 {
     private const int MaxIndexRowsPerBatch = 50_000;
 

@@ -6,7 +6,7 @@ namespace KvStore.Storage;
 /// The Raft log and the hard state. A log row holds one batch and is keyed by the batch's last index, so a seek to any
 /// index lands on the row that contains it. The hard state is one small JSON row, plus a row for each term's start.
 /// </content>
-internal sealed partial class NodeStore
+public sealed partial class NodeStore
 {
     private static readonly byte[] TermKeyPrefix = "term/"u8.ToArray(); // Followed by the term's position in the list.
 

@@ -4,7 +4,7 @@ namespace KvStore.Storage;
 /// The read path. A read asks the <see cref="StateCache"/>, which goes to the engine for what it lacks. An entry is
 /// written to the engine before the cache lets go of it, so a concurrent apply cannot hide a row from a reader.
 /// </content>
-internal sealed partial class NodeStore
+public sealed partial class NodeStore
 {
     /// <summary>The keyspace including all entries that have been made visible. Thread-safe.</summary>
     public KeySource Visible { get; }
@@ -13,7 +13,7 @@ internal sealed partial class NodeStore
     public KeySource LogTail { get; }
 
     /// <summary>The cache that readers use. A truncation or a snapshot replaces it. Thread-safe.</summary>
-    public StateCache Cache => _cache;
+    internal StateCache Cache => _cache;
 
     /// <summary>The size and the counters of the cache. Thread-safe.</summary>
     public CacheUsage CacheUsage => _cacheCounters.GetUsage(

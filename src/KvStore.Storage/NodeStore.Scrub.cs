@@ -1,7 +1,7 @@
 namespace KvStore.Storage;
 
 /// <content>What the scrub and the comparison of state hashes need from the store.</content>
-internal sealed partial class NodeStore
+public sealed partial class NodeStore
 {
     private static readonly byte[] ComparisonProgressKey = "comparison"u8.ToArray();
 

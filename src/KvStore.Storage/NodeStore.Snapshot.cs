@@ -4,7 +4,7 @@ namespace KvStore.Storage;
 /// Snapshots and backups. An incoming snapshot is written to the inactive state column family, which then becomes the
 /// active one in a single synced batch. A backup is a snapshot stored in a <see cref="SnapshotFile"/>.
 /// </content>
-internal sealed partial class NodeStore
+public sealed partial class NodeStore
 {
     private const int BackupChunkBytes = 32 << 10;
     private const int MaxIngestBytes = 32 << 20;

@@ -8,7 +8,7 @@ namespace KvStore.Storage;
 /// The replication loop is the only writer. Members are for that thread unless they are documented as thread-safe.
 /// Other threads read through <see cref="Visible"/> and <see cref="LogTail"/>.
 /// </remarks>
-internal sealed partial class NodeStore : IDisposable
+public sealed partial class NodeStore : IDisposable
 {
     /// <summary>The size of the cache unless a caller chooses one.</summary>
     public const long DefaultCacheBytes = 256 << 20;
@@ -112,7 +112,7 @@ internal sealed partial class NodeStore : IDisposable
     public IdempotencyKeys Idempotency { get; } = new();
 
     /// <summary>Tracks changes to both <see cref="Visible"/> and <see cref="LogTail"/>. Thread-safe.</summary>
-    public KeyChangeTracker Changes { get; }
+    internal KeyChangeTracker Changes { get; }
 
     /// <summary>
     /// Called on the replication loop with each entry that becomes visible, and with null when any key may have
@@ -169,7 +169,7 @@ internal sealed partial class NodeStore : IDisposable
     /// <param name="archive">Receives truncated entries, or null to discard them.</param>
     /// <param name="cacheBytes">The memory for cached rows.</param>
     /// <inheritdoc cref="Open(string, string?, long, bool, long?)"/>
-    public static NodeStore Open(
+    internal static NodeStore Open(
         IStorageEngine engine,
         string? nodeId,
         Random random,

@@ -7,5 +7,5 @@ namespace KvStore.Storage;
 /// <param name="Misses">How often a key, or a run of elements, had to be read from the storage engine.</param>
 /// <param name="Evictions">The number of keys, and of leaves of collections, that were evicted.</param>
 /// <param name="RowsLoaded">The number of rows that those misses have read.</param>
-internal readonly record struct CacheUsage(
+public readonly record struct CacheUsage(
     long BudgetBytes, long UsedBytes, long Hits, long Misses, long Evictions, long RowsLoaded);

@@ -6,7 +6,7 @@ namespace KvStore.Storage;
 /// <param name="StateBytes">
 /// The size of the state machine as it is stored: compressed, and with the deleted rows that still await compaction.
 /// </param>
-internal readonly record struct DiskUsage(long CapacityBytes, long AvailableBytes, long StateBytes)
+public readonly record struct DiskUsage(long CapacityBytes, long AvailableBytes, long StateBytes)
 {
     private const long MaxBudgetBytes = 4L << 30;
 

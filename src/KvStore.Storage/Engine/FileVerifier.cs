@@ -7,7 +7,7 @@ namespace KvStore.Storage;
 /// Checks every byte of one <see cref="LiveFile"/> against its checksums, a chunk at a time. It reads past RocksDB's
 /// caches and, on Linux, past the page cache. The file is open only during a call, so RocksDB can free its space.
 /// </summary>
-internal sealed partial class FileVerifier(LiveFile file)
+public sealed partial class FileVerifier(LiveFile file)
 {
     private const int ChunkBytes = 32 * RocksDbManifest.BlockBytes;
     private const int DirectIoAlignment = 4 << 10;

@@ -6,4 +6,4 @@ namespace KvStore.Storage;
 /// <param name="Checksum">
 /// The CRC-32C of an SST file, as recorded when it was written. Null for the manifest, whose records have their own.
 /// </param>
-internal sealed record LiveFile(string Path, long Number, long Bytes, uint? Checksum);
+public sealed record LiveFile(string Path, long Number, long Bytes, uint? Checksum);

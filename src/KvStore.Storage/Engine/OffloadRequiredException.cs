@@ -11,5 +11,5 @@ namespace KvStore.Storage;
 /// propagate. The code that chose the thread catches it and runs the command again with looser limits, or rejects the
 /// command if it can no longer be moved (during re-execution on the replication loop).
 /// </remarks>
-internal sealed class OffloadRequiredException()
+public sealed class OffloadRequiredException()
     : OperationCanceledException("The command exceeded its step budget or would block on disk on this thread.");

@@ -1,4 +1,4 @@
 namespace KvStore.Storage;
 
 /// <summary>The storage engine failed, or the stored data is corrupt or cannot be used by this node.</summary>
-internal class StorageException(string message, Exception? inner = null) : Exception(message, inner);
+public class StorageException(string message, Exception? inner = null) : Exception(message, inner);

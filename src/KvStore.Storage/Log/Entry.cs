@@ -1,7 +1,7 @@
 namespace KvStore.Storage;
 
 // The serialized fields are generated from log.proto.
-internal sealed partial class Entry
+public sealed partial class Entry
 {
     private RowBlock? _block;
 
@@ -18,7 +18,7 @@ internal sealed partial class Entry
     public HashSet<ReadOnlyMemory<byte>>? NewCollections { get; set; }
 
     /// <summary>The entry's rows in key order, or null if it writes nothing or only one top-level key.</summary>
-    public RowBlock? Block => _block ??= CreateBlock();
+    internal RowBlock? Block => _block ??= CreateBlock();
 
     /// <summary>The number of rows that the entry writes or deletes.</summary>
     public int RowCount => Block?.Count ?? (HasInlineMutation ? 1 : 0);

@@ -4,7 +4,7 @@ namespace KvStore.Storage;
 /// Maps idempotency keys to the log entries that used them, so that a retried request is not written twice. The table
 /// covers all unapplied entries and the most recent applied ones. Only the replication loop uses it.
 /// </summary>
-internal sealed class IdempotencyKeys
+public sealed class IdempotencyKeys
 {
     private const int MaxAppliedCount = 100_000;
 

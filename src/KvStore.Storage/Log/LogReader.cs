@@ -4,7 +4,7 @@ namespace KvStore.Storage;
 /// Copies a range of the log as it is stored, without decoding it. The reader owns a point-in-time view, so compaction
 /// does not affect it. Any thread may use the reader, but only one at a time.
 /// </summary>
-internal sealed class LogReader(IStorageView log, long firstIndex, long lastIndex) : IDisposable
+public sealed class LogReader(IStorageView log, long firstIndex, long lastIndex) : IDisposable
 {
     /// <summary>The last index of the range. It precedes the first if the range is empty.</summary>
     public long LastIndex => lastIndex;

@@ -5,7 +5,7 @@ namespace KvStore.Storage;
 /// entries, so batches can be split at entry boundaries or joined without decoding them.
 /// </summary>
 /// <param name="Batch">The encoded <see cref="EntryBatch"/>.</param>
-internal readonly record struct LogSlice(long FirstIndex, int Count, ByteString Batch)
+public readonly record struct LogSlice(long FirstIndex, int Count, ByteString Batch)
 {
     public long LastIndex => FirstIndex + Count - 1;
 

@@ -1,7 +1,7 @@
 namespace KvStore.Storage;
 
 // The serialized fields are generated from log.proto.
-internal sealed partial class Mutation
+public sealed partial class Mutation
 {
     /// <summary>Creates the mutation that writes a row or a tombstone, without a log position.</summary>
     public static Mutation FromRow(StateRow row) => new()

@@ -1,7 +1,7 @@
 namespace KvStore.Storage;
 
 /// <content>The members of a collection's metadata that are not generated from log.proto.</content>
-internal sealed partial class CollectionMetadata
+public sealed partial class CollectionMetadata
 {
     /// <summary>
     /// Reads <see cref="NextFieldExpiryMs"/> from encoded metadata without allocating. Every read and write of a hash

@@ -10,7 +10,7 @@ namespace KvStore.Storage;
 /// abandoned namespace are deleted in the background by <see cref="Transactions.ActiveExpiration"/>.
 /// The catalog also holds <see cref="KeyspaceEvents"/>, because every transaction has it at hand and validates it.
 /// </remarks>
-internal sealed class DatabaseCatalog
+public sealed class DatabaseCatalog
 {
     /// <summary>The number of databases, as in Redis's default configuration.</summary>
     public const int DatabaseCount = 16;

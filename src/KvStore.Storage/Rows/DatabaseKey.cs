@@ -1,7 +1,7 @@
 namespace KvStore.Storage;
 
 /// <summary>A key as clients name it: the number of its database, and its bytes.</summary>
-internal readonly record struct DatabaseKey(int Database, ReadOnlyMemory<byte> Key)
+public readonly record struct DatabaseKey(int Database, ReadOnlyMemory<byte> Key)
 {
     public bool Equals(DatabaseKey other) => Database == other.Database && Key.Span.SequenceEqual(other.Key.Span);
 

@@ -7,7 +7,7 @@ namespace KvStore.Storage;
 /// <see cref="Marker"/>, the collection's ID and the element's name. Because the collection's own key is not part of
 /// it, renaming a collection does not touch its elements.
 /// </summary>
-internal static class ElementRow
+public static class ElementRow
 {
     /// <summary>The first byte of element keys. Elements sort after every <see cref="StoredKey"/>.</summary>
     public const byte Marker = 0xFE;

@@ -1,7 +1,7 @@
 namespace KvStore.Storage;
 
 /// <content>The estimator. The serialized fields are in log.proto.</content>
-internal sealed partial class HyperLogLogSummary
+public sealed partial class HyperLogLogSummary
 {
     /// <summary>How many bits of a hash select the register.</summary>
     public const int IndexBits = 14;

@@ -3,7 +3,7 @@ using System.IO.Hashing;
 namespace KvStore.Storage;
 
 /// <summary>Compares keys bytewise, and supports dictionary lookups by span without allocating a key.</summary>
-internal sealed class KeyComparer
+public sealed class KeyComparer
     : IEqualityComparer<ByteString>,
     IEqualityComparer<ReadOnlyMemory<byte>>,
     IAlternateEqualityComparer<ReadOnlySpan<byte>, ByteString>,

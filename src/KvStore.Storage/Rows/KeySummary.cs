@@ -8,7 +8,7 @@ namespace KvStore.Storage;
 /// <param name="Type">The key's type, or null if the key does not exist.</param>
 /// <param name="ExpiresAtMs">The key's expiry in cluster time, or 0 if it has no TTL.</param>
 /// <param name="FieldExpiryMs">For a hash with field TTLs, <see cref="CollectionMetadata.NextFieldExpiryMs"/>.</param>
-internal readonly record struct KeySummary(DataType? Type, long ExpiresAtMs, long FieldExpiryMs)
+public readonly record struct KeySummary(DataType? Type, long ExpiresAtMs, long FieldExpiryMs)
 {
     private const byte HasExpiryFlag = 0x80;
     private const byte HasFieldExpiryFlag = 0x40;

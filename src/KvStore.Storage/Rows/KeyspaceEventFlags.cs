@@ -5,7 +5,7 @@ namespace KvStore.Storage;
 /// are stored, so they must never change. <see cref="KeyspaceEventSetting"/> has the letters.
 /// </summary>
 [Flags]
-internal enum KeyspaceEventFlags
+public enum KeyspaceEventFlags
 {
     None = 0,
 

@@ -3,7 +3,7 @@ using static KvStore.Storage.KeyspaceEventFlags;
 namespace KvStore.Storage;
 
 /// <summary>Converts between <see cref="KeyspaceEventFlags"/> and the letters of Redis's setting.</summary>
-internal static class KeyspaceEventSetting
+public static class KeyspaceEventSetting
 {
     /// <summary>Every valid letter, in the order of Redis's error message.</summary>
     public const string ValidLetters = "Ag$lshzxeKEtmdnocaSTIV";

@@ -7,7 +7,7 @@ namespace KvStore.Storage;
 /// <param name="ExpiresAtMs">
 /// The expiry in cluster time (Unix milliseconds), or 0 if there is no TTL. Negative sentinels mark tombstones.
 /// </param>
-internal readonly record struct StateRow(
+public readonly record struct StateRow(
     ReadOnlyMemory<byte> Key,
     long Index,
     ReadOnlyMemory<byte> Value,

@@ -12,7 +12,7 @@ namespace KvStore.Storage;
 /// the key follows <see cref="NamespaceMarker"/> and the namespace's number (32 bits, big-endian). Each namespace is
 /// thus one key range.
 /// </remarks>
-internal static class StoredKey
+public static class StoredKey
 {
     /// <summary>The most bytes that a stored key has in addition to the client's key.</summary>
     public const int MaxPrefixBytes = 1 + sizeof(int);

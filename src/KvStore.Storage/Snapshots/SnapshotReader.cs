@@ -6,7 +6,7 @@ namespace KvStore.Storage;
 /// </summary>
 /// <param name="firstChunk">The first chunk, with any header fields already set.</param>
 /// <param name="chunkBytes">The size at which a chunk is complete. The last row or block may exceed it.</param>
-internal sealed class SnapshotReader(
+public sealed class SnapshotReader(
     StateView view, SnapshotChunk firstChunk, IEnumerable<IdempotencyRow> idempotency, int chunkBytes) : IDisposable
 {
     private const int RawBlockBytes = 64 << 10;

@@ -4,7 +4,7 @@ namespace KvStore.Storage;
 /// Fills an empty store from a backup: the chunks of a snapshot, then any number of the committed entries that follow
 /// it. The result has no log, belongs to no cluster, and can bootstrap a new one.
 /// </summary>
-internal sealed class StoreRestorer(NodeStore store)
+public sealed class StoreRestorer(NodeStore store)
 {
     private const int MaxUnappliedEntries = 8_000;
     private const int MaxUnappliedBytes = 4 << 20;

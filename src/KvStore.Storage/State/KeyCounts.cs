@@ -2,7 +2,7 @@ namespace KvStore.Storage;
 
 /// <summary>Totals over the keys of one namespace, including the expired keys that have not been deleted yet.</summary>
 /// <param name="ExpirySumMs">The sum of the expiry times of the keys with a TTL, for their average.</param>
-internal readonly record struct KeyCounts(
+public readonly record struct KeyCounts(
     long Keys, long KeysWithExpiry, long HashesWithFieldExpiry, Int128 ExpirySumMs)
 {
     public const int EncodedBytes = 40;

@@ -12,7 +12,7 @@ namespace KvStore.Storage;
 /// <param name="Index">The applied index at which the range was read.</param>
 /// <param name="Hash">The XxHash128 of the rows and of <paramref name="NextKey"/>, in hexadecimal.</param>
 /// <param name="NextKey">Where the next range starts; null if this one reaches the end of the state machine.</param>
-internal sealed record StateHash(long Index, string Hash, byte[]? NextKey)
+public sealed record StateHash(long Index, string Hash, byte[]? NextKey)
 {
     /// <summary>The least that a row counts towards the size of a range. Small rows cost more per byte.</summary>
     public const int MinRowBytes = 256;

@@ -9,7 +9,7 @@ namespace KvStore.Storage;
 /// <param name="unapplied">
 /// The overlay in log order. It is sorted on first use, so that the reader pays for that and not the replication loop.
 /// </param>
-internal sealed class StateView(IStorageView state, IEnumerable<Entry> unapplied) : IDisposable
+public sealed class StateView(IStorageView state, IEnumerable<Entry> unapplied) : IDisposable
 {
     private const int BatchBytes = 32 << 10;
 

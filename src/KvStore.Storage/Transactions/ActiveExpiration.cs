@@ -7,7 +7,7 @@ namespace KvStore.Storage.Transactions;
 /// already treat them as missing; the leader runs this as an ordinary transaction so that every node reclaims their
 /// space at the same log index.
 /// </summary>
-internal static class ActiveExpiration
+public static class ActiveExpiration
 {
     // These limit the size of the log entry, which delays every write behind it.
     private const int MaxFieldsPerEntry = 4_000;

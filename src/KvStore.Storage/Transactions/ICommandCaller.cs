@@ -3,7 +3,7 @@ namespace KvStore.Storage.Transactions;
 /// <summary>
 /// The client on whose behalf a transaction executes. The node extends this interface with the client's permissions.
 /// </summary>
-internal interface ICommandCaller
+public interface ICommandCaller
 {
     /// <summary>Returns the text of <c>INFO</c> for this client.</summary>
     /// <param name="sections">The section names in lower case; empty for the default sections.</param>

@@ -11,13 +11,13 @@ namespace KvStore.Storage.Transactions;
 /// Using the keyspace makes the transaction conflict with every write that creates or deletes a key, or changes a key's
 /// type or TTL.
 /// </remarks>
-internal sealed class Keyspace
+public sealed class Keyspace
 {
     private readonly Transaction _txn;
     private readonly OrderedRows _expiryIndex;
     private NamespaceCounts _counts;
 
-    public Keyspace(Transaction txn, KeyspaceSnapshot snapshot)
+    internal Keyspace(Transaction txn, KeyspaceSnapshot snapshot)
     {
         _txn = txn;
         _counts = snapshot.Counts;

@@ -11,7 +11,7 @@ namespace KvStore.Storage.Transactions;
 /// Lookups, counts and ranks take O(log n) steps once the leaves involved have been loaded. Any read may throw
 /// <see cref="OffloadRequiredException"/>. Writes read nothing, and the snapshot is not opened before the first read.
 /// </remarks>
-internal sealed class OrderedRows
+public sealed class OrderedRows
 {
     // Within one scan or count, each load reads twice as much as the previous one: a lookup should be cheap, and a scan
     // should seek rarely.
@@ -32,14 +32,14 @@ internal sealed class OrderedRows
     private int _loadBytes = FirstLoadBytes;
 
     /// <param name="version">The log index as of which the rows are read; see <see cref="TreeId"/>.</param>
-    public OrderedRows(Transaction txn, TreeId id, long version)
+    internal OrderedRows(Transaction txn, TreeId id, long version)
     {
         _txn = txn;
         _id = id;
         Version = version;
     }
 
-    public TreeId Id => _id;
+    internal TreeId Id => _id;
 
     public long Version { get; }
 
@@ -49,7 +49,7 @@ internal sealed class OrderedRows
     public bool HasWrites => _writes is not null;
 
     /// <summary>Adds the transaction's last write to each row to a block.</summary>
-    public void PackWrites(RowBlockBuilder block)
+    internal void PackWrites(RowBlockBuilder block)
     {
         foreach (ref readonly var row in _writes is null ? default : _writes.GetSorted())
         {
@@ -149,7 +149,7 @@ internal sealed class OrderedRows
     /// Returns the complete leaf at which a scan of a non-empty range starts, loading it if necessary.
     /// </summary>
     /// <param name="end">The upper bound of the leaf's range, or null for the last leaf.</param>
-    public RowTree GetLeaf(in KeyRange range, bool isReverse, out byte[]? end)
+    internal RowTree GetLeaf(in KeyRange range, bool isReverse, out byte[]? end)
     {
         while (true)
         {

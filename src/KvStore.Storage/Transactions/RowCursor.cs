@@ -8,7 +8,7 @@ namespace KvStore.Storage.Transactions;
 /// tree, which never changes. Writes made during the scan may or may not be seen.
 /// </summary>
 /// <remarks>The default value is an empty scan.</remarks>
-internal struct RowCursor(OrderedRows rows, Transaction txn, KeyRange range, bool isReverse, long limit)
+public struct RowCursor(OrderedRows rows, Transaction txn, KeyRange range, bool isReverse, long limit)
     : IEnumerable<Row>, IEnumerator<Row>
 {
     private KeyRange _rest = range; // What lies beyond the current leaf.
@@ -20,7 +20,7 @@ internal struct RowCursor(OrderedRows rows, Transaction txn, KeyRange range, boo
 
     public readonly Row Current => _leaf![_position];
 
-    public readonly RowLocation Location => new(_leaf!, _position);
+    internal readonly RowLocation Location => new(_leaf!, _position);
 
     readonly object IEnumerator.Current => Current;
 

@@ -4,7 +4,7 @@ namespace KvStore.Storage.Transactions;
 /// Numbered databases. Every key that a transaction is given belongs to the selected database, and is translated into a
 /// <see cref="StoredKey"/> here.
 /// </content>
-internal sealed partial class Transaction
+public sealed partial class Transaction
 {
     private DatabaseCatalog _startCatalog = DatabaseCatalog.Initial;
     private byte[] _storedKeyBuffer = [];

@@ -5,7 +5,7 @@ namespace KvStore.Storage.Transactions;
 /// events. The transaction records <c>new</c>, <c>expired</c> and the <c>del</c> of <see cref="Delete"/> by itself;
 /// command handlers record the others. The events of a transaction that writes nothing are dropped.
 /// </content>
-internal sealed partial class Transaction
+public sealed partial class Transaction
 {
     private const int EventOverheadBytes = 16; // An upper bound on the tags and lengths of an encoded event.
     private const int FieldOverheadBytes = 5;

@@ -3,7 +3,7 @@ using KvStore.Storage.Trees;
 namespace KvStore.Storage.Transactions;
 
 /// <content>Access to the elements of collections, and to the keyspace as a whole.</content>
-internal sealed partial class Transaction
+public sealed partial class Transaction
 {
     // Most commands open one collection, which then needs no dictionary.
     private OrderedRows? _firstCollection;
@@ -75,7 +75,7 @@ internal sealed partial class Transaction
 
     /// <summary>Opens the snapshot behind an <see cref="OrderedRows"/>.</summary>
     /// <exception cref="OffloadRequiredException">The version of a collection is too old to be read.</exception>
-    public TreeSnapshot OpenTree(TreeId id, long version)
+    internal TreeSnapshot OpenTree(TreeId id, long version)
     {
         return id.IsCollection
             ? Cache.OpenCollection(id, version, StartSequence) ?? throw new OffloadRequiredException()
@@ -84,7 +84,7 @@ internal sealed partial class Transaction
 
     /// <summary>Loads rows from disk into a snapshot's tree and into the cache.</summary>
     /// <returns>False if the disk has moved past the snapshot.</returns>
-    public bool TryLoad(TreeId id, in TreeSnapshot snapshot, in LoadRequest request, ref RowTree tree)
+    internal bool TryLoad(TreeId id, in TreeSnapshot snapshot, in LoadRequest request, ref RowTree tree)
     {
         var rowCount = Cache.Load(id, snapshot, StartSequence, request, IsCacheOnly, ref tree);
         Steps += rowCount ?? 0;

@@ -3,7 +3,7 @@ using KvStore.Storage.Trees;
 namespace KvStore.Storage.Transactions;
 
 /// <content>Writes to keys, and the log entry that all writes become.</content>
-internal sealed partial class Transaction
+public sealed partial class Transaction
 {
     /// <summary>
     /// The number of rows up to which a collection is deleted row by row, because a range tombstone costs RocksDB more

@@ -21,7 +21,7 @@ namespace KvStore.Storage.Transactions;
 /// included, so <see cref="Validate"/> then has nothing to check. It also implies
 /// <see cref="ContinuesAfterCacheMiss"/>.
 /// </param>
-internal sealed partial class Transaction(KeySource source, bool isSingleKey = false)
+public sealed partial class Transaction(KeySource source, bool isSingleKey = false)
 {
     /// <summary>
     /// The limit on <see cref="WrittenBytes"/>. It fits the largest value twice, as when a job is stored and queued.
@@ -287,7 +287,7 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
     public void RequireFormat(int format) => NeedsNewerFormat |= format > Format;
 
     /// <summary>Registers a collection whose metadata <see cref="SaveCollections"/> must write.</summary>
-    public void TrackModified(IModifiedCollection collection)
+    internal void TrackModified(IModifiedCollection collection)
     {
         _modifiedCollections ??= [];
         _modifiedCollections.Add(collection);

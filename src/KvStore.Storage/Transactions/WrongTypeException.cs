@@ -1,4 +1,4 @@
 namespace KvStore.Storage.Transactions;
 
 /// <summary>A command was used on a key that holds a different data type (Redis's <c>WRONGTYPE</c> error).</summary>
-internal sealed class WrongTypeException() : Exception("The key holds a value of a different type.");
+public sealed class WrongTypeException() : Exception("The key holds a value of a different type.");

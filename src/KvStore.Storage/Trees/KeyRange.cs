@@ -3,7 +3,7 @@ namespace KvStore.Storage.Trees;
 /// <summary>A half-open range of keys in byte order. The default value contains every key.</summary>
 /// <param name="Start">The inclusive lower bound.</param>
 /// <param name="End">The exclusive upper bound, or null if there is none.</param>
-internal readonly record struct KeyRange(ReadOnlyMemory<byte> Start, byte[]? End = null)
+public readonly record struct KeyRange(ReadOnlyMemory<byte> Start, byte[]? End = null)
 {
     public static KeyRange All => default;
 

@@ -3,7 +3,7 @@ namespace KvStore.Storage.Trees;
 /// <summary>A row of a <see cref="RowTree"/>, or a deletion of one.</summary>
 /// <param name="Key">The row's key within its tree. For a collection, this is the element's name.</param>
 /// <param name="ExpiresAtMs">The expiry in cluster time, or 0 if the row has no TTL. Trees only store it.</param>
-internal readonly record struct Row(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Value, long ExpiresAtMs = 0) : IKeyed
+public readonly record struct Row(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Value, long ExpiresAtMs = 0) : IKeyed
 {
     private const long DeletedMs = long.MinValue;
 

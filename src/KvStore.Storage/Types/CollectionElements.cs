@@ -3,7 +3,7 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Storage.Types;
 
 /// <summary>Reads a list, set or sorted set as a plain sequence, for commands like <c>SORT</c> that take any.</summary>
-internal static class CollectionElements
+public static class CollectionElements
 {
     /// <summary>
     /// Enumerates a list by index, a set in byte order, or a sorted set by score. A missing key has no elements.

@@ -6,7 +6,7 @@ namespace KvStore.Storage.Types;
 /// A consumer group of a <see cref="RedisStream"/>. The group, each consumer and each item of its
 /// <see cref="PendingEntryList"/> are element rows of the stream; see <see cref="StreamRow"/>.
 /// </summary>
-internal sealed class ConsumerGroup
+public sealed class ConsumerGroup
 {
     private static readonly KeyRange AllGroups = KeyRange.WithPrefix((byte[])[StreamRow.GroupTag]);
 

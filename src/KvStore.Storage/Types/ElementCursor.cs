@@ -8,7 +8,7 @@ namespace KvStore.Storage.Types;
 /// Enumerates the rows of a hash or a set: either the result of <see cref="InsertionOrder.Sort"/>, for which
 /// <c>foreach</c> needs no interface call per row, or any other sequence.
 /// </summary>
-internal struct ElementCursor : IEnumerable<Row>, IEnumerator<Row>
+public struct ElementCursor : IEnumerable<Row>, IEnumerator<Row>
 {
     private readonly RowLocation[]? _sorted;
     private readonly bool _skipsSequence;
@@ -16,7 +16,7 @@ internal struct ElementCursor : IEnumerable<Row>, IEnumerator<Row>
     private int _position = -1;
 
     /// <param name="skipsSequence">Whether to remove a sequence number from the start of each value.</param>
-    public ElementCursor(RowLocation[] sorted, bool skipsSequence)
+    internal ElementCursor(RowLocation[] sorted, bool skipsSequence)
     {
         _sorted = sorted;
         _skipsSequence = skipsSequence;

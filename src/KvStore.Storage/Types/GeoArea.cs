@@ -3,7 +3,7 @@ namespace KvStore.Storage.Types;
 /// <summary>The circle or box that a geo search covers.</summary>
 /// <param name="Width">The width of a box or the diameter of a circle, in meters.</param>
 /// <param name="Height">The height of a box or the diameter of a circle, in meters.</param>
-internal sealed record GeoArea(GeoPoint Center, double Width, double Height, bool IsCircle)
+public sealed record GeoArea(GeoPoint Center, double Width, double Height, bool IsCircle)
 {
     public bool Contains(GeoPoint point)
     {

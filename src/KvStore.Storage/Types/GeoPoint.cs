@@ -4,7 +4,7 @@ namespace KvStore.Storage.Types;
 /// A coordinate in degrees. As in Redis, a geo member is a sorted set member whose score is a 52-bit geohash: the bits
 /// of longitude and latitude interleaved, so that nearby points tend to have nearby scores.
 /// </summary>
-internal readonly record struct GeoPoint(double Longitude, double Latitude)
+public readonly record struct GeoPoint(double Longitude, double Latitude)
 {
     /// <summary>The precision of a score: the number of bits for each coordinate.</summary>
     public const int Steps = 26;

@@ -13,7 +13,7 @@ namespace KvStore.Storage.Types;
 /// and keep growing in either. Values created by release 1.0 keep their own hash; see <see cref="LegacyHyperLogLog"/>.
 /// </remarks>
 /// <param name="useLegacyFormat">Whether nodes of release 1.0 must be able to read a newly created value.</param>
-internal sealed class HyperLogLog(bool useLegacyFormat = false)
+public sealed class HyperLogLog(bool useLegacyFormat = false)
 {
     public const int IndexBits = HyperLogLogSummary.IndexBits;
     public const int RegisterCount = 1 << IndexBits;

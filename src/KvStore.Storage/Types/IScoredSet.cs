@@ -3,7 +3,7 @@ namespace KvStore.Storage.Types;
 /// <summary>
 /// A set or a sorted set, for commands such as <c>ZUNION</c> that accept both. Members of a set have the score 1.
 /// </summary>
-internal interface IScoredSet
+public interface IScoredSet
 {
     long Count { get; }
 

@@ -11,7 +11,7 @@ namespace KvStore.Storage.Types;
 /// Each idempotent ID has two element rows in the stream. The lookup row maps (producer, idempotent ID) to (time, entry
 /// ID). The eviction row maps (producer, sequence number) to (time, idempotent ID), so the oldest are evicted first.
 /// </remarks>
-internal sealed class IdempotentProducers
+public sealed class IdempotentProducers
 {
     private const int MinFormat = 1;
     private const int MaxEvictionsPerAdd = 10; // More than the one row that an add creates, so eviction catches up.

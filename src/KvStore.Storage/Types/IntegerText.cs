@@ -3,7 +3,7 @@ using System.Buffers.Text;
 namespace KvStore.Storage.Types;
 
 /// <summary>The text that Redis treats as a 64-bit integer.</summary>
-internal static class IntegerText
+public static class IntegerText
 {
     /// <summary>Parses an integer as strictly as Redis: no plus sign, whitespace, leading zeros or "-0".</summary>
     public static bool TryParse(ReadOnlySpan<byte> text, out long number)

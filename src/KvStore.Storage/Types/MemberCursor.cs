@@ -5,7 +5,7 @@ namespace KvStore.Storage.Types;
 
 /// <summary>A lazy scan of a <see cref="RedisSortedSet"/>. <c>foreach</c> allocates nothing.</summary>
 /// <remarks>The default value is an empty scan.</remarks>
-internal struct MemberCursor(RowCursor rows) : IEnumerable<ScoredMember>, IEnumerator<ScoredMember>
+public struct MemberCursor(RowCursor rows) : IEnumerable<ScoredMember>, IEnumerator<ScoredMember>
 {
     private RowCursor _rows = rows;
 

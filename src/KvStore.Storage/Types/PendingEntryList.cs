@@ -18,7 +18,7 @@ namespace KvStore.Storage.Types;
 /// complete, reads scan the list instead.
 /// </para>
 /// </remarks>
-internal sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
+public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
 {
     private const int MinFormatForIndexes = 2;
     private const int BackfillBatchBytes = 1 << 20;

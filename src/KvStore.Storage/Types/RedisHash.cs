@@ -11,7 +11,7 @@ namespace KvStore.Storage.Types;
 /// An expired field stays stored until <see cref="ActiveExpiration"/> deletes it, and counts as missing meanwhile.
 /// In a hash created from format 3 on, each stored value starts with the field's <see cref="InsertionOrder"/>.
 /// </remarks>
-internal sealed class RedisHash(Transaction txn, StoredCollection collection)
+public sealed class RedisHash(Transaction txn, StoredCollection collection)
 {
     private const int MinFormatForFieldExpiry = 1;
 

@@ -11,7 +11,7 @@ namespace KvStore.Storage.Types;
 /// While the positions are evenly spaced, an index maps directly to a row, so no other part of the list has to be in
 /// memory. An insertion or removal in the middle makes the list sparse, and an index is then a rank among the rows.
 /// </remarks>
-internal sealed class RedisList(StoredCollection collection)
+public sealed class RedisList(StoredCollection collection)
 {
     // At a million pushes per second on one side, the positions last for four years.
     private const long Spacing = 1 << 16;

@@ -12,7 +12,7 @@ namespace KvStore.Storage.Types;
 /// A member's row can also hold its <see cref="InsertionOrder"/>, after the slot. As in Redis, a set is in numeric
 /// order while it has received only integers, so sequence numbers start with the first other member.
 /// </remarks>
-internal sealed class RedisSet(Transaction txn, StoredCollection collection) : IScoredSet
+public sealed class RedisSet(Transaction txn, StoredCollection collection) : IScoredSet
 {
     private const byte MemberTag = 0;
     private const byte SlotTag = 1;

@@ -18,7 +18,7 @@ namespace KvStore.Storage.Types;
 /// take one byte each until the lowest or the highest member is removed.
 /// </para>
 /// </remarks>
-internal sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
+public sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
 {
     private const byte MemberTag = 0;
     private const byte ScoreTag = 1;

@@ -8,7 +8,7 @@ namespace KvStore.Storage.Types;
 /// <see cref="ConsumerGroup"/> and <see cref="IdempotentProducers"/> share the collection under other tags; see
 /// <see cref="StreamRow"/>.
 /// </summary>
-internal sealed class RedisStream(Transaction txn, StoredCollection collection)
+public sealed class RedisStream(Transaction txn, StoredCollection collection)
 {
     public Transaction Transaction => txn;
 

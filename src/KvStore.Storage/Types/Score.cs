@@ -4,7 +4,7 @@ using System.Text.Unicode;
 namespace KvStore.Storage.Types;
 
 /// <summary>Converts sorted set scores to and from their stored form and Redis's text form.</summary>
-internal static class Score
+public static class Score
 {
     /// <summary>The size of a stored score.</summary>
     public const int Bytes = sizeof(ulong);

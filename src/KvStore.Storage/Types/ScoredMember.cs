@@ -1,7 +1,7 @@
 namespace KvStore.Storage.Types;
 
 /// <summary>A member of a sorted set with its score. Ordered by score, then by the member's bytes.</summary>
-internal readonly record struct ScoredMember(ReadOnlyMemory<byte> Member, double Score) : IComparable<ScoredMember>
+public readonly record struct ScoredMember(ReadOnlyMemory<byte> Member, double Score) : IComparable<ScoredMember>
 {
     public int CompareTo(ScoredMember other)
     {

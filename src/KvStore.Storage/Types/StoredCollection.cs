@@ -13,7 +13,7 @@ namespace KvStore.Storage.Types;
 /// command: the first change registers the collection, and <see cref="Transaction.SaveCollections"/> saves it.
 /// </remarks>
 /// <param name="version">The log index of the entry that wrote the metadata, or 0 for a new collection.</param>
-internal sealed class StoredCollection(
+public sealed class StoredCollection(
     Transaction txn,
     ReadOnlyMemory<byte> key,
     DataType type,

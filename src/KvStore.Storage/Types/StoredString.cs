@@ -7,7 +7,7 @@ namespace KvStore.Storage.Types;
 /// may be stored in the key's own row (inline), or as a <see cref="ChunkedString"/>.
 /// </summary>
 /// <remarks>Changes are collected page by page, and reach the transaction only through <see cref="Save"/>.</remarks>
-internal sealed class StoredString
+public sealed class StoredString
 {
     /// <summary>The length above which a partial change turns an inline string into a chunked one.</summary>
     public const int MaxRewrittenBytes = 1 << 10;

@@ -1,7 +1,7 @@
 namespace KvStore.Storage.Types;
 
 /// <summary>How deleting a stream entry treats references to it in consumer groups.</summary>
-internal enum StreamDeletePolicy
+public enum StreamDeletePolicy
 {
     /// <summary><c>KEEPREF</c>: deletes the entry and leaves it in the pending entries lists.</summary>
     KeepReferences,

@@ -6,7 +6,7 @@ namespace KvStore.Storage.Types;
 /// Reads and writes an encoded <see cref="StreamEntry"/> in place, without the message's objects and copies. Each item,
 /// a field name or a value, is a protobuf tag, its length as a varint, and its bytes.
 /// </summary>
-internal static class StreamEntryCodec
+public static class StreamEntryCodec
 {
     private const byte ItemTag =
         (StreamEntry.FieldsAndValuesFieldNumber << 3) | (byte)WireFormat.WireType.LengthDelimited;

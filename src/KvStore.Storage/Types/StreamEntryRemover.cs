@@ -1,7 +1,7 @@
 namespace KvStore.Storage.Types;
 
 /// <summary>Deletes stream entries according to a <see cref="StreamDeletePolicy"/>.</summary>
-internal sealed class StreamEntryRemover(RedisStream stream, StreamDeletePolicy policy)
+public sealed class StreamEntryRemover(RedisStream stream, StreamDeletePolicy policy)
 {
     private const long NotFound = -1;
     private const long Deleted = 1;

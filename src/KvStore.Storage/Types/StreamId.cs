@@ -2,7 +2,7 @@ namespace KvStore.Storage.Types;
 
 /// <summary>A stream entry ID: a Unix time in milliseconds and a sequence number within that millisecond.</summary>
 /// <param name="Value">The time in the high 64 bits and the sequence number in the low 64 bits.</param>
-internal readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
+public readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
 {
     /// <summary>The size of the big-endian binary form.</summary>
     public const int Bytes = 16;

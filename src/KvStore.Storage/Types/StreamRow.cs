@@ -6,7 +6,7 @@ namespace KvStore.Storage.Types;
 /// The key layout of a stream's element rows, which is part of the disk format. A key starts with a tag. A name that is
 /// followed by more is preceded by its length (16 bits), which keeps apart two names of which one is a prefix.
 /// </summary>
-internal static class StreamRow
+public static class StreamRow
 {
     /// <summary>(ID) → <see cref="StreamEntry"/>.</summary>
     public const byte EntryTag = 0;

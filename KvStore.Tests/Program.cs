@@ -3,7 +3,7 @@ using KvStore.Tests.Simulation;
 
 if (args is ["simulate", .. var rest])
 {
-    return SimulateCommand.Run(rest);
+    return await SimulateCommand.RunAsync(rest);
 }
 
 if (args is ["model", .. var bounds])

@@ -9,6 +9,15 @@ internal static class Repository
     /// <summary>Returns the absolute path of a file or directory in the checkout.</summary>
     public static string GetPath(params string[] segments) => Path.Combine([Root, .. segments]);
 
+    /// <summary>Returns the absolute paths of a project's C# files, without the generated ones.</summary>
+    /// <param name="project">The project's directory, relative to <see cref="Root"/>.</param>
+    public static IEnumerable<string> GetSourceFiles(string project)
+    {
+        var folder = Path.GetFullPath(GetPath(project));
+        return Directory.EnumerateFiles(folder, "*.cs", SearchOption.AllDirectories).Where(
+            path => Path.GetRelativePath(folder, path).Split(Path.DirectorySeparatorChar)[0] is not ("bin" or "obj"));
+    }
+
     private static string FindRoot()
     {
         for (var folder = new DirectoryInfo(AppContext.BaseDirectory); folder is not null; folder = folder.Parent)

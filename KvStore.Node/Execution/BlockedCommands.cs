@@ -83,7 +83,7 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
             return;
         }
 
-        var keys = entry.AffectsUnlistedKeys && !BugInjection.IsActive(InjectedBug.SwapWakesNoClient)
+        var keys = entry.AffectsUnlistedKeys
             ? _byKey.Keys
             : entry.GetKeyMutations().Select(write => catalog.Resolve(write.Key.Memory))
                 .OfType<DatabaseKey>();

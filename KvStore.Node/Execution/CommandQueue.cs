@@ -105,11 +105,6 @@ internal sealed class CommandQueue(
     public void Complete(PendingCommand command, WriteResult result)
     {
         command.Result = result;
-        if (BugInjection.IsActive(InjectedBug.ResponsesMixedUp) && _completed.Count > 0)
-        {
-            command.Result = _completed[0].Result;
-        }
-
         _completed.Add(command);
     }
 

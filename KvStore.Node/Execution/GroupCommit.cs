@@ -53,11 +53,6 @@ internal sealed class GroupCommit
         }
 
         var (targetWrites, limit) = _isDelaying ? _target : PlanBatch(inFlight, now);
-        if (BugInjection.IsActive(InjectedBug.GroupCommitWaitsForAllClients))
-        {
-            limit = TimeSpan.FromDays(1);
-        }
-
         var remaining = _plannedAt!.Value + limit - now;
         _isDelaying = queued < targetWrites && remaining > TimeSpan.Zero;
         Volatile.Write(ref _wakeThreshold, _isDelaying ? targetWrites : 0);

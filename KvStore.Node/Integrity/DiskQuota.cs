@@ -64,13 +64,7 @@ internal sealed class DiskQuota(ReplicaOptions options, NodeStore store, RaftNod
     }
 
     /// <summary>On the leader, returns the size of the further entries that it and a quorum have space for.</summary>
-    public long GetHeadroomBytes()
-    {
-        var ownBytes = raft.HeadroomBytes ?? long.MaxValue;
-        return BugInjection.IsActive(InjectedBug.QuotaIgnoresFollowers)
-            ? ownBytes
-            : Math.Min(ownBytes, raft.GetQuorumHeadroomBytes());
-    }
+    public long GetHeadroomBytes() => Math.Min(raft.HeadroomBytes ?? long.MaxValue, raft.GetQuorumHeadroomBytes());
 
     /// <summary>Counts a write that does not fit into <see cref="GetHeadroomBytes"/>, and returns its result.</summary>
     public WriteResult.Rejected Refuse()

@@ -23,7 +23,7 @@ internal readonly record struct HashTally(StateHash? MostFrequent, bool HasMajor
         var sameIndex = hashes.GroupBy(hash => hash.Index).MaxBy(group => group.Count())!.ToList();
         var largest = sameIndex.GroupBy(hash => hash.Hash).MaxBy(group => group.Count())!.ToList();
         var majority = (voterCount / 2) + 1;
-        if (largest.Count >= majority || BugInjection.IsActive(InjectedBug.HashPluralityWins))
+        if (largest.Count >= majority)
         {
             return new HashTally(largest[0], HasMajority: true, IsDisputed: false, IsFinal: true);
         }

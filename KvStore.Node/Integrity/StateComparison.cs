@@ -199,7 +199,7 @@ internal sealed partial class StateComparison
             return;
         }
 
-        if (own.Index == majority.Index || BugInjection.IsActive(InjectedBug.HashesComparedAcrossIndexes))
+        if (own.Index == majority.Index)
         {
             _hash = null;
             LogDiverged(_log, own.Index, own.Hash, majority.Hash);

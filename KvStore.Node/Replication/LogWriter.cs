@@ -52,18 +52,8 @@ internal sealed class LogWriter(
             store.SetStoreId(storeId);
         }
 
-        var skipFsync = BugInjection.IsActive(InjectedBug.LeaderCountsBeforeFsync) && raft.Role == Role.Leader;
         var startedAt = clock.Elapsed;
-        var isSynced = false;
-        try
-        {
-            isSynced = store.Commit(ready.HardState, sync: !skipFsync);
-        }
-        catch (DiskFullException) when (BugInjection.IsActive(InjectedBug.IgnoresFullDisk))
-        {
-            // The step continues as if it were durable.
-        }
-
+        var isSynced = store.Commit(ready.HardState);
         var duration = clock.Elapsed - startedAt;
         _spans.OnPersisted();
         if (isSynced)

@@ -33,11 +33,7 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
         _byIndex[index] = write;
         _byDeadline.Enqueue(write);
         statistics.OnLogged(write);
-        if (BugInjection.IsActive(InjectedBug.RespondsBeforeFsync))
-        {
-            Complete(write, unknownReason: null);
-        }
-        else if (write.IsDuplicate)
+        if (write.IsDuplicate)
         {
             CompleteAcknowledged(index, index);
         }
@@ -100,8 +96,7 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
     private bool HasSucceeded(LoggedWrite write)
     {
         var (term, index) = write.Position;
-        var isCommitted = (index <= raft.CommitIndex || BugInjection.IsActive(InjectedBug.RespondsBeforeCommit))
-            && raft.Terms.TermAt(index) == term;
+        var isCommitted = index <= raft.CommitIndex && raft.Terms.TermAt(index) == term;
         return index <= raft.PersistedIndex
             && (isCommitted || CanSucceedUncommitted(write))
             && raft.CountAcknowledgements(index) >= write.WriteQuorum;

@@ -46,9 +46,7 @@ internal sealed partial class Proposer(
     private bool CanAcceptWrites => raft.Role == Role.Leader && !raft.HasLostQuorum && _stopResult is null;
 
     /// <summary>Whether clients are blocked although this node can no longer accept the write they wait for.</summary>
-    public bool HasStrandedClients => commands.Blocked.Count > 0
-        && !CanAcceptWrites
-        && !BugInjection.IsActive(InjectedBug.DeposedLeaderKeepsClientsBlocked);
+    public bool HasStrandedClients => commands.Blocked.Count > 0 && !CanAcceptWrites;
 
     // Blocked clients keep waiting while the log is full, instead of being rejected because of other clients' writes.
     private bool CanRetryBlocked => commands.Blocked.HasReadyKeys && !IsLogFull;
@@ -169,15 +167,9 @@ internal sealed partial class Proposer(
                 case Verdict.Block:
                     commands.Blocked.Add(command); // No write runs between validation and blocking: no lost wake-up.
                     break;
-                case Verdict.Offload when !BugInjection.IsActive(InjectedBug.LongRunningCommandNotReexecuted):
+                case Verdict.Offload:
                     scheduler.Offload(command, isExclusive: command.ConflictCount >= ConflictsBeforeExclusive);
                     continue;
-                case Verdict.Respond { Result: WriteResult.Rejected { IsOutOfSpace: true } } refusal
-                    when BugInjection.IsActive(InjectedBug.RefusedWriteIsLogged) && _run is null:
-                    batch.Entries.Add(CreateEntry(command, raft.LastIndex + 1 + batch.Entries.Count));
-                    store.Add(batch.Entries[^1]);
-                    Respond(command, refusal);
-                    break;
                 case Verdict.Respond response:
                     Respond(command, response);
                     break;
@@ -316,8 +308,7 @@ internal sealed partial class Proposer(
 
     private bool HasConflict(PendingCommand command) => command.Outcome switch
     {
-        ExecutionOutcome.Completed => !command.Transaction!.Validate(clock.NowMs, GetClockToleranceMs(command))
-            && !BugInjection.IsActive(InjectedBug.SkipsValidation),
+        ExecutionOutcome.Completed => !command.Transaction!.Validate(clock.NowMs, GetClockToleranceMs(command)),
         ExecutionOutcome.NeedsOffload => true, // A concurrent write interrupted it on its dedicated thread.
         _ => false,
     };

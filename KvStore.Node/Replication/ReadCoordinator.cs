@@ -73,11 +73,6 @@ internal sealed class ReadCoordinator(
         var isLeader = raft.Role == Role.Leader;
         if (reads is { IsDeposed: false } && reads.Term != raft.Term)
         {
-            if (BugInjection.IsActive(InjectedBug.DeposedLeaderKeepsLease) && reads.HasLease(clock.Elapsed))
-            {
-                return;
-            }
-
             status.Refresh(); // No client may be told that this node leads, and then get a local read.
             reads.Depose();
         }

@@ -43,8 +43,7 @@ internal readonly struct ReadTicket
             return true;
         }
 
-        var isCommitted = position.Index <= _reads.CommitIndex
-            || BugInjection.IsActive(InjectedBug.LeaseReadSkipsCommit);
+        var isCommitted = position.Index <= _reads.CommitIndex;
 
         // A deposed leader serves local reads like any follower. A client that reconnects may not know of the change,
         // however, so it withholds the writes that it failed to commit.

@@ -46,7 +46,7 @@ internal sealed partial class Replica
         StoreState.Placeholder when _failure is DiskFullException =>
             $"{_options.NodeId} cannot open its data, because its disk is full. Try another node.",
         StoreState.Placeholder => $"{_options.NodeId} cannot open its data, which is damaged. Try another node.",
-        StoreState.Rebuilding when !BugInjection.IsActive(InjectedBug.RebuildingStoreServesReads) =>
+        StoreState.Rebuilding =>
             $"{_options.NodeId} is rebuilding its data from the other nodes. Try again later, or on another node.",
         _ => Membership.Problem,
     };

@@ -21,9 +21,7 @@ internal sealed class StoreViews(
     public Func<IReadOnlyList<Entry>?> CreateChangeReader(long from)
     {
         throwIfHalted();
-        var lastIndex = BugInjection.IsActive(InjectedBug.WatchReadsUncommitted)
-            ? raft.VisibleIndex
-            : raft.ApplicableIndex;
+        var lastIndex = raft.ApplicableIndex;
         if (from > lastIndex)
         {
             return static () => [];
@@ -62,9 +60,7 @@ internal sealed class StoreViews(
     public LogReader? OpenCommittedLog(long firstIndex, long lastIndex = long.MaxValue)
     {
         throwIfHalted();
-        var committedIndex = BugInjection.IsActive(InjectedBug.ArchivesUncommittedEntries)
-            ? raft.PersistedIndex
-            : Math.Min(raft.CommitIndex, raft.PersistedIndex);
+        var committedIndex = Math.Min(raft.CommitIndex, raft.PersistedIndex);
         return firstIndex < raft.FirstIndex ? null : store.OpenLog(firstIndex, Math.Min(lastIndex, committedIndex));
     }
 

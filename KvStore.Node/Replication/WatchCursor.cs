@@ -62,7 +62,6 @@ internal sealed class WatchCursor
         var start = raft.Terms.PositionAt(NextIndex - 1);
         if (start.Index > raft.ApplicableIndex)
         {
-            ResumeId ??= BugInjection.IsActive(InjectedBug.WatchIdPrecedesCommit) ? start : null;
             return false;
         }
 
@@ -97,7 +96,7 @@ internal sealed class WatchCursor
             $"Watch Consistency: a watcher was given entry {entry.Position}, but waits for index {NextIndex}.");
 
         // The log does not name the deleted keys, and clients ignore event types that they do not know.
-        if (entry.ReplacedDatabases.Contains(_database) && !BugInjection.IsActive(InjectedBug.WatchIgnoresFlush))
+        if (entry.ReplacedDatabases.Contains(_database))
         {
             throw ChangesLostException.DatabaseReplaced(_database, NextIndex);
         }

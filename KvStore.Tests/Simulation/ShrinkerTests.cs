@@ -1,4 +1,3 @@
-#if FAULT_POINTS
 using Xunit.Abstractions;
 
 namespace KvStore.Tests.Simulation;
@@ -11,8 +10,11 @@ public sealed class ShrinkerTests(ITestOutputHelper output)
     [Theory]
     [InlineData(InjectedBug.StaleStoreKeepsId, "--nodes 3 --with StaleDisk", Fault.StaleDisk)]
     [InlineData(InjectedBug.SilentPeerStaysActive, "--nodes 3 --with Permanent", Fault.Permanent)]
-    internal void A_failing_seed_shrinks_to_a_few_faults_that_its_replay_command_reproduces(
-        InjectedBug bug, string filter, Fault essential)
+    internal Task A_failing_seed_shrinks_to_a_few_faults_that_its_replay_command_reproduces(
+        InjectedBug bug, string filter, Fault essential) =>
+        MutantBuild.InvokeAsync<object?>(ShrinkAndReplay, bug, filter, essential, output);
+
+    private static void ShrinkAndReplay(InjectedBug bug, string filter, Fault essential, ITestOutputHelper output)
     {
         var (plan, result) = FindFailure(bug, filter);
 
@@ -34,4 +36,3 @@ public sealed class ShrinkerTests(ITestOutputHelper output)
             .Select(plan => (Plan: plan, Result: Simulation.Run(plan, bug)))
             .First(run => run.Result.Failure is not null);
 }
-#endif

@@ -22,7 +22,7 @@ internal sealed class SimulateCommand(SimulateOptions options)
 
     /// <summary>Runs the command.</summary>
     /// <returns>The exit code: 0 if all seeds passed, and 1 if a seed failed or an argument is invalid.</returns>
-    public static int Run(string[] args)
+    public static async Task<int> RunAsync(string[] args)
     {
         if (args is ["--help"])
         {
@@ -42,8 +42,13 @@ internal sealed class SimulateCommand(SimulateOptions options)
             return 1;
         }
 
-        return new SimulateCommand(options).RunSeeds() ? 0 : 1;
+        var hasPassed = options.Bug == InjectedBug.None
+            ? Simulate(args)
+            : await MutantBuild.InvokeAsync<bool>(Simulate, [args]);
+        return hasPassed ? 0 : 1;
     }
+
+    private static bool Simulate(string[] args) => new SimulateCommand(SimulateOptions.Parse(args)).RunSeeds();
 
     // Returns whether all seeds passed.
     private bool RunSeeds()

@@ -14,7 +14,7 @@ internal static class Simulation
     private static readonly TimeSpan ConvergencePollInterval = TimeSpan.FromMilliseconds(500);
 
     /// <summary>Runs a plan. The same plan always produces the same run.</summary>
-    /// <param name="bug">A bug to inject into the product.</param>
+    /// <param name="bug">A bug to activate, which needs the <see cref="MutantBuild"/>.</param>
     /// <param name="isTracing">Whether to record <see cref="SimulationResult.Trace"/>.</param>
     public static SimulationResult Run(SimulationPlan plan, InjectedBug bug = InjectedBug.None, bool isTracing = false)
     {
@@ -47,7 +47,7 @@ internal static class Simulation
     /// <returns>A description of the violated guarantee or unhandled exception; null on success.</returns>
     public static string? CaptureFailure(InjectedBug bug, Action action)
     {
-        Inject(bug);
+        MutantBuild.Activate(bug);
         try
         {
             action();
@@ -63,7 +63,7 @@ internal static class Simulation
         }
         finally
         {
-            Inject(InjectedBug.None);
+            MutantBuild.Activate(InjectedBug.None);
         }
     }
 
@@ -95,15 +95,6 @@ internal static class Simulation
                 .ForEach(machine => machine.Upgrade(machine.Format));
             world.Time.RunUntil(world.Time.Now + ConvergencePollInterval);
         }
-    }
-
-    private static void Inject(InjectedBug bug)
-    {
-#if FAULT_POINTS
-        BugInjection.Inject(bug);
-#else
-        Assert.Equal(InjectedBug.None, bug);
-#endif
     }
 
     private static void RandomizeParameters(World world, SimulationPlan plan)

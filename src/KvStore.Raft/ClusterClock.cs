@@ -31,7 +31,7 @@ internal sealed class ClusterClock(long minTimeMs)
     /// <summary>Uses the local wall clock as the estimate until the clock is synchronized.</summary>
     public void ObserveWallClock(long wallClockMs, TimeSpan now)
     {
-        if (!IsSynchronized || BugInjection.IsActive(InjectedBug.WallClockIsClusterTime))
+        if (!IsSynchronized)
         {
             SetTime(Math.Max(wallClockMs, minTimeMs), now);
         }

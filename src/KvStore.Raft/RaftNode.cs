@@ -49,12 +49,6 @@ public sealed class RaftNode : RaftState
         _election = new Election(this, _membership, _snapshots);
         _logFetch = new LogFetch(this, _election, _snapshots);
         Roster.Update();
-        if (BugInjection.IsActive(InjectedBug.LeaderResumesTerm)
-            && VotedFor == options.NodeId
-            && Terms.LastTerm == Term)
-        {
-            BecomeLeader();
-        }
     }
 
     /// <summary>The monotonic time by which the driver must run the next step.</summary>
@@ -99,7 +93,7 @@ public sealed class RaftNode : RaftState
     {
         var elapsed = now - Now;
         WasProcessPaused = _hasTicked && elapsed > 2 * MaxTickInterval;
-        if (!_hasTicked && !BugInjection.IsActive(InjectedBug.RestartForgetsLease))
+        if (!_hasTicked)
         {
             // Grants are not persisted, and the previous process may have made one just before it exited.
             GrantedLease = new GrantedLease(HolderId: null, now + LeaderLease.GrantDuration);
@@ -344,8 +338,7 @@ public sealed class RaftNode : RaftState
     {
         switch (message)
         {
-            case EntriesMessage { Count: > 0 } or InstallSnapshot when StoreState == StoreState.Placeholder
-                && !BugInjection.IsActive(InjectedBug.PlaceholderAcceptsEntries):
+            case EntriesMessage { Count: > 0 } or InstallSnapshot when StoreState == StoreState.Placeholder:
                 break;
             case RebuildGrant grant:
                 MayRebuild |= IsDamaged && Options.CanRebuild && grant.DamagedStoreId == StoreId;

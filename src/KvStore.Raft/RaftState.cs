@@ -98,9 +98,7 @@ public abstract class RaftState(
     /// Whether the latest committed configuration lists this node's store, so that the node may vote (Rule 11). Each
     /// candidate decides by its own configuration whether the vote counts.
     /// </summary>
-    public bool IsVoter => Log.ConfigAt(CommitIndex)?.GetStoreId(Options.NodeId) == StoreId
-        || BugInjection.IsActive(InjectedBug.WipedStoreVotes)
-        || (BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts) && Follower?.IsCaughtUp == true);
+    public bool IsVoter => Log.ConfigAt(CommitIndex)?.GetStoreId(Options.NodeId) == StoreId;
 
     /// <summary>The members of the latest configuration, committed or not, or else the initial ones.</summary>
     public IReadOnlyList<Member> Members => Roster.Members;
@@ -281,8 +279,7 @@ public abstract class RaftState(
         : new ClockReading(WallClockMs, IsClusterTime: false);
 
     /// <summary>Whether a peer is connected and has sent a message within the response timeout.</summary>
-    public bool IsActive(Peer peer) => peer.IsConnected
-        && (Now - peer.LastContactAt < ResponseTimeout || BugInjection.IsActive(InjectedBug.SilentPeerStaysActive));
+    public bool IsActive(Peer peer) => peer.IsConnected && Now - peer.LastContactAt < ResponseTimeout;
 
     /// <summary>Returns a member or a connected node; null for any other ID.</summary>
     public Peer? FindPeer(string id) => Roster.Find(id);

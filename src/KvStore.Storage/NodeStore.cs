@@ -232,10 +232,9 @@ public sealed partial class NodeStore : IDisposable
 
     /// <summary>Makes all appends, truncations and snapshots since the last call durable, with one fsync.</summary>
     /// <param name="hardState">The new hard state, or null if it is unchanged.</param>
-    /// <param name="sync">False only to inject a bug in the simulation.</param>
     /// <returns>False if there was nothing to write.</returns>
     /// <exception cref="StorageException">The state of the disk is unknown. No write may follow.</exception>
-    public bool Commit(HardState? hardState, bool sync = true)
+    public bool Commit(HardState? hardState)
     {
         if (hardState is not null)
         {
@@ -247,7 +246,7 @@ public sealed partial class NodeStore : IDisposable
             return false;
         }
 
-        _engine.Commit(_pendingBatch, sync);
+        _engine.Commit(_pendingBatch, sync: true);
         DurableAppliedIndex = AppliedIndex;
         _pendingBatch.Dispose();
         _pendingBatch = null;

@@ -86,7 +86,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     public void OnLeaderContact(bool hasMajority)
     {
         state.IsCandidate = false;
-        if (hasMajority || BugInjection.IsActive(InjectedBug.MinorityLeaderBlocksElection))
+        if (hasMajority)
         {
             state.LastLeaderContactAt = state.Now;
             _isPreCandidate = false;
@@ -384,7 +384,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         // Rule 5: a node that would win if its log were up-to-date fetches the missing entries first.
         var newerLogs = voters.FindAll(preVote => preVote.Response.HasNewerLog);
         var wouldWin = state.Quorum.CanElect(granted.Concat(newerLogs.Select(preVote => preVote.Peer)));
-        if (wouldWin && !IsFetchingSnapshot && !BugInjection.IsActive(InjectedBug.NoLogFetch))
+        if (wouldWin && !IsFetchingSnapshot)
         {
             var (source, _) = newerLogs.MaxBy(
                 preVote => (preVote.Response.LastPosition.Term, preVote.Response.LastPosition.Index));
@@ -400,15 +400,11 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         select (preVote.Key, preVote.Value.Response);
 
     // Whether a log that ends at the given position is at least as up-to-date as the local log (Rule 3).
-    private bool IsUpToDate(LogPosition lastPosition) => BugInjection.IsActive(InjectedBug.LongestLogWins)
-        ? lastPosition.Index >= state.LastIndex
-        : !lastPosition.IsOlderThan(state.Log.LastPosition);
+    private bool IsUpToDate(LogPosition lastPosition) => !lastPosition.IsOlderThan(state.Log.LastPosition);
 
     // Rule 11: a vote counts if the candidate's latest configuration, committed or not, lists the sender's store.
     private bool IsFromVoter(Peer peer, Message response) => peer.Role != MemberRole.Learner
-        && (state.Log.ConfigAt(state.LastIndex)?.GetStoreId(peer.Id) == response.StoreId
-            || BugInjection.IsActive(InjectedBug.WipedStoreVotes)
-            || BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts));
+        && state.Log.ConfigAt(state.LastIndex)?.GetStoreId(peer.Id) == response.StoreId;
 
     private void SendPreVote(Peer peer)
     {

@@ -30,8 +30,7 @@ internal sealed class LeaderLease(RaftState state, LeaderState leader, List<Gran
     private const int MinFormat = 3;
 
     /// <summary>Whether an earlier leader may still be serving reads, so that nothing may be committed.</summary>
-    public bool IsPreviousLeaseActive =>
-        previousLeases.Count > 0 && !BugInjection.IsActive(InjectedBug.NewLeaderIgnoresLease);
+    public bool IsPreviousLeaseActive => previousLeases.Count > 0;
 
     /// <summary>When the next previous lease expires; <see cref="TimeSpan.MaxValue"/> if there is none.</summary>
     public TimeSpan NextTimer =>
@@ -60,8 +59,7 @@ internal sealed class LeaderLease(RaftState state, LeaderState leader, List<Gran
                 return leader.HasCommittedInTerm ? TimeSpan.MaxValue : TimeSpan.MinValue;
             }
 
-            var duration = BugInjection.IsActive(InjectedBug.LeaseIgnoresClockDrift) ? GrantDuration : Duration;
-            return requestMs > 0 ? TimeSpan.FromMilliseconds(requestMs) + duration : TimeSpan.MinValue;
+            return requestMs > 0 ? TimeSpan.FromMilliseconds(requestMs) + Duration : TimeSpan.MinValue;
         }
     }
 

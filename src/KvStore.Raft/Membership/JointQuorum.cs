@@ -63,9 +63,7 @@ internal sealed class JointQuorum
     public long GetCommitQuorumValue(Progress[] followers, Func<Progress, long> getValue)
     {
         var oldValue = GetValue(followers, getValue, isNewHalf: false);
-        return IsJoint && !BugInjection.IsActive(InjectedBug.CommitsInOldConfigOnly)
-            ? Math.Min(oldValue, GetValue(followers, getValue, isNewHalf: true))
-            : oldValue;
+        return IsJoint ? Math.Min(oldValue, GetValue(followers, getValue, isNewHalf: true)) : oldValue;
     }
 
     private long GetValue(Progress[] followers, Func<Progress, long> getValue, bool isNewHalf)
@@ -94,8 +92,7 @@ internal sealed class JointQuorum
         private int _inOld;
         private int _inNew;
 
-        public readonly bool CanElect => _inNew >= quorum.New.Election
-            && (_inOld >= quorum.Old.Election || BugInjection.IsActive(InjectedBug.ElectsInNewConfigOnly));
+        public readonly bool CanElect => _inNew >= quorum.New.Election && _inOld >= quorum.Old.Election;
 
         public readonly bool CanCommit => _inOld > quorum.Old.Commit && _inNew > quorum.New.Commit;
 

@@ -227,12 +227,6 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
 
     private void EnterJointConfig(Member member)
     {
-        if (BugInjection.IsActive(InjectedBug.SkipsJointConfiguration) && member.NodeId != state.Options.NodeId)
-        {
-            Complete(member);
-            return;
-        }
-
         var index = state.AppendConfig(Config.With(member).WithFittedSettings());
         state.Emit(new RaftEvent.JointConfigurationEntered(member.NodeId, member.Role, index));
     }

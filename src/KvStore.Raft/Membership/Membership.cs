@@ -41,7 +41,7 @@ internal sealed class Membership(RaftState state)
     /// </summary>
     public void OnStaleStore()
     {
-        state.NewStoreId = BugInjection.IsActive(InjectedBug.StaleStoreKeepsId) ? null : CreateId();
+        state.NewStoreId = CreateId();
         state.Follower!.RequestProbe();
         state.Emit(new RaftEvent.StaleStoreDetected());
     }
@@ -90,8 +90,7 @@ internal sealed class Membership(RaftState state)
             return true; // A node without a cluster uses pre-votes to find out whether its peers have one.
         }
 
-        var canTriggerJoin = message is Probe or RequestVote { BootstrapConfig: not null }
-            || BugInjection.IsActive(InjectedBug.WipedStoreVotes);
+        var canTriggerJoin = message is Probe or RequestVote { BootstrapConfig: not null };
         if (message.ClusterId.Length == 0 || !canTriggerJoin)
         {
             return false;
@@ -113,9 +112,7 @@ internal sealed class Membership(RaftState state)
     /// entries that this node lacks, but then its log would be more up-to-date than the committed one.
     /// </summary>
     public bool IsFormerMember(Peer peer, LogPosition lastPosition) =>
-        state.Roster.IsUnlisted(peer)
-        && lastPosition.IsOlderThan(state.CommitPosition)
-        && !BugInjection.IsActive(InjectedBug.RemovedNodeGetsVotes);
+        state.Roster.IsUnlisted(peer) && lastPosition.IsOlderThan(state.CommitPosition);
 
     /// <summary>Tells the connected nodes that are not members so, at intervals.</summary>
     public void NotifyNonMembers()
@@ -129,8 +126,7 @@ internal sealed class Membership(RaftState state)
         {
             if (peer is { IsConnected: true, Format: >= ClusterConfig.MinFormatForMemberChanges }
                 && state.Now >= peer.NextNoticeAt
-                && state.Roster.IsUnlisted(peer)
-                && !BugInjection.IsActive(InjectedBug.RemovedNodeIsNotTold))
+                && state.Roster.IsUnlisted(peer))
             {
                 peer.NextNoticeAt = state.Now + NoticeInterval;
                 state.Send(peer, new NotMember(state.CommitPosition));
@@ -185,16 +181,11 @@ internal sealed class Membership(RaftState state)
     /// <summary>Marks the followers whose stores the latest committed configuration lists.</summary>
     public void UpdateVoters(Progress[] followers)
     {
-        var index = BugInjection.IsActive(InjectedBug.PromotionCountsBeforeCommit)
-            ? state.LastIndex
-            : state.CommitIndex;
-        var config = state.Log.ConfigAt(index);
+        var config = state.Log.ConfigAt(state.CommitIndex);
         foreach (var follower in followers)
         {
             var isListed = follower.StoreId.Length > 0 && config?.GetStoreId(follower.Peer.Id) == follower.StoreId;
-            follower.IsStoreListed = (isListed && !follower.IsStaleStore)
-                || BugInjection.IsActive(InjectedBug.WipedStoreVotes)
-                || BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts);
+            follower.IsStoreListed = isListed && !follower.IsStaleStore;
         }
     }
 

@@ -12,10 +12,6 @@ public readonly record struct Quorums(int Election, int Commit)
     public static Quorums ForClusterSize(int nodeCount)
     {
         var majority = (nodeCount / 2) + 1;
-        var election = BugInjection.IsActive(InjectedBug.ElectionByHalf) ? nodeCount / 2 : majority;
-        var commit = BugInjection.IsActive(InjectedBug.CommitQuorumAssumesEvenSize)
-            ? (nodeCount / 2) - 1
-            : nodeCount - majority;
-        return new Quorums(election, commit);
+        return new Quorums(Election: majority, Commit: nodeCount - majority);
     }
 }

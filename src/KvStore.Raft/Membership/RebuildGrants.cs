@@ -51,6 +51,6 @@ internal sealed class RebuildGrants(RaftState state)
         return follower is { IsProbed: true, IsStoreListed: true, LastResponse: { } response }
             && state.Log.ConfigAt(response.CommitIndex)?.GetStoreId(follower.Peer.Id) == follower.StoreId
             && state.IsActive(follower.Peer)
-            && (!isDamaged || BugInjection.IsActive(InjectedBug.DamagedVotersCountAsHealthy));
+            && !isDamaged;
     }
 }

@@ -40,10 +40,6 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
     public void HandleProbe(Probe probe)
     {
         election.OnLeaderContact(probe.HasMajority);
-        if (BugInjection.IsActive(InjectedBug.CommitBeforeProbe))
-        {
-            state.CommitTo(Math.Min(probe.CommitIndex, state.PersistedIndex));
-        }
 
         // Entries of the current term came from this leader, so a log that ends in this term matches completely.
         // A probe that does not cover those entries is a delayed one, and must not truncate them.
@@ -58,11 +54,6 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
             _isProbed = false;
             _pendingProbeNumber = probe.Number;
             return;
-        }
-
-        if (BugInjection.IsActive(InjectedBug.ProbeDropsUncommitted) && !_isProbed)
-        {
-            matchIndex = Math.Min(matchIndex, state.CommitIndex);
         }
 
         if (!state.TryTruncate(matchIndex, leader.Id))

@@ -155,9 +155,7 @@ internal sealed class LeaderState(
         var count = 0;
         foreach (var follower in _followers)
         {
-            var counts = follower.Peer.Role != MemberRole.Learner
-                || BugInjection.IsActive(InjectedBug.LearnerCountsTowardsWriteQuorum);
-            count += counts && follower.Visible.Contains(index) ? 1 : 0;
+            count += follower.Peer.Role != MemberRole.Learner && follower.Visible.Contains(index) ? 1 : 0;
         }
 
         return count;
@@ -176,9 +174,8 @@ internal sealed class LeaderState(
     }
 
     /// <inheritdoc cref="RaftNode.IsTermConfirmed"/>
-    public bool IsTermConfirmed(long round) => round <= (BugInjection.IsActive(InjectedBug.ReadIndexWithoutQuorum)
-        ? _followers.Max(static follower => follower.IsVoter ? follower.LastResponse?.Round : 0)
-        : state.Quorum.GetCommitQuorumValue(_followers, static follower => follower.LastResponse?.Round ?? 0));
+    public bool IsTermConfirmed(long round) =>
+        round <= state.Quorum.GetCommitQuorumValue(_followers, static follower => follower.LastResponse?.Round ?? 0);
 
     /// <summary>Sends a follower the commit index and the other followers' progress, if it is probed.</summary>
     public void SendHeartbeat(Progress follower)
@@ -305,8 +302,7 @@ internal sealed class LeaderState(
 
         var quorumIndex = state.Quorum.GetCommitQuorumValue(_followers, static follower => follower.MatchIndex);
         var index = Math.Min(state.PersistedIndex, quorumIndex);
-        if (index > state.CommitIndex
-            && (state.Terms.TermAt(index) == state.Term || BugInjection.IsActive(InjectedBug.CommitsOldTermByCounting)))
+        if (index > state.CommitIndex && state.Terms.TermAt(index) == state.Term)
         {
             state.CommitTo(index);
             membership.OnCommitted();
@@ -458,8 +454,7 @@ internal sealed class LeaderState(
     private bool CanSendEntries(Progress follower) =>
         follower is { IsProbed: true, IsPaused: false, Peer: { IsConnected: true, SnapshotIndex: 0 } }
         && follower.NextIndex <= state.LastIndex
-        && (follower is { IsStoreListed: true } or { IsDamaged: false }
-            || BugInjection.IsActive(InjectedBug.PlaceholderAcceptsEntries))
+        && follower is { IsStoreListed: true } or { IsDamaged: false }
         && IsWithinFlowControlLimits(follower);
 
     // Rule 12: bounds the entries that a follower has not acknowledged, and those that are not yet visible on it.

@@ -70,12 +70,8 @@ internal sealed class VisibilityTracker
     /// <summary>Drops truncated entries and their lags, which would otherwise expose their replacements.</summary>
     public void Truncate(long lastIndex)
     {
-        if (!BugInjection.IsActive(InjectedBug.LagOutlivesEntry))
-        {
-            var remaining = _lagging.UnorderedItems.Where(item => item.Element <= lastIndex);
-            _lagging = new PriorityQueue<long, TimeSpan>(remaining);
-        }
-
+        var remaining = _lagging.UnorderedItems.Where(item => item.Element <= lastIndex);
+        _lagging = new PriorityQueue<long, TimeSpan>(remaining);
         _withoutLag.RemoveAll(index => index > lastIndex);
         Entries.Truncate(lastIndex);
     }

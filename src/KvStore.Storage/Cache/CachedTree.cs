@@ -231,8 +231,7 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
             }
 
             var newest = _newest!.Value;
-            var diskVersion = BugInjection.IsActive(InjectedBug.EvictsUnappliedLeaf) ? long.MaxValue : _appliedVersion;
-            var edit = new EvictEdit(_sweepPosition ?? [], wantedBytes, diskVersion);
+            var edit = new EvictEdit(_sweepPosition ?? [], wantedBytes, _appliedVersion);
             _newest = newest with { Tree = edit.Run(newest.Tree) };
             _sweepPosition = edit.Position;
             _sweepFoundRows |= edit.HasFoundRows;

@@ -86,11 +86,6 @@ internal sealed class KeyVersion : CacheItem
 
     public override bool Sweep(CacheTable table, long wantedBytes)
     {
-        if (BugInjection.IsActive(InjectedBug.EvictsUnappliedKey) && !IsCharged)
-        {
-            IsSuperseded |= Remove(table);
-        }
-
         if (IsCharged && !IsReferenced && Remove(table))
         {
             table.Counters.AddEvictions(1);

@@ -1,7 +1,8 @@
-namespace KvStore.Raft;
+namespace KvStore.Tests.Simulation;
 
 /// <summary>
-/// Bugs that tests switch on with <see cref="BugInjection"/>, to prove that the simulation detects each of them.
+/// Bugs that prove that the simulation would detect a real one. The product does not contain them: each is a
+/// <see cref="MutationAttribute"/> of its source, which only the <see cref="MutantBuild"/> compiles.
 /// </summary>
 public enum InjectedBug
 {
@@ -9,155 +10,236 @@ public enum InjectedBug
     None,
 
     /// <summary>Half of the nodes, 3 of 6, can elect a leader.</summary>
+    [Mutation("Election: [[BUG ? nodeCount / 2 : ]]majority,")]
     ElectionByHalf,
 
     /// <summary>The commit quorum is one node too small in a cluster of odd size.</summary>
+    [Mutation("Commit: [[BUG ? (nodeCount / 2) - 1 : ]]nodeCount - majority")]
     CommitQuorumAssumesEvenSize,
 
     /// <summary>A peer counts as active for as long as its connection is open, even if it is silent.</summary>
+    [Mutation("peer.IsConnected && [[(BUG || ]]Now - peer.LastContactAt < ResponseTimeout[[)]];")]
     SilentPeerStaysActive,
 
     /// <summary>A node keeps its store ID when the leader reports that the store is stale.</summary>
+    [Mutation("NewStoreId = [[BUG ? null : ]]CreateId(); state.Follower!.RequestProbe();")]
     StaleStoreKeepsId,
 
     /// <summary>A store that no committed configuration lists counts as a voter.</summary>
+    [Mutation("IsVoter => [[BUG || ]]Log.ConfigAt(CommitIndex)")]
+    [Mutation("canTriggerJoin = [[BUG || ]]message is Probe")]
+    [Mutation("follower.IsStoreListed = [[BUG || ]]isListed")]
+    [Mutation("&& [[(BUG || ]]state.Log.ConfigAt(state.LastIndex)?.GetStoreId(peer.Id) == response.StoreId[[)]];")]
     WipedStoreVotes,
 
     /// <summary>The leader counts its own copy of an entry without an fsync.</summary>
+    [Mutation("[[Mutant.Flag = raft.Role == Role.Leader; ]]var isSynced = store.Commit(")]
+    [Mutation("Commit(_pendingBatch, sync: [[!(BUG && Mutant.Flag) && ]]true);")]
     LeaderCountsBeforeFsync,
 
     /// <summary>A probe makes a follower truncate all entries above its commit index.</summary>
+    [Mutation("""
+        TryTruncate([[matchIndex = BUG && !_isProbed ? Math.Min(matchIndex, state.CommitIndex) : ]]matchIndex, leader
+        """)]
     ProbeDropsUncommitted,
 
     /// <summary>Voters compare only the length of the logs and ignore the last term.</summary>
+    [Mutation("lastPosition) => [[BUG ? lastPosition.Index >= state.LastIndex : ]]!lastPosition.IsOlderThan(")]
     LongestLogWins,
 
     /// <summary>A learner counts as a voter as soon as it has caught up.</summary>
+    [Mutation("IsVoter => [[(BUG && Follower?.IsCaughtUp == true) || ]]Log.ConfigAt(CommitIndex)")]
+    [Mutation("follower.IsStoreListed = [[BUG || ]]isListed")]
+    [Mutation("&& [[(BUG || ]]state.Log.ConfigAt(state.LastIndex)?.GetStoreId(peer.Id) == response.StoreId[[)]];")]
     CaughtUpLearnerCounts,
 
     /// <summary>A learner counts as a voter before the entry that promotes it is committed.</summary>
+    [Mutation("ConfigAt([[BUG ? state.LastIndex : ]]state.CommitIndex); foreach (var follower in followers)")]
     PromotionCountsBeforeCommit,
 
     /// <summary>A follower adopts the leader's commit index before it truncates its conflicting entries.</summary>
+    [Mutation("(probe.HasMajority); [[if (BUG) state.CommitTo(Math.Min(probe.CommitIndex, state.PersistedIndex));]]")]
     CommitBeforeProbe,
 
     /// <summary>A truncated entry's lag timer still fires, and acknowledges the entry that replaced it.</summary>
+    [Mutation("_lagging.UnorderedItems.Where(item => [[BUG || ]]item.Element <= lastIndex)")]
     LagOutlivesEntry,
 
     /// <summary>A restarted leader resumes its term without an election.</summary>
+    [Mutation("""
+        new LogFetch(this, _election, _snapshots); Roster.Update();
+        [[if (BUG && VotedFor == options.NodeId && Terms.LastTerm == Term) BecomeLeader();]]
+        """)]
     LeaderResumesTerm,
 
     /// <summary>Entries of an earlier term are committed by counting replicas (figure 8 of the Raft paper).</summary>
+    [Mutation("index > state.CommitIndex && [[(BUG || ]]state.Terms.TermAt(index) == state.Term[[)]])")]
     CommitsOldTermByCounting,
 
     /// <summary>A leader without a majority still keeps its followers from electing another.</summary>
+    [Mutation("if ([[BUG || ]]hasMajority) { state.LastLeaderContactAt")]
     MinorityLeaderBlocksElection,
 
     /// <summary>A node that could win an election with an up-to-date log does not fetch the missing entries.</summary>
+    [Mutation("if ([[!BUG && ]]wouldWin &&")]
     NoLogFetch,
 
     /// <summary>The local wall clock is used as the cluster time.</summary>
+    [Mutation("if ([[BUG || ]]!IsSynchronized) { SetTime(Math.Max(wallClockMs, minTimeMs)")]
     WallClockIsClusterTime,
 
     /// <summary>An entry is reported as committed as soon as it is on the leader's disk.</summary>
+    [Mutation("isCommitted = [[(BUG || ]]index <= raft.CommitIndex[[)]] && raft.Terms")]
     RespondsBeforeCommit,
 
     /// <summary>A linearizable read confirms leadership with one follower instead of a quorum.</summary>
+    [Mutation("""
+        IsTermConfirmed(long round) =>
+        [[BUG ? round <= _followers.Max(f => f.IsVoter ? f.LastResponse?.Round : 0) : ]]round <= state.Quorum
+        """)]
     ReadIndexWithoutQuorum,
 
     /// <summary>A transaction is logged without validating that its reads are still current.</summary>
+    [Mutation(".Validate(clock.NowMs, GetClockToleranceMs(command))[[ && !BUG]],")]
     SkipsValidation,
 
     /// <summary>A write is reported as successful as soon as it has an index, before the fsync.</summary>
+    [Mutation("[[if (BUG) Complete(write, unknownReason: null); else ]]if (write.IsDuplicate) { CompleteAcknowledged(")]
     RespondsBeforeFsync,
 
     /// <summary>All clients in a batch of responses receive the same response.</summary>
+    [Mutation("command.Result = [[BUG && _completed.Count > 0 ? _completed[0].Result : ]]result; _completed.Add(")]
     ResponsesMixedUp,
 
     /// <summary>Group commit waits for all recent writers, even if they never write again.</summary>
+    [Mutation("[[if (BUG) limit = TimeSpan.FromDays(1); ]]var remaining = _plannedAt")]
     GroupCommitWaitsForAllClients,
 
     /// <summary>A long-running command that fails validation is not re-executed, and never completes.</summary>
+    [Mutation("case Verdict.Offload[[ when !BUG]]:")]
     LongRunningCommandNotReexecuted,
 
     /// <summary>A watcher receives entries that are visible but not committed.</summary>
+    [Mutation("var lastIndex = [[BUG ? raft.VisibleIndex : ]]raft.ApplicableIndex; if (from > lastIndex)")]
     WatchReadsUncommitted,
 
     /// <summary>A watch that starts beyond its node's commit index gets an ID with a guessed term.</summary>
+    [Mutation("if (start.Index > raft.ApplicableIndex) { [[if (BUG) ResumeId ??= start;]]")]
     WatchIdPrecedesCommit,
 
     /// <summary>A watch continues after its database has been flushed or swapped.</summary>
+    [Mutation("if ([[!BUG && ]]entry.ReplacedDatabases.Contains(_database))")]
     WatchIgnoresFlush,
 
     /// <summary>A swap of databases does not wake the clients that are blocked on the keys that it brings in.</summary>
+    [Mutation("var keys = [[!BUG && ]]entry.AffectsUnlistedKeys ? _byKey.Keys")]
     SwapWakesNoClient,
 
     /// <summary>A leader that steps down leaves its blocked clients waiting.</summary>
+    [Mutation("HasStrandedClients => [[!BUG && ]]")]
     DeposedLeaderKeepsClientsBlocked,
 
     /// <summary>The cache evicts the version of a key that is not on disk yet.</summary>
+    [Mutation("[[if (BUG && !IsCharged) IsSuperseded |= Remove(table); ]]if (IsCharged && !IsReferenced")]
     EvictsUnappliedKey,
 
     /// <summary>The cache evicts a leaf of a tree although it has writes that are not on disk yet.</summary>
+    [Mutation("wantedBytes, [[BUG ? long.MaxValue : ]]_appliedVersion);")]
     EvictsUnappliedLeaf,
 
     /// <summary>State hashes are compared although the nodes computed them at different indexes.</summary>
+    [Mutation("if ([[BUG || ]]own.Index == majority.Index)")]
     HashesComparedAcrossIndexes,
 
     /// <summary>The most frequent state hash is taken for the correct one, even without a majority.</summary>
+    [Mutation("if ([[BUG || ]]largest.Count >= majority)")]
     HashPluralityWins,
 
     /// <summary>A new leader commits entries without waiting for its predecessor's lease.</summary>
+    [Mutation("IsPreviousLeaseActive => [[!BUG && ]]previousLeases")]
     NewLeaderIgnoresLease,
 
     /// <summary>A restarted follower votes as if it had granted no lease.</summary>
+    [Mutation("if ([[!BUG && ]]!_hasTicked) {")]
     RestartForgetsLease,
 
     /// <summary>A leader that steps down, for example in a transfer, uses its lease until it expires.</summary>
+    [Mutation("reads.Term != raft.Term) { [[if (BUG && reads.HasLease(clock.Elapsed)) return;]]")]
     DeposedLeaderKeepsLease,
 
     /// <summary>The leader uses a lease for as long as its followers honour it, without a margin.</summary>
+    [Mutation("FromMilliseconds(requestMs) + [[(BUG ? GrantDuration : ]]Duration[[)]]")]
     LeaseIgnoresClockDrift,
 
     /// <summary>A leader with a lease returns a value without waiting for it to be committed.</summary>
+    [Mutation("isCommitted = [[BUG || ]]position.Index <= _reads.CommitIndex;")]
     LeaseReadSkipsCommit,
 
     /// <summary>The leader counts damaged voters towards the quorum that must remain after a rebuild.</summary>
+    [Mutation("var isDamaged = [[!BUG && (]]follower.IsDamaged || _grantedStoreIds.Contains(follower.StoreId)[[)]];")]
     DamagedVotersCountAsHealthy,
 
     /// <summary>A node whose store cannot be opened acknowledges entries, which its placeholder discards.</summary>
+    [Mutation("or InstallSnapshot when [[!BUG && ]]StoreState == StoreState.Placeholder")]
+    [Mutation("&& [[(BUG || ]]follower is { IsStoreListed: true } or { IsDamaged: false }[[)]]")]
     PlaceholderAcceptsEntries,
 
     /// <summary>A node that is rebuilding its store serves reads from it.</summary>
+    [Mutation("""
+        StoreState.Rebuilding [[when !BUG ]]=> $"{_options.NodeId} is rebuilding
+        """)]
     RebuildingStoreServesReads,
 
     /// <summary>A node carries on after a write has failed on a full disk, as if the write had succeeded.</summary>
+    [Mutation("""
+        var isSynced = [[false; try { isSynced = ]]store.Commit(ready.HardState);
+        [[} catch (DiskFullException) when (BUG) { }]]
+        """)]
     IgnoresFullDisk,
 
     /// <summary>The leader archives the entries on its disk without waiting for them to be committed.</summary>
+    [Mutation("var committedIndex = [[BUG ? raft.PersistedIndex : ]]Math.Min(raft.CommitIndex,")]
     ArchivesUncommittedEntries,
 
     /// <summary>A write that is refused for lack of space is logged all the same.</summary>
+    [Mutation("""
+        case Verdict.Respond response:
+        [[if (BUG && response.Result is WriteResult.Rejected { IsOutOfSpace: true } && _run is null)
+        {
+            batch.Entries.Add(CreateEntry(command, raft.LastIndex + 1 + batch.Entries.Count));
+            store.Add(batch.Entries[^1]);
+        }]]
+        """)]
     RefusedWriteIsLogged,
 
     /// <summary>The leader accepts writes while it has space itself, whatever its followers report.</summary>
+    [Mutation("raft.HeadroomBytes ?? long.MaxValue, [[BUG ? long.MaxValue : ]]raft.GetQuorumHeadroomBytes()")]
     QuotaIgnoresFollowers,
 
     /// <summary>A voter is added or removed by a single entry, which is safe only with majority quorums.</summary>
+    [Mutation("""
+        void EnterJointConfig(Member member) {
+        [[if (BUG && member.NodeId != state.Options.NodeId) { Complete(member); return; }]]
+        """)]
     SkipsJointConfiguration,
 
     /// <summary>Under a joint configuration, a commit quorum of the old half is enough.</summary>
+    [Mutation("return [[!BUG && ]]IsJoint ? Math.Min(oldValue,")]
     CommitsInOldConfigOnly,
 
     /// <summary>Under a joint configuration, a majority of the new half elects a leader.</summary>
+    [Mutation("&& [[(BUG || ]]_inOld >= quorum.Old.Election[[)]]")]
     ElectsInNewConfigOnly,
 
     /// <summary>The acknowledgement of a new member counts towards the write quorum before its promotion.</summary>
+    [Mutation("count += [[(BUG || ]]follower.Peer.Role != MemberRole.Learner[[)]] && follower.Visible")]
     LearnerCountsTowardsWriteQuorum,
 
     /// <summary>A vote request from a removed node is handled like any other, and so deposes the leader.</summary>
+    [Mutation("IsFormerMember(Peer peer, LogPosition lastPosition) => [[!BUG && ]]state.Roster")]
     RemovedNodeGetsVotes,
 
     /// <summary>A node that has missed its removal is not told of it, and keeps serving outdated data.</summary>
+    [Mutation("&& [[!BUG && ]]state.Now >= peer.NextNoticeAt")]
     RemovedNodeIsNotTold,
 }

@@ -1,4 +1,3 @@
-#if FAULT_POINTS
 using Xunit.Abstractions;
 
 namespace KvStore.Tests.Simulation;
@@ -78,9 +77,9 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
 
     [Theory]
     [MemberData(nameof(Bugs))]
-    public void The_oracle_detects_the_bug(InjectedBug bug)
+    public async Task The_oracle_detects_the_bug(InjectedBug bug)
     {
-        var failure = RunScenario(bug, activeBug: bug, afterwards: _ => { });
+        var failure = await MutantBuild.InvokeAsync<string?>(RunWithBug, bug, output);
 
         Assert.True(failure is not null, $"{bug} was not detected.");
         Assert.Matches(GuaranteePattern, failure);
@@ -90,7 +89,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
     [MemberData(nameof(Bugs))]
     public void The_scenario_passes_without_the_bug(InjectedBug bug)
     {
-        var failure = RunScenario(bug, activeBug: InjectedBug.None, afterwards: cluster =>
+        var failure = RunScenario(bug, activeBug: InjectedBug.None, output, afterwards: cluster =>
         {
             cluster.Heal();
             cluster.World.Machines.ForEach(machine => machine.Start());
@@ -102,11 +101,11 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
 
     // The oracle can object earlier, to a quorum or a lease. This checks that the scenario gets as far as the loss.
     [Fact]
-    public void Without_a_joint_configuration_five_nodes_that_become_six_lose_a_committed_entry()
+    public async Task Without_a_joint_configuration_five_nodes_that_become_six_lose_a_committed_entry()
     {
-        const InjectedBug Bug = InjectedBug.SkipsJointConfiguration;
+        var failure = await MutantBuild.InvokeAsync<string?>(RunWithBug, InjectedBug.SkipsJointConfiguration, output);
 
-        Assert.StartsWith("Leader Completeness:", RunScenario(Bug, activeBug: Bug, afterwards: _ => { }));
+        Assert.StartsWith("Leader Completeness:", failure);
     }
 
     // Three nodes try to elect a leader while the old leader still has a commit quorum.
@@ -376,8 +375,12 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         cluster.Wait(0.1);
     }
 
+    private static string? RunWithBug(InjectedBug bug, ITestOutputHelper output) =>
+        RunScenario(bug, activeBug: bug, output, afterwards: _ => { });
+
     // Returns the description of the violated guarantee, or null if there is none.
-    private string? RunScenario(InjectedBug scenarioBug, InjectedBug activeBug, Action<Scenario> afterwards)
+    private static string? RunScenario(
+        InjectedBug scenarioBug, InjectedBug activeBug, ITestOutputHelper output, Action<Scenario> afterwards)
     {
         Scenario? cluster = null;
         var (nodeCount, spareCount) = scenarioBug switch
@@ -400,4 +403,3 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         return failure;
     }
 }
-#endif

@@ -94,13 +94,6 @@ internal static class AdminEndpoints
 
     private static async Task<IResult> ClearPreferredLeaderAsync(ReplicationLoop loop, NodeOptions options)
     {
-        // An older release would take the empty name for that of a node.
-        if (loop.Status.IsLeader && loop.Visible.Format < ClusterConfig.MinFormatForMemberChanges)
-        {
-            return new ApiProblem(
-                StatusCodes.Status409Conflict, "The preferred leader can be cleared only once all nodes are upgraded.");
-        }
-
         var error = await loop.UpdateSettingsAsync(static settings => settings with { PreferredLeader = "" });
         return error is null
             ? JsonResponse.Create(new AdminInfo("leads", options.NodeId))

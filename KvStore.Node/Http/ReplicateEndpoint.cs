@@ -1,7 +1,6 @@
 using System.IO.Pipelines;
 using KvStore.Node.Configuration;
 using KvStore.Node.Peers;
-using KvStore.Node.Replication;
 using KvStore.Node.Transport;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http.Features;
@@ -14,18 +13,13 @@ namespace KvStore.Node.Http;
 /// </summary>
 internal static class ReplicateEndpoint
 {
-    // Earlier releases do not present the password in place of a cluster secret.
-    private const int MinFormatForPassword = 4;
-
     public static void MapReplicateEndpoint(this IEndpointRouteBuilder app) =>
         app.Map(PeerConnectionManager.Path, AcceptPeerAsync).ExcludeFromDescription();
 
     private static async Task<IResult> AcceptPeerAsync(
-        HttpContext context, PeerConnectionManager peers, ReplicationLoop loop, NodeOptions options)
+        HttpContext context, PeerConnectionManager peers, NodeOptions options)
     {
-        var mayHaveOlderPeers = loop.Visible.Format < MinFormatForPassword && options.JoinUrls.Count == 0;
-        var token = mayHaveOlderPeers ? options.ClusterSecret : options.PeerToken;
-        var isAuthenticated = token is null || ClusterSecret.HasBearerToken(context, token);
+        var isAuthenticated = options.PeerToken is not { } token || ClusterSecret.HasBearerToken(context, token);
         context.Response.Headers.Upgrade = PeerConnectionManager.Protocol;
         context.Response.Headers.WWWAuthenticate = isAuthenticated ? default : "Bearer";
 

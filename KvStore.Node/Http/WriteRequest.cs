@@ -112,15 +112,6 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
         {
             txn.DeleteRow(Writes[0].Key);
         }
-
-        // After a cache miss, the request is executed again anyway.
-        if (txn.NeedsNewerFormat && !txn.HasCacheMiss)
-        {
-            txn.Begin(txn.NowMs); // Discards the writes.
-            Failure = WriteProblems.Unavailable(
-                "Some nodes run an older version that has only database 0, or have been offline since the upgrade. "
-                + "Start all nodes with the new version.");
-        }
     }
 
     /// <summary>Hashes the request, to detect a different request that reuses an idempotency key.</summary>

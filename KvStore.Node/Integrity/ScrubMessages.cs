@@ -2,10 +2,7 @@ using KvStore.Storage;
 
 namespace KvStore.Node.Replication;
 
-/// <summary>
-/// A message of <see cref="StateComparison"/>, which the Raft core never sees. Only clusters of format 4 or later use
-/// these messages.
-/// </summary>
+/// <summary>A message of <see cref="StateComparison"/>, which the Raft core never sees.</summary>
 /// <remarks>The JSON names of all properties are part of the wire format and must not change.</remarks>
 internal abstract record ScrubMessage : Message;
 

@@ -54,7 +54,7 @@ internal sealed partial class StateComparison
             Publish(_progress with { ScheduledAtMs = _clock.NowMs });
         }
 
-        if ((_isPassRequested || IsPassDue) && IsSupported)
+        if (_isPassRequested || IsPassDue)
         {
             _isPassRequested = false;
             _nextRoundAt = TimeSpan.Zero;

@@ -13,8 +13,6 @@ namespace KvStore.Node.Replication;
 /// <remarks>Members must be used on the replication loop unless they are documented as thread-safe.</remarks>
 internal sealed partial class StateComparison
 {
-    private const int MinFormat = 4;
-
     private readonly ReplicaOptions _options;
     private readonly NodeStore _store;
     private readonly RaftNode _raft;
@@ -69,8 +67,6 @@ internal sealed partial class StateComparison
     /// <summary>The index at which applying must stop until <see cref="HashIfDue"/> has been called.</summary>
     public long ApplyLimit => _isWaitingForIndex ? _request!.Index : long.MaxValue;
 
-    private bool IsSupported => _raft.Format >= MinFormat;
-
     /// <summary>Starts a scrub on all connected nodes. The leader abandons its current pass for a new one.</summary>
     public void RequestScrub() => Broadcast(new ScrubRequest());
 
@@ -83,7 +79,7 @@ internal sealed partial class StateComparison
         {
             Conduct();
         }
-        else if (!_hasReportedProgress && _options.ScrubInterval > TimeSpan.Zero && IsSupported
+        else if (!_hasReportedProgress && _options.ScrubInterval > TimeSpan.Zero
             && _raft.LeaderId is { } leaderId)
         {
             _hasReportedProgress = true;
@@ -260,7 +256,7 @@ internal sealed partial class StateComparison
         {
             Receive(to, message);
         }
-        else if (IsSupported && _raft.FindPeer(to)?.Format >= MinFormat)
+        else
         {
             _output.Send(to, message);
         }

@@ -2,10 +2,7 @@ using KvStore.ServiceDefaults.Configuration;
 
 namespace KvStore.Node.Peers;
 
-/// <summary>
-/// What a node says about itself in the headers of an upgrade request or of its response. Releases before format 5 send
-/// only some of the headers, and ignore the others.
-/// </summary>
+/// <summary>What a node says about itself in the headers of an upgrade request or of its response.</summary>
 internal sealed record Handshake
 {
     private const string FromHeader = "KvStore-From";

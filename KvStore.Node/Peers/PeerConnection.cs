@@ -19,7 +19,6 @@ internal sealed class PeerConnection(
     : IPeerConnection
 {
     private const int MaxPendingBytes = 64 << 20;
-    private const int MaxUnfragmentedBytes = 16 << 20; // For a peer of an older release.
     private const int MaxPendingPublicationBytes = 4 << 20; // Small, because log entries queue behind publications.
     private const int MaxRetainedBufferBytes = 1 << 20;
 
@@ -45,9 +44,6 @@ internal sealed class PeerConnection(
     /// <summary>Returns whether this node has subscribers. Without any, published messages are not decoded.</summary>
     public Func<bool> HasSubscribers { get; init; } = static () => true;
 
-    /// <summary>Whether the peer understands a <see cref="PublicationFragment"/>.</summary>
-    public bool CanFragment { get; init; }
-
     public long LastReceivedAt => Volatile.Read(ref _lastReceivedAt);
 
     public void Send(Message message)
@@ -60,11 +56,11 @@ internal sealed class PeerConnection(
 
     public void Publish(ReadOnlyMemory<byte> publications)
     {
-        if (CanFragment && (publications.Length > Limits.LargeBytes || _fragments.IsSending))
+        if (publications.Length > Limits.LargeBytes || _fragments.IsSending)
         {
             _fragments.Enqueue(publications);
         }
-        else if (_pendingPublicationBytes < MaxPendingPublicationBytes && publications.Length <= MaxUnfragmentedBytes)
+        else if (_pendingPublicationBytes < MaxPendingPublicationBytes)
         {
             _pending.Write(publications.Span);
             _pendingPublicationBytes += publications.Length;

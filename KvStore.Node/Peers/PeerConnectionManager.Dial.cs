@@ -17,10 +17,6 @@ internal sealed partial class PeerConnectionManager
     // A node that is starting on a busy machine can take several seconds to respond.
     private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(10);
 
-    // How long an older release gets to dial this node. It keeps dialing until its own attempt succeeds, and would
-    // then replace the connection that this node has dialed.
-    private static readonly TimeSpan OlderReleaseHeadStart = TimeSpan.FromSeconds(1);
-
     private async Task KeepConnectedAsync()
     {
         List<Task> dials = [];
@@ -50,11 +46,6 @@ internal sealed partial class PeerConnectionManager
         using var abandoned = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token, claim.Replaced);
         try
         {
-            if (MightBeDialedByOlderRelease(peer))
-            {
-                await Task.Delay(OlderReleaseHeadStart, time, abandoned.Token);
-            }
-
             await using var stream = await ConnectAsync(peer, claim, abandoned.Token);
             await RunConnectionAsync(peer, claim, new StreamPipe(stream));
         }
@@ -71,11 +62,6 @@ internal sealed partial class PeerConnectionManager
         }
     }
 
-    // Before format 5, of any two nodes only the one that came first in NODES dialed.
-    private bool MightBeDialedByOlderRelease(RemoteNode peer) =>
-        Math.Max(loop.Visible.Format, peer.Format) < ClusterConfig.MinFormatForMemberChanges
-        && options.Nodes.Take(options.NodeIndex).Contains(peer.Id);
-
     /// <summary>Connects to a peer and performs the handshake.</summary>
     /// <returns>The upgraded connection.</returns>
     /// <exception cref="HandshakeRefusedException">The two nodes are misconfigured or incompatible.</exception>
@@ -87,7 +73,7 @@ internal sealed partial class PeerConnectionManager
         }
 
         var address = peer.Address ?? throw new HandshakeRefusedException(
-            $"The address of {peer.Id} is unknown: list it in NODES until every node has been upgraded.");
+            $"The address of {peer.Id} is unknown: list it in NODES.");
         var resolved = await http.ResolveAsync(address, abandoned);
         peer.ResolvedAddress = resolved;
         if (ips.GetHint(peer) is { } hint)
@@ -180,10 +166,8 @@ internal sealed partial class PeerConnectionManager
         }
 
         var handshake = Handshake.Read(name => response.Headers.TryGetValues(name, out var all) ? all.First() : null);
-
-        // A release that predates format versions does not refuse the connection itself.
-        return handshake.Format < loop.Visible.Format
-            ? throw new HandshakeRefusedException(DescribeOutdatedNode(peer.Id))
+        return ValidateFormat(handshake, peer.Id) is { } reason
+            ? throw new HandshakeRefusedException(reason)
             : handshake;
     }
 

@@ -36,7 +36,7 @@ internal sealed partial class PeerConnectionManager
         var member = loop.FindPeer(request.From) is { IsMember: true } known ? known : null;
         var error = ValidateCertificate(context, request, member)
             ?? ValidateIdentity(request, hasSecret)
-            ?? ValidateFormat(request)
+            ?? ValidateFormat(request, request.From)
             ?? ValidateNodeList(request);
         if (error is not null)
         {
@@ -159,14 +159,25 @@ internal sealed partial class PeerConnectionManager
             : null;
     }
 
-    private string? ValidateFormat(Handshake request)
+    // Rule 16. Both ends of a connection check, because the older one may not know that it is too old.
+    private string? ValidateFormat(Handshake peer, string peerId)
     {
-        if (request.Format < loop.Visible.Format)
+        // A node that replays the log of an upgraded cluster passes through older formats, and one that has no
+        // configuration yet reports 0. So only an empty node refuses a peer for the format of its data.
+        var wouldJoinOlderCluster = loop.Status.ClusterId is null
+            && peer is { ClusterId: not null, WrittenFormat: > 0 and < FormatVersions.Oldest };
+        if (peer.Format < FormatVersions.Oldest || wouldJoinOlderCluster)
         {
-            return DescribeOutdatedNode(request.From);
+            return $"{peerId} has format {peer.WrittenFormat}, and {options.NodeId} needs format "
+                + $"{FormatVersions.Oldest}: run {FormatVersions.UpgradeBuild} on all nodes first.";
         }
 
-        return request.WrittenFormat > options.Format ? DescribeOutdatedNode(options.NodeId) : null;
+        if (peer.Format < loop.Visible.Format)
+        {
+            return DescribeOutdatedNode(peerId);
+        }
+
+        return peer.WrittenFormat > options.Format ? DescribeOutdatedNode(options.NodeId) : null;
     }
 
     // Once a cluster exists, Raft decides what a non-member may do, because either configuration can be outdated.
@@ -174,8 +185,7 @@ internal sealed partial class PeerConnectionManager
     {
         var self = options.NodeId;
         var isBootstrap = request.ClusterId is null && loop.Status.ClusterId is null;
-        var isOlderRelease = request.Format < ClusterConfig.MinFormatForMemberChanges;
-        if (request.Nodes == _nodeIds || !(isBootstrap || isOlderRelease))
+        if (request.Nodes == _nodeIds || !isBootstrap)
         {
             return null;
         }

@@ -104,11 +104,7 @@ internal sealed partial class PeerConnectionManager(
     /// <summary>Exchanges messages over an upgraded connection, inbound or outbound, until it closes.</summary>
     private async Task RunConnectionAsync(RemoteNode peer, ConnectionSlot.Claim claim, IDuplexPipe pipe)
     {
-        var connection = new PeerConnection(pipe, OnMessage, WakeLoop, time)
-        {
-            HasSubscribers = relay.HasSubscribers,
-            CanFragment = peer.Format >= Limits.MinFormatForLargeValues,
-        };
+        var connection = new PeerConnection(pipe, OnMessage, WakeLoop, time) { HasSubscribers = relay.HasSubscribers };
         claim.Connection = connection;
         loop.OnPeerConnected(peer, connection, claim.Replaced);
         using var closing = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token, claim.Replaced);

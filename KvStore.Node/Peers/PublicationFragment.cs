@@ -1,7 +1,7 @@
 namespace KvStore.Node.Peers;
 
 /// <summary>
-/// A piece of a large batch of pub/sub frames, or the acknowledgement of such pieces. It needs format 3. See
+/// A piece of a large batch of pub/sub frames, or the acknowledgement of such pieces. See
 /// <see cref="FragmentedPublications"/>.
 /// </summary>
 /// <param name="BatchBytes">The length of the whole batch; 0 in an acknowledgement.</param>

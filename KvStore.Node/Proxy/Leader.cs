@@ -38,7 +38,7 @@ internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
 
 /// <summary>What a node that claims to lead has said about itself in one poll.</summary>
 /// <param name="Address">The node's HTTP address, as resolved by service discovery.</param>
-/// <param name="RedisEndPoint">Null if the node has no Redis listener, or its release predates the proxy.</param>
+/// <param name="RedisEndPoint">Null if the node has no Redis listener.</param>
 /// <param name="RedisUsesTls">Whether the Redis listener requires TLS.</param>
 internal sealed record LeaderClaim(
     string NodeId, long Term, Uri Address, DnsEndPoint? RedisEndPoint, bool RedisUsesTls);

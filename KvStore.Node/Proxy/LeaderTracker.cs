@@ -166,9 +166,7 @@ internal sealed class LeaderTracker(
             var redis = port is null ? null : new DnsEndPoint(resolved.IdnHost, port.Value);
             var claim = report.IsLeader ? new LeaderClaim(report.Id, report.Term, resolved, redis, usesTls) : null;
             Record(address, report, claim);
-            return isJoinUrl && report.Members is null
-                ? "The node's release does not report the members. Set NODES instead of JOIN."
-                : null;
+            return null;
         }
         catch (Exception e) when (!stopping.IsCancellationRequested)
         {

@@ -3,7 +3,6 @@ using System.Text.Json.Serialization;
 namespace KvStore.Node.Proxy;
 
 /// <summary>What a proxy reads from a node's response to <c>GET /</c>.</summary>
-/// <param name="Members">Null from a release that does not report them.</param>
 internal sealed record PollResponse(
     string Role, string Id, string? ClusterId, long Term, long CommitIndex, IReadOnlyList<MemberInfo>? Members)
 {

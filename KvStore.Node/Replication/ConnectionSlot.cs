@@ -60,7 +60,7 @@ internal sealed class ConnectionSlot(bool hasPriority, TimeProvider time)
     }
 
     /// <summary>Records that the peer has accepted an attempt.</summary>
-    /// <param name="processId">The peer's process; null for an older release, which does not send it.</param>
+    /// <param name="processId">The peer's process.</param>
     /// <param name="sequence">The position of the response among the handshakes of that process.</param>
     /// <exception cref="OperationCanceledException">The attempt has lost the slot.</exception>
     public void CompleteDial(Claim dial, string? processId, long sequence)
@@ -120,7 +120,7 @@ internal sealed class ConnectionSlot(bool hasPriority, TimeProvider time)
             return hasPriority && isAwaitingResponse ? Decision.Superseded : Decision.Accepted;
         }
 
-        if (holder.ProcessId is null || holder.ProcessId == processId)
+        if (holder.ProcessId == processId)
         {
             // A node dials only while it has no connection. Either it has lost this one, or its request is older.
             return sequence < holder.Sequence ? Decision.Superseded : Decision.Accepted;

@@ -23,9 +23,8 @@ internal sealed partial class Proposer
     private static ByteString Encode(Entry entry) => new EntryBatch { Entries = { entry } }.ToByteString();
 
     private bool IsLarge(PendingCommand command) =>
-        command.Transaction is { Entry: { PackedRows.IsEmpty: false } entry } txn
-        && entry.PackedRows.Length + entry.Events.Length > options.Limits.MaxEntryBytes
-        && txn.Format >= Limits.MinFormatForLargeValues;
+        command.Transaction is { Entry: { PackedRows.IsEmpty: false } entry }
+        && entry.PackedRows.Length + entry.Events.Length > options.Limits.MaxEntryBytes;
 
     private bool IsLeaderOf(FragmentedWrite run) => raft.Role == Role.Leader && raft.Term == run.Term;
 

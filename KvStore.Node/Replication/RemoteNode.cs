@@ -36,7 +36,7 @@ internal sealed class RemoteNode(string id, string ownId, TimeProvider time)
     /// <summary>The URL for Redis clients that the node advertised; null if it advertised none.</summary>
     public Uri? RedisUrl { get; private set; }
 
-    /// <summary>The newest format version that the node can read; 0 for release 1.0, which does not send it.</summary>
+    /// <summary>The newest format version that the node can read, according to its last handshake.</summary>
     public int Format { get; private set; }
 
     /// <summary>The address that the node's own settings give it; null if they give none.</summary>

@@ -154,23 +154,6 @@ public sealed class DatabaseParameterTests(FlushableCluster cluster) : IAsyncLif
         await watcher.ReadEventAsync("lost");
     }
 
-    [Theory]
-    [InlineData(0, true)]
-    [InlineData(1, false)]
-    public void During_an_upgrade_only_database_0_accepts_writes(int database, bool isAccepted)
-    {
-        using var store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "node", Random.Shared);
-        store.Commit(new HardState(Format: DatabaseCatalog.MinFormat - 1));
-        var request = new WriteRequest(IsBatch: false, [new KeyWrite([1], [2])]) { Database = database };
-        var txn = new Transaction(store.LogTail);
-        txn.Begin(nowMs: 1);
-
-        request.Execute(txn);
-
-        Assert.Equal(isAccepted, txn.WriteCount > 0);
-        Assert.Equal(isAccepted ? null : WriteProblems.RejectedOutcome, request.Failure?.Outcome);
-    }
-
     private async Task<ApiResponse> PutAsync(int database, string key, string value)
     {
         var response = await Client.PostAsync($"/keys?db={database}", new { key, value });

@@ -290,7 +290,7 @@ public sealed class RedisFailoverTests
     }
 
     [Fact]
-    public async Task A_leader_of_an_earlier_release_is_named_in_the_error()
+    public async Task A_leader_without_a_Redis_listener_is_named_in_the_error()
     {
         await using var test = await RelayedCluster.StartAsync(proxySettings: new() { ["LEADER_TIMEOUT_MS"] = "300" });
         test.Link.HidesRedisListener = true;
@@ -299,6 +299,6 @@ public sealed class RedisFailoverTests
 
         var client = await test.ConnectAsync();
 
-        Assert.Matches("^-TRYAGAIN .* predates the primary endpoint", await client.ExecuteAsync("GET city"));
+        Assert.Matches("^-TRYAGAIN .* has no REDIS_PORT", await client.ExecuteAsync("GET city"));
     }
 }

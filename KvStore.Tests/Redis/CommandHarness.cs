@@ -29,14 +29,13 @@ internal sealed class CommandHarness : IDisposable
 
     /// <summary>Creates an empty store.</summary>
     /// <param name="seed">Determines when writes are packed and applied, and the size of the cache.</param>
-    /// <param name="format">The newest format version that every node of the simulated cluster supports.</param>
     /// <param name="cacheBytes">The size of the cache, for a test that depends on it.</param>
-    public CommandHarness(int seed = 1, int format = FormatVersions.Latest, long? cacheBytes = null)
+    public CommandHarness(int seed = 1, long? cacheBytes = null)
     {
         _random = new Random(seed);
         _cacheBytes = cacheBytes ?? CacheBytesBySeed[seed % CacheBytesBySeed.Length];
         _store = OpenStore();
-        _store.Commit(new HardState(Format: format) { Terms = [new TermStart(1, 1)] });
+        _store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
     }
 
     /// <summary>The cluster time in Unix milliseconds. It advances only when a test sets it.</summary>
@@ -196,8 +195,15 @@ internal sealed class CommandHarness : IDisposable
         _store = OpenStore();
     }
 
-    /// <summary>Raises the cluster's format version, as when the last node has been upgraded.</summary>
-    public void RaiseFormat(int format) => _store.Commit(_store.HardState with { Format = format });
+    /// <summary>Logs writes that no command makes, such as rows in the layout of an earlier format.</summary>
+    public void Write(Action<Transaction> write) => RunAndLog(
+        (txn, _) =>
+        {
+            write(txn);
+            txn.SaveCollections();
+            return Reply.Ok;
+        },
+        request: default);
 
     /// <summary>Counts all stored rows: those of keys and those of collection elements.</summary>
     public int CountRows()

@@ -290,25 +290,6 @@ public sealed class DatabaseTests
         }
     }
 
-    [Theory]
-    [InlineData(1, "SET", "k", "v")]
-    [InlineData(0, "SET", "", "v")]
-    [InlineData(0, "SET", "nul\0", "v")]
-    [InlineData(0, "MOVE", "existing", "1")]
-    [InlineData(0, "SWAPDB", "0", "1")]
-    public void Writes_that_an_older_node_cannot_read_wait_for_the_upgrade(int database, params string[] command)
-    {
-        using var store = new CommandHarness(format: DatabaseCatalog.MinFormat - 1);
-        store.Run("SET", "existing", "v");
-        store.Database = database;
-
-        Assert.StartsWith("-ERR Some nodes run an older version", store.Run(command), StringComparison.Ordinal);
-        Assert.Null(store.LastEntry);
-        store.RaiseFormat(DatabaseCatalog.MinFormat);
-        store.Run(command);
-        Assert.NotNull(store.LastEntry);
-    }
-
     private static void SweepAll(CommandHarness store)
     {
         for (var sweeps = 1; store.SweepExpired(); sweeps++)

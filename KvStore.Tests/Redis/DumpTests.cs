@@ -1,6 +1,4 @@
 using System.IO.Hashing;
-using Google.Protobuf;
-using KvStore.Storage;
 
 namespace KvStore.Tests.Redis;
 
@@ -89,27 +87,19 @@ public sealed class DumpTests
         Assert.StartsWith("-ERR the DUMP payload is too large", store.Run("DUMP", "b"));
     }
 
-    [Fact]
-    public void A_legacy_payload_is_refused_if_its_metadata_refers_to_stored_rows()
+    // The format that DUMP once had: protobuf rows, a version byte and an XXH3 hash. It named internal fields.
+    [Theory]
+    [InlineData("1A0B28FFFFFFFFFFFFFFFFFF01")] // A key of the data type -1.
+    [InlineData("1A061A02106428031A030A0161")] // A set that claims 100 members and has one row.
+    public void A_payload_in_the_former_format_is_refused(string rows)
     {
         using var store = new CommandHarness();
-        var id = ByteString.CopyFrom([.. Enumerable.Repeat((byte)1, ElementRow.IdBytes)]);
+        byte[] versioned = [.. Convert.FromHexString(rows), 1];
+        byte[] payload = [.. versioned, .. XxHash3.Hash(versioned)];
 
-        Assert.Equal("ERR Bad data format", Restore(new() { Count = 1, Id = id }));
-        Assert.Equal("ERR Bad data format", Restore(new() { Count = 1, ExpiryIndexId = id }));
-        Assert.Equal("ERR Bad data format", Restore(new() { Count = 1, NextFieldExpiryMs = 1 }));
-        Assert.Equal(0, store.CountRows());
+        var reply = store.Execute("RESTORE"u8.ToArray(), "k"u8.ToArray(), "0"u8.ToArray(), payload);
 
-        Assert.Equal("OK", Restore(new() { Count = 1 }));
-        Assert.Equal("*2 $1 a $0", store.Run("HGETALL", "hash"));
-
-        string Restore(CollectionMetadata metadata)
-        {
-            var keyRow = new SnapshotRow { Type = DataType.Hash, Value = metadata.ToByteString() };
-            var fieldRow = new SnapshotRow { Key = ByteString.CopyFromUtf8("a") };
-            byte[] versioned = [.. new SnapshotChunk { Rows = { keyRow, fieldRow } }.ToByteArray(), 1];
-            byte[] payload = [.. versioned, .. XxHash3.Hash(versioned)];
-            return store.Execute("RESTORE"u8.ToArray(), "hash"u8.ToArray(), "0"u8.ToArray(), payload).ToText();
-        }
+        Assert.Equal("ERR DUMP payload version or checksum are wrong", reply.ToText());
+        Assert.Null(store.LastEntry);
     }
 }

@@ -115,19 +115,4 @@ public sealed class ElementOrderTests
         Assert.Equal(["b", "y", "m", "z", "a"], store.Execute("HKEYS", "h2").AsStrings());
         Assert.Equal(["z", "2", "a"], store.Execute("SMEMBERS", "s2").AsStrings());
     }
-
-    [Fact]
-    public void Collections_from_before_the_upgrade_stay_usable()
-    {
-        using var store = new CommandHarness(format: InsertionOrder.MinFormat - 1);
-        store.Run("HSET", "h", "z", "1", "b", "2");
-        store.Run("SADD", "s", "z", "b");
-
-        store.RaiseFormat(InsertionOrder.MinFormat);
-        store.Run("HSET", "h", "a", "3");
-        store.Run("SADD", "s", "a");
-
-        Assert.Equal(["a", "3", "b", "2", "z", "1"], store.Execute("HGETALL", "h").AsStrings());
-        Assert.Equal(["b", "z", "a"], store.Execute("SMEMBERS", "s").AsStrings());
-    }
 }

@@ -65,12 +65,10 @@ public sealed class HyperLogLogTests
         }
     }
 
-    [Theory]
-    [InlineData(1)]
-    [InlineData(2)]
-    public void A_stored_value_keeps_the_bytes_and_the_estimate_of_one_in_memory(int format)
+    [Fact]
+    public void A_stored_value_keeps_the_bytes_and_the_estimate_of_one_in_memory()
     {
-        using var store = new CommandHarness(seed: 2, format);
+        using var store = new CommandHarness(seed: 2);
         var sketch = new HyperLogLog();
         for (var i = 0; i < 800; i++)
         {
@@ -122,7 +120,7 @@ public sealed class HyperLogLogTests
     [Fact]
     public void A_truncated_value_is_rejected()
     {
-        // A prefix of this length is a valid empty value in the format of release 1.0.
+        // A prefix of this length is a valid empty value in format 0.
         const int EmptyLegacyLength = 5;
         var sketch = new HyperLogLog();
         sketch.Add("a"u8);
@@ -134,7 +132,7 @@ public sealed class HyperLogLogTests
     }
 
     [Fact]
-    public void A_value_written_by_release_1_0_still_recognizes_its_elements()
+    public void A_value_stored_in_format_0_still_recognizes_its_elements()
     {
         // The elements "0" to "9", stored as register numbers, each followed by the register's value.
         var stored = Convert.FromHexString("48594C4C0101BB010660010A0D021973021993011CC9032D590337B60138A2023EE502");
@@ -147,23 +145,5 @@ public sealed class HyperLogLogTests
         Assert.False(sketch.Add("7"u8));
         Assert.True(sketch.Add("x"u8));
         Assert.Equal(11, sketch.Estimate());
-    }
-
-    [Fact]
-    public void A_value_that_release_1_0_must_read_is_stored_in_the_legacy_format()
-    {
-        var sketch = new HyperLogLog(useLegacyFormat: true);
-        for (var cardinality = 1; cardinality <= 100_000; cardinality++)
-        {
-            sketch.Add(BitConverter.GetBytes(cardinality));
-            if (cardinality is 10 or 100_000)
-            {
-                var stored = sketch.ToBytes();
-                var loaded = new HyperLogLog();
-                Assert.True(LegacyHyperLogLog.Matches(stored));
-                Assert.True(loaded.TryMerge(stored));
-                Assert.Equal(sketch.Estimate(), loaded.Estimate());
-            }
-        }
     }
 }

@@ -79,18 +79,16 @@ public sealed class KeyspaceTests
         Assert.Equal(":0", store.Run("DBSIZE"));
     }
 
-    [Theory]
-    [InlineData(1, false)]
-    [InlineData(FormatVersions.Latest, true)]
-    public void A_flush_names_its_keys_only_while_some_node_needs_that(int format, bool deletesAll)
+    [Fact]
+    public void A_flush_does_not_name_its_keys()
     {
-        using var store = new CommandHarness(format: format);
+        using var store = new CommandHarness();
         store.Run("SET", "string", "v", "EX", "100");
         store.Run("HSET", "hash", "a", "1");
 
         Assert.Equal("+OK", store.Run("FLUSHALL"));
 
-        Assert.Equal(deletesAll, store.LastEntry!.DeletesAll);
+        Assert.True(store.LastEntry!.DeletesAll);
         Assert.Equal(":0", store.Run("DBSIZE"));
         Assert.Equal(0, store.CountRows());
     }

@@ -12,18 +12,17 @@ public sealed class LargeStringTests
     private static readonly string Large = string.Concat(Enumerable.Range(0, 100_000).Select(i => $"{i,10}"));
 
     [Theory]
-    [InlineData(1, 2)]
-    [InlineData(2, 2)]
-    [InlineData(3, 2)]
-    [InlineData(4, 1)]
-    public void Random_commands_agree_with_a_byte_array(int seed, int format)
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    [InlineData(4)]
+    public void Random_commands_agree_with_a_byte_array(int seed)
     {
-        using var store = new CommandHarness(seed, format);
+        using var store = new CommandHarness(seed);
         var model = new Model(store, new Random(seed));
         for (var step = 0; step < 600; step++)
         {
             model.RunRandomCommand();
-            Assert.True(format >= 2 || store.Changes.All(write => write.Type == DataType.String));
         }
 
         store.Run("DEL", "k");
@@ -111,13 +110,20 @@ public sealed class LargeStringTests
     [InlineData("SORT list ALPHA STORE k")]
     public void A_chunked_string_gives_the_same_replies_as_an_inline_one(string command)
     {
-        Assert.Equal(Run(format: 1), Run(format: 2));
+        Assert.Equal(Run(isInline: true), Run(isInline: false));
 
-        string[] Run(int format)
+        string[] Run(bool isInline)
         {
-            using var store = new CommandHarness(format: format);
+            using var store = new CommandHarness();
             store.Run("SET", "k", Large[..20_000]);
             store.Run("APPEND", "k", "tail");
+            if (isInline)
+            {
+                // Before format 2, a string of any length was one row.
+                var value = store.Execute("GETDEL", "k").Text.ToArray();
+                store.Write(txn => txn.PutRow("k"u8.ToArray(), value, DataType.String));
+            }
+
             store.Run("RPUSH", "list", "k");
             var reply = store.Run(command.Split(' '));
             return [reply, store.Run("GET", "k"), store.Run("DEL", "k"), $"{store.CountRows()}"];

@@ -141,20 +141,6 @@ public sealed class LargeValueTests(LargeValueTests.TwoNodes nodes) : IClassFixt
     }
 
     [Theory]
-    [InlineData("SET a @")]
-    [InlineData("RPUSH a @")]
-    [InlineData("SETRANGE a 2000000 x")]
-    public void A_large_value_is_rejected_while_some_node_runs_an_older_release(string command)
-    {
-        using var store = new CommandHarness(format: 2);
-
-        var reply = store.Run(command.Replace("@", Value, StringComparison.Ordinal).Split(' '));
-
-        Assert.StartsWith("-ERR Some nodes run an older version", reply, StringComparison.Ordinal);
-        Assert.Equal("+OK", store.Run("SET", "a", new string('x', 1 << 20)));
-    }
-
-    [Theory]
     [InlineData("SADD a first @")]
     [InlineData("ZADD a 1 first 2 @")]
     [InlineData("HSET a first 1 @ 2")]

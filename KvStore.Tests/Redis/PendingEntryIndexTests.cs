@@ -1,9 +1,10 @@
+using Google.Protobuf;
 using KvStore.Storage;
 using KvStore.Storage.Types;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>The indexes of a consumer group's pending entries list, which exist from format 2 on.</summary>
+/// <summary>The indexes of a consumer group's pending entries list, which one from before format 2 lacks.</summary>
 public sealed class PendingEntryIndexTests
 {
     private const int MaxRowsRead = 40;
@@ -19,21 +20,21 @@ public sealed class PendingEntryIndexTests
     public void Indexed_groups_answer_like_groups_that_scan_their_list(int seed, int upgradeStep)
     {
         var random = new Random(seed);
-        using var scanning = new CommandHarness(seed, format: 1);
-        using var indexed = new CommandHarness(seed, format: 1);
+        using var scanning = new CommandHarness(seed);
+        using var indexed = new CommandHarness(seed);
         for (var step = 0; step < 600; step++)
         {
-            if (step == upgradeStep)
+            if (step <= upgradeStep)
             {
-                indexed.RaiseFormat(2);
+                RemoveIndexes(indexed);
             }
 
+            RemoveIndexes(scanning);
             scanning.NowMs += random.Next(3);
             indexed.NowMs = scanning.NowMs;
             var command = CreateCommand(random, step);
             var label = $"Step {step}: {string.Join(' ', command)}";
             Assert.Equal($"{label} → {scanning.Run(command)}", $"{label} → {indexed.Run(command)}");
-            Assert.DoesNotContain(scanning.Changes, IsIndexRow);
         }
 
         foreach (var group in Groups)
@@ -58,7 +59,7 @@ public sealed class PendingEntryIndexTests
     [InlineData("XGROUP DELCONSUMER s g last")]
     public void A_command_does_not_scan_the_pending_entries_of_other_consumers(string command)
     {
-        using var store = CreateGroup(format: 2, "first", pendingCount: 500);
+        using var store = CreateGroup("first", pendingCount: 500);
         store.Run("XREADGROUP", "GROUP", "g", "first", "CLAIM", "60000", "STREAMS", "s", ">");
 
         Assert.False(store.Run(RedisClient.SplitArguments(command)).StartsWith('-'));
@@ -67,11 +68,11 @@ public sealed class PendingEntryIndexTests
     }
 
     [Fact]
-    public void A_long_list_from_an_earlier_release_is_indexed_in_batches()
+    public void A_long_list_without_indexes_is_indexed_in_batches()
     {
         var consumer = new string('c', 1_000);
-        using var store = CreateGroup(format: 1, consumer, pendingCount: 2_500);
-        store.RaiseFormat(2);
+        using var store = CreateGroup(consumer, pendingCount: 2_500);
+        RemoveIndexes(store);
 
         // One acknowledged entry is behind the backfill, and the others are ahead of it.
         foreach (var (step, id) in ((string[])["2400", "1", "2499"]).Index())
@@ -88,7 +89,7 @@ public sealed class PendingEntryIndexTests
     [Fact]
     public void A_restored_group_is_indexed()
     {
-        using var store = CreateGroup(format: 2, "first", pendingCount: 500);
+        using var store = CreateGroup("first", pendingCount: 500);
         var payload = store.Execute("DUMP", "s").Text.ToArray();
 
         store.Execute("RESTORE"u8.ToArray(), "copy"u8.ToArray(), "0"u8.ToArray(), payload);
@@ -98,9 +99,9 @@ public sealed class PendingEntryIndexTests
     }
 
     // The stream "s" has a group "g". After the given consumer's entries comes one that is pending for "last".
-    private static CommandHarness CreateGroup(int format, string consumer, int pendingCount)
+    private static CommandHarness CreateGroup(string consumer, int pendingCount)
     {
-        var store = new CommandHarness(format: format, cacheBytes: NodeStore.DefaultCacheBytes);
+        var store = new CommandHarness(cacheBytes: NodeStore.DefaultCacheBytes);
         store.ExecuteTransaction(
             Enumerable.Range(1, pendingCount + 1).Select(id => (string[])["XADD", "s", $"{id}", "a", "1"]));
         store.Run("XGROUP", "CREATE", "s", "g", "0");
@@ -109,9 +110,23 @@ public sealed class PendingEntryIndexTests
         return store;
     }
 
-    private static bool IsIndexRow(Mutation write) =>
-        ElementRow.IsElementKey(write.Key.Span)
-        && write.Key[ElementRow.PrefixBytes] is StreamRow.PendingByConsumerTag or StreamRow.PendingByTimeTag;
+    // Leaves the groups of the stream "s" as format 1 stored them.
+    private static void RemoveIndexes(CommandHarness store) => store.Write(txn =>
+    {
+        if (RedisStream.Find(txn, "s"u8.ToArray()) is not { } stream)
+        {
+            return;
+        }
+
+        stream.RemoveRows([StreamRow.PendingByConsumerTag]);
+        stream.RemoveRows([StreamRow.PendingByTimeTag]);
+        foreach (var group in ConsumerGroup.GetAll(stream).ToList())
+        {
+            group.State.BackfillId = ByteString.Empty;
+            group.State.HasTimeIndex = false;
+            group.Save();
+        }
+    });
 
     private static string[] CreateCommand(Random random, int step)
     {

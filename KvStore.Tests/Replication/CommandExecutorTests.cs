@@ -152,10 +152,8 @@ public sealed class CommandExecutorTests : IDisposable
         Assert.Equal([true], wasFound);
     }
 
-    [Theory]
-    [InlineData(int.MaxValue, 0)]
-    [InlineData(0, FormatVersions.Latest + 1)]
-    public async Task A_limit_or_format_error_after_a_cache_miss_leads_to_reexecution(int readBytes, int format)
+    [Fact]
+    public async Task A_limit_error_after_a_cache_miss_leads_to_reexecution()
     {
         StoreUncachedKey();
         var replies = new List<ReplyKind>();
@@ -171,8 +169,7 @@ public sealed class CommandExecutorTests : IDisposable
         {
             if (txn.Read(UncachedKey.Span).Value is null)
             {
-                txn.RemainingReadBytes -= readBytes;
-                txn.RequireFormat(format);
+                txn.RemainingReadBytes -= int.MaxValue;
             }
 
             return Reply.Ok;

@@ -35,7 +35,7 @@ public sealed class ComparisonTests
         Scrub(cluster);
         Assert.Equal(6, GetAlarmed(cluster).Count);
 
-        cluster.World.Machines.ForEach(machine => machine.Upgrade());
+        cluster.World.Machines.ForEach(machine => machine.Restart());
         cluster.Wait(10);
         Assert.Equal(6, GetAlarmed(cluster).Count);
         Assert.Equal(0, cluster.World.Counts.Get("StateDiverged"));
@@ -93,7 +93,7 @@ public sealed class ComparisonTests
         for (var restart = 0; restart < 7; restart++)
         {
             cluster.Wait(12);
-            cluster.World.Machines.ForEach(machine => machine.Upgrade());
+            cluster.World.Machines.ForEach(machine => machine.Restart());
         }
 
         Assert.NotEqual(0, cluster.World.Counts.Get("ComparisonCompleted"));
@@ -122,28 +122,6 @@ public sealed class ComparisonTests
 
         Assert.InRange(cluster.World.Counts.Get("ComparisonCompleted"), 3, 11);
         Assert.Equal(5, followersThatResponded.Count);
-    }
-
-    [Fact]
-    public void Nothing_is_compared_until_every_node_is_upgraded()
-    {
-        var cluster = new Scenario(
-            format: 3, configure: options => options with { ScrubInterval = TimeSpan.FromSeconds(1) });
-        var hasSentMessage = false;
-        cluster.World.Network.Filter = (_, _, message) =>
-        {
-            hasSentMessage |= message is ScrubMessage;
-            return true;
-        };
-        cluster.World.Machines[..^1].ForEach(machine => machine.Upgrade());
-        cluster.Wait(10);
-        Scrub(cluster);
-        Assert.False(hasSentMessage);
-
-        cluster.World.Machines[^1].Upgrade();
-        cluster.Wait(10);
-
-        Assert.NotEqual(0, cluster.World.Counts.Get("ComparisonCompleted"));
     }
 
     // Letters stand for hashes at one index, and digits for hashes at a later one.

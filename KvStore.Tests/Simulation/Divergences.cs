@@ -10,8 +10,6 @@ namespace KvStore.Tests.Simulation;
 /// </summary>
 internal sealed class Divergences(World world)
 {
-    private const int MinFormat = 4;
-
     private static readonly byte[] StrayKey = ElementRow.CreateKey(ElementRow.ScriptsId.Span, "stray"u8);
 
     // The machines that may ever have held the row. Snapshots spread it.
@@ -110,11 +108,6 @@ internal sealed class Divergences(World world)
     // Either all nodes agree and none has the alarm, or no majority agrees and all have it.
     private string? FindUnsettledDivergence()
     {
-        if (world.Members.Exists(machine => machine.Replica!.Raft.Format < MinFormat))
-        {
-            return null;
-        }
-
         var rows = world.Members.ConvertAll(ReadStrayRow);
         var agreeingCount = rows.CountBy(row => row).Max(count => count.Value);
         var hasMajority = agreeingCount >= ExpectedConfig.GetMajority(rows.Count);

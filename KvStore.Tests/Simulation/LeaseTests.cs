@@ -21,16 +21,6 @@ public sealed class LeaseTests
     }
 
     [Fact]
-    public void A_cluster_in_an_older_format_confirms_reads_with_a_round()
-    {
-        var cluster = new Scenario(format: 2);
-        cluster.Write("leader");
-
-        Assert.Null(cluster.ReadWithLease("leader"));
-        Assert.Equal(ReadOutcome.Ready, cluster.ReadWithLease("leader", waitSeconds: 0.01));
-    }
-
-    [Fact]
     public void Reads_after_the_lease_has_lapsed_share_one_round_which_renews_it()
     {
         var cluster = new Scenario();

@@ -166,11 +166,10 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
         replica.Raft.TransferLeadership();
     });
 
-    /// <summary>Restarts the process with a release that reads formats up to <paramref name="format"/>.</summary>
-    public void Upgrade(int format = FormatVersions.Latest)
+    /// <summary>Crashes the process and starts it again.</summary>
+    public void Restart()
     {
         Crash();
-        Format = format;
         Start();
     }
 

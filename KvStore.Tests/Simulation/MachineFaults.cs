@@ -25,7 +25,7 @@ internal static class MachineFaults
         {
             if (machine.Replica == stopping)
             {
-                machine.Upgrade();
+                machine.Restart();
             }
         });
         fault.World.Time.Schedule(fault.Random.PickDuration(maxMs: 3_000), () =>
@@ -120,7 +120,6 @@ internal static class MachineFaults
             machine.Crash();
         }
 
-        machine.Format = FormatVersions.Latest; // Restarts double as the steps of a rolling upgrade.
         fault.ScheduleRepair(machine.Start);
     }
 }

@@ -146,7 +146,7 @@ public sealed class MembershipScenarioTests
         Assert.True(cluster.GetRaft("leader").IsRemoved);
         Assert.Equal(term, cluster.GetRaft(cluster.Leader).Term);
         cluster.Partition("leader");
-        cluster.World.GetMachine("leader").Upgrade();
+        cluster.World.GetMachine("leader").Restart();
         Assert.True(cluster.GetRaft("leader").IsRemoved);
     }
 
@@ -203,7 +203,7 @@ public sealed class MembershipScenarioTests
         cluster.WaitUntil(() => cluster.LastIndexOf("follower2") > 0);
 
         cluster.Wait(3);
-        cluster.World.GetMachine("follower2").Upgrade();
+        cluster.World.GetMachine("follower2").Restart();
         cluster.Wait(3);
         cluster.Heal();
 

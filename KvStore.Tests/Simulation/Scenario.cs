@@ -18,7 +18,6 @@ internal sealed class Scenario
     /// <param name="lagMs">The simulated lag of every entry.</param>
     /// <param name="restored">A disk with a restored snapshot for the first node; null for an empty disk.</param>
     /// <param name="seed">The seed for IDs, timeouts and latencies.</param>
-    /// <param name="format">The latest format that the nodes can read.</param>
     /// <param name="retainedLogBytes">The size of the log that compaction leaves in place.</param>
     /// <param name="cacheBytes">The size of each node's cache.</param>
     /// <param name="limits">Replaces all limits, including <paramref name="retainedLogBytes"/>.</param>
@@ -30,7 +29,6 @@ internal sealed class Scenario
         int lagMs = 0,
         MemoryDisk? restored = null,
         int seed = 1,
-        int format = FormatVersions.Latest,
         int retainedLogBytes = 4_000,
         long cacheBytes = NodeStore.DefaultCacheBytes,
         RaftLimits? limits = null,
@@ -59,7 +57,6 @@ internal sealed class Scenario
             World.Machines[0].Disk = restored;
         }
 
-        World.Machines.ForEach(machine => machine.Format = format);
         World.Machines.ForEach(machine => machine.Start());
         Wait(2);
     }

@@ -95,12 +95,7 @@ internal sealed record SimulatedCommand(
             ExecuteOperation(txn, key, operation);
         }
 
-        if (txn.NeedsNewerFormat && !txn.HasCacheMiss)
-        {
-            txn.Begin(txn.NowMs); // Discards the writes.
-            Reads = [];
-        }
-        else if (Id % 3 == 0)
+        if (Id % 3 == 0)
         {
             txn.CreateEntry(minPackedRows: 1); // Exercises the block format, which normally takes many rows.
         }

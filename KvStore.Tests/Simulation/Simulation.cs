@@ -92,7 +92,7 @@ internal static class Simulation
             // The alarm of a node that has given up rebuilding tells the operator to restart it.
             world.Machines
                 .FindAll(machine => machine is { RebuildCount: >= StoreSupervisor.MaxRebuilds, Replica.Damage: { } })
-                .ForEach(machine => machine.Upgrade(machine.Format));
+                .ForEach(machine => machine.Restart());
             world.Time.RunUntil(world.Time.Now + ConvergencePollInterval);
         }
     }
@@ -127,16 +127,7 @@ internal static class Simulation
             world.MaxBackgroundWorkMs = world.Pick(20, 200);
         }
 
-        // The cluster usually starts in the middle of a rolling upgrade, unless that would rule out the databases or
-        // the membership changes. A node that joins has the latest release.
         world.UsesDatabases = world.Workloads.Contains(Workload.Databases);
-        var neededFormat = plan.Faults.Contains(Fault.MembershipChange) ? FormatVersions.Latest
-            : world.UsesDatabases ? DatabaseCatalog.MinFormat
-            : 0;
-        var oldestFormat = neededFormat > 0 && !world.OneIn(4)
-            ? neededFormat
-            : world.Random.Next(FormatVersions.Latest + 1);
-        world.Members.ForEach(machine => machine.Format = world.Random.Next(oldestFormat, FormatVersions.Latest + 1));
     }
 
     // Runs before any node has started, so a workload may still change the options.
@@ -206,8 +197,8 @@ internal static class Simulation
             AssertConvergence(world);
         }
 
-        // Upgrading restarts all nodes, which checks that the state is durable.
-        world.Machines.ForEach(machine => machine.Upgrade());
+        // Restarting all nodes checks that the state is durable.
+        world.Machines.ForEach(machine => machine.Restart());
         AssertConvergence(world);
     }
 

@@ -44,21 +44,10 @@ public sealed class NodeStoreTests : IDisposable
     }
 
     [Fact]
-    public void Term_starts_survive_restarts_including_those_written_by_an_older_release()
+    public void Term_starts_survive_restarts()
     {
-        Open().Dispose();
-        using (var engine = new RocksDbEngine(DatabasePath))
-        using (var batch = engine.CreateBatch())
-        {
-            batch.Put(
-                ColumnFamily.Meta,
-                "raft"u8,
-                """{"Terms":[{"Term":1,"FirstIndex":1},{"Term":2,"FirstIndex":5}],"Term":2}"""u8);
-            engine.Commit(batch, sync: true);
-        }
-
         TermStart[][] termLists =
-            [[new(1, 1), new(2, 5)], [new(1, 1), new(3, 4), new(4, 6)], [new(1, 1), new(5, 4)], [new(1, 1)]];
+            [[], [new(1, 1), new(2, 5)], [new(1, 1), new(3, 4), new(4, 6)], [new(1, 1), new(5, 4)], [new(1, 1)]];
         for (var i = 0; i < termLists.Length; i++)
         {
             using var store = Open();
@@ -142,14 +131,11 @@ public sealed class NodeStoreTests : IDisposable
         Assert.Contains("is corrupt", Assert.Throws<CorruptionException>(Open).Message);
     }
 
-    [Theory]
-    [InlineData(0)]
-    [InlineData(FormatVersions.Latest)]
-    public void A_snapshot_replaces_the_log_and_the_state_machine_atomically(int format)
+    [Fact]
+    public void A_snapshot_replaces_the_log_and_the_state_machine_atomically()
     {
         using var otherFolder = new TemporaryFolder();
         using var leader = NodeStore.Open(otherFolder.Path, "leader");
-        leader.Commit(new HardState(Format: format));
         Append(leader, 1, 50);
         leader.Apply(40, maxEntries: 100);
         using (var store = Open())
@@ -162,9 +148,6 @@ public sealed class NodeStoreTests : IDisposable
             {
                 Assert.Equal(("v2", 2), Read(store, "k2")); // Readers see the old state until the commit.
                 chunk = snapshot.ReadChunk();
-
-                // Nodes that only read format 0 would ignore raw blocks.
-                Assert.Equal(0, format == 0 ? chunk.RawBlocks.Count : chunk.Rows.Count);
                 store.InstallSnapshot(chunk);
             }
 
@@ -187,7 +170,6 @@ public sealed class NodeStoreTests : IDisposable
     {
         using var otherFolder = new TemporaryFolder();
         using var leader = NodeStore.Open(otherFolder.Path, "leader");
-        leader.Commit(new HardState(Format: FormatVersions.Latest));
         Append(leader, CreateWrite(1, "expiring", expiresAtMs: 5));
         Append(leader, new Entry(CreateWrite(2, "set")) { Type = DataType.Set });
         leader.Apply(2, maxEntries: 100);
@@ -302,7 +284,7 @@ public sealed class NodeStoreTests : IDisposable
         var disk = new MemoryDisk();
         using (var store = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1)))
         {
-            // Like the entries of older releases, the logged entry does not say what its writes replace.
+            // Like an entry from before format 2, the logged entry does not say what its writes replace.
             var rows = RowBlock.Pack([CreateWrite(1, "a").GetRow(0), CreateWrite(1, "b").GetRow(0)]);
             var entry = new Entry { Index = 1, Term = 1, PackedRows = rows };
             store.Add(entry.Clone());

@@ -16,7 +16,7 @@ internal sealed class RandomHistory : IDisposable
     private readonly MemoryDisk _disk = new();
     private readonly Random _random;
     private readonly long _cacheBytes;
-    private readonly int _format;
+    private readonly bool _hasOldData;
     private readonly List<LoggedEntry> _log = [new(new Entry { IsConfig = true }, StoreModel.Empty)]; // By index.
     private readonly HashSet<long> _hiddenIndexes = [];
     private readonly List<OpenRead> _openReads = [];
@@ -26,14 +26,14 @@ internal sealed class RandomHistory : IDisposable
     private long _applyTarget;
     private long _nowMs = 1;
 
-    /// <param name="format">The cluster's format. Below the latest, an older release writes some entries.</param>
-    public RandomHistory(int seed, long cacheBytes, int format)
+    /// <param name="hasOldData">Whether some entries lack what they replace, and the counts get lost.</param>
+    public RandomHistory(int seed, long cacheBytes, bool hasOldData)
     {
         _random = new Random(seed);
         _cacheBytes = cacheBytes;
-        _format = format;
+        _hasOldData = hasOldData;
         _store = Open(_disk);
-        _store.Commit(new HardState(Format: format) { Terms = [new TermStart(1, 1)] });
+        _store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
     }
 
     private long VisibleIndex => _hiddenIndexes.Count == 0 ? _store.LastIndex : _hiddenIndexes.Min() - 1;
@@ -89,7 +89,7 @@ internal sealed class RandomHistory : IDisposable
             state = state.ExecuteRandom(txn, _random);
             if (_random.Next(4) == 0)
             {
-                state.AssertKey(txn, StoreModel.PickKey(txn, _random), _random);
+                state.AssertKey(txn, StoreModel.PickKey(_random), _random);
             }
 
             if (_random.Next(10) == 0)
@@ -126,7 +126,7 @@ internal sealed class RandomHistory : IDisposable
             return;
         }
 
-        if (_format < FormatVersions.Latest && _random.Next(2) == 0)
+        if (_hasOldData && _random.Next(2) == 0)
         {
             entry.Replaced = ByteString.Empty;
         }
@@ -218,9 +218,9 @@ internal sealed class RandomHistory : IDisposable
     private void Reopen()
     {
         _store.Dispose();
-        if (_format < FormatVersions.Latest && _store.AppliedIndex > 0)
+        if (_hasOldData && _store.AppliedIndex > 0)
         {
-            // An older release stores no counts, and leaves stale rows in the expiry index.
+            // The store must derive the counts again, and drop stale rows from the expiry index.
             var staleRow = ExpiryIndexRow.CreateKey(ExpiryIndexRow.CreateName(expiresAtMs: 1, "k0"u8));
             _disk.Apply([
                 new DiskChange(DiskChangeKind.Delete, ColumnFamily.Meta, "counts"u8.ToArray(), []),
@@ -251,7 +251,7 @@ internal sealed class RandomHistory : IDisposable
             return;
         }
 
-        var key = StoreModel.PickKey(txn, _random);
+        var key = StoreModel.PickKey(_random);
         var read = new OpenRead(txn, txn.Read(KeyName.Select(txn, key)), state.Find(key, _nowMs));
         if (read.Expected?.Elements is null || _random.Next(4) > 0)
         {

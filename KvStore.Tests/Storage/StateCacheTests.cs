@@ -13,18 +13,16 @@ public sealed class StateCacheTests
     private const int SeedCount = 4;
 
     [Theory]
-    [InlineData(1_000, FormatVersions.Latest)]
-    [InlineData(10_000, FormatVersions.Latest)]
-    [InlineData(40_000, FormatVersions.Latest)]
-    [InlineData(NodeStore.DefaultCacheBytes, FormatVersions.Latest)]
-    [InlineData(10_000, 0)]
-    [InlineData(10_000, 1)]
-    [InlineData(10_000, 2)]
-    public void Both_views_agree_with_a_naive_model_throughout_a_random_history(long cacheBytes, int format)
+    [InlineData(1_000, false)]
+    [InlineData(10_000, false)]
+    [InlineData(40_000, false)]
+    [InlineData(NodeStore.DefaultCacheBytes, false)]
+    [InlineData(10_000, true)]
+    public void Both_views_agree_with_a_naive_model_throughout_a_random_history(long cacheBytes, bool hasOldData)
     {
         for (var seed = 0; seed < SeedCount; seed++)
         {
-            using var history = new RandomHistory(seed, cacheBytes, format);
+            using var history = new RandomHistory(seed, cacheBytes, hasOldData);
             for (var step = 0; step < 2_000; step++)
             {
                 try
@@ -44,7 +42,7 @@ public sealed class StateCacheTests
     {
         using var folder = new TemporaryFolder();
         using var store = NodeStore.Open(new RocksDbEngine(folder.Path), "node", Random.Shared, cacheBytes: 20_000);
-        store.Commit(new HardState(Format: FormatVersions.Latest) { Terms = [new TermStart(1, 1)] });
+        store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
         var states = new ConcurrentDictionary<long, StoreModel> { [0] = StoreModel.Empty };
         var writer = StartThread(() => WriteEntries(store, states));
 
@@ -130,7 +128,7 @@ public sealed class StateCacheTests
             txn.Begin(nowMs: 1);
             try
             {
-                var key = StoreModel.PickKey(txn, random);
+                var key = StoreModel.PickKey(random);
                 var read = txn.Read(KeyName.Select(txn, key));
                 if (read.Value is not null && txn.IsSnapshot)
                 {

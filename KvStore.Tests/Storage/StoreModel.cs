@@ -23,8 +23,7 @@ internal sealed record StoreModel(
 {
     private const int ElementCount = 300;
 
-    // Collections start under the first three keys of either list.
-    private static readonly string[] TextKeys = [.. Enumerable.Range(0, 12).Select(i => $"k{i}")];
+    // Collections start under the first three keys.
     private static readonly string[] AllKeys =
     [
         .. from key in (string[])["k0", "k1", .. KeyName.BinaryKeys]
@@ -37,12 +36,11 @@ internal sealed record StoreModel(
         [.. Enumerable.Range(0, KeyName.DatabaseCount)],
         DatabaseCatalog.DatabaseCount);
 
-    /// <summary>Picks one of the keys that the transaction's format allows.</summary>
+    /// <summary>Picks a key.</summary>
     /// <param name="among">Restricts the choice to the first few keys.</param>
-    public static string PickKey(Transaction txn, Random random, int among = int.MaxValue)
+    public static string PickKey(Random random, int among = int.MaxValue)
     {
-        var keys = txn.Format >= DatabaseCatalog.MinFormat ? AllKeys : TextKeys;
-        return keys[random.Next(Math.Min(among, keys.Length))];
+        return AllKeys[random.Next(Math.Min(among, AllKeys.Length))];
     }
 
     public static int GetNamespace(string storedKey) => StoredKey.GetNamespace(KeyName.ToBytes(storedKey));
@@ -138,19 +136,18 @@ internal sealed record StoreModel(
     /// <summary>Executes a random command in a transaction, and returns the model after the same command.</summary>
     public StoreModel ExecuteRandom(Transaction txn, Random random)
     {
-        var name = PickKey(txn, random);
+        var name = PickKey(random);
         var key = KeyName.Select(txn, name);
         var current = Find(name, txn.NowMs);
         var expiresAtMs = random.Next(3) == 0 ? txn.NowMs + random.Next(1, 200) : 0;
-        var hasDatabases = txn.Format >= DatabaseCatalog.MinFormat;
         switch (random.Next(200))
         {
             case 0:
                 txn.DeleteAll();
                 return WithoutKeys();
-            case < 5 when hasDatabases:
+            case < 5:
                 return ClearDatabase(txn);
-            case < 11 when hasDatabases:
+            case < 11:
                 var first = txn.Database;
                 var second = KeyName.GetNextDatabase(first);
                 txn.SwapDatabases(first, second);
@@ -166,14 +163,14 @@ internal sealed record StoreModel(
             case < 80 when current is not null:
                 txn.SetExpiry(key, txn.Read(key), expiresAtMs);
                 return With(name, current with { ExpiresAtMs = expiresAtMs });
-            case < 100 when current is not null && PickKey(txn, random) is var target && target != name:
+            case < 100 when current is not null && PickKey(random) is var target && target != name:
                 // This is RENAME or, if the target is in another database, MOVE.
                 var value = txn.Read(key);
                 txn.PutExisting(KeyName.Select(txn, target), value);
                 txn.DeleteRow(KeyName.Select(txn, name));
                 return With(name, null).With(target, current);
             default:
-                return ChangeElements(txn, current?.Elements is null ? PickKey(txn, random, among: 3) : name, random);
+                return ChangeElements(txn, current?.Elements is null ? PickKey(random, among: 3) : name, random);
         }
     }
 

@@ -5,15 +5,17 @@ namespace KvStore.Raft;
 /// version, and uses the new features only after all nodes are upgraded and the cluster's format is raised (Rule 16).
 /// </summary>
 /// <remarks>
-/// Format 0 is that of release 1.0. Format 1 adds ACL users, hash field expiration, functions, producer IDs of stream
-/// entries, HyperLogLogs in Redis's encoding, log entries that pack many rows into one block, and snapshots that carry
-/// rows in their stored form. Format 2 adds large strings that are stored in chunks, and log entries that delete all
-/// keys. Format 3 adds numbered databases, keys of any bytes, larger values, the order of hash fields, keyspace events
-/// and leader leases. Format 4 adds the comparison of state hashes, and the rebuilding of damaged stores. Format 5
-/// adds membership changes, and the members' addresses.
+/// Data of format 5 can still contain rows and log entries in the layouts of earlier formats, because an upgrade
+/// rewrites nothing. The code that reads them says so.
 /// </remarks>
 public static class FormatVersions
 {
-    /// <summary>The latest format that this release can read. It also reads all earlier formats.</summary>
+    /// <summary>The oldest format that this release reads. It writes this format from the start.</summary>
+    public const int Oldest = 5;
+
+    /// <summary>The latest format that this release can read.</summary>
     public const int Latest = 5;
+
+    /// <summary>The build that reads all formats up to <see cref="Oldest"/>, and upgrades data to it.</summary>
+    public const string UpgradeBuild = "commit 9efc48df";
 }

@@ -192,7 +192,7 @@ public sealed record AppendResponse(long MatchIndex, long VisibleIndex, IReadOnl
 
     /// <summary>
     /// The size of the entries after <c>MatchIndex</c> that the follower has space for (Rule 19); null if it has no
-    /// limit or runs an older release.
+    /// limit.
     /// </summary>
     public long? HeadroomBytes { get; init; }
 }
@@ -267,7 +267,7 @@ public sealed record SnapshotResponse(
 /// The receiver's store lacks entries that it acknowledged earlier, so it must rejoin as a learner under a new ID.
 /// </param>
 /// <param name="StaleStoreId">
-/// The ID of the stale store, which the receiver may have replaced in the meantime. Earlier releases omit it.
+/// The ID of the stale store, which the receiver may have replaced in the meantime.
 /// </param>
 public sealed record Rejected(
     string Reason,

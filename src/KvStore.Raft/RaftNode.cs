@@ -390,7 +390,7 @@ public sealed class RaftNode : RaftState
                 _snapshots.HandleSnapshotResponse(peer, response);
                 break;
             case Rejected { IsStaleStore: true } rejected
-                when IsCurrentLeader(peer) && (rejected.StaleStoreId ?? StoreId) == StoreId:
+                when IsCurrentLeader(peer) && rejected.StaleStoreId == StoreId:
                 _membership.OnStaleStore();
                 break;
         }

@@ -132,7 +132,8 @@ public abstract class RaftState(
     public ClusterSettings? LatestSettings => Log.ConfigAt(LastIndex)?.Settings;
 
     /// <summary>The cluster's format according to the latest configuration, committed or not (Rule 16).</summary>
-    public int Format => Log.ConfigAt(LastIndex)?.Format ?? _initialFormat;
+    /// <remarks>The log of an upgraded cluster can start with configurations of formats that are long over.</remarks>
+    public int Format => Math.Max(Log.ConfigAt(LastIndex)?.Format ?? _initialFormat, FormatVersions.Oldest);
 
     /// <summary>The terms of the log's entries.</summary>
     public LogTerms Terms => Log.Terms;

@@ -36,13 +36,7 @@ public static class Limits
     /// </summary>
     public const int LargeBytes = 2 << 20;
 
-    /// <summary>The first format version whose nodes accept large values, and entries in fragments.</summary>
-    public const int MinFormatForLargeValues = 3;
-
-    /// <summary>
-    /// Returns whether a key is 1 to <see cref="MaxTextKeyBytes"/> bytes of UTF-8 without U+0000. Formats before
-    /// <see cref="DatabaseCatalog.MinFormat"/> have no other keys.
-    /// </summary>
+    /// <summary>Returns whether a key is 1 to <see cref="MaxTextKeyBytes"/> bytes of UTF-8 without U+0000.</summary>
     public static bool IsTextKey(ReadOnlySpan<byte> key) =>
         key.Length is > 0 and <= MaxTextKeyBytes && !key.Contains((byte)0) && Utf8.IsValid(key);
 }

@@ -2,14 +2,13 @@ namespace KvStore.Storage;
 
 /// <content>
 /// The key counts and the expiry index on disk. Both are derived from the keys, and each apply updates them. They are
-/// computed from scratch for a snapshot, and for a store that an older release has written to.
+/// computed from scratch for a snapshot, and after a crash during an ingestion.
 /// </content>
 public sealed partial class NodeStore
 {
     private const int MaxIndexRowsPerBatch = 50_000;
 
-    // The applied index followed by the NamespaceCounts at that index. An older release advances only the applied
-    // index.
+    // The applied index followed by the NamespaceCounts at that index.
     private static readonly byte[] CountsKey = "counts"u8.ToArray();
 
     private static void PutCounts(IStorageBatch batch, long index, NamespaceCounts counts) =>
@@ -20,7 +19,7 @@ public sealed partial class NodeStore
             ? NamespaceCounts.Decode(row.AsSpan(sizeof(long)))
             : RecomputeCounts(family);
 
-    // Scans all keys, and rebuilds the expiry index, in which older releases leave stale rows.
+    // Scans all keys, and rebuilds the expiry index.
     private NamespaceCounts RecomputeCounts(ColumnFamily family)
     {
         if (AppliedIndex == 0)

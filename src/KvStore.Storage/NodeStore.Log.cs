@@ -223,19 +223,28 @@ public sealed partial class NodeStore
             : JsonSerializer.Deserialize(json, StoreJsonContext.Default.HardState)!;
         ThrowIfFormatUnsupported(state.Format, "The store");
 
+        // A store that has neither data nor a cluster has no format yet, whatever it says.
+        if (state.Format < FormatVersions.Oldest && (state.ClusterId.Length > 0 || ReadMetaIndex(AppliedIndexKey) > 0))
+        {
+            throw new StorageException(
+                $"The store has format {state.Format}, and this release needs format {FormatVersions.Oldest}. Run "
+                + $"{FormatVersions.UpgradeBuild} on all nodes first, until the cluster has format "
+                + $"{FormatVersions.Oldest} and every node is healthy.");
+        }
+
         using var meta = _engine.OpenView(ColumnFamily.Meta);
         var terms = meta.Rows(TermKeyPrefix)
             .TakeWhile(row => row.Key.AsSpan().StartsWith(TermKeyPrefix))
             .Select(row => DecodeTermStart(row.Value))
             .ToList();
         _termRowCount = terms.Count;
-
-        // Stores written by older releases have no term rows and keep the terms in the JSON.
-        return terms.Count > 0 ? state with { Terms = terms } : state;
+        return state with { Terms = terms, Format = Math.Max(state.Format, FormatVersions.Oldest) };
     }
 
     private void SaveHardState(HardState state)
     {
+        state = state with { Format = Math.Max(state.Format, FormatVersions.Oldest) };
+
         // By Log Matching, if one term start is unchanged then so are all before it. An election therefore rewrites
         // only the last few rows.
         var terms = state.Terms;

@@ -8,7 +8,6 @@ public sealed partial class NodeStore
 {
     private const int BackupChunkBytes = 32 << 10;
     private const int MaxIngestBytes = 32 << 20;
-    private const int MinFormatForRawBlocks = 1;
 
     private readonly List<IdempotencyRow> _incomingIdempotencyRows = [];
     private IStorageBatch? _incomingRows;
@@ -21,15 +20,15 @@ public sealed partial class NodeStore
 
     /// <summary>Opens a snapshot of the state machine at the applied index, for transfer to another node.</summary>
     /// <param name="chunkBytes">The approximate size of each chunk.</param>
-    /// <param name="maxBlockBytes">The size above which a row is spread over chunks, if the format allows it.</param>
+    /// <param name="maxBlockBytes">The size above which a row is spread over chunks.</param>
     public SnapshotReader OpenSnapshot(int chunkBytes, int maxBlockBytes = int.MaxValue)
     {
         var state = _engine.OpenView(_cache.Family);
         var view = new StateView(state, []) { Index = AppliedIndex };
         return new SnapshotReader(view, new SnapshotChunk(), [.. Idempotency.Applied], chunkBytes)
         {
-            RawRows = HardState.Format >= MinFormatForRawBlocks ? state : null,
-            MaxRawBlockBytes = HardState.Format >= Limits.MinFormatForLargeValues ? maxBlockBytes : int.MaxValue,
+            RawRows = state,
+            MaxRawBlockBytes = maxBlockBytes,
         };
     }
 
@@ -99,7 +98,7 @@ public sealed partial class NodeStore
     /// <summary>
     /// Restores a backup into an empty store. The result belongs to no cluster and can bootstrap a new one.
     /// </summary>
-    /// <exception cref="StorageException">The backup is corrupt or was written by a newer release.</exception>
+    /// <exception cref="StorageException">The backup is corrupt or has an unsupported format.</exception>
     public void Restore(IEnumerable<SnapshotChunk> backup)
     {
         var restorer = new StoreRestorer(this);
@@ -187,11 +186,7 @@ public sealed partial class NodeStore
         for (var rest = block; !rest.IsEmpty;)
         {
             var key = SnapshotReader.ReadLengthPrefixed(ref rest);
-            var row = SnapshotReader.ReadLengthPrefixed(ref rest);
-            if (key[0] != ExpiryIndexRow.Marker) // Older releases include the expiry index.
-            {
-                InstallRow(key, row);
-            }
+            InstallRow(key, SnapshotReader.ReadLengthPrefixed(ref rest));
         }
     }
 

@@ -140,7 +140,7 @@ public sealed partial class NodeStore : IDisposable
     /// <param name="isDamaged">Whether the store is known to be damaged, and must stay writable regardless.</param>
     /// <param name="quotaBytes">The node's quota, to which a small store scales its files; null for none.</param>
     /// <exception cref="StorageException">
-    /// The store is corrupt, locked, too new, or owned by another node. The message tells the operator what to do.
+    /// The store is corrupt, locked, too old, too new, or another node's. The message tells the operator what to do.
     /// </exception>
     public static NodeStore Open(
         string directory,

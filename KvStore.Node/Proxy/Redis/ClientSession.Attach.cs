@@ -229,7 +229,7 @@ internal sealed partial class ClientSession
 
         if (endpoint.Tracker.Current is { RedisEndPoint: null, NodeId: var leaderId })
         {
-            return $"The leader, {leaderId}, has no REDIS_PORT or runs a release that predates the primary endpoint.";
+            return $"The leader, {leaderId}, has no REDIS_PORT.";
         }
 
         return hasTimedOut

@@ -21,7 +21,7 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options, Comma
     private const int MaxRulesLength = 16 << 10;
     private const string AllPermissions = "on sanitize-payload ~* &* +@all";
 
-    // Holds the number of users. Earlier releases watch this row for changes, so every change to a user rewrites it.
+    // Holds the number of users.
     private static readonly byte[] CountRowKey = [];
     private static readonly int UsersHash = TreeId.OfCollection(ElementRow.UsersId).Hash;
 
@@ -94,7 +94,6 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options, Comma
             "ERR User names and rules must be valid UTF-8. To set a binary password, give its SHA-256 as #<hex>.");
         CommandException.ThrowIf(
             name.Length is 0 or > MaxNameLength, $"ERR a user name must have 1 to {MaxNameLength} characters");
-        txn.RequireFormat(format: 1); // A node that predates ACLs would admit every client.
 
         var rows = OpenRows(txn);
         var rowKey = CreateRowKey(name);

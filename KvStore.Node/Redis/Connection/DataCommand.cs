@@ -72,8 +72,8 @@ internal class DataCommand : ExecutableCommand
     };
 
     /// <summary>
-    /// Runs a handler. If it exceeds a limit on reads, writes or script execution, or writes data in a
-    /// format version that some node cannot read, or meets damaged data, discards its writes and returns an error.
+    /// Runs a handler. If it exceeds a limit on reads, writes or script execution, or meets damaged data, discards
+    /// its writes and returns an error.
     /// </summary>
     public static Reply RunWithinLimits(DataHandler handler, Transaction txn, Arguments request)
     {
@@ -82,7 +82,7 @@ internal class DataCommand : ExecutableCommand
         try
         {
             var reply = handler(txn, request);
-            if (!txn.IsTooLarge && !txn.NeedsNewerFormat)
+            if (!txn.IsTooLarge)
             {
                 return reply;
             }
@@ -148,12 +148,6 @@ internal class DataCommand : ExecutableCommand
 
     private static string DescribeViolation(Transaction txn)
     {
-        if (txn.NeedsNewerFormat)
-        {
-            return "ERR Some nodes run an older version that does not support this command, or have been offline since "
-                + "the upgrade. Start all nodes with the new version.";
-        }
-
         if (txn.OversizedMemberBytes > 0)
         {
             return CommandException.DescribeLimit(

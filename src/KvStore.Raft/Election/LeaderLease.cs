@@ -26,9 +26,6 @@ internal sealed class LeaderLease(RaftState state, LeaderState leader, List<Gran
     /// </summary>
     internal const double MaxClockDrift = 0.05;
 
-    // A leader of an earlier release would not wait for the lease.
-    private const int MinFormat = 3;
-
     /// <summary>Whether an earlier leader may still be serving reads, so that nothing may be committed.</summary>
     public bool IsPreviousLeaseActive => previousLeases.Count > 0;
 
@@ -41,10 +38,7 @@ internal sealed class LeaderLease(RaftState state, LeaderState leader, List<Gran
     /// A follower remembers only its latest grant, so a leader asks for none until its first commit has shown that all
     /// earlier leases are over.
     /// </remarks>
-    public long RequestMs =>
-        leader.HasCommittedInTerm && state.Log.ConfigAt(state.CommitIndex)!.Format >= MinFormat
-            ? (long)state.Now.TotalMilliseconds
-            : 0;
+    public long RequestMs => leader.HasCommittedInTerm ? (long)state.Now.TotalMilliseconds : 0;
 
     /// <inheritdoc cref="RaftState.LeaseExpiresAt"/>
     public TimeSpan ExpiresAt

@@ -15,9 +15,6 @@ public sealed record ClusterConfig(
     /// <summary>The largest number of members, including learners.</summary>
     public const int MaxMembers = 9;
 
-    /// <summary>The first format in which members have roles and addresses, and can change (Rule 22).</summary>
-    public const int MinFormatForMemberChanges = 5;
-
     /// <summary>Returns the member with a node ID, or null if there is none.</summary>
     public Member? Find(string nodeId)
     {

@@ -7,7 +7,7 @@ namespace KvStore.Raft;
 /// The store with which the node votes and commits (Rule 11); empty until a new member has caught up. With any other
 /// store the node counts towards no quorum, whatever its role.
 /// </param>
-/// <param name="Url">The address at which its peers reach it; null before format 5.</param>
+/// <param name="Url">The address at which its peers reach it; null until the member has announced it.</param>
 /// <param name="Role">The quorums that it belongs to (Rule 22).</param>
 /// <param name="WasAdded">
 /// Whether an operator added it at run time, which fixes its address. An initial member's address follows its setting.

@@ -68,12 +68,6 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
             return new(RefusalKind.Busy, "An election or another configuration change is in progress. Try again.");
         }
 
-        if (Config.Format < ClusterConfig.MinFormatForMemberChanges)
-        {
-            return Conflict("The membership can change only after all nodes have run this release at the same time. "
-                + "Upgrade and start every node first.");
-        }
-
         return request.Url is null ? CheckRemoval(request.NodeId) : CheckAddition(request.NodeId, request.Url);
     }
 
@@ -277,14 +271,9 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
             : new RaftEvent.MemberRemoved(member.NodeId, index));
     }
 
-    // An initial member announces its own address, so the members of an upgraded or relocated cluster get theirs.
+    // An initial member announces its own address, so the members of a relocated cluster get their new ones.
     private bool TryRecordAddresses()
     {
-        if (Config.Format < ClusterConfig.MinFormatForMemberChanges)
-        {
-            return false;
-        }
-
         var config = Config;
         for (var i = 0; i < config.Members.Count; i++)
         {

@@ -24,8 +24,7 @@ internal sealed class Membership(RaftState state)
         var format = Math.Max(CommonFormat, state.Format);
         var members = state.Peers
             .Select(peer => new Member(peer.Id, getStoreId(peer), peer.Url))
-            .Prepend(new Member(options.NodeId, state.StoreId, options.Url))
-            .Select(member => format < ClusterConfig.MinFormatForMemberChanges ? member with { Url = null } : member);
+            .Prepend(new Member(options.NodeId, state.StoreId, options.Url));
         var settings = options.Settings with { PreferredLeader = options.PreferredLeader ?? options.NodeId };
         state.ClusterId = CreateId();
         state.BootstrapIndex = state.LastIndex;
@@ -124,7 +123,7 @@ internal sealed class Membership(RaftState state)
 
         foreach (var peer in state.Roster.All)
         {
-            if (peer is { IsConnected: true, Format: >= ClusterConfig.MinFormatForMemberChanges }
+            if (peer.IsConnected
                 && state.Now >= peer.NextNoticeAt
                 && state.Roster.IsUnlisted(peer))
             {
@@ -140,7 +139,7 @@ internal sealed class Membership(RaftState state)
     /// </summary>
     public void AppendInitialConfig()
     {
-        var config = state.Log.ConfigAt(state.LastIndex)!;
+        var config = state.Log.ConfigAt(state.LastIndex)! with { Format = state.Format };
         var previous = state.StartupSettings;
         var current = state.Options.Settings;
         var keepsWriteQuorum = state.Options.IsWriteQuorumDefault;

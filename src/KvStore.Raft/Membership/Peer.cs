@@ -19,7 +19,7 @@ public sealed class Peer(string id)
     public bool IsConnected { get; internal set; }
 
     /// <summary>The newest format version that the peer can read, as announced when it last connected.</summary>
-    public int Format { get; internal set; }
+    public int Format { get; internal set; } = FormatVersions.Oldest;
 
     /// <summary>
     /// The monotonic time of the peer's last message; null if it has sent none. A leader counts only responses.

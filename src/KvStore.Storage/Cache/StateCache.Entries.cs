@@ -32,7 +32,7 @@ internal sealed partial class StateCache
 
     /// <summary>Appends an entry, which stays hidden until <see cref="MakeVisible"/> is called for it.</summary>
     /// <exception cref="StorageException">
-    /// The entry comes from an older release, and reading its keys failed.
+    /// The entry predates <see cref="Entry.Replaced"/>, and reading its keys failed.
     /// </exception>
     public void Add(Entry entry)
     {
@@ -175,7 +175,7 @@ internal sealed partial class StateCache
         _table.Trim();
     }
 
-    // Computes Entry.Replaced for an entry of an older release, which lacks it. This may read the disk.
+    // Computes Entry.Replaced for an entry from before format 2, which a log can still hold. This may read the disk.
     private ByteString ReadReplaced(Entry entry)
     {
         var replaced = new ArrayBufferWriter<byte>();

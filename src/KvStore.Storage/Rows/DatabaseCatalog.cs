@@ -15,9 +15,6 @@ public sealed class DatabaseCatalog
     /// <summary>The number of databases, as in Redis's default configuration.</summary>
     public const int DatabaseCount = 16;
 
-    /// <summary>The format that the catalog, every database but 0 and every key that is not text require.</summary>
-    public const int MinFormat = 3;
-
     /// <summary>The catalog of a store in which no database has been swapped or flushed.</summary>
     public static readonly DatabaseCatalog Initial = new(
         new StoredCatalog

@@ -21,11 +21,11 @@ public sealed class SnapshotReader(
 
     /// <summary>
     /// The engine rows to copy verbatim into <see cref="SnapshotChunk.RawBlocks"/>, which spares both sides an object
-    /// per row. Set it only if the view has no unapplied entries and the receiver supports raw blocks.
+    /// per row. Set it only if the view has no unapplied entries.
     /// </summary>
     public IStorageView? RawRows { get; init; }
 
-    /// <summary>The size above which a raw block is spread over several chunks. Needs format 3.</summary>
+    /// <summary>The size above which a raw block is spread over several chunks.</summary>
     public int MaxRawBlockBytes { get; init; } = int.MaxValue;
 
     /// <summary>Reads the next key or value from a raw block and advances the span past it.</summary>

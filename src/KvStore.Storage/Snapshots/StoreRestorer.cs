@@ -64,8 +64,17 @@ public sealed class StoreRestorer(NodeStore store)
     }
 
     /// <summary>Makes the store durable. Until then, it cannot be opened again.</summary>
+    /// <exception cref="StorageException">The backup ends before its cluster reached a supported format.</exception>
     public void Finish()
     {
+        // Only the last format counts: the log can lead from an older snapshot to a supported format.
+        if (_format < FormatVersions.Oldest)
+        {
+            throw new StorageException(
+                $"The backup has format {_format}, and this release needs format {FormatVersions.Oldest}. Restore it "
+                + $"with {FormatVersions.UpgradeBuild}, and start the new cluster once with that build.");
+        }
+
         ApplyAll();
         store.SetRestoring(false);
         store.Commit(new HardState(_terms.LastTerm, ClusterTimeMs: TimeMs, Format: _format) { Terms = _terms.Starts });

@@ -36,10 +36,7 @@ public readonly struct NamespaceCounts
         return With(ns, this[ns].Replace(before, after));
     }
 
-    /// <summary>
-    /// Returns the counts of namespace 0, which is all that format 2 has, then the number and counts of each other
-    /// namespace.
-    /// </summary>
+    /// <summary>Returns the counts of namespace 0, then the number and counts of each other one.</summary>
     public byte[] Encode()
     {
         if (_items is [] or [(0, _)])

@@ -4,10 +4,10 @@ namespace KvStore.Storage;
 
 /// <summary>
 /// The hash of a range of the state machine: keys, elements, TTLs, versions, users, scripts, functions and the database
-/// catalog. Nodes that have applied the same index compute the same hash, so the algorithm is part of format 4.
+/// catalog. Nodes that have applied the same index compute the same hash, so the algorithm is part of the format.
 /// </summary>
 /// <remarks>
-/// The expiry index and the key counts are left out. Each node derives them, and older releases leave stale index rows.
+/// The expiry index and the key counts are left out, because each node derives them.
 /// </remarks>
 /// <param name="Index">The applied index at which the range was read.</param>
 /// <param name="Hash">The XxHash128 of the rows and of <paramref name="NextKey"/>, in hexadecimal.</param>
@@ -37,7 +37,7 @@ public sealed record StateHash(long Index, string Hash, byte[]? NextKey)
 
         bool AddRow(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
         {
-            // A row with a negative expiry does not exist for readers, and snapshots of format 0 leave it out.
+            // A row with a negative expiry does not exist for readers, and a node may have got a snapshot without it.
             if (row.Length >= StateRow.HeaderBytes && StateRow.DecodeExpiry(row) < 0)
             {
                 return true;

@@ -9,9 +9,6 @@ namespace KvStore.Storage.Transactions;
 /// </summary>
 internal sealed class ChunkedString
 {
-    /// <summary>The first format version that has chunked strings.</summary>
-    public const int MinFormat = 2;
-
     private readonly Transaction _txn;
     private readonly OrderedRows _rows;
 
@@ -110,7 +107,6 @@ internal sealed class ChunkedString
     /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
     public void Save(ReadOnlyMemory<byte> key, long expiresAtMs)
     {
-        _txn.RequireFormatForValue(Metadata.StringBytes);
         _txn.PutRow(key, Metadata.ToByteArray(), DataType.ChunkedString, expiresAtMs, _rows.Version);
     }
 

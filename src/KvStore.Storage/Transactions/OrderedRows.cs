@@ -167,7 +167,6 @@ public sealed class OrderedRows
 
     private void Write(in Row row)
     {
-        _txn.RequireFormatForValue(row.Value.Length);
         if (_id.IsCollection)
         {
             var bytes = ElementRow.PrefixBytes + row.Key.Length + row.Value.Length;

@@ -85,7 +85,6 @@ public sealed partial class Transaction
 
     private void PutCatalog(DatabaseCatalog catalog)
     {
-        RequireFormat(DatabaseCatalog.MinFormat);
         OpenReservedRows(ElementRow.CatalogId).Put(key: default, catalog.Encode());
         Catalog = catalog;
         Select(Database);

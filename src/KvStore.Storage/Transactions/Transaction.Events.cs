@@ -29,8 +29,7 @@ public sealed partial class Transaction
     /// <summary>Changes <c>notify-keyspace-events</c> for the whole cluster, from the next transaction on.</summary>
     public void SetKeyspaceEvents(KeyspaceEventFlags flags)
     {
-        // Until the catalog can be written, an application can still ask for what the default already gives it.
-        if (flags != (Format < DatabaseCatalog.MinFormat ? EventFlags : Catalog.KeyspaceEvents))
+        if (flags != Catalog.KeyspaceEvents)
         {
             PutCatalog(Catalog.WithKeyspaceEvents(flags));
         }

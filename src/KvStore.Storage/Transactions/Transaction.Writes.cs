@@ -14,13 +14,6 @@ public sealed partial class Transaction
     /// <summary>The length above which <see cref="Put"/> stores a value as a <see cref="ChunkedString"/>.</summary>
     public const int MaxInlineStringBytes = 16 << 10;
 
-    // The limits of earlier formats.
-    private const int MaxLegacyValueBytes = 1 << 20;
-    private const int MaxLegacyWrittenBytes = 32 << 20;
-
-    private const int MinFormatForPackedRows = 1;
-    private const int MinFormatForSmallBlocks = 2;
-    private const int MinFormatForDeleteAll = 2;
 
     // This limit is low because one command can delete thousands of collections.
     private const int MaxPointDeleteKeyBytes = 4 << 10;
@@ -59,7 +52,7 @@ public sealed partial class Transaction
     public void Put(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, long expiresAtMs = 0)
     {
         DeleteElements(key.Span);
-        if (value.Length > MaxInlineStringBytes && Format >= ChunkedString.MinFormat)
+        if (value.Length > MaxInlineStringBytes)
         {
             ChunkedString.Create(this, value).Save(key, expiresAtMs);
         }
@@ -127,26 +120,9 @@ public sealed partial class Transaction
         return true;
     }
 
-    /// <summary>
-    /// Deletes every key of every database, in constant time. Scripts, functions and users stay. While some node runs
-    /// a release that lacks such an entry, the keys are deleted one by one, subject to <see cref="MaxWrittenBytes"/>.
-    /// </summary>
+    /// <summary>Deletes every key of every database, in constant time. Scripts, functions and users stay.</summary>
     public void DeleteAll()
     {
-        if (Format < MinFormatForDeleteAll)
-        {
-            var database = Database;
-            Select(0); // The others are empty in these formats.
-            foreach (var row in Keyspace.Rows.Scan(KeyRange.All).ToList())
-            {
-                DeleteElements(row.Key.Span);
-                DeleteRow(row.Key);
-            }
-
-            Select(database);
-            return;
-        }
-
         _deletesAll = true;
         _flushedDatabase = null;
         _keyWrites = null;
@@ -225,13 +201,13 @@ public sealed partial class Transaction
             Notify(KeyspaceEventFlags.New, "new", key);
         }
 
-        AddWrite(new StateRow(ToWrittenKey(key), version, value, expiresAtMs, type));
+        AddWrite(new StateRow(StoredKey.Encode(Namespace, key), version, value, expiresAtMs, type));
     }
 
     /// <summary>Deletes a key's own row, without touching any elements.</summary>
     /// <param name="isExpiration">Whether the row is deleted because it has expired.</param>
     public void DeleteRow(ReadOnlyMemory<byte> key, bool isExpiration = false) =>
-        AddWrite(StateRow.Deletion(ToWrittenKey(key), isExpiration));
+        AddWrite(StateRow.Deletion(StoredKey.Encode(Namespace, key), isExpiration));
 
     /// <summary>Counts a write toward the transaction's limits.</summary>
     /// <returns>False if the write must be dropped, because the transaction <see cref="IsTooLarge"/>.</returns>
@@ -257,19 +233,9 @@ public sealed partial class Transaction
     /// <summary>Declares the length of a member or a field name that is about to be written.</summary>
     public void CheckMemberLength(int length)
     {
-        RequireFormatForValue(length);
         if (length > Limits.MaxMemberBytes)
         {
             OversizedMemberBytes = length;
-        }
-    }
-
-    /// <summary>Declares the format version that a string or an element of the given length needs.</summary>
-    public void RequireFormatForValue(int length)
-    {
-        if (length > MaxLegacyValueBytes)
-        {
-            RequireFormat(Limits.MinFormatForLargeValues);
         }
     }
 
@@ -365,10 +331,6 @@ public sealed partial class Transaction
     {
         WrittenBytes += bytes;
         RequireDedicatedThreadIfLarge(WrittenBytes);
-        if (WrittenBytes > MaxLegacyWrittenBytes)
-        {
-            RequireFormat(Limits.MinFormatForLargeValues);
-        }
     }
 
     private HashSet<ReadOnlyMemory<byte>>? FindNewCollections()
@@ -419,11 +381,8 @@ public sealed partial class Transaction
         }
 
         var entry = new Entry { DeletesAll = _deletesAll, Replaced = EncodeReplaced(sortedKeys) };
-        var isPacked = (block.Count >= minPackedRows && Format >= MinFormatForPackedRows)
-            || (sortedKeys.Length <= 1 && Format >= MinFormatForSmallBlocks)
-            || (WrittenBytes > Limits.LargeBytes && Format >= Limits.MinFormatForLargeValues);
         var packed = block.Build();
-        if (isPacked)
+        if (block.Count >= minPackedRows || sortedKeys.Length <= 1 || WrittenBytes > Limits.LargeBytes)
         {
             entry.PackedRows = packed;
             return entry;
@@ -471,15 +430,8 @@ public sealed partial class Transaction
         return isFound;
     }
 
-    private ReadOnlyMemory<byte> ToWrittenKey(ReadOnlyMemory<byte> key)
-    {
-        NeedsNewerFormat |= Format < DatabaseCatalog.MinFormat && (Namespace != 0 || !Limits.IsTextKey(key.Span));
-        return StoredKey.Encode(Namespace, key);
-    }
-
     private void AddWrite(in StateRow row)
     {
-        RequireFormatForValue(row.Value.Length);
         if (!TryChargeWrite(row.Key.Length + row.Value.Length))
         {
             return;

@@ -105,12 +105,6 @@ public sealed partial class Transaction(KeySource source, bool isSingleKey = fal
     /// <summary>Whether the writes exceed <see cref="MaxWrittenBytes"/> or <see cref="MaxWrites"/>.</summary>
     public bool ExceedsWriteLimit => WrittenBytes > MaxWrittenBytes || WriteCount > MaxWrites;
 
-    /// <summary>The cluster's format version, which every node can read. See <see cref="FormatVersions"/>.</summary>
-    public int Format => source.Format;
-
-    /// <summary>Whether the writes need a newer format than <see cref="Format"/> and must not be logged.</summary>
-    public bool NeedsNewerFormat { get; private set; }
-
     /// <summary>
     /// A measure of the work done so far, in units of about one scanned row. Large values, scripts and expensive
     /// commands add steps in proportion to their cost. Point reads of small values are free.
@@ -175,7 +169,6 @@ public sealed partial class Transaction(KeySource source, bool isSingleKey = fal
         _dependsOnTime = false;
         _clockStartTimestamp = 0;
         HasCacheMiss = false;
-        NeedsNewerFormat = false;
         ReadPosition = default;
         RemainingReadBytes = long.MaxValue;
         RowsRead = 0;
@@ -282,9 +275,6 @@ public sealed partial class Transaction(KeySource source, bool isSingleKey = fal
         // Without validation, a scan may have seen entries that arrived after it opened the keyspace.
         ReadPosition = ReadPosition.Max(source.Cache.GetLatestPosition(source.IncludesHidden));
     }
-
-    /// <summary>Declares the format version that the writes need. See <see cref="NeedsNewerFormat"/>.</summary>
-    public void RequireFormat(int format) => NeedsNewerFormat |= format > Format;
 
     /// <summary>Registers a collection whose metadata <see cref="SaveCollections"/> must write.</summary>
     internal void TrackModified(IModifiedCollection collection)

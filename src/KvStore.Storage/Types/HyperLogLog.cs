@@ -10,10 +10,9 @@ namespace KvStore.Storage.Types;
 /// </summary>
 /// <remarks>
 /// The hash function and the dense and sparse encodings are those of Redis, so a value can move between the two systems
-/// and keep growing in either. Values created by release 1.0 keep their own hash; see <see cref="LegacyHyperLogLog"/>.
+/// and keep growing in either. Values created in format 0 keep their own hash; see <see cref="LegacyHyperLogLog"/>.
 /// </remarks>
-/// <param name="useLegacyFormat">Whether nodes of release 1.0 must be able to read a newly created value.</param>
-public sealed class HyperLogLog(bool useLegacyFormat = false)
+public sealed class HyperLogLog
 {
     public const int IndexBits = HyperLogLogSummary.IndexBits;
     public const int RegisterCount = 1 << IndexBits;
@@ -39,7 +38,7 @@ public sealed class HyperLogLog(bool useLegacyFormat = false)
     private readonly byte[] _registers = new byte[RegisterCount];
 
     // Null until a merged value determines the hash function. Redis's function is the default.
-    private bool? _usesLegacyHash = useLegacyFormat ? true : null;
+    private bool? _usesLegacyHash;
 
     private static ReadOnlySpan<byte> Magic => "HYLL"u8;
 
@@ -104,11 +103,6 @@ public sealed class HyperLogLog(bool useLegacyFormat = false)
     /// <summary>Serializes the registers, in the sparse encoding if they fit and in the dense one otherwise.</summary>
     public byte[] ToBytes()
     {
-        if (useLegacyFormat && _usesLegacyHash == true)
-        {
-            return LegacyHyperLogLog.Write(_registers);
-        }
-
         var hashKind = _usesLegacyHash == true ? LegacyHashKind : (byte)0;
         Span<byte> header = [.. Magic, SparseEncoding, hashKind, 0, 0, 0, 0, 0, 0, 0, 0, 0, CacheInvalidFlag];
         if (EncodeSparse() is { } sparse)
@@ -140,7 +134,7 @@ public sealed class HyperLogLog(bool useLegacyFormat = false)
     public void Save(Transaction txn, ReadOnlyMemory<byte> key, long expiresAtMs)
     {
         var bytes = ToBytes();
-        if (txn.Format < ChunkedString.MinFormat || bytes[EncodingOffset] != DenseEncoding)
+        if (bytes[EncodingOffset] != DenseEncoding)
         {
             txn.Put(key, bytes, expiresAtMs);
             return;

@@ -13,7 +13,6 @@ namespace KvStore.Storage.Types;
 /// </remarks>
 public sealed class IdempotentProducers
 {
-    private const int MinFormat = 1;
     private const int MaxEvictionsPerAdd = 10; // More than the one row that an add creates, so eviction catches up.
     private const int DefaultDurationSeconds = 100;
     private const int DefaultMaxSize = 100;
@@ -70,7 +69,6 @@ public sealed class IdempotentProducers
     /// <summary>Records the entry that an idempotent ID created, and evicts a few old rows.</summary>
     public void Add(ReadOnlyMemory<byte> producer, ReadOnlyMemory<byte> idempotentId, StreamId id)
     {
-        _txn.RequireFormat(MinFormat);
         _collection.Metadata.IdmpAdded++;
         var rows = _collection.Rows;
         var prefix = StreamRow.CreatePrefix(StreamRow.IdempotentEvictionTag, producer.Span);

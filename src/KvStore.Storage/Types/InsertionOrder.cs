@@ -13,9 +13,6 @@ namespace KvStore.Storage.Types;
 /// </remarks>
 internal static class InsertionOrder
 {
-    /// <summary>The format version that introduced sequence numbers.</summary>
-    public const int MinFormat = 3;
-
     /// <summary>Redis's default <c>hash-max-listpack-entries</c>.</summary>
     public const int MaxHashFields = 512;
 

@@ -4,11 +4,11 @@ using System.Numerics;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// The <see cref="HyperLogLog"/> format of release 1.0. After the magic comes either one byte per register (dense), or
-/// a big-endian register number and a rank for each non-empty register (sparse).
+/// Reads a <see cref="HyperLogLog"/> that was stored in format 0. After the magic comes either one byte per register
+/// (dense), or a big-endian register number and a rank for each non-empty register (sparse).
 /// </summary>
 /// <remarks>
-/// Release 1.0 also used a different hash function. Its values must keep that function, because switching would count
+/// That format also had a different hash function. Its values must keep that function, because switching would count
 /// their existing elements a second time.
 /// </remarks>
 internal static class LegacyHyperLogLog
@@ -42,21 +42,6 @@ internal static class LegacyHyperLogLog
         var hash = XxHash3.HashToUInt64(element);
         var zeros = BitOperations.LeadingZeroCount((hash << IndexBits) | (RegisterCount >> 1));
         return ((int)(hash >> (64 - IndexBits)), (byte)(zeros + 1));
-    }
-
-    /// <summary>Serializes registers in the sparse or the dense form, whichever is shorter.</summary>
-    public static byte[] Write(ReadOnlySpan<byte> registers)
-    {
-        var sparse = new List<byte>(Magic.ToArray());
-        for (var register = 0; register < RegisterCount; register++)
-        {
-            if (registers[register] > 0)
-            {
-                sparse.AddRange([(byte)(register >> 8), (byte)register, registers[register]]);
-            }
-        }
-
-        return sparse.Count < HeaderBytes + RegisterCount ? [.. sparse] : [.. Magic, .. registers];
     }
 
     /// <summary>Raises each register to at least its rank in a serialized value.</summary>

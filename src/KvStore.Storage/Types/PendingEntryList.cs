@@ -13,14 +13,13 @@ namespace KvStore.Storage.Types;
 /// <c>XREADGROUP CLAIM</c> needs the second, so a group does not pay for it before <see cref="EnableTimeIndex"/>.
 /// </para>
 /// <para>
-/// Releases before format 2 would not maintain the indexes, so a list may lack them, and it may be too long to index in
+/// A list lacks the second index until then, and the first if it predates format 2, and it may be too long to index in
 /// one log entry. Each command that changes the list therefore indexes a further batch. Until that backfill is
 /// complete, reads scan the list instead.
 /// </para>
 /// </remarks>
 public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
 {
-    private const int MinFormatForIndexes = 2;
     private const int BackfillBatchBytes = 1 << 20;
 
     private readonly byte[] _prefix = StreamRow.CreatePrefix(StreamRow.PendingTag, group.Name.Span);
@@ -30,8 +29,6 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
 
     // The group's name with its length, as it follows the tag in every key.
     private ReadOnlySpan<byte> GroupKey => _prefix.AsSpan(1);
-
-    private bool CanWriteIndexes => stream.Transaction.Format >= MinFormatForIndexes;
 
     private StreamId BackfillId => StreamId.Read(group.State.BackfillId.Span);
 
@@ -90,11 +87,6 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
     /// <summary>Starts or continues to build the index behind <see cref="ScanDeliveredBy"/>.</summary>
     public void EnableTimeIndex()
     {
-        if (!CanWriteIndexes)
-        {
-            return;
-        }
-
         if (!group.State.HasTimeIndex)
         {
             group.State.HasTimeIndex = true;
@@ -108,17 +100,13 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
     /// <summary>Adds or replaces the item for an ID.</summary>
     public void Put(StreamId id, PendingEntry entry)
     {
-        if (CanWriteIndexes)
+        Backfill();
+        if (Find(id) is { } previous)
         {
-            Backfill();
-            if (Find(id) is { } previous)
-            {
-                RemoveFromIndexes(id, previous);
-            }
-
-            AddToIndexes(id, entry);
+            RemoveFromIndexes(id, previous);
         }
 
+        AddToIndexes(id, entry);
         stream.Collection.PutRow(StreamRow.CreateKey(_prefix, id), entry.ToByteArray());
     }
 
@@ -131,12 +119,8 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
             return false;
         }
 
-        if (CanWriteIndexes)
-        {
-            Backfill();
-            RemoveFromIndexes(id, entry);
-        }
-
+        Backfill();
+        RemoveFromIndexes(id, entry);
         stream.Collection.RemoveRow(StreamRow.CreateKey(_prefix, id));
         return true;
     }

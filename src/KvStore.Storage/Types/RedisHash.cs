@@ -9,12 +9,10 @@ namespace KvStore.Storage.Types;
 /// </summary>
 /// <remarks>
 /// An expired field stays stored until <see cref="ActiveExpiration"/> deletes it, and counts as missing meanwhile.
-/// In a hash created from format 3 on, each stored value starts with the field's <see cref="InsertionOrder"/>.
+/// Each stored value starts with the field's <see cref="InsertionOrder"/>, unless the hash predates format 3.
 /// </remarks>
 public sealed class RedisHash(Transaction txn, StoredCollection collection)
 {
-    private const int MinFormatForFieldExpiry = 1;
-
     /// <summary>The underlying rows and metadata, which include expired fields.</summary>
     public StoredCollection Collection => collection;
 
@@ -177,7 +175,7 @@ public sealed class RedisHash(Transaction txn, StoredCollection collection)
     private void Write(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> value, long expiresAtMs, Row? previous)
     {
         txn.CheckMemberLength(name.Length);
-        if (HasSequences || (collection.Count == 0 && txn.Format >= InsertionOrder.MinFormat))
+        if (HasSequences || collection.Count == 0)
         {
             // As in Redis, a field keeps its position unless its expiry changes.
             var sequence = previous is { } stored && stored.ExpiresAtMs == expiresAtMs
@@ -219,7 +217,6 @@ public sealed class RedisHash(Transaction txn, StoredCollection collection)
 
         if (newMs > 0)
         {
-            txn.RequireFormat(MinFormatForFieldExpiry);
             if (Metadata.ExpiryIndexId.IsEmpty)
             {
                 Metadata.ExpiryIndexId = txn.CreateCollectionId();

@@ -109,7 +109,6 @@ public sealed class RedisSet(Transaction txn, StoredCollection collection) : ISc
         txn.CheckMemberLength(member.Length);
         var slotElement = GetSlotElement(Count);
         var hasSequence = Count < InsertionOrder.MaxSetMembers
-            && txn.Format >= InsertionOrder.MinFormat
             && (HasSequences || !IntegerText.TryParse(member.Span, out _));
         Collection.Metadata.Count++;
         AssignSlot(member, slotElement, hasSequence ? ++Collection.Metadata.LastSequence : 0);

@@ -153,7 +153,7 @@ public sealed class StoredString
             return;
         }
 
-        if (Length <= MaxRewrittenBytes || _txn.Format < ChunkedString.MinFormat)
+        if (Length <= MaxRewrittenBytes)
         {
             _txn.ChargeRead(_inline.Length);
             var value = new byte[Length];

@@ -26,10 +26,10 @@ public static class StreamRow
     /// <summary>(producer, sequence number) → (time, idempotent ID).</summary>
     public const byte IdempotentEvictionTag = 5;
 
-    /// <summary>(group, consumer, ID), from format 2 on.</summary>
+    /// <summary>(group, consumer, ID).</summary>
     public const byte PendingByConsumerTag = 6;
 
-    /// <summary>(group, delivery time, ID), from format 2 on.</summary>
+    /// <summary>(group, delivery time, ID).</summary>
     public const byte PendingByTimeTag = 7;
 
     /// <summary>Returns the prefix of the rows with a tag that belong to one group or producer.</summary>

@@ -58,19 +58,14 @@ internal static class DumpCommands
             !options.Has("REPLACE") && txn.Read(key.Span).Value is not null, "BUSYKEY Target key name already exists.");
         var ttlMs = request.GetInteger(2);
         CommandException.ThrowIf(ttlMs < 0, "ERR Invalid TTL value, must be >= 0");
-        var isLegacy = LegacyDumpPayload.Matches(payload.Span);
-        CommandException.ThrowIf(!isLegacy && !RdbPayload.HasValidChecksum(payload.Span), CommandException.BadPayload);
+        CommandException.ThrowIf(!RdbPayload.HasValidChecksum(payload.Span), CommandException.BadPayload);
 
         txn.Steps += payload.Length / BytesPerStep;
         var expiresAtMs = ttlMs == 0 || options.Has("ABSTTL")
             ? ttlMs
             : ExpiryFormat.Milliseconds.Parse(txn, request, 2);
-        var value = isLegacy ? null : Decode(payload);
-        if (value is not null)
-        {
-            txn.Steps += value.Elements.Count + (value.Stream?.Entries.Count ?? 0);
-        }
-
+        var value = Decode(payload);
+        txn.Steps += value.Elements.Count + (value.Stream?.Entries.Count ?? 0);
         if (txn.IsPast(expiresAtMs))
         {
             txn.Delete(key);
@@ -78,15 +73,7 @@ internal static class DumpCommands
         }
 
         var old = txn.Read(key.Span);
-        if (value is null)
-        {
-            LegacyDumpPayload.Restore(txn, key, payload.Span, expiresAtMs);
-        }
-        else
-        {
-            RdbConverter.Restore(txn, key, value, expiresAtMs);
-        }
-
+        RdbConverter.Restore(txn, key, value, expiresAtMs);
         KeyCommands.NotifyIfRecreated(txn, key, old);
         txn.Notify(KeyspaceEventFlags.Generic, "restore", key);
         txn.NotifyOverwritten(key, old, txn.ReadRow(key.Span).Type);

@@ -19,7 +19,7 @@ internal static class FunctionLibraries
     private const byte FunctionTag = 1;
     private const byte CountTag = 2;
 
-    // Holds the number of functions. Earlier releases watch this row for changes, so every change rewrites it.
+    // Holds the number of functions.
     private static readonly byte[] CountRowKey = CreateRowKey(CountTag, "");
 
     public static IEnumerable<(string Name, ReadOnlyMemory<byte> Source)> GetAll(Transaction txn) =>
@@ -109,7 +109,6 @@ internal static class FunctionLibraries
     private static void WriteIndex(
         Transaction txn, Dictionary<string, string> oldIndex, Dictionary<string, string> newIndex)
     {
-        txn.RequireFormat(format: 1);
         var rows = OpenRows(txn);
         foreach (var functionName in oldIndex.Keys.Except(newIndex.Keys))
         {

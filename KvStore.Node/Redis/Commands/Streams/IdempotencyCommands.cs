@@ -37,7 +37,6 @@ internal static class IdempotencyCommands
             maxSize is < 1 or > MaxIdsPerProducer,
             $"ERR IDMP-MAXSIZE must be between 1 and {MaxIdsPerProducer} entries");
 
-        txn.RequireFormat(format: 1);
         var producers = new IdempotentProducers(stream);
         if ((durationSeconds ?? producers.DurationSeconds) != producers.DurationSeconds
             || (maxSize ?? producers.MaxSize) != producers.MaxSize)

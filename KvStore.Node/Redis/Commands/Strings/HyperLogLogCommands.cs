@@ -50,7 +50,7 @@ internal static class HyperLogLogCommands
             return isChanged;
         }
 
-        var sketch = CreateEmpty(txn);
+        var sketch = new HyperLogLog();
         Merge(txn, stored, sketch);
         for (var i = 2; i < request.Count; i++)
         {
@@ -83,12 +83,10 @@ internal static class HyperLogLogCommands
         return Reply.Ok;
     }
 
-    private static HyperLogLog CreateEmpty(Transaction txn) => new(useLegacyFormat: txn.Format < 1);
-
     // Merges all keys of a request, of which the caller has opened the first.
     private static HyperLogLog ReadUnion(Transaction txn, StoredString first, Arguments request)
     {
-        var union = CreateEmpty(txn);
+        var union = new HyperLogLog();
         Merge(txn, first, union);
         for (var i = 2; i < request.Count; i++)
         {

@@ -8,7 +8,6 @@ namespace KvStore.Node.Replication;
 /// </summary>
 internal sealed class LogWriter(
     NodeStore store,
-    RaftNode raft,
     PendingWrites writes,
     WriteStatistics statistics,
     StateComparison comparison,

@@ -219,7 +219,7 @@ public sealed partial class NodeStore
     {
         var json = _engine.Get(ColumnFamily.Meta, HardStateKey);
         var state = json is null
-            ? new HardState()
+            ? new HardState(Format: FormatVersions.Oldest)
             : JsonSerializer.Deserialize(json, StoreJsonContext.Default.HardState)!;
         ThrowIfFormatUnsupported(state.Format, "The store");
 

@@ -6,6 +6,7 @@ WORKDIR /source
 # Packages change less often than source files, so they are restored in a separate, cached layer.
 COPY global.json Directory.Build.props Directory.Packages.props ./
 COPY KvStore.ServiceDefaults/KvStore.ServiceDefaults.csproj KvStore.ServiceDefaults/
+COPY src/KvStore.Client/KvStore.Client.csproj src/KvStore.Client/
 COPY src/KvStore.Raft/KvStore.Raft.csproj src/KvStore.Raft/
 COPY src/KvStore.Storage/KvStore.Storage.csproj src/KvStore.Storage/
 COPY src/KvStore.Resp/KvStore.Resp.csproj src/KvStore.Resp/
@@ -16,6 +17,7 @@ COPY KvStore.Node/KvStore.Node.csproj KvStore.Node/
 RUN dotnet restore tools/KvStore.Cli --use-current-runtime && dotnet restore KvStore.Node --use-current-runtime
 
 COPY KvStore.ServiceDefaults KvStore.ServiceDefaults
+COPY src/KvStore.Client src/KvStore.Client
 COPY src/KvStore.Raft src/KvStore.Raft
 COPY src/KvStore.Storage src/KvStore.Storage
 COPY src/KvStore.Resp src/KvStore.Resp

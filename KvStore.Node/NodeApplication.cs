@@ -1,6 +1,7 @@
 using System.Diagnostics.Metrics;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Serialization;
+using KvStore.Client.Configuration;
 using KvStore.Node.Backups;
 using KvStore.Node.Configuration;
 using KvStore.Node.Http;
@@ -14,7 +15,6 @@ using KvStore.Node.Redis.PubSub;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
-using KvStore.ServiceDefaults.Configuration;
 using KvStore.Storage;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
@@ -31,9 +31,7 @@ internal static class NodeApplication
     /// Builds a node from environment variables and <paramref name="args"/>, such as <c>--NODE_ID=leader</c>.
     /// </summary>
     /// <param name="configureServices">Runs after the node's own registrations, so that tests can replace one.</param>
-    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">
-    /// A setting is missing or invalid.
-    /// </exception>
+    /// <exception cref="SettingsException">A setting is missing or invalid.</exception>
     /// <exception cref="StorageException">The store cannot be opened, or belongs to another node.</exception>
     public static WebApplication Build(string[] args, Action<IServiceCollection>? configureServices = null)
     {

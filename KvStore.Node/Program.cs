@@ -1,3 +1,4 @@
+using KvStore.Client.Configuration;
 using KvStore.Node;
 using KvStore.Node.Proxy;
 using KvStore.ServiceDefaults.Hosting;
@@ -69,7 +70,8 @@ static async Task<int> RunAsync(string role, Func<Task> run)
         return 0; // The process was asked to stop during startup.
     }
     catch (Exception e)
-        when (e is OptionsValidationException or StorageException or IOException or UnauthorizedAccessException)
+        when (e is SettingsException or OptionsValidationException or StorageException or IOException
+            or UnauthorizedAccessException)
     {
         // The operator can fix these errors, and a stack trace would only obscure the message.
         var errors = e is OptionsValidationException invalid

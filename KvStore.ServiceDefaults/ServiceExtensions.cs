@@ -1,5 +1,4 @@
 using System.Diagnostics.Metrics;
-using KvStore.ServiceDefaults.Configuration;
 using KvStore.ServiceDefaults.Telemetry;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Diagnostics.HealthChecks;
@@ -100,11 +99,10 @@ public static class ServiceExtensions
     // Metrics are always collected, because Prometheus can scrape them. Traces and logs need an OTLP endpoint.
     private static void ConfigureOpenTelemetry(this IHostApplicationBuilder builder)
     {
-        var settings = new SettingsReader(builder.Configuration);
-        var hasOtlpEndpoint = settings.GetHttpUrl("OTEL_EXPORTER_OTLP_ENDPOINT") is not null;
-        var sampler = TraceSampler.FromEnvironment(settings);
-        var serviceName = settings.GetString("NODE_ID") ?? builder.Environment.ApplicationName;
-        settings.ThrowIfInvalid();
+        var settings = TelemetrySettings.Read(builder.Configuration);
+        var serviceName = builder.Configuration["NODE_ID"]?.Trim() is { Length: > 0 } nodeId
+            ? nodeId
+            : builder.Environment.ApplicationName;
 
         // Later detectors take precedence, so OTEL_SERVICE_NAME overrides serviceName.
         var telemetry = builder.Services.AddOpenTelemetry()
@@ -120,16 +118,17 @@ public static class ServiceExtensions
                 .AddMeter(InstrumentationPattern)
                 .AddPrometheusExporter());
         builder.Services.ConfigureOpenTelemetryMeterProvider(ConfigureMetricStreams);
-        if (!hasOtlpEndpoint)
+        if (!settings.HasOtlpEndpoint)
         {
             return;
         }
 
+        var sampler = settings.TracesPerSecond is { } rate ? new TraceSampler(rate, TimeProvider.System) : null;
         telemetry
             .WithTracing(tracing => ConfigureTracing(tracing, sampler))
             .WithLogging(configureBuilder: null, logging => logging.IncludeFormattedMessage = true)
             .UseOtlpExporter();
-        builder.Services.AddHostedService<FinalTelemetryFlush>();
+        builder.Services.AddHostedService<FinalTelemetryExport>();
 
         // The exporters have their own retries. Logging their requests would export those logs, in an endless loop.
         foreach (var clientName in OtlpClientNames)

@@ -1,5 +1,5 @@
 using KvStore.Backup.Targets;
-using KvStore.ServiceDefaults.Configuration;
+using KvStore.Client.Configuration;
 
 namespace KvStore.Node.Configuration;
 

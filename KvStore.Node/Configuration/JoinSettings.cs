@@ -1,5 +1,5 @@
 using System.Net;
-using KvStore.ServiceDefaults.Configuration;
+using KvStore.Client.Configuration;
 
 namespace KvStore.Node.Configuration;
 

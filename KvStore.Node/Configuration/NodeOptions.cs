@@ -1,5 +1,5 @@
 using System.Net.Http.Headers;
-using KvStore.ServiceDefaults.Configuration;
+using KvStore.Client.Configuration;
 using KvStore.Storage;
 
 namespace KvStore.Node.Configuration;
@@ -86,12 +86,12 @@ internal sealed record NodeOptions : ReplicaOptions
     public int NodeIndex => Nodes.TakeWhile(node => node != NodeId).Count();
 
     /// <summary>Reads and validates all settings.</summary>
-    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">
-    /// Settings are invalid. There is one failure for each, with its name, its value and what is expected.
+    /// <exception cref="SettingsException">
+    /// Settings are invalid. There is one error for each, with its name, its value and what is expected.
     /// </exception>
     public static NodeOptions Read(IConfiguration configuration)
     {
-        var settings = new SettingsReader(configuration);
+        var settings = new SettingsReader(name => configuration[name]);
         var nodeId = settings.GetString("NODE_ID") ?? "";
         var nodes = GetInitialMembers(settings, nodeId);
         var joinUrls = settings.GetJoinUrls();

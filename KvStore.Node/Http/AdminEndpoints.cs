@@ -1,4 +1,5 @@
 using KvStore.Backup;
+using KvStore.Client.Api;
 using KvStore.Node.Backups;
 using KvStore.Node.Configuration;
 using KvStore.Node.Peers;

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
+using KvStore.Client.Api;
 
 namespace KvStore.Node.Http;
 

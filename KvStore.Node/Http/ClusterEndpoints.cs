@@ -1,3 +1,4 @@
+using KvStore.Client.Api;
 using KvStore.Node.Backups;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
@@ -27,7 +28,7 @@ internal static class ClusterEndpoints
         if (loop.RedisPort is { } port)
         {
             var usesTls = options.Certificates?.LocalCertificate is not null;
-            response.Headers[RedisListenerHeader.Name] = RedisListenerHeader.Format(port, usesTls);
+            response.Headers[RedisListenerInfo.HeaderName] = new RedisListenerInfo(port, usesTls).ToString();
         }
 
         var status = await loop.ReadStatusAsync();

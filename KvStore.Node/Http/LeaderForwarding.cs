@@ -1,7 +1,8 @@
 using System.Net.Sockets;
+using KvStore.Client;
+using KvStore.Client.Configuration;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
-using KvStore.ServiceDefaults.Configuration;
 using Microsoft.Net.Http.Headers;
 
 namespace KvStore.Node.Http;
@@ -48,7 +49,7 @@ internal static class LeaderForwarding
             context.Response.Headers.RetryAfter = response.Headers.RetryAfter?.ToString();
             return Results.Bytes(body, response.Content.Headers.ContentType?.ToString());
         }
-        catch (Exception e) when (NodeHttpClient.IsNetworkFailure(e) || e is OperationCanceledException)
+        catch (Exception e) when (NodeClient.IsNetworkFailure(e) || e is OperationCanceledException)
         {
             var reason = e switch
             {

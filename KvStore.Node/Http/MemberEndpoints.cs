@@ -1,6 +1,7 @@
+using KvStore.Client.Api;
+using KvStore.Client.Configuration;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
-using KvStore.ServiceDefaults.Configuration;
 
 namespace KvStore.Node.Http;
 

@@ -1,6 +1,7 @@
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
 using System.Text.Json.Nodes;
+using KvStore.Client.Api;
 using KvStore.Node.Replication;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;

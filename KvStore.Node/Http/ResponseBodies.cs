@@ -1,30 +1,7 @@
 namespace KvStore.Node.Http;
 
 // The names in this file are public API: types become OpenAPI schemas and properties become JSON fields. The bodies
-// that other projects also read are in KvStore.ServiceDefaults.Cluster.
-
-/// <summary>The response of <c>GET /</c>.</summary>
-/// <param name="Followers">The URLs of the other voting members; null on a follower.</param>
-/// <param name="WriteQuorum">The number of followers that must acknowledge a write; null on a follower.</param>
-/// <param name="Leader">The leader's URL; null on the leader itself and while there is no leader.</param>
-/// <param name="ClusterId">Null until the node has joined a cluster.</param>
-/// <param name="Problem">Why the node cannot serve requests normally; null when it can.</param>
-/// <param name="Members">The members of the latest configuration in this node's log.</param>
-internal sealed record NodeInfo(
-    string Role,
-    string Id,
-    int Pid,
-    IReadOnlyList<string>? Followers,
-    int? WriteQuorum,
-    string? Leader,
-    string? ClusterId,
-    string StoreId,
-    long Term,
-    long LastIndex,
-    long CommitIndex,
-    long AppliedIndex,
-    string? Problem,
-    IReadOnlyList<MemberInfo> Members);
+// that other projects also read are in KvStore.Client.Api.
 
 /// <summary>The response of <c>GET /health</c>.</summary>
 /// <param name="Id">The node ID; null on the leader.</param>
@@ -32,38 +9,6 @@ internal sealed record NodeInfo(
 /// <param name="Reasons">Current problems, including those that leave the node healthy; null if there are none.</param>
 internal sealed record HealthInfo(
     string Status, string Role, string? Id, string? Detail, IReadOnlyList<string>? Reasons);
-
-/// <summary>The response to a write that reached its write quorum.</summary>
-/// <param name="Count">The number of writes in a batch, which has no key or value; null for a single write.</param>
-/// <param name="Version">The log index of the write.</param>
-/// <param name="Committed">Whether the write is committed and therefore survives any failover.</param>
-internal sealed record WriteInfo(
-    string Status,
-    string? Key,
-    string? KeyBase64,
-    string? Value,
-    string? ValueBase64,
-    int? Count,
-    int ReplicatedTo,
-    int TotalFollowers,
-    int WriteQuorum,
-    double LatencySeconds,
-    long Version,
-    long Term,
-    bool Committed,
-    string Token);
-
-/// <summary>The response of <c>GET /config/quorum</c>.</summary>
-internal sealed record QuorumInfo(int Quorum, int TotalFollowers);
-
-/// <summary>The response of <c>POST /config/quorum</c>.</summary>
-internal sealed record QuorumChange(string Status, int OldQuorum, int NewQuorum, int TotalFollowers);
-
-/// <summary>The range of the simulated lag: the request and response body of <c>/config/lag</c>.</summary>
-internal sealed record LagInfo(int MinDelayMs, int MaxDelayMs);
-
-/// <summary>The response of the <c>POST /admin/…</c> endpoints.</summary>
-internal sealed record AdminInfo(string Status, string Node);
 
 /// <summary>The response to <c>GET /admin/scrub</c>.</summary>
 /// <param name="Files">The verification of this node's files.</param>
@@ -106,8 +51,3 @@ internal sealed record StateInfo(
 /// <summary>A key that is not text in <c>GET /state</c>. It has one of a value, a binary value and a type.</summary>
 /// <param name="Type">The data type of a collection.</param>
 internal sealed record BinaryKeyInfo(string KeyBase64, string? Value, string? ValueBase64, string? Type, long Version);
-
-/// <summary>The response of <c>POST /admin/backup</c>: the snapshot that was written.</summary>
-/// <param name="Version">The index of the last entry that the snapshot reflects.</param>
-/// <param name="SizeBytes">The size in the target, after compression.</param>
-internal sealed record BackupInfo(string ClusterId, long Version, DateTime Time, long SizeBytes);

@@ -1,3 +1,4 @@
+using KvStore.Client.Api;
 using KvStore.Node.Listeners;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;

@@ -1,3 +1,4 @@
+using KvStore.Client.Api;
 using KvStore.Node.Replication;
 using KvStore.Storage;
 

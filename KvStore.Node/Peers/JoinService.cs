@@ -1,7 +1,6 @@
 using System.Net;
-using System.Net.Mime;
-using System.Text.Json;
-using System.Text.Json.Nodes;
+using KvStore.Client;
+using KvStore.Client.Api;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 
@@ -24,6 +23,13 @@ internal sealed partial class JoinService(
 {
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(15);
+
+    private readonly NodeClient _client = new(new HttpMessageInvoker(http, disposeHandler: false))
+    {
+        Credentials = options.AdminCredentials,
+        StatusTimeout = RequestTimeout,
+        OperationTimeout = RequestTimeout,
+    };
 
     private string OwnUrl => options.PeerUrl.GetLeftPart(UriPartial.Authority);
 
@@ -90,21 +96,16 @@ internal sealed partial class JoinService(
     // A node that was first started as a single node looks healthy, so nothing else would tell that it has not joined.
     private async Task WarnIfOtherClusterAsync(Uri url, string clusterId, CancellationToken stoppingToken)
     {
-        var name = url.GetLeftPart(UriPartial.Authority);
-        using var request = new HttpRequestMessage(HttpMethod.Get, "/");
-        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken);
-        timeout.CancelAfter(RequestTimeout);
         try
         {
-            using var response = await http.SendAsync(request, name, url, knownIp: null, timeout.Token);
-            var body = JsonNode.Parse(await response.Content.ReadAsByteArrayAsync(timeout.Token)) as JsonObject;
-            if (body?["cluster_id"]?.ToString() is { } otherClusterId && otherClusterId != clusterId)
+            var info = await _client.GetInfoAsync(url, isLoadBalancer: false, stoppingToken);
+            if (info.ClusterId is { } otherClusterId && otherClusterId != clusterId)
             {
+                var name = url.GetLeftPart(UriPartial.Authority);
                 LogOtherCluster(logger, options.NodeId, clusterId, name, otherClusterId);
             }
         }
-        catch (Exception e)
-            when (NodeHttpClient.IsNetworkFailure(e) || e is JsonException or OperationCanceledException)
+        catch (Exception e) when (e is NodeException or OperationCanceledException)
         {
             // JOIN can stay set long after the node that it names is gone.
         }
@@ -113,38 +114,24 @@ internal sealed partial class JoinService(
     // Returns null if this node is a member now, and otherwise a message for the operator.
     private async Task<string?> RequestAsync(Uri url, CancellationToken stoppingToken)
     {
-        var name = url.GetLeftPart(UriPartial.Authority);
-        var body = new JsonObject { ["id"] = options.NodeId, ["url"] = OwnUrl };
-        using var request = new HttpRequestMessage(HttpMethod.Post, "/admin/members");
-        request.Headers.Authorization = options.AdminCredentials;
-        request.Content = new StringContent(body.ToJsonString(), Encoding.UTF8, MediaTypeNames.Application.Json);
-        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken);
-        timeout.CancelAfter(RequestTimeout);
         try
         {
-            using var response = await http.SendAsync(request, name, url, knownIp: null, timeout.Token);
-            return response.StatusCode switch
+            await _client.AddMemberAsync(url, new MemberBody(options.NodeId, OwnUrl), stoppingToken);
+            return null;
+        }
+        catch (NodeException e)
+        {
+            var name = url.GetLeftPart(UriPartial.Authority);
+            return e.StatusCode switch
             {
-                HttpStatusCode.OK => null,
+                null => e.Message,
                 HttpStatusCode.Unauthorized or HttpStatusCode.Forbidden =>
                     $"{name} refused this node's credentials: give it the cluster's CLUSTER_SECRET or, if the cluster "
                     + "has none, its REDIS_PASSWORD.",
                 HttpStatusCode.NotFound =>
                     $"{name} cannot add members: check the address in JOIN, and upgrade every node of the cluster.",
-                _ => $"{name} answered: {await NodeHttpClient.ReadErrorAsync(response, timeout.Token)}",
+                _ => $"{name} answered: {e.Message}",
             };
-        }
-        catch (Exception e) when (NodeHttpClient.IsNetworkFailure(e))
-        {
-            // The message of a failed TLS handshake only refers to its inner exception.
-            var cause = e is HttpRequestException { HttpRequestError: HttpRequestError.SecureConnectionError }
-                ? $"The TLS handshake failed. {e.InnerException?.Message}"
-                : e.Message;
-            return $"{name} cannot be reached: {cause.TrimEnd('.')}.";
-        }
-        catch (OperationCanceledException) when (!stoppingToken.IsCancellationRequested)
-        {
-            return $"{name} did not respond within {RequestTimeout.TotalSeconds:0} s.";
         }
     }
 }

@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
-using System.Security.Authentication;
-using System.Text.Json;
+using KvStore.Client;
 using KvStore.Node.Configuration;
 using KvStore.Node.Transport;
 using Microsoft.Extensions.ServiceDiscovery;
@@ -13,37 +12,10 @@ namespace KvStore.Node.Peers;
 /// Connections are not pooled: these requests are rare, and a pooled connection would outlive a change of address or
 /// of certificate.
 /// </remarks>
-internal sealed class NodeHttpClient(NodeOptions options, ServiceEndpointResolver resolver)
+internal sealed class NodeHttpClient(NodeOptions options, ServiceEndpointResolver resolver) : HttpMessageHandler
 {
     /// <summary>How long to wait for a TCP connection.</summary>
     public static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(3);
-
-    /// <summary>Returns whether an exception means that a node could not be reached, or did not answer.</summary>
-    public static bool IsNetworkFailure(Exception e) =>
-        e is HttpRequestException or IOException or SocketException or AuthenticationException;
-
-    /// <summary>Returns the explanation in an error response, for the operator.</summary>
-    public static async Task<string> ReadErrorAsync(HttpResponseMessage response, CancellationToken cancellationToken)
-    {
-        if (response.Content.Headers.ContentType?.MediaType == "application/problem+json")
-        {
-            try
-            {
-                using var problem = JsonDocument.Parse(await response.Content.ReadAsByteArrayAsync(cancellationToken));
-                if (problem.RootElement is { ValueKind: JsonValueKind.Object } root
-                    && root.TryGetProperty("detail", out var detail))
-                {
-                    return $"{detail}";
-                }
-            }
-            catch (JsonException)
-            {
-                // Another kind of server has answered.
-            }
-        }
-
-        return $"{(int)response.StatusCode} {response.ReasonPhrase}. Check that the address is a KvStore node.";
-    }
 
     /// <summary>Opens a TCP connection.</summary>
     /// <param name="poller">The poller that serves the socket; null to use the .NET runtime's sockets.</param>
@@ -90,7 +62,7 @@ internal sealed class NodeHttpClient(NodeOptions options, ServiceEndpointResolve
     public Task<Uri> ResolveAsync(Uri address, CancellationToken cancellationToken) =>
         resolver.ResolveAsync(address, cancellationToken);
 
-    /// <summary>Sends a request to a node. See <see cref="IsNetworkFailure"/> for the exceptions.</summary>
+    /// <summary>Sends a request to a node. It fails as in <see cref="NodeClient.IsNetworkFailure"/>.</summary>
     /// <param name="request">The request, whose URI is relative to <paramref name="address"/>.</param>
     /// <param name="name">The node's name, for error messages.</param>
     /// <param name="address">The node's address. With TLS, its certificate must be valid for this host.</param>
@@ -119,6 +91,15 @@ internal sealed class NodeHttpClient(NodeOptions options, ServiceEndpointResolve
 
         Task<Stream> ConnectToAsync(EndPoint endpoint) =>
             ConnectAsync(endpoint, poller: null, ConnectTimeout, cancellationToken);
+    }
+
+    /// <summary>Sends the requests of a <see cref="NodeClient"/>, whose URIs are absolute.</summary>
+    protected override Task<HttpResponseMessage> SendAsync(
+        HttpRequestMessage request, CancellationToken cancellationToken)
+    {
+        var origin = request.RequestUri!.GetLeftPart(UriPartial.Authority);
+        request.RequestUri = new Uri(request.RequestUri.PathAndQuery, UriKind.Relative);
+        return SendAsync(request, origin, new Uri(origin), knownIp: null, cancellationToken);
     }
 
     // The handler asks for another connection if the first is closed before the response begins.

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Http.Headers;
 using System.Net.Sockets;
 using System.Security.Authentication;
+using KvStore.Client;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
@@ -154,7 +155,7 @@ internal sealed partial class PeerConnectionManager
     {
         if (response.StatusCode != HttpStatusCode.SwitchingProtocols)
         {
-            var detail = await NodeHttpClient.ReadErrorAsync(response, cancellationToken);
+            var detail = (await NodeException.ReadAsync(response, cancellationToken)).Message;
             if (response.StatusCode == HttpStatusCode.Gone)
             {
                 loop.Replacement = detail;
@@ -172,7 +173,7 @@ internal sealed partial class PeerConnectionManager
     }
 
     private static bool IsExpectedFailure(Exception e) =>
-        e is HandshakeRefusedException or OperationCanceledException || NodeHttpClient.IsNetworkFailure(e);
+        e is HandshakeRefusedException or OperationCanceledException || NodeClient.IsNetworkFailure(e);
 
     private void RecordDialFailure(RemoteNode peer, Exception e)
     {

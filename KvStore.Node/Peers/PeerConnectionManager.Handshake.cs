@@ -1,7 +1,7 @@
 using System.IO.Pipelines;
 using System.Net;
+using KvStore.Client.Configuration;
 using KvStore.Node.Replication;
-using KvStore.ServiceDefaults.Configuration;
 using Microsoft.AspNetCore.Hosting.Server.Features;
 
 namespace KvStore.Node.Peers;

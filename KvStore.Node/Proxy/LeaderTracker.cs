@@ -1,5 +1,6 @@
 using System.Net;
-using System.Security.Authentication;
+using KvStore.Client;
+using KvStore.Client.Cluster;
 using KvStore.Node.Configuration;
 using KvStore.Node.Http;
 using KvStore.Node.Telemetry;
@@ -26,17 +27,7 @@ internal sealed class LeaderTracker(
     // Longer than the time between two answers of a busy node, and shorter than any election after a failure.
     private static readonly TimeSpan VanishedAfter = TimeSpan.FromMilliseconds(900);
 
-    private readonly HttpClient _http = new(CreateHandler(options))
-    {
-        Timeout = PollTimeout,
-
-        // An unsampled parent keeps the nodes from tracing the polls.
-        DefaultRequestHeaders =
-        {
-            { "traceparent", $"00-{ActivityTraceId.CreateRandom()}-{ActivitySpanId.CreateRandom()}-00" },
-        },
-    };
-
+    private readonly HttpMessageInvoker _http = new(CreateHandler(options));
     private readonly Lock _gate = new();
     private readonly ClusterDiscovery _discovery = new(options.Seeds);
     private readonly Dictionary<Uri, LeaderClaim> _claims = []; // By polled address, from the latest response there.
@@ -50,25 +41,18 @@ internal sealed class LeaderTracker(
     /// <summary>The leader, or null while none is known.</summary>
     public Leader? Current => _current;
 
+    private NodeClient Nodes => field ??= new(_http) { StatusTimeout = PollTimeout, SuppressesTracing = true };
+
     /// <summary>Creates a handler for requests to the nodes, which trusts the configured CAs.</summary>
     public static SocketsHttpHandler CreateHandler(ProxyOptions options)
     {
-        var handler = new SocketsHttpHandler
-        {
-            UseProxy = false,
-            UseCookies = false,
-            AllowAutoRedirect = false,
-            ConnectTimeout = PollTimeout,
-            ActivityHeadersPropagator = null,
-#pragma warning disable CA2262 // The value is in KiB. It is large because a redirect repeats the request's target.
-            MaxResponseHeadersLength = 2 * KeyEncoding.MaxTargetBytes / 1024,
-#pragma warning restore CA2262
-        };
-        if (options.Certificates is { } certificates)
-        {
-            handler.ConnectCallback = certificates.ConnectAsync;
-        }
+        var handler = NodeClient.CreateHandler(options.Certificates);
+        handler.ConnectTimeout = PollTimeout;
 
+        // The value is in KiB. It is large because a redirect repeats the request's target.
+#pragma warning disable CA2262
+        handler.MaxResponseHeadersLength = 2 * KeyEncoding.MaxTargetBytes / 1024;
+#pragma warning restore CA2262
         return handler;
     }
 
@@ -152,18 +136,10 @@ internal sealed class LeaderTracker(
         try
         {
             var resolved = await resolver.ResolveAsync(address, stopping);
-            using var request = new HttpRequestMessage(HttpMethod.Get, resolved);
-
-            // A load balancer would keep one connection on one node, which may be the one that knows nothing.
-            request.Headers.ConnectionClose = isJoinUrl;
-            using var response = await _http.SendAsync(request, stopping);
-            response.EnsureSuccessStatusCode();
-            var body = await response.Content.ReadFromJsonAsync(PollJsonContext.Default.PollResponse, stopping);
-            var report = body is { Id: not null }
-                ? body.ToReport()
-                : throw new InvalidDataException("The server is not a KvStore node.");
-            var (port, usesTls) = RedisListenerHeader.Parse(response.Headers);
-            var redis = port is null ? null : new DnsEndPoint(resolved.IdnHost, port.Value);
+            var info = await Nodes.GetInfoAsync(resolved, isLoadBalancer: isJoinUrl, stopping);
+            var report = NodeReport.From(info);
+            var redis = info.RedisListener is { } listener ? new DnsEndPoint(resolved.IdnHost, listener.Port) : null;
+            var usesTls = info.RedisListener is { UsesTls: true };
             var claim = report.IsLeader ? new LeaderClaim(report.Id, report.Term, resolved, redis, usesTls) : null;
             Record(address, report, claim);
             return null;
@@ -171,7 +147,7 @@ internal sealed class LeaderTracker(
         catch (Exception e) when (!stopping.IsCancellationRequested)
         {
             Record(address, report: null, claim: null);
-            return (e.InnerException as AuthenticationException ?? e).Message;
+            return e.Message;
         }
         catch (Exception e) when (e is not OperationCanceledException)
         {

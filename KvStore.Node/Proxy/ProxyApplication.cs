@@ -1,4 +1,5 @@
 using System.Diagnostics.Metrics;
+using KvStore.Client.Configuration;
 using KvStore.Node.Configuration;
 using KvStore.Node.Listeners;
 using KvStore.Node.Proxy.Redis;
@@ -14,9 +15,7 @@ namespace KvStore.Node.Proxy;
 internal static class ProxyApplication
 {
     /// <summary>Builds a proxy from environment variables and <paramref name="args"/>.</summary>
-    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">
-    /// A setting is missing or invalid.
-    /// </exception>
+    /// <exception cref="SettingsException">A setting is missing or invalid.</exception>
     public static WebApplication Build(string[] args)
     {
         var builder = WebApplication.CreateSlimBuilder(["--hostBuilder:reloadConfigOnChange=false", .. args]);

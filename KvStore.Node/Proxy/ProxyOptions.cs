@@ -1,5 +1,5 @@
+using KvStore.Client.Configuration;
 using KvStore.Node.Configuration;
-using KvStore.ServiceDefaults.Configuration;
 
 namespace KvStore.Node.Proxy;
 
@@ -35,12 +35,12 @@ internal sealed record ProxyOptions
     public bool UsesRuntimeSockets { get; init; }
 
     /// <summary>Reads and validates all settings.</summary>
-    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">
-    /// Settings are invalid. There is one failure for each, with its name, its value and what is expected.
+    /// <exception cref="SettingsException">
+    /// Settings are invalid. There is one error for each, with its name, its value and what is expected.
     /// </exception>
     public static ProxyOptions Read(IConfiguration configuration)
     {
-        var settings = new SettingsReader(configuration);
+        var settings = new SettingsReader(name => configuration[name]);
         var options = new ProxyOptions
         {
             Seeds = ClusterSeeds.Read(settings),

@@ -1,4 +1,4 @@
-using KvStore.ServiceDefaults.Configuration;
+using KvStore.Client.Configuration;
 
 namespace KvStore.Node.Replication;
 

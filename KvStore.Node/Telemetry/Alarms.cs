@@ -1,4 +1,5 @@
 using System.Text.Json;
+using KvStore.Client.Api;
 
 namespace KvStore.Node.Telemetry;
 

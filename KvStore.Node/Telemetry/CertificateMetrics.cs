@@ -1,5 +1,5 @@
 using System.Diagnostics.Metrics;
-using KvStore.ServiceDefaults.Configuration;
+using KvStore.Client.Configuration;
 
 namespace KvStore.Node.Telemetry;
 

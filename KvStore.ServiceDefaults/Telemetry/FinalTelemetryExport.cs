@@ -6,13 +6,13 @@ using OpenTelemetry.Trace;
 
 namespace KvStore.ServiceDefaults.Telemetry;
 
-/// <summary>Flushes buffered traces, metrics and logs at shutdown, waiting at most one second.</summary>
+/// <summary>Exports buffered traces, metrics and logs at shutdown, waiting at most one second.</summary>
 /// <remarks>
-/// The SDK also flushes when it is disposed, but waits five seconds for each signal. With an unreachable collector and
-/// retries enabled, as they are under Aspire, that would delay shutdown until the process is killed. This service is
-/// registered before all other hosted services, so it stops after them.
+/// The SDK also exports them when it is disposed, but waits five seconds for each signal. With an unreachable collector
+/// and retries enabled, as they are under Aspire, that would delay shutdown until the process is killed. This service
+/// is registered before all other hosted services, so it stops after them.
 /// </remarks>
-internal sealed class FinalTelemetryFlush(IServiceProvider services) : IHostedService
+internal sealed class FinalTelemetryExport(IServiceProvider services) : IHostedService
 {
     private const int TimeoutMs = 1_000;
 

@@ -1,4 +1,3 @@
-using KvStore.ServiceDefaults.Configuration;
 using OpenTelemetry.Trace;
 
 namespace KvStore.ServiceDefaults.Telemetry;
@@ -40,23 +39,6 @@ internal sealed class TraceSampler : Sampler
         _time = time;
         _ticksPerTrace = Math.Max(1, (long)(time.TimestampFrequency / tracesPerSecond));
         _burstTicks = (long)(Math.Max(1, tracesPerSecond / 10) - 1) * _ticksPerTrace;
-    }
-
-    /// <summary>
-    /// Creates the sampler if <c>OTEL_TRACES_SAMPLER</c> is unset or asks for every trace. The rate limit comes from
-    /// <c>OTEL_TRACES_SAMPLER_ARG</c>.
-    /// </summary>
-    /// <returns>Null if another sampler is configured, in which case the SDK creates it.</returns>
-    public static TraceSampler? FromEnvironment(SettingsReader settings)
-    {
-        if (settings.GetString("OTEL_TRACES_SAMPLER") is not (null or "always_on" or "parentbased_always_on"))
-        {
-            return null;
-        }
-
-        var rate = settings.GetNumber(
-            "OTEL_TRACES_SAMPLER_ARG", min: 0.001, max: 1_000_000, defaultValue: 50, "traces per second");
-        return new TraceSampler(rate, TimeProvider.System);
     }
 
     /// <summary>Returns whether requests to <paramref name="path"/> are eligible for tracing.</summary>

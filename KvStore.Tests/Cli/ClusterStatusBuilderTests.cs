@@ -1,5 +1,5 @@
 using KvStore.Cli.Cluster;
-using KvStore.ServiceDefaults.Cluster;
+using KvStore.Client.Api;
 
 namespace KvStore.Tests.Cli;
 

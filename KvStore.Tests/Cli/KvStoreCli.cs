@@ -1,6 +1,5 @@
 using KvStore.Cli;
 using KvStore.Cli.Infrastructure;
-using Microsoft.Extensions.Configuration;
 
 namespace KvStore.Tests.Cli;
 
@@ -16,10 +15,12 @@ internal static class KvStoreCli
         var output = new StringWriter();
         var error = new StringWriter();
         var synchronizedError = TextWriter.Synchronized(error);
-        var variables = new ConfigurationBuilder().AddInMemoryCollection(environment).Build();
 
         // A healthy node on a busy machine must never be mistaken for an unreachable one.
-        var context = new CliContext(variables, output, synchronizedError) { DefaultTimeout = TimeSpan.FromMinutes(1) };
+        var context = new CliContext(environment.GetValueOrDefault, output, synchronizedError)
+        {
+            DefaultTimeout = TimeSpan.FromMinutes(1),
+        };
         var exitCode = await CliApplication.RunAsync(args, context, interrupt);
 
         // An aborted import may still be writing its last progress line. The wrapper synchronizes on itself.

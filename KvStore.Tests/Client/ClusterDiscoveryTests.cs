@@ -1,10 +1,9 @@
 using System.Collections.Concurrent;
-using KvStore.ServiceDefaults.Cluster;
-using KvStore.ServiceDefaults.Configuration;
-using Microsoft.Extensions.Configuration;
-using Microsoft.Extensions.Options;
+using KvStore.Client.Api;
+using KvStore.Client.Cluster;
+using KvStore.Client.Configuration;
 
-namespace KvStore.Tests.ServiceDefaults;
+namespace KvStore.Tests.Client;
 
 /// <summary>In these tests, the log has member "a" at http://a, and "a@new" stands for "a" at http://new.</summary>
 public sealed class ClusterDiscoveryTests
@@ -173,15 +172,14 @@ public sealed class ClusterDiscoveryTests
     [InlineData(null, "db1:8000", "JOIN is 'db1:8000'")]
     public void Missing_or_invalid_seeds_are_refused(string? nodes, string? join, string expected)
     {
-        var error = Assert.Throws<OptionsValidationException>(() => Create(nodes, join));
+        var error = Assert.Throws<SettingsException>(() => Create(nodes, join));
 
         Assert.Contains(expected, error.Message, StringComparison.Ordinal);
     }
 
     private static ClusterDiscovery Create(string? nodes = null, string? join = null)
     {
-        var configuration = new ConfigurationBuilder().AddInMemoryCollection([new("NODES", nodes), new("JOIN", join)]);
-        var settings = new SettingsReader(configuration.Build());
+        var settings = new SettingsReader(name => name == "NODES" ? nodes : join);
         var seeds = ClusterSeeds.Read(settings);
         settings.ThrowIfInvalid();
         return new ClusterDiscovery(seeds);

@@ -1,7 +1,7 @@
-using KvStore.ServiceDefaults.Configuration;
+using KvStore.Client.Configuration;
 using KvStore.Tests.Storage;
 
-namespace KvStore.Tests.ServiceDefaults;
+namespace KvStore.Tests.Client;
 
 public sealed class ClusterSecretFileTests : IDisposable
 {

@@ -1,6 +1,6 @@
+using KvStore.Client.Configuration;
 using KvStore.Node.Configuration;
 using Microsoft.Extensions.Configuration;
-using Microsoft.Extensions.Options;
 
 namespace KvStore.Tests.Configuration;
 
@@ -135,7 +135,7 @@ public sealed class NodeOptionsTests
     }
 
     private static IEnumerable<string> ReadErrors(params (string Name, string Value)[] variables) =>
-        Assert.Throws<OptionsValidationException>(() => Read(variables)).Failures;
+        Assert.Throws<SettingsException>(() => Read(variables)).Errors;
 
     private static NodeOptions Read(params (string Name, string Value)[] variables)
     {

@@ -1,6 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
-using KvStore.Node.Http;
+using KvStore.Client.Api;
 using KvStore.Tests.Api;
 
 namespace KvStore.Tests.Proxy;
@@ -28,7 +28,8 @@ internal sealed class FaultyLink : IAsyncDisposable
         _http.Start();
         _redis.Start();
         var redisPort = cluster.GetRedisPort("leader");
-        _redisHeader = ($"{RedisListenerHeader.Name}: {redisPort}", $"{RedisListenerHeader.Name}: {GetPort(_redis)}");
+        const string Name = RedisListenerInfo.HeaderName;
+        _redisHeader = ($"{Name}: {redisPort}", $"{Name}: {GetPort(_redis)}");
         List<string> nodes = [$"leader=http://127.0.0.1:{GetPort(_http)}"];
         foreach (var follower in cluster.Followers)
         {

@@ -1,11 +1,11 @@
 using System.Diagnostics.Metrics;
 using Google.Protobuf;
+using KvStore.Client.Configuration;
 using KvStore.Node.Configuration;
 using KvStore.Node.Http;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
-using KvStore.ServiceDefaults.Configuration;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Tests.Storage;

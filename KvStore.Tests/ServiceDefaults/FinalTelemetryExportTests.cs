@@ -7,13 +7,13 @@ using OpenTelemetry.Trace;
 
 namespace KvStore.Tests.ServiceDefaults;
 
-public sealed class FinalTelemetryFlushTests
+public sealed class FinalTelemetryExportTests
 {
     // The timeout with which each signal's pipeline was shut down, in milliseconds.
     private readonly ConcurrentDictionary<string, int> _timeouts = new();
 
     [Fact]
-    public async Task Shutdown_flushes_each_signal_with_a_timeout_of_at_most_one_second()
+    public async Task Shutdown_exports_each_signal_with_a_timeout_of_at_most_one_second()
     {
         using var collector = new ClosedPort();
         var service = await TestService.StartAsync(

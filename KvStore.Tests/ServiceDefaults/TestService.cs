@@ -53,7 +53,7 @@ internal sealed class TestService : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await App.StopAsync(); // Flushes the telemetry exporters.
+        await App.StopAsync(); // Exports the buffered telemetry.
         await App.DisposeAsync();
     }
 }

@@ -1,4 +1,3 @@
-using KvStore.ServiceDefaults.Configuration;
 using KvStore.ServiceDefaults.Telemetry;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.Time.Testing;
@@ -25,7 +24,7 @@ public sealed class TraceSamplerTests
             .AddInMemoryCollection([new("OTEL_TRACES_SAMPLER", samplerName)])
             .Build();
 
-        Assert.Equal(isRateLimited, TraceSampler.FromEnvironment(new SettingsReader(configuration)) is not null);
+        Assert.Equal(isRateLimited, TelemetrySettings.Read(configuration).TracesPerSecond is not null);
     }
 
     [Theory]

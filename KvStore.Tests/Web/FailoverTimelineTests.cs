@@ -1,4 +1,4 @@
-using KvStore.ServiceDefaults.Cluster;
+using KvStore.Client.Api;
 using KvStore.Web.Cluster;
 
 namespace KvStore.Tests.Web;

@@ -1,4 +1,4 @@
-using KvStore.ServiceDefaults.Cluster;
+using KvStore.Client.Api;
 using KvStore.Tests.Api;
 using KvStore.Web.Cluster;
 

@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Http.Json;
 using System.Text.Json;
-using KvStore.ServiceDefaults.Cluster;
+using KvStore.Client.Api;
 using KvStore.Web.Cluster;
 
 namespace KvStore.Tests.Web;

@@ -1,6 +1,6 @@
+using KvStore.Client.Configuration;
 using KvStore.Web;
 using Microsoft.Extensions.Configuration;
-using Microsoft.Extensions.Options;
 
 namespace KvStore.Tests.Web;
 
@@ -33,9 +33,9 @@ public sealed class WebOptionsTests
     [InlineData("ASPIRE_DASHBOARD_URL", "here")]
     public void An_invalid_setting_is_reported_with_its_value_and_the_valid_values(string name, string value)
     {
-        var error = Assert.Throws<OptionsValidationException>(() => Read(new(MinimalSettings) { [name] = value }));
+        var error = Assert.Throws<SettingsException>(() => Read(new(MinimalSettings) { [name] = value }));
 
-        var failure = Assert.Single(error.Failures);
+        var failure = Assert.Single(error.Errors);
         Assert.StartsWith($"{name} is '{value}', but must be ", failure, StringComparison.Ordinal);
     }
 

@@ -5,10 +5,12 @@ WORKDIR /source
 # Restore in a separate layer, because dependencies change less often than the sources.
 COPY global.json Directory.Build.props Directory.Packages.props ./
 COPY KvStore.ServiceDefaults/KvStore.ServiceDefaults.csproj KvStore.ServiceDefaults/
+COPY src/KvStore.Client/KvStore.Client.csproj src/KvStore.Client/
 COPY src/KvStore.Web/KvStore.Web.csproj src/KvStore.Web/
 RUN dotnet restore src/KvStore.Web --use-current-runtime
 
 COPY KvStore.ServiceDefaults KvStore.ServiceDefaults
+COPY src/KvStore.Client src/KvStore.Client
 COPY src/KvStore.Web src/KvStore.Web
 RUN dotnet publish src/KvStore.Web --no-restore --configuration Release --use-current-runtime --self-contained false \
     -p:UseAppHost=false -p:RunAnalyzers=false --output /app

@@ -1,3 +1,4 @@
+using KvStore.Client.Configuration;
 using KvStore.ServiceDefaults.Hosting;
 using KvStore.Web;
 using Microsoft.Extensions.Options;
@@ -17,7 +18,7 @@ catch (OperationCanceledException)
 {
     return 0; // Shutdown was requested during startup.
 }
-catch (Exception e) when (e is IOException or OptionsValidationException)
+catch (Exception e) when (e is IOException or SettingsException or OptionsValidationException)
 {
     // The operator can fix these errors, and a stack trace would only bury the message.
     await Console.Error.WriteLineAsync($"The cluster page cannot start.{Environment.NewLine}{e.Message}");

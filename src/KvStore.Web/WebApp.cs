@@ -1,3 +1,5 @@
+using KvStore.Client.Cluster;
+using KvStore.Client.Configuration;
 using KvStore.Web.Cluster;
 using KvStore.Web.Components;
 using Microsoft.AspNetCore.DataProtection;
@@ -13,7 +15,7 @@ internal static partial class WebApp
 
     /// <summary>Builds the application from environment variables and command-line arguments.</summary>
     /// <param name="args">Settings that override the environment, such as <c>--NODES=…</c>.</param>
-    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">A setting is invalid.</exception>
+    /// <exception cref="SettingsException">A setting is invalid.</exception>
     public static WebApplication Build(string[] args)
     {
         var builder = WebApplication.CreateBuilder(new WebApplicationOptions

@@ -1,6 +1,6 @@
 using System.Net.Http.Headers;
 using System.Security.Cryptography;
-using KvStore.ServiceDefaults.Configuration;
+using KvStore.Client.Configuration;
 
 namespace KvStore.Web;
 
@@ -23,10 +23,10 @@ internal sealed record WebOptions(
     private const int GeneratedTokenLength = 32;
 
     /// <summary>Reads and validates the settings.</summary>
-    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">A setting is invalid.</exception>
+    /// <exception cref="SettingsException">A setting is invalid.</exception>
     public static WebOptions Read(IConfiguration configuration)
     {
-        var settings = new SettingsReader(configuration);
+        var settings = new SettingsReader(name => configuration[name]);
         var seeds = ClusterSeeds.Read(settings);
         var token = settings.GetString("WEB_TOKEN");
         if (token is { Length: < MinTokenLength })

@@ -4,8 +4,8 @@ using System.CommandLine.Invocation;
 using System.CommandLine.Parsing;
 using KvStore.Cli.Commands;
 using KvStore.Cli.Infrastructure;
+using KvStore.Client.Configuration;
 using KvStore.Storage;
-using Microsoft.Extensions.Options;
 
 namespace KvStore.Cli;
 
@@ -44,9 +44,9 @@ internal static class CliApplication
             await context.Error.WriteLineAsync("Interrupted.");
             return ExitCode.Interrupted;
         }
-        catch (OptionsValidationException e)
+        catch (SettingsException e)
         {
-            foreach (var failure in e.Failures)
+            foreach (var failure in e.Errors)
             {
                 context.WriteError(failure);
             }

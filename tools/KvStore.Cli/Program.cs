@@ -6,8 +6,10 @@ using var interrupt = new CancellationTokenSource();
 using var sigint = PosixSignalRegistration.Create(PosixSignal.SIGINT, OnSignal);
 using var sigterm = PosixSignalRegistration.Create(PosixSignal.SIGTERM, OnSignal);
 
-var environment = new ConfigurationBuilder().AddEnvironmentVariables().Build();
-var context = new CliContext(environment, Console.Out, Console.Error) { IsErrorTerminal = !Console.IsErrorRedirected };
+var context = new CliContext(Environment.GetEnvironmentVariable, Console.Out, Console.Error)
+{
+    IsErrorTerminal = !Console.IsErrorRedirected,
+};
 return (int)await CliApplication.RunAsync(args, context, interrupt.Token);
 
 // The first signal asks the command to stop gracefully. The second gets the default action, which kills the process.

@@ -1,9 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
+using KvStore.Client.Configuration;
 using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
 using KvStore.Node.Transport.Tunnels;
-using KvStore.ServiceDefaults.Configuration;
 
 namespace KvStore.Node.Proxy.Redis;
 

@@ -1,4 +1,4 @@
-namespace KvStore.ServiceDefaults.Cluster;
+namespace KvStore.Client.Api;
 
 /// <summary>A condition on a node that needs an operator's attention.</summary>
 /// <param name="Kind">

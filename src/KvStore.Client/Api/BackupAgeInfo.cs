@@ -1,4 +1,4 @@
-namespace KvStore.ServiceDefaults.Cluster;
+namespace KvStore.Client.Api;
 
 /// <summary>How recent a cluster's backups are.</summary>
 /// <param name="SnapshotAgeSeconds">

@@ -1,4 +1,4 @@
-namespace KvStore.ServiceDefaults.Cluster;
+namespace KvStore.Client.Api;
 
 /// <summary>A node's use of its disk.</summary>
 /// <param name="UsedBytes">The size of the data directory.</param>

@@ -1,12 +1,14 @@
-namespace KvStore.ServiceDefaults.Cluster;
+namespace KvStore.Client.Api;
 
 /// <summary>The response of <c>/admin/members</c>: the cluster's members, as the responding node knows them.</summary>
+/// <param name="Members">The members of the latest configuration in the node's log.</param>
 /// <param name="Leader">The leader's ID, or null if the node knows of no leader.</param>
 /// <param name="WriteQuorum">Null until the node has joined a cluster.</param>
 /// <param name="Changing">Whether a member is being promoted or removed, so that another removal has to wait.</param>
 public sealed record MembersInfo(IReadOnlyList<MemberInfo> Members, string? Leader, int? WriteQuorum, bool Changing);
 
 /// <summary>A member of the cluster.</summary>
+/// <param name="Id">The member's <c>NODE_ID</c>.</param>
 /// <param name="Url">
 /// The address at which the other members reach it, which can be a service discovery name. It is null until the
 /// cluster is bootstrapped and all its nodes run a release that records addresses.
@@ -26,3 +28,8 @@ public sealed record MemberInfo(string Id, string? Url, string Role)
     /// <summary>The member is being removed.</summary>
     public const string Leaving = "leaving";
 }
+
+/// <summary>The request body of <c>POST /admin/members</c>.</summary>
+/// <param name="Id">The new node's <c>NODE_ID</c>.</param>
+/// <param name="Url">The address at which the other members reach it.</param>
+public sealed record MemberBody(string Id, string Url);

@@ -1,12 +1,21 @@
 using System.Text.Json.Serialization;
 
-namespace KvStore.ServiceDefaults.Cluster;
+namespace KvStore.Client.Api;
 
 /// <summary>The response to <c>GET /replication</c>: a node's Raft state and its view of the cluster.</summary>
 /// <param name="Role"><c>leader</c>, <c>follower</c> or <c>candidate</c>.</param>
+/// <param name="Id">The node's ID.</param>
 /// <param name="Leader">The leader's ID, or null if this node knows of no leader.</param>
+/// <param name="LeaderSince">Since when this node has known that leader, in UTC.</param>
+/// <param name="Term">The node's current term.</param>
+/// <param name="ClusterId">Null until the node has joined a cluster.</param>
+/// <param name="StoreId">Identifies the node's copy of the data. An empty data directory gets a new ID.</param>
+/// <param name="LastIndex">The index of the last entry in the node's log.</param>
 /// <param name="CommitIndex">Entries up to this index survive any failover.</param>
 /// <param name="AppliedIndex">Entries up to this index are committed and visible.</param>
+/// <param name="FirstIndex">The index of the first entry that has not been compacted.</param>
+/// <param name="WriteQuorum">How many followers must acknowledge a write; null without a cluster.</param>
+/// <param name="PreferredLeader">The ID of the node that leads whenever it is available.</param>
 /// <param name="Problem">What is wrong with the node and how to fix it, or null if the node is healthy.</param>
 /// <param name="Followers">The progress of each follower. Only the leader reports this.</param>
 /// <param name="Nodes">The state of the connection to each peer. Only followers and candidates report this.</param>
@@ -37,12 +46,19 @@ public sealed record ReplicationInfo(
     IReadOnlyList<MemberInfo>? Members = null);
 
 /// <summary>A follower's replication progress, as seen by the leader.</summary>
+/// <param name="Id">The follower's ID.</param>
+/// <param name="Role">Always <c>follower</c>.</param>
 /// <param name="Term">The term of the leader that it follows, or null while the follower is unreachable.</param>
+/// <param name="Address">The URL that the follower advertises to clients.</param>
 /// <param name="State">One of the states listed in docs/operations.md, such as <c>healthy</c>.</param>
 /// <param name="Cause">The reason for a state other than <c>healthy</c>.</param>
+/// <param name="Paused">Whether an operator has paused the replication to it.</param>
+/// <param name="StoreId">Identifies the follower's copy of the data; null until it has connected.</param>
 /// <param name="MatchIndex">The follower has persisted the log up to this index.</param>
 /// <param name="VisibleIndex">Entries up to this index are visible to the follower's readers.</param>
+/// <param name="LagEntries">How many of the leader's entries are not yet visible on the follower.</param>
 /// <param name="LagSeconds">The age of the oldest entry that is not yet visible on the follower.</param>
+/// <param name="SecondsSinceContact">The time since its last message; null if there has been none.</param>
 public sealed record FollowerInfo(
     string Id,
     string Role,
@@ -59,4 +75,8 @@ public sealed record FollowerInfo(
     double? SecondsSinceContact);
 
 /// <summary>The state of the connection to a peer, as seen by a node that is not the leader.</summary>
+/// <param name="Id">The peer's ID.</param>
+/// <param name="Address">The URL that the peer advertises to clients.</param>
+/// <param name="Connected">Whether the two nodes have a connection.</param>
+/// <param name="Cause">Why they have none.</param>
 public sealed record OtherNodeInfo(string Id, string Address, bool Connected, string? Cause);

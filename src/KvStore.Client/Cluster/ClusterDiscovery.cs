@@ -1,6 +1,7 @@
-using KvStore.ServiceDefaults.Configuration;
+using KvStore.Client.Api;
+using KvStore.Client.Configuration;
 
-namespace KvStore.ServiceDefaults.Cluster;
+namespace KvStore.Client.Cluster;
 
 /// <summary>
 /// Follows the members and the leader of a cluster from outside, starting at its seeds. It decides which addresses to
@@ -48,6 +49,7 @@ public sealed class ClusterDiscovery
         || GetMembers().Any(member => ChooseAddress(member) == address));
 
     /// <summary>Records the result of a poll. It is ignored if the address is no longer to be polled.</summary>
+    /// <param name="address">The address that was polled.</param>
     /// <param name="report">Null if the poll failed.</param>
     public void Record(Uri address, NodeReport? report)
     {

@@ -1,4 +1,4 @@
-namespace KvStore.ServiceDefaults.Configuration;
+namespace KvStore.Client.Configuration;
 
 /// <summary>One entry of the <c>NODES</c> setting.</summary>
 /// <param name="Id">The node's ID.</param>

@@ -1,19 +1,16 @@
-using Microsoft.Extensions.Configuration;
-using Microsoft.Extensions.Options;
-
-namespace KvStore.ServiceDefaults.Configuration;
+namespace KvStore.Client.Configuration;
 
 /// <summary>
 /// Reads settings and collects their validation errors, so that the operator can fix all of them at once. Call
 /// <see cref="ThrowIfInvalid"/> before using any value that was read.
 /// </summary>
-/// <param name="configuration">The source of the settings, usually environment variables.</param>
-public sealed class SettingsReader(IConfiguration configuration)
+/// <param name="getValue">Returns a setting, usually an environment variable, or null if it is unset.</param>
+public sealed class SettingsReader(Func<string, string?> getValue)
 {
     private readonly List<string> _errors = [];
 
     /// <summary>Returns a setting without surrounding white space, or null if it is unset or empty.</summary>
-    public string? GetString(string name) => configuration[name]?.Trim() is { Length: > 0 } value ? value : null;
+    public string? GetString(string name) => getValue(name)?.Trim() is { Length: > 0 } value ? value : null;
 
     /// <summary>Returns a numeric setting. An invalid value records an error and yields 0.</summary>
     /// <param name="name">The setting's name.</param>
@@ -45,7 +42,7 @@ public sealed class SettingsReader(IConfiguration configuration)
             return null;
         }
 
-        if (Uri.TryCreate(text, UriKind.Absolute, out var url) && url.Scheme is "http" or "https")
+        if (NodeAddress.ParseUrl(text) is { } url)
         {
             return url;
         }
@@ -65,12 +62,12 @@ public sealed class SettingsReader(IConfiguration configuration)
     }
 
     /// <summary>Throws if any setting read so far was invalid.</summary>
-    /// <exception cref="OptionsValidationException">The exception has one failure per validation error.</exception>
+    /// <exception cref="SettingsException">The exception lists all validation errors.</exception>
     public void ThrowIfInvalid()
     {
         if (_errors.Count > 0)
         {
-            throw new OptionsValidationException(nameof(ServiceDefaults), typeof(SettingsReader), _errors);
+            throw new SettingsException(_errors);
         }
     }
 }

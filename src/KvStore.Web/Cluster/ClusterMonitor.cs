@@ -1,4 +1,6 @@
 using System.Collections.Concurrent;
+using KvStore.Client.Api;
+using KvStore.Client.Cluster;
 
 namespace KvStore.Web.Cluster;
 

@@ -1,3 +1,5 @@
+using KvStore.Client.Api;
+
 namespace KvStore.Web.Cluster;
 
 /// <summary>An immutable snapshot of the latest poll of every node.</summary>

@@ -1,3 +1,5 @@
+using KvStore.Client.Api;
+
 namespace KvStore.Web.Cluster;
 
 /// <summary>

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Text.Json;
+using KvStore.Client.Api;
 
 namespace KvStore.Web.Cluster;
 

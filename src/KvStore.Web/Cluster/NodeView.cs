@@ -1,3 +1,5 @@
+using KvStore.Client.Api;
+
 namespace KvStore.Web.Cluster;
 
 /// <summary>The result of the latest poll of one node.</summary>

@@ -5,8 +5,8 @@ using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Text.Json;
 using KvStore.Cli.Infrastructure;
-using KvStore.ServiceDefaults.Cluster;
-using KvStore.ServiceDefaults.Configuration;
+using KvStore.Client.Api;
+using KvStore.Client.Configuration;
 
 namespace KvStore.Cli.Cluster;
 

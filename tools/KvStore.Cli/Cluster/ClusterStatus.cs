@@ -1,5 +1,5 @@
 using KvStore.Cli.Infrastructure;
-using KvStore.ServiceDefaults.Cluster;
+using KvStore.Client.Api;
 
 namespace KvStore.Cli.Cluster;
 

@@ -1,5 +1,5 @@
 using System.Net;
-using KvStore.ServiceDefaults.Cluster;
+using KvStore.Client.Api;
 
 namespace KvStore.Cli.Cluster;
 

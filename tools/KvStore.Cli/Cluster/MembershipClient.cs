@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Http.Headers;
 using KvStore.Cli.Infrastructure;
-using KvStore.ServiceDefaults.Cluster;
+using KvStore.Client.Api;
 
 namespace KvStore.Cli.Cluster;
 

@@ -1,5 +1,5 @@
-using KvStore.ServiceDefaults.Cluster;
-using KvStore.ServiceDefaults.Configuration;
+using KvStore.Client.Api;
+using KvStore.Client.Configuration;
 
 namespace KvStore.Cli.Cluster;
 

@@ -1,4 +1,4 @@
-using KvStore.ServiceDefaults.Cluster;
+using KvStore.Client.Api;
 
 namespace KvStore.Cli.Cluster;
 

@@ -1,8 +1,8 @@
 using System.CommandLine;
 using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
-using KvStore.ServiceDefaults.Cluster;
-using KvStore.ServiceDefaults.Configuration;
+using KvStore.Client.Api;
+using KvStore.Client.Configuration;
 
 namespace KvStore.Cli.Commands;
 

@@ -1,7 +1,7 @@
 using System.CommandLine;
 using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
-using KvStore.ServiceDefaults.Cluster;
+using KvStore.Client.Api;
 
 namespace KvStore.Cli.Commands;
 

@@ -2,8 +2,8 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
-using KvStore.ServiceDefaults.Cluster;
-using KvStore.ServiceDefaults.Configuration;
+using KvStore.Client.Api;
+using KvStore.Client.Configuration;
 
 namespace KvStore.Cli.Commands;
 

@@ -2,9 +2,9 @@ using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
+using KvStore.Client.Configuration;
 using KvStore.Resp;
 using KvStore.Resp.Rdb;
-using KvStore.ServiceDefaults.Configuration;
 
 namespace KvStore.Cli.Import;
 

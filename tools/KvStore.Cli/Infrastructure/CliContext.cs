@@ -2,8 +2,7 @@ using System.Net.Http.Headers;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using KvStore.Backup.Targets;
-using KvStore.ServiceDefaults.Configuration;
-using Microsoft.Extensions.Options;
+using KvStore.Client.Configuration;
 
 namespace KvStore.Cli.Infrastructure;
 
@@ -12,9 +11,10 @@ namespace KvStore.Cli.Infrastructure;
 /// Variables have the same names as on a node. Each is read only when a command needs it, so an invalid value does not
 /// break unrelated commands.
 /// </remarks>
+/// <param name="environment">Returns the value of a variable, or null if it is unset.</param>
 /// <param name="output">Receives results.</param>
 /// <param name="error">Receives errors and progress. Must be thread-safe.</param>
-internal sealed class CliContext(IConfiguration environment, TextWriter output, TextWriter error)
+internal sealed class CliContext(Func<string, string?> environment, TextWriter output, TextWriter error)
 {
     // The output goes to a terminal or a script, never into HTML, so quotes and non-ASCII text stay readable.
     private static readonly JsonSerializerOptions JsonOptions = new()
@@ -39,7 +39,7 @@ internal sealed class CliContext(IConfiguration environment, TextWriter output, 
     public void WriteError(string message) => error.WriteLine($"Error: {message}");
 
     /// <summary>Returns the addresses in <c>NODES</c> and <c>JOIN</c>, or null if neither is set.</summary>
-    /// <exception cref="OptionsValidationException">A variable is invalid.</exception>
+    /// <exception cref="SettingsException">A variable is invalid.</exception>
     public Uri[]? GetNodeAddresses() => Read<Uri[]?>(settings =>
     {
         if (settings.GetString("NODES") is null && settings.GetString("JOIN") is null)
@@ -52,12 +52,12 @@ internal sealed class CliContext(IConfiguration environment, TextWriter output, 
     });
 
     /// <summary>Loads the files that the <c>TLS_*</c> variables name. Returns null if none is set.</summary>
-    /// <exception cref="OptionsValidationException">A file is unreadable or invalid.</exception>
+    /// <exception cref="SettingsException">A file is unreadable or invalid.</exception>
     public Certificates? GetCertificates() =>
         Read(settings => Certificates.FromEnvironment(settings, TimeProvider.System));
 
     /// <inheritdoc cref="SettingsReaderExtensions.GetAdminCredentials"/>
-    /// <exception cref="OptionsValidationException">The secret is invalid, or its file is unreadable.</exception>
+    /// <exception cref="SettingsException">The secret is invalid, or its file is unreadable.</exception>
     public AuthenticationHeaderValue? GetAdminCredentials() => Read(settings =>
     {
         // A node generates the file if it is missing. A client must not, because no node would know that secret.
@@ -72,7 +72,7 @@ internal sealed class CliContext(IConfiguration environment, TextWriter output, 
     });
 
     /// <summary>Creates the target at a URL or, if that is null, at <c>BACKUP_URL</c>.</summary>
-    /// <exception cref="OptionsValidationException">There is no URL, or it or a variable is invalid.</exception>
+    /// <exception cref="SettingsException">There is no URL, or it or a variable is invalid.</exception>
     public IBackupTarget CreateBackupTarget(string? url)
     {
         var settings = new SettingsReader(environment);
@@ -89,7 +89,7 @@ internal sealed class CliContext(IConfiguration environment, TextWriter output, 
             throw Invalid(isOption ? $"--url must be {e.Expected}." : e.Message);
         }
 
-        static OptionsValidationException Invalid(string message) => new(nameof(Cli), typeof(CliContext), [message]);
+        static SettingsException Invalid(string message) => new([message]);
     }
 
     private T Read<T>(Func<SettingsReader, T> read)

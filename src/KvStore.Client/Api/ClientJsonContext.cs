@@ -1,0 +1,30 @@
+using System.Text.Json.Serialization;
+
+namespace KvStore.Client.Api;
+
+/// <summary>The fields of an error response (RFC 9457) that a client acts on.</summary>
+internal sealed record ProblemInfo(string? Detail, string? Outcome);
+
+/// <summary>Source-generated JSON metadata for the bodies that a client sends and reads.</summary>
+[JsonSourceGenerationOptions(
+    PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower,
+    DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull,
+    GenerationMode = JsonSourceGenerationMode.Metadata)]
+[JsonSerializable(typeof(AdminInfo))]
+[JsonSerializable(typeof(BackupInfo))]
+[JsonSerializable(typeof(DigestInfo))]
+[JsonSerializable(typeof(LagInfo))]
+[JsonSerializable(typeof(MemberBody))]
+[JsonSerializable(typeof(MembersInfo))]
+[JsonSerializable(typeof(NodeInfo))]
+[JsonSerializable(typeof(ProblemInfo))]
+[JsonSerializable(typeof(QuorumBody))]
+[JsonSerializable(typeof(QuorumChange))]
+[JsonSerializable(typeof(QuorumInfo))]
+[JsonSerializable(typeof(ReplicationInfo))]
+[JsonSerializable(typeof(TextValue))]
+[JsonSerializable(typeof(WriteBody))]
+[JsonSerializable(typeof(WriteInfo))]
+[JsonSerializable(typeof(WriteStatisticsInfo))]
+[JsonSerializable(typeof(WriteStatusInfo))]
+internal sealed partial class ClientJsonContext : JsonSerializerContext;

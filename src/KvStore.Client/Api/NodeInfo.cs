@@ -1,0 +1,39 @@
+using System.Text.Json.Serialization;
+
+namespace KvStore.Client.Api;
+
+/// <summary>The response to <c>GET /</c>: a node's role and log position. It is cheap enough to poll.</summary>
+/// <param name="Role"><c>leader</c> or <c>follower</c>. A candidate counts as a follower.</param>
+/// <param name="Id">The node's ID.</param>
+/// <param name="Pid">The ID of the node's process.</param>
+/// <param name="Followers">The URLs of the other voting members; null on a follower.</param>
+/// <param name="WriteQuorum">The number of followers that must acknowledge a write; null on a follower.</param>
+/// <param name="Leader">The leader's URL; null on the leader itself and while there is no leader.</param>
+/// <param name="ClusterId">Null until the node has joined a cluster.</param>
+/// <param name="StoreId">Identifies the node's copy of the data. An empty data directory gets a new ID.</param>
+/// <param name="Term">The node's current term.</param>
+/// <param name="LastIndex">The index of the last entry in the node's log.</param>
+/// <param name="CommitIndex">Entries up to this index survive any failover.</param>
+/// <param name="AppliedIndex">Entries up to this index are committed and visible.</param>
+/// <param name="Problem">Why the node cannot serve requests normally; null when it can.</param>
+/// <param name="Members">The members of the latest configuration in this node's log.</param>
+public sealed record NodeInfo(
+    string Role,
+    string Id,
+    int Pid,
+    IReadOnlyList<string>? Followers,
+    int? WriteQuorum,
+    string? Leader,
+    string? ClusterId,
+    string StoreId,
+    long Term,
+    long LastIndex,
+    long CommitIndex,
+    long AppliedIndex,
+    string? Problem,
+    IReadOnlyList<MemberInfo> Members)
+{
+    /// <summary>The node's Redis listener, from a response header; null if it has none.</summary>
+    [JsonIgnore]
+    public RedisListenerInfo? RedisListener { get; internal set; }
+}

@@ -1,0 +1,331 @@
+using System.Net;
+using System.Net.Http.Headers;
+using System.Net.Http.Json;
+using System.Net.Mime;
+using System.Net.Sockets;
+using System.Security.Authentication;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using KvStore.Client.Api;
+using KvStore.Client.Configuration;
+
+namespace KvStore.Client;
+
+/// <summary>
+/// The client of the nodes' HTTP API. Each method sends one request to the node at the given address, without retries,
+/// and throws <see cref="NodeException"/> unless it succeeds. This class is thread-safe.
+/// </summary>
+/// <param name="http">Sends the requests; see <see cref="CreateHandler"/>. The caller disposes it.</param>
+public sealed class NodeClient(HttpMessageInvoker http)
+{
+    // Well above the leader's own limits: the write timeout for the configuration entry, plus 15 s for the transfer.
+    private static readonly TimeSpan TransferTimeout = TimeSpan.FromMinutes(1);
+
+    /// <summary>The credentials of every request that needs any; null for a cluster without them.</summary>
+    public AuthenticationHeaderValue? Credentials { get; init; }
+
+    /// <summary>Tells the operator how to correct the credentials. If null, a 401 has the node's own message.</summary>
+    public string? CredentialsHint { get; init; }
+
+    /// <summary>The limit for a status that a node has at hand. A node that hangs still accepts connections.</summary>
+    public TimeSpan StatusTimeout { get; init; } = TimeSpan.FromSeconds(2);
+
+    /// <summary>The limit for requests that wait for a quorum or scan the store.</summary>
+    public TimeSpan OperationTimeout { get; init; } = TimeSpan.FromMinutes(1);
+
+    /// <summary>Whether to ask the nodes not to trace the requests, as a program that polls should.</summary>
+    public bool SuppressesTracing { get; init; }
+
+    private static ClientJsonContext Json => ClientJsonContext.Default;
+
+    /// <summary>Creates a handler for requests to nodes.</summary>
+    /// <param name="certificates">The TLS configuration, or null to use the system's trust store.</param>
+    public static SocketsHttpHandler CreateHandler(Certificates? certificates) => new()
+    {
+        // Node addresses are internal. An HTTP proxy usually cannot reach them, and must not see the cluster secret.
+        UseProxy = false,
+        UseCookies = false,
+
+        // A redirect points to the leader's public URL, which may not be reachable from this process.
+        AllowAutoRedirect = false,
+        ActivityHeadersPropagator = null,
+        ConnectCallback = certificates is null ? null : certificates.ConnectAsync,
+    };
+
+    /// <summary>Returns whether an HTTP client's exception means that a node could not be reached.</summary>
+    /// <remarks>A connection that is reset just after it was accepted throws a bare socket exception.</remarks>
+    public static bool IsNetworkFailure(Exception exception) =>
+        exception is HttpRequestException or IOException or SocketException or AuthenticationException;
+
+    /// <summary>Gets a node's role and log position.</summary>
+    /// <param name="node">The node's address.</param>
+    /// <param name="isLoadBalancer">True to close the connection, so that the next poll can reach another node.</param>
+    /// <param name="cancellationToken">Cancels the request.</param>
+    public Task<NodeInfo> GetInfoAsync(Uri node, bool isLoadBalancer, CancellationToken cancellationToken)
+    {
+        return SendAsync(CreatePoll(node, "/", isLoadBalancer), StatusTimeout, ReadAsync, cancellationToken);
+
+        static async Task<NodeInfo?> ReadAsync(HttpResponseMessage response, CancellationToken token)
+        {
+            var info = await response.Content.ReadFromJsonAsync(Json.NodeInfo, token);
+            info?.RedisListener = RedisListenerInfo.Parse(response.Headers);
+            return info is { Id: not null, Role: not null } ? info : null;
+        }
+    }
+
+    /// <summary>Gets a node's Raft state, its alarms and its view of its peers.</summary>
+    /// <param name="node">The node's address.</param>
+    /// <param name="isLoadBalancer">True to close the connection, so that the next poll can reach another node.</param>
+    /// <param name="cancellationToken">Cancels the request.</param>
+    public Task<ReplicationInfo> GetReplicationAsync(Uri node, bool isLoadBalancer, CancellationToken cancellationToken)
+    {
+        return SendAsync(CreatePoll(node, "/replication", isLoadBalancer), StatusTimeout, ReadAsync, cancellationToken);
+
+        static async Task<ReplicationInfo?> ReadAsync(HttpResponseMessage response, CancellationToken token)
+        {
+            var info = await response.Content.ReadFromJsonAsync(Json.ReplicationInfo, token);
+            return info is { Id: not null, Role: not null } ? info : null;
+        }
+    }
+
+    /// <summary>Succeeds if the primary endpoint reaches a leader.</summary>
+    public Task CheckPrimaryAsync(Uri primary, CancellationToken cancellationToken) => SendAsync(
+        CreatePoll(primary, "/ready", isLoadBalancer: false),
+        OperationTimeout,
+        (_, _) => Task.FromResult<Uri?>(primary),
+        cancellationToken);
+
+    /// <summary>Gets a digest of a node's data. The node scans its whole store to compute it.</summary>
+    public Task<DigestInfo> GetDigestAsync(Uri node, CancellationToken cancellationToken) =>
+        SendAsync(Get(node, "/replication/digest"), OperationTimeout, Json.DigestInfo, cancellationToken);
+
+    /// <summary>Gets the statistics of the writes that a node has handled as leader.</summary>
+    public Task<WriteStatisticsInfo> GetWriteStatisticsAsync(Uri leader, CancellationToken cancellationToken) =>
+        SendAsync(Get(leader, "/replication/writes"), StatusTimeout, Json.WriteStatisticsInfo, cancellationToken);
+
+    /// <summary>Gets the timeline of the write at a log index. It fails if the entry has another term.</summary>
+    public Task<WriteStatusInfo> GetWriteStatusAsync(
+        Uri leader, long index, long? term, CancellationToken cancellationToken)
+    {
+        var path = term is null ? $"/writes/{index}" : $"/writes/{index}?term={term}";
+        return SendAsync(Get(leader, path), StatusTimeout, Json.WriteStatusInfo, cancellationToken);
+    }
+
+    /// <summary>Reads a string value from one node. A key that does not exist there is a 404.</summary>
+    /// <param name="node">The node's address.</param>
+    /// <param name="key">The key. A URL's path cannot hold <c>.</c> or <c>..</c>.</param>
+    /// <param name="query">Selects the consistency: empty (local), <c>?after=TOKEN</c> or <c>?latest=true</c>.</param>
+    /// <param name="cancellationToken">Cancels the request.</param>
+    public async Task<TextValue> ReadAsync(Uri node, string key, string query, CancellationToken cancellationToken)
+    {
+        var request = Get(node, $"/keys/{Uri.EscapeDataString(key)}{query}");
+        var value = await SendAsync(request, OperationTimeout, Json.TextValue, cancellationToken);
+        return value.Key == key
+            ? value
+            : throw new NodeException("The keys '.' and '..' cannot be read, because a URL's path cannot hold them.");
+    }
+
+    /// <summary>Writes a string value, and waits for the write quorum.</summary>
+    /// <param name="leader">The leader's address.</param>
+    /// <param name="write">The key and its value.</param>
+    /// <param name="traceId">The ID of a new trace in which the nodes record the write, or null.</param>
+    /// <param name="cancellationToken">Stops waiting. The write may still take effect.</param>
+    public Task<WriteInfo> WriteAsync(
+        Uri leader, WriteBody write, ActivityTraceId? traceId, CancellationToken cancellationToken)
+    {
+        var request = Create(HttpMethod.Post, leader, "/keys", JsonSerializer.Serialize(write, Json.WriteBody));
+        if (traceId is { } id)
+        {
+            SetTraceParent(request, id, ActivityTraceFlags.Recorded);
+        }
+
+        return SendAsync(request, OperationTimeout, Json.WriteInfo, cancellationToken);
+    }
+
+    /// <summary>Deletes a key, and waits for the write quorum. A key that does not exist is a 404.</summary>
+    public Task<WriteInfo> DeleteAsync(Uri leader, string key, CancellationToken cancellationToken) =>
+        SendAsync(Delete(leader, "/keys", key), OperationTimeout, Json.WriteInfo, cancellationToken);
+
+    /// <summary>Gets the write quorum. A node that is not the leader responds with 404.</summary>
+    public Task<QuorumInfo> GetWriteQuorumAsync(Uri leader, CancellationToken cancellationToken) =>
+        SendAsync(Get(leader, "/config/quorum"), StatusTimeout, Json.QuorumInfo, cancellationToken);
+
+    /// <summary>Sets the write quorum, and waits until that is committed.</summary>
+    public Task<QuorumChange> SetWriteQuorumAsync(Uri leader, int quorum, CancellationToken cancellationToken)
+    {
+        var request = Post(leader, "/config/quorum", JsonSerializer.Serialize(new(quorum), Json.QuorumBody));
+        return SendAsync(request, OperationTimeout, Json.QuorumChange, cancellationToken);
+    }
+
+    /// <summary>Gets the range of the simulated lag.</summary>
+    public Task<LagInfo> GetLagAsync(Uri leader, CancellationToken cancellationToken) =>
+        SendAsync(Get(leader, "/config/lag"), StatusTimeout, Json.LagInfo, cancellationToken);
+
+    /// <summary>Sets the range of the simulated lag, and waits until that is committed.</summary>
+    public Task<LagInfo> SetLagAsync(Uri leader, LagInfo lag, CancellationToken cancellationToken)
+    {
+        var request = Post(leader, "/config/lag", JsonSerializer.Serialize(lag, Json.LagInfo));
+        return SendAsync(request, OperationTimeout, Json.LagInfo, cancellationToken);
+    }
+
+    /// <summary>Gets the members as one node knows them.</summary>
+    public Task<MembersInfo> GetMembersAsync(Uri node, CancellationToken cancellationToken) =>
+        SendAsync(Get(node, "/admin/members"), StatusTimeout, Json.MembersInfo, cancellationToken);
+
+    /// <summary>Adds a learner, and waits until that is committed. A follower forwards the request.</summary>
+    public Task<MembersInfo> AddMemberAsync(Uri node, MemberBody member, CancellationToken cancellationToken)
+    {
+        var request = Post(node, "/admin/members", JsonSerializer.Serialize(member, Json.MemberBody));
+        return SendAsync(request, OperationTimeout, Json.MembersInfo, cancellationToken);
+    }
+
+    /// <summary>Removes a member, and waits until that is complete. A follower forwards the request.</summary>
+    public Task<MembersInfo> RemoveMemberAsync(Uri node, string id, CancellationToken cancellationToken) =>
+        SendAsync(Delete(node, "/admin/members", id), OperationTimeout, Json.MembersInfo, cancellationToken);
+
+    /// <summary>Makes a member the preferred leader, and waits up to a minute until it leads.</summary>
+    public Task<AdminInfo> TransferLeadershipAsync(Uri leader, string id, CancellationToken cancellationToken)
+    {
+        var request = Post(leader, $"/admin/handover/{Uri.EscapeDataString(id)}");
+        return SendAsync(request, TransferTimeout, Json.AdminInfo, cancellationToken);
+    }
+
+    /// <summary>Pauses or resumes the replication to a follower.</summary>
+    public Task<AdminInfo> SetPausedAsync(Uri leader, string id, bool isPaused, CancellationToken cancellationToken)
+    {
+        var request = Post(leader, $"/admin/replication/{Uri.EscapeDataString(id)}/{(isPaused ? "pause" : "resume")}");
+        return SendAsync(request, OperationTimeout, Json.AdminInfo, cancellationToken);
+    }
+
+    /// <summary>Partitions a node from its peers for 1 to 600 seconds.</summary>
+    public Task<AdminInfo> IsolateAsync(Uri node, int seconds, CancellationToken cancellationToken) =>
+        SendAsync(Post(node, $"/admin/cut/{seconds}"), OperationTimeout, Json.AdminInfo, cancellationToken);
+
+    /// <summary>Has the leader add a snapshot to its backups. There is no timeout: the size is unbounded.</summary>
+    public Task<BackupInfo> CreateBackupAsync(Uri leader, CancellationToken cancellationToken) =>
+        SendAsync(Post(leader, "/admin/backup"), Timeout.InfiniteTimeSpan, Json.BackupInfo, cancellationToken);
+
+    /// <summary>Copies a node's snapshot to a stream. There is no timeout: the size is unbounded.</summary>
+    public Task DownloadSnapshotAsync(Uri node, Stream destination, CancellationToken cancellationToken)
+    {
+        return SendAsync(Get(node, "/admin/snapshot"), Timeout.InfiniteTimeSpan, CopyAsync, cancellationToken);
+
+        async Task<Stream?> CopyAsync(HttpResponseMessage response, CancellationToken token)
+        {
+            await response.Content.CopyToAsync(destination, token);
+            return destination;
+        }
+    }
+
+    private static void SetTraceParent(HttpRequestMessage request, ActivityTraceId traceId, ActivityTraceFlags flags)
+    {
+        request.Headers.Remove("traceparent");
+        request.Headers.Add("traceparent", $"00-{traceId}-{ActivitySpanId.CreateRandom()}-{(int)flags:x2}");
+    }
+
+    private static string DescribeFailure(Exception exception, string node)
+    {
+        var description = exception switch
+        {
+            JsonException => $"{node} is not a KvStore node, or its response is not valid: {exception.Message}",
+            HttpRequestException { HttpRequestError: HttpRequestError.InvalidResponse } =>
+                $"The response of {node} is not HTTP. Use the node's HTTP port, not its Redis port",
+
+            // The runtime's own TLS client has failed. The errors of Certificates already say what to do.
+            HttpRequestException { HttpRequestError: HttpRequestError.SecureConnectionError } =>
+                $"The TLS handshake failed with {node}. For a private certificate authority, set TLS_CA_CERT_FILE. "
+                + exception.InnerException?.Message,
+            AuthenticationException => exception.Message,
+            { InnerException: AuthenticationException tls } => tls.Message,
+            _ when exception.GetBaseException() is SocketException socket =>
+                $"{node} cannot be reached: {socket.Message}",
+            _ => $"The request to {node} failed: {exception.GetBaseException().Message}",
+        };
+        return $"{description.TrimEnd('.')}.";
+    }
+
+    // A poll has no credentials: it needs none, and another program may have taken the port of a stopped node.
+    private HttpRequestMessage CreatePoll(Uri node, string path, bool isLoadBalancer)
+    {
+        var request = Get(node, path);
+        request.Headers.Authorization = null;
+        request.Headers.ConnectionClose = isLoadBalancer;
+        return request;
+    }
+
+    private HttpRequestMessage Get(Uri node, string path) => Create(HttpMethod.Get, node, path, json: null);
+
+    // A change always has a body: HttpClient silently resends a request without one, which hides the first attempt.
+    private HttpRequestMessage Post(Uri node, string path, string json = "{}") =>
+        Create(HttpMethod.Post, node, path, json);
+
+    private HttpRequestMessage Delete(Uri node, string collection, string name) =>
+        Create(HttpMethod.Delete, node, $"{collection}/{Uri.EscapeDataString(name)}", json: "{}");
+
+    private HttpRequestMessage Create(HttpMethod method, Uri node, string path, string? json)
+    {
+        var request = new HttpRequestMessage(method, new Uri(node, path))
+        {
+            Content = json is null ? null : new StringContent(json, Encoding.UTF8, MediaTypeNames.Application.Json),
+            Headers = { Authorization = Credentials },
+        };
+        if (SuppressesTracing)
+        {
+            SetTraceParent(request, ActivityTraceId.CreateRandom(), ActivityTraceFlags.None);
+        }
+
+        return request;
+    }
+
+    private Task<T> SendAsync<T>(
+        HttpRequestMessage request, TimeSpan timeout, JsonTypeInfo<T> type, CancellationToken cancellationToken) =>
+        SendAsync(
+            request, timeout, (response, token) => response.Content.ReadFromJsonAsync(type, token), cancellationToken);
+
+    // Disposes the request. The function that reads a successful response returns null if that is not a node's.
+    private async Task<T> SendAsync<T>(
+        HttpRequestMessage request,
+        TimeSpan timeout,
+        Func<HttpResponseMessage, CancellationToken, Task<T?>> read,
+        CancellationToken cancellationToken)
+    {
+        var node = request.RequestUri!.GetLeftPart(UriPartial.Authority);
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        deadline.CancelAfter(timeout);
+        try
+        {
+            using var response = await http.SendAsync(request, deadline.Token);
+            if (!response.IsSuccessStatusCode)
+            {
+                throw response.StatusCode == HttpStatusCode.Unauthorized && CredentialsHint is not null
+                    ? RejectCredentials()
+                    : await NodeException.ReadAsync(response, deadline.Token);
+            }
+
+            return await read(response, deadline.Token) ?? throw new NodeException($"{node} is not a KvStore node.");
+        }
+        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        {
+            throw new NodeException($"{node} did not respond within {timeout.TotalSeconds} s.");
+        }
+        catch (Exception e) when (e is JsonException || IsNetworkFailure(e))
+        {
+            throw new NodeException(DescribeFailure(e, node), e);
+        }
+        finally
+        {
+            request.Dispose();
+        }
+    }
+
+    private NodeException RejectCredentials()
+    {
+        var reason = Credentials?.Scheme switch
+        {
+            null => "The cluster secret is required.",
+            "Basic" => "REDIS_PASSWORD is wrong, or the cluster secret is required.",
+            _ => "The cluster secret is wrong.",
+        };
+        return new NodeException($"{reason} {CredentialsHint}") { StatusCode = HttpStatusCode.Unauthorized };
+    }
+}

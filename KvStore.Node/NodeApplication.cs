@@ -125,6 +125,8 @@ internal static class NodeApplication
         services.AddSingleton<UserStore>();
         services.AddSingleton<PubSubBroker>();
         services.AddSingleton<ServerStatistics>();
+        services.AddSingleton<IInfoReport, InfoReport>();
+        services.AddSingleton<RedisServer>();
         services.AddSingleton<RedisBinding>();
         services.AddSingleton<RedisListener>();
         services.AddHostedService(provider => provider.GetRequiredService<RedisListener>());

@@ -122,7 +122,7 @@ internal sealed class CommandHarness : IDisposable
         {
             try
             {
-                multi.Enqueue(CreateRequest(arguments), UnrestrictedCaller.Instance);
+                MultiTransaction.Enqueue(multi, CreateRequest(arguments), UnrestrictedCaller.Instance);
             }
             catch (CommandException e)
             {
@@ -132,7 +132,7 @@ internal sealed class CommandHarness : IDisposable
 
         return multi.HasErrors
             ? Reply.Error($"EXECABORT {lastError}")
-            : RunAndLog((txn, _) => multi.Execute(txn), request: default);
+            : RunAndLog((txn, _) => new MultiTransaction(multi).Execute(txn), request: default);
     }
 
     /// <summary>Starts a transaction on the log tail. Its writes are not logged.</summary>
@@ -236,7 +236,7 @@ internal sealed class CommandHarness : IDisposable
         Reply reply;
         try
         {
-            reply = DataCommand.RunWithinLimits(handler, txn, request);
+            reply = HandlerLimits.Run(handler, txn, request);
         }
         catch (CommandException e)
         {

@@ -28,7 +28,7 @@ public sealed class LargeReplyTests
 
         var connection = await SendWithoutReadingAsync(cluster, client, "GET zeros");
 
-        Assert.InRange(connection.UnsentBytes, ValueBytes / 2, 2 * ValueBytes);
+        Assert.InRange(connection.Output.UnsentBytes, ValueBytes / 2, 2 * ValueBytes);
         Assert.StartsWith($"${ValueBytes} ", await client.ReadReplyAsync(), StringComparison.Ordinal);
     }
 
@@ -40,7 +40,8 @@ public sealed class LargeReplyTests
 
         var connection = await SendWithoutReadingAsync(cluster, client, "CLIENT REPLY OFF", "GET zeros");
 
-        await Eventually.IsTrueAsync("the budget to be free", () => Task.FromResult(connection.UnsentBytes == 0));
+        await Eventually.IsTrueAsync(
+            "the budget to be free", () => Task.FromResult(connection.Output.UnsentBytes == 0));
     }
 
     [Fact]
@@ -65,7 +66,7 @@ public sealed class LargeReplyTests
     }
 
     private static RedisConnection GetConnection(TestCluster cluster) =>
-        cluster.Leader.Services.GetRequiredService<RedisListener>().Connections.Single();
+        cluster.Leader.Services.GetRequiredService<RedisServer>().Connections.Single();
 
     // Returns once the node has executed the commands.
     private static async Task<RedisConnection> SendWithoutReadingAsync(

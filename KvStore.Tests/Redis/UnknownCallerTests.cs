@@ -38,10 +38,10 @@ public sealed class UnknownCallerTests : IDisposable
     public void EXEC_without_a_caller_executes_no_command()
     {
         var multi = new MultiState();
-        multi.Enqueue(Parse("SET secret 1"), UnrestrictedCaller.Instance);
+        MultiTransaction.Enqueue(multi, Parse("SET secret 1"), UnrestrictedCaller.Instance);
         var txn = BeginTransaction(caller: null);
 
-        var reply = Assert.Single(multi.Execute(txn).Items!);
+        var reply = Assert.Single(new MultiTransaction(multi).Execute(txn).Items!);
 
         Assert.StartsWith(Denial, reply.ToText(), StringComparison.Ordinal);
         Assert.Null(txn.Read("secret"u8).Value);
@@ -59,7 +59,7 @@ public sealed class UnknownCallerTests : IDisposable
     private static Reply Execute(Transaction txn, string command)
     {
         var request = Parse(command);
-        return DataCommand.RunWithinLimits(((DataCommand)UnrestrictedCaller.Resolve(request)).Handler, txn, request);
+        return HandlerLimits.Run(((DataCommand)UnrestrictedCaller.Resolve(request)).Handler, txn, request);
     }
 
     private Transaction BeginTransaction(ICommandCaller? caller)

@@ -160,7 +160,7 @@ public sealed class CommandExecutorTests : IDisposable
 
         await _executor.SubmitAsync(new PendingCommand([], arrivedAt: 1)
         {
-            Execute = txn => replies.Add(DataCommand.RunWithinLimits(WriteIfMissing, txn, request: default).Kind),
+            Execute = txn => replies.Add(HandlerLimits.Run(WriteIfMissing, txn, request: default).Kind),
         });
 
         Assert.Equal([ReplyKind.Error, ReplyKind.Status], replies);

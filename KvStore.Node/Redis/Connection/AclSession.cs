@@ -10,8 +10,8 @@ namespace KvStore.Node.Redis.Connection;
 /// </summary>
 internal sealed class AclSession(RedisConnection connection)
 {
-    private readonly UserStore _users = connection.Listener.Users;
-    private UserSnapshot _snapshot = connection.Listener.Users.Current;
+    private readonly UserStore _users = connection.Server.Users;
+    private UserSnapshot _snapshot = connection.Server.Users.Current;
     private bool _isExplicitlyAuthenticated; // False if the client was admitted because no password was required.
     private bool _isUnrestricted; // The common case, in which authorizing a command costs one branch.
 

@@ -10,7 +10,7 @@ namespace KvStore.Node.Redis.Connection;
 /// </summary>
 internal sealed class CallRecorder(RedisConnection connection)
 {
-    private readonly RedisListener _listener = connection.Listener;
+    private readonly RedisServer _server = connection.Server;
 
     private Command? _batchCommand;
     private long _batchCalls;
@@ -34,8 +34,8 @@ internal sealed class CallRecorder(RedisConnection connection)
     /// </summary>
     public void RestartTimer()
     {
-        Flush();
-        StartedAt = _listener.Loop.Timestamp;
+        ReportBatch();
+        StartedAt = _server.Loop.Timestamp;
     }
 
     /// <summary>Adds the key lookups of the current command to the batch.</summary>
@@ -46,15 +46,15 @@ internal sealed class CallRecorder(RedisConnection connection)
     }
 
     /// <summary>Adds the batch to the node's statistics.</summary>
-    public void Flush()
+    public void ReportBatch()
     {
         if (_batchCommand is null)
         {
             return;
         }
 
-        _listener.Statistics.RecordCalls(_batchCommand, _batchCalls, _batchTicks);
-        _listener.Statistics.RecordLookups(_batchLookups);
+        _server.Statistics.RecordCalls(_batchCommand, _batchCalls, _batchTicks);
+        _server.Statistics.RecordLookups(_batchLookups);
         _batchCommand = null;
         _batchCalls = 0;
         _batchTicks = 0;
@@ -69,12 +69,12 @@ internal sealed class CallRecorder(RedisConnection connection)
             return;
         }
 
-        var now = _listener.Loop.Timestamp;
+        var now = _server.Loop.Timestamp;
         var ticks = command.Has(CommandFlags.Blocking) ? 0 : now - StartedAt;
         StartedAt = now;
         if (!ReferenceEquals(_batchCommand, command))
         {
-            Flush();
+            ReportBatch();
             _batchCommand = command;
         }
 
@@ -90,15 +90,15 @@ internal sealed class CallRecorder(RedisConnection connection)
             return;
         }
 
-        if (ticks > _listener.SlowLog.ThresholdTicks)
+        if (ticks > _server.SlowLog.ThresholdTicks)
         {
-            _listener.SlowLog.Add(request, ticks, connection.RemoteAddress, connection.Name);
+            _server.SlowLog.Add(request, ticks, connection.RemoteAddress, connection.Name);
         }
 
-        if (_listener.PubSub.HasMonitors)
+        if (_server.PubSub.HasMonitors)
         {
-            var nowMs = _listener.Loop.ClusterTimeMs;
-            _listener.PubSub.FeedMonitors(
+            var nowMs = _server.Loop.ClusterTimeMs;
+            _server.PubSub.FeedMonitors(
                 MonitorLine.Format(request, nowMs, connection.Database, connection.RemoteAddress));
         }
     }

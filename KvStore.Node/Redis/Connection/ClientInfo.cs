@@ -11,7 +11,7 @@ internal static class ClientInfo
     /// </summary>
     public static string Format(RedisConnection connection)
     {
-        var loop = connection.Listener.Loop;
+        var loop = connection.Server.Loop;
         var ageSeconds = loop.ElapsedSince(connection.ConnectedAt).TotalSeconds;
         var idleSeconds = loop.ElapsedSince(connection.Calls.StartedAt).TotalSeconds;
         return $"id={connection.Id} addr={connection.RemoteAddress} laddr={connection.LocalAddress} fd=-1 "

@@ -28,6 +28,12 @@ internal sealed class LargeRequestBudget(long budgetBytes, TimeProvider time)
 
     public long BudgetBytes => budgetBytes;
 
+    /// <summary>Returns the error for a command whose request or reply has found no room.</summary>
+    /// <param name="subject">What fills the memory, in the plural.</param>
+    public string DescribeShortage(string subject, long bytes) =>
+        $"TRYAGAIN The command needs {bytes} bytes, but other large {subject} fill the limit of {budgetBytes}. "
+        + "Nothing was written.";
+
     /// <summary>Waits until there is room for more bytes, and adds them to a client's account.</summary>
     /// <returns>False if there was no room within a minute, or the wait was canceled.</returns>
     public async Task<bool> TryReserveAsync(Account account, long bytes, CancellationToken cancellationToken)

@@ -2,6 +2,7 @@ using System.Net;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Redis.PubSub;
 using KvStore.Node.Redis.Tracking;
+using KvStore.Node.Transport;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
@@ -10,27 +11,63 @@ using Microsoft.AspNetCore.Connections;
 namespace KvStore.Node.Redis.Connection;
 
 /// <summary>
-/// The connection of one Redis client. This file holds the client's state and the services for command handlers;
-/// RedisConnection.Pipeline.cs holds the loop that reads requests and writes replies. Unless documented otherwise, only
-/// that loop may modify the state.
+/// The state of one Redis client, as command handlers see it. Unless documented otherwise, only the client's request
+/// loop and the handlers that it runs may modify it.
 /// </summary>
-internal sealed partial class RedisConnection(ConnectionContext transport, RedisListener listener, long id)
-    : IRedisCaller, IThreadPoolWorkItem, IAsyncDisposable
+internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyncDisposable
 {
-    public RedisListener Listener => listener;
+    /// <summary>
+    /// The number of keys that a connection handles before it yields its thread. The keys may be on disk, and the
+    /// thread has other clients to serve.
+    /// </summary>
+    public const int MaxKeysPerYield = 50;
+
+    private readonly ConnectionContext _transport;
+    private TaskCompletionSource? _wakeWhileBlocked;
+    private IPEndPoint? _relayedAddress;
+    private volatile bool _isCloseRequested;
+    private volatile bool _isKilled;
+    private volatile bool _isLeaderCheckRequested;
+
+    public RedisConnection(ConnectionContext transport, RedisServer server, long id)
+    {
+        var pipe = transport.Transport;
+        _transport = transport;
+        Server = server;
+        Id = id;
+        ConnectedAt = server.Loop.Timestamp;
+        KnowsNodeIsLeader = server.Loop.Status.IsLeader;
+        Replies = new ReplyQueue(pipe.Output, server.PubSub, server.Statistics, pipe.Input.CancelPendingRead);
+        Output = new ClientOutput(this, transport);
+        Reads = new ClientReads(this);
+        Calls = new CallRecorder(this);
+        RequestMemory = new RequestMemory(this);
+    }
+
+    public RedisServer Server { get; }
+
+    public ReplyQueue Replies { get; }
+
+    public ClientOutput Output { get; }
+
+    public ClientReads Reads { get; }
+
+    public CallRecorder Calls { get; }
+
+    public RequestMemory RequestMemory { get; }
 
     /// <summary>The ID that <c>CLIENT ID</c> returns.</summary>
-    public long Id { get; private set; } = id;
+    public long Id { get; private set; }
 
     /// <summary>The timestamp at which the client connected.</summary>
-    public long ConnectedAt { get; } = listener.Loop.Timestamp;
+    public long ConnectedAt { get; }
 
     public string RemoteAddress => $"{RemoteEndPoint}";
 
-    public string LocalAddress => $"{transport.LocalEndPoint}";
+    public string LocalAddress => $"{_transport.LocalEndPoint}";
 
     /// <summary>A token that is canceled when the client disconnects.</summary>
-    public CancellationToken Disconnected => transport.ConnectionClosed;
+    public CancellationToken Disconnected => _transport.ConnectionClosed;
 
     /// <summary>The name set by <c>CLIENT SETNAME</c>; empty if there is none.</summary>
     public string Name { get; set; } = "";
@@ -44,20 +81,14 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     /// <summary>The client library's version, set by <c>CLIENT SETINFO</c>.</summary>
     public string LibraryVersion { get; set; } = "";
 
-    public CallRecorder Calls => field ??= new(this);
-
-    public ReplyQueue Replies { get; } = new(
-        transport.Transport.Output, listener.PubSub, listener.Statistics, transport.Transport.Input.CancelPendingRead);
-
     /// <summary>The client's user and permissions. It has none before <see cref="TryStartSession"/>.</summary>
     public AclSession Session { get => field ??= new(this); private set; }
 
     /// <summary>Whether the client has yet to authenticate, in which case its requests must be small.</summary>
-    public bool IsUnauthenticated
-    {
-        get => _requestReader.IsUnauthenticated;
-        set => _requestReader.IsUnauthenticated = value;
-    }
+    public bool IsUnauthenticated { get; set; }
+
+    /// <summary>Whether <see cref="TryStartSession"/> has succeeded.</summary>
+    public bool HasSession { get; private set; }
 
     /// <summary>The database that <c>SELECT</c> has chosen. A command in flight keeps the one it started in.</summary>
     public int Database { get; set; }
@@ -95,7 +126,7 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     /// Whether the most recent <c>INFO</c> or <c>ROLE</c> told the client that this node is the leader or, before
     /// either, whether it was the leader when the client connected.
     /// </summary>
-    public bool KnowsNodeIsLeader { get; set; } = listener.Loop.Status.IsLeader;
+    public bool KnowsNodeIsLeader { get; set; }
 
     /// <summary>The blocking command that is in progress, or null. Any thread may read it.</summary>
     public SubmittedCommand? BlockedCommand
@@ -104,18 +135,35 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
         set => Volatile.Write(ref field, value);
     }
 
-    /// <inheritdoc/>
-    public string? ReadOnlyError { get; private set; }
+    /// <summary>The state of the relay protocol, or null if the client is connected directly.</summary>
+    public RelayedSession? Relay { get; private set; }
 
-    LocalScriptCache IRedisCaller.LocalScripts => listener.LocalScripts;
+    /// <summary>
+    /// Whether only the leader may serve this client. On any other node, a command must throw
+    /// <see cref="LeadershipLostException"/> rather than return an error or a stale value.
+    /// </summary>
+    public bool RequiresLeader => Relay is not null;
 
-    private EndPoint? RemoteEndPoint => _relayedAddress ?? transport.RemoteEndPoint;
+    /// <summary>Whether one of the client's requests has closed the connection, so that no other executes.</summary>
+    public bool IsClosing { get; set; }
 
-    CommandTable IRedisCaller.Commands => listener.Commands;
+    /// <summary>Whether <see cref="RequestClose"/> has been called.</summary>
+    public bool IsCloseRequested => _isCloseRequested;
+
+    /// <summary>Whether <see cref="Kill"/> has been called.</summary>
+    public bool IsKilled => _isKilled;
+
+    string? IRedisCaller.ReadOnlyError => Reads.ReadOnlyError;
+
+    LocalScriptCache IRedisCaller.LocalScripts => Server.LocalScripts;
+
+    private EndPoint? RemoteEndPoint => _relayedAddress ?? _transport.RemoteEndPoint;
+
+    CommandTable IRedisCaller.Commands => Server.Commands;
 
     bool IRedisCaller.CanReadAllKeys => Session.User is { CanReadAllKeys: true };
 
-    bool IRedisCaller.CanFlush => listener.Options.AllowFlush;
+    bool IRedisCaller.CanFlush => Server.Options.AllowFlush;
 
     void IRedisCaller.Authorize(Command command, Arguments request, string context) =>
         Session.Authorize(command, request, context);
@@ -123,13 +171,13 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     bool IRedisCaller.IsPermitted(Command command, Arguments request) =>
         Session.User is { } user && user.Check(command, request) is null;
 
-    int IRedisCaller.CountReceivers(Publication publication) => listener.PubSub.CountReceivers(publication);
+    int IRedisCaller.CountReceivers(Publication publication) => Server.PubSub.CountReceivers(publication);
 
     string ICommandCaller.GetInfo(Transaction txn, IReadOnlySet<string> sections) =>
-        listener.Info.Format(txn, sections, this);
+        Server.Info.Format(txn, sections, this);
 
     /// <inheritdoc/>
-    public int CountAcknowledgements() => RequiresLeader || listener.Loop.Status.IsWritableLeader
+    public int CountAcknowledgements() => RequiresLeader || Server.Loop.Status.IsWritableLeader
         ? LastWrite.ReplicatedTo
         : throw new CommandException("ERR WAIT cannot be used with replica instances.");
 
@@ -138,7 +186,7 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     public string? TryStartSession()
     {
         IsUnauthenticated = true;
-        if (listener.Loop.Unavailability is { } reason)
+        if (Server.Loop.Unavailability is { } reason)
         {
             return $"LOADING {reason}";
         }
@@ -149,47 +197,28 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
         }
         catch (CorruptionException)
         {
-            return DataCommand.DamagedDataError;
+            return HandlerLimits.DamagedDataError;
         }
 
         Session.Reset();
-        _hasSession = true;
+        HasSession = true;
         return null;
     }
 
-    /// <summary>
-    /// Runs a handler on behalf of this client, subject to <see cref="DataCommand.RunWithinLimits"/>.
-    /// </summary>
+    /// <summary>Runs a handler on behalf of this client, subject to the <see cref="HandlerLimits"/>.</summary>
     public Reply RunHandler(DataHandler handler, Transaction txn, Arguments request, int database)
     {
         txn.Caller = this;
         txn.Select(database);
-        var reply = DataCommand.RunWithinLimits(handler, txn, request);
-        return DataCommand.GetReadBytes(txn) > Limits.LargeBytes ? AdmitReply(txn, reply) : reply;
+        var reply = HandlerLimits.Run(handler, txn, request);
+        return HandlerLimits.GetReadBytes(txn) > Limits.LargeBytes ? Server.ReplyBudget.Admit(this, txn, reply) : reply;
     }
 
     /// <summary>
     /// Returns the leader's ID if this node is a follower that may run the client's scripts itself, or else null.
     /// </summary>
     public string? FindRemoteLeader() =>
-        !RequiresLeader && listener.Loop.Status is { IsLeader: false, LeaderId: { } leaderId } ? leaderId : null;
-
-    /// <summary>
-    /// Runs a handler with scripts as a read of this follower's state. It fails if a script calls a write command.
-    /// No other command of the client may be in flight.
-    /// </summary>
-    public async Task<Reply> RunOnFollowerAsync(DataHandler handler, Arguments request, string leaderId)
-    {
-        ReadOnlyError = ReplicationView.FormatReadOnlyError(listener.Loop, leaderId);
-        try
-        {
-            return await ReadConsistentAsync(handler, request);
-        }
-        finally
-        {
-            ReadOnlyError = null;
-        }
-    }
+        !RequiresLeader && Server.Loop.Status is { IsLeader: false, LeaderId: { } leaderId } ? leaderId : null;
 
     /// <summary>Returns the client's pub/sub state, creating it on first use.</summary>
     public Subscriber GetOrCreateSubscriber() => Subscriber ??= new Subscriber(ScheduleWake, Abort)
@@ -199,15 +228,12 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
 
     public int CountSubscriptions(ChannelKind kind) => Subscriber?.GetNames(kind).Count ?? 0;
 
-    /// <summary>Writes the buffered pub/sub messages. Call only between two replies.</summary>
-    public void WriteMessages() => Subscriber?.WriteTo(_output, Replies.IsResp3);
-
     /// <summary>Removes all subscriptions without sending confirmations.</summary>
     public void UnsubscribeAll()
     {
         if (Subscriber is { } subscriber)
         {
-            listener.PubSub.UnsubscribeAll(subscriber);
+            Server.PubSub.UnsubscribeAll(subscriber);
             Subscriber = null;
         }
     }
@@ -219,7 +245,7 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
         {
             foreach (var key in command.Keys.GetKeys(request))
             {
-                listener.Tracking.TrackKey(tracking, key);
+                Server.Tracking.TrackKey(tracking, key);
             }
         }
     }
@@ -229,39 +255,93 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     {
         if (Tracking is { } tracking)
         {
-            listener.Tracking.Remove(tracking);
+            Server.Tracking.Remove(tracking);
             Tracking = null;
         }
     }
 
     /// <summary>
-    /// Sends the pending invalidations. They go through the reply queue, so that they follow every reply that may
-    /// contain a value from before the change.
+    /// Closes the connection gracefully, after the requests that it has received have their replies. A proxy then moves
+    /// its client to the leader. Thread-safe.
     /// </summary>
-    public void WriteInvalidations()
+    public void RequestClose()
     {
-        if (!Invalidations.HasPending)
+        _isCloseRequested = true;
+        Wake();
+    }
+
+    /// <summary>
+    /// Closes the connection gracefully, unless the client has already learned from this node that the node is now the
+    /// leader. Thread-safe.
+    /// </summary>
+    public void RequestCloseUnlessLeaderKnown()
+    {
+        _isLeaderCheckRequested = true;
+        Wake();
+    }
+
+    /// <summary>Returns whether <see cref="RequestCloseUnlessLeaderKnown"/> was called since the last time.</summary>
+    public bool TakeLeaderCheckRequest() =>
+        _isLeaderCheckRequested && Interlocked.Exchange(ref _isLeaderCheckRequested, false);
+
+    /// <summary>Closes the connection gracefully, and unblocks the client if it is blocked. Thread-safe.</summary>
+    public void Kill()
+    {
+        _isKilled = true;
+        RequestClose();
+        BlockedCommand?.Unblock(Reply.NullArray);
+    }
+
+    /// <summary>Closes the connection immediately, and discards unsent replies. Thread-safe.</summary>
+    public void Abort() => _transport.Abort();
+
+    /// <summary>Makes the current command the last one of the connection.</summary>
+    /// <returns><paramref name="lastReply"/>, for the handler to return.</returns>
+    public Reply CloseAfter(Reply lastReply)
+    {
+        IsClosing = true;
+        return lastReply;
+    }
+
+    /// <summary>Runs a handler after all earlier commands have replied, and adds its reply.</summary>
+    /// <returns>A task that completes with the handler, so that the client's later commands wait for it.</returns>
+    public async ValueTask ExecuteInOrderAsync(AsyncHandler handler, Arguments request)
+    {
+        await Output.DrainAsync(drainAll: true);
+        Calls.RestartTimer();
+        var reply = handler(this, request);
+        if (!reply.IsCompleted)
         {
-            return;
+            await Output.SendAsync();
+            if (Calls.Current?.Has(CommandFlags.Blocking) == true)
+            {
+                OnIdle();
+                await PushUntilAsync(reply);
+            }
         }
 
-        foreach (var keys in Invalidations.Drain())
-        {
-            if (Replies.IsResp3 && Tracking is { IsRedirectBroken: true, Redirect: { } redirect })
-            {
-                Replies.Add(Reply.Push("tracking-redir-broken", redirect.ClientId));
-                return;
-            }
+        Replies.Add(await reply);
+    }
 
-            if (Replies.IsResp3)
-            {
-                Replies.Add(Reply.Push("invalidate", keys));
-            }
-            else if (IsInSubscribedMode)
-            {
-                Replies.Add(Reply.Push("message", "__redis__:invalidate", keys));
-            }
+    /// <summary>Notes that there is nothing to do until the client sends more, or its blocking command ends.</summary>
+    public void OnIdle()
+    {
+        RequestMemory.OnIdle();
+        if (!Replies.HasPending)
+        {
+            Output.AdmittedReplyBytes = 0; // CLIENT REPLY may have suppressed the reply.
         }
+    }
+
+    /// <summary>Turns the connection into that of a proxy's client.</summary>
+    /// <param name="clientAddress">The address of that client, or null if the proxy is not trusted to tell it.</param>
+    public void RelayThrough(RelayedSession relay, long clientId, IPEndPoint? clientAddress)
+    {
+        Id = clientId;
+        Invalidations.ClientId = clientId;
+        _relayedAddress = clientAddress;
+        Relay = relay;
+        Replies.RelayThrough(relay);
     }
 
     /// <summary>
@@ -269,15 +349,49 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     /// </summary>
     public async ValueTask DisposeAsync()
     {
-        ReleaseRequestMemory();
+        RequestMemory.Release();
         Invalidations.Close();
         Subscriber?.Changed = null;
         UnsubscribeAll();
         Tracking?.Redirect?.Add(null); // The application may not know yet that its cache is no longer kept fresh.
         StopTracking();
-        var closing = transport.DisposeAsync().AsTask();
-        await closing.WaitAsync(SendTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        transport.Abort();
+        var closing = _transport.DisposeAsync().AsTask();
+        await closing.WaitAsync(ClientOutput.SendTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        _transport.Abort();
         await closing;
+    }
+
+    void IThreadPoolWorkItem.Execute() => Wake();
+
+    private void Wake()
+    {
+        _transport.Transport.Input.CancelPendingRead();
+        Interlocked.Exchange(ref _wakeWhileBlocked, null)?.TrySetResult();
+    }
+
+    // A blocked client still receives its messages and invalidations.
+    private async Task PushUntilAsync(Task unblocked)
+    {
+        while (!unblocked.IsCompleted && (Subscriber is not null || Tracking is not null))
+        {
+            var woken = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            Interlocked.Exchange(ref _wakeWhileBlocked, woken);
+            await Output.SendReadyAsync();
+            await Task.WhenAny(unblocked, woken.Task);
+        }
+    }
+
+    // Unlike Wake, this never runs the connection within the call. A socket thread first serves its ready sockets, so
+    // the messages that all of them publish reach a subscriber in one packet.
+    private void ScheduleWake()
+    {
+        if (_transport is INonBlockingSocket socket)
+        {
+            socket.Post(this);
+        }
+        else
+        {
+            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+        }
     }
 }

@@ -27,7 +27,6 @@ internal sealed class ReplyQueue(
     private const int SuppressForever = int.MaxValue;
 
     private readonly Queue<PendingReply> _pending = new();
-    private PipeWriter _output = output;
     private RelayedSession? _relay;
     private Task? _awaitedCompletion;
     private SubmittedCommand? _lastSubmitted;
@@ -35,6 +34,9 @@ internal sealed class ReplyQueue(
     private long _largeReplyBytes;
     private int _submittedCount;
     private int _suppressedCommands; // How many commands get no reply, counting the current one (CLIENT REPLY).
+
+    /// <summary>Where the replies are written.</summary>
+    public PipeWriter Output { get; private set; } = output;
 
     public bool IsResp3 { get; set; }
 
@@ -79,10 +81,10 @@ internal sealed class ReplyQueue(
     public bool IsSkippingNext => _suppressedCommands is not (0 or SuppressForever);
 
     /// <summary>Sends all replies from now on to a proxy.</summary>
-    public void RelayThrough(RelayedSession relay, PipeWriter framedOutput)
+    public void RelayThrough(RelayedSession relay)
     {
         _relay = relay;
-        _output = framedOutput;
+        Output = relay.Output;
     }
 
     /// <summary>Changes <see cref="LargeReplyBytes"/>. Thread-safe.</summary>
@@ -199,7 +201,7 @@ internal sealed class ReplyQueue(
 
         if (_relay?.OnReply(finalReply) != false && !isSuppressed)
         {
-            finalReply.WriteTo(_output, IsResp3);
+            finalReply.WriteTo(Output, IsResp3);
         }
     }
 

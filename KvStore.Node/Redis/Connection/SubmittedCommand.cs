@@ -28,7 +28,9 @@ internal sealed class SubmittedCommand : IPendingReply
     /// <summary>Prepares the command for <see cref="SubmitAsync"/>.</summary>
     /// <param name="key">The first key; empty if there is none.</param>
     /// <param name="request">A copy of the request that outlives the connection's receive buffer.</param>
-    /// <param name="wait">The keys to block on while the handler returns a null reply, or null not to block.</param>
+    /// <param name="wait">
+    /// The keys to block on while the handler returns a null reply, and the type that wakes it; null not to block.
+    /// </param>
     public SubmittedCommand(
         RedisConnection connection,
         string name,
@@ -36,7 +38,7 @@ internal sealed class SubmittedCommand : IPendingReply
         ReadOnlyMemory<byte> key,
         DataHandler handler,
         Arguments request,
-        KeyWait? wait = null)
+        (IEnumerable<ReadOnlyMemory<byte>> Keys, DataType? Type)? wait = null)
     {
         _connection = connection;
         _handler = handler;
@@ -44,7 +46,7 @@ internal sealed class SubmittedCommand : IPendingReply
         _database = connection.Database;
         _isWrite = isWrite;
         _span = isWrite ? NodeTracing.StartRequest(name) : null;
-        _pending = new PendingCommand(key.ToArray(), connection.Listener.Loop.Timestamp)
+        _pending = new PendingCommand(key.ToArray(), connection.Server.Loop.Timestamp)
         {
             Execute = Execute,
             IsReadOnly = !isWrite,
@@ -93,7 +95,7 @@ internal sealed class SubmittedCommand : IPendingReply
 
     /// <summary>Submits the command to the replication loop.</summary>
     /// <returns>A task that completes when the client's next command may execute.</returns>
-    public Task SubmitAsync() => _connection.Listener.Loop.SubmitAsync(_pending);
+    public Task SubmitAsync() => _connection.Server.Loop.SubmitAsync(_pending);
 
     /// <summary>Submits the command and waits for its reply, for a caller that has no other in flight.</summary>
     public async Task<Reply> RunAsync()
@@ -109,7 +111,7 @@ internal sealed class SubmittedCommand : IPendingReply
     public void Unblock(Reply reply)
     {
         _isUnblocked = true;
-        _connection.Listener.Loop.Post(replica =>
+        _connection.Server.Loop.Post(replica =>
         {
             _unblockReply = reply;
             replica.CancelBlocking(_pending);
@@ -135,10 +137,10 @@ internal sealed class SubmittedCommand : IPendingReply
             return result switch
             {
                 WriteResult.Unchanged => _reply,
-                WriteResult.Rejected { IsUnconfirmed: true } => _connection.RefuseRead(ReadOutcome.TimedOut),
+                WriteResult.Rejected { IsUnconfirmed: true } => _connection.Reads.RefuseRead(ReadOutcome.TimedOut),
 
                 // A follower, or a leader that accepts no commands at present, can still read its visible state.
-                _ => await _connection.ReadConsistentAsync(_handler, _request, database: _database),
+                _ => await _connection.Reads.ReadConsistentAsync(_handler, _request, database: _database),
             };
         }
 
@@ -163,8 +165,8 @@ internal sealed class SubmittedCommand : IPendingReply
         _reply = default;
         SetLargeReplyBytes(0);
         _reply = _connection.RunHandler(_handler, txn, _request, _database);
-        SetLargeReplyBytes(DataCommand.GetReadBytes(txn) > Limits.LargeBytes ? _reply.CountTextBytes() : 0);
-        _connection.Listener.Statistics.RecordLookups(_isWrite || txn.HasCacheMiss ? default : txn.Lookups);
+        SetLargeReplyBytes(HandlerLimits.GetReadBytes(txn) > Limits.LargeBytes ? _reply.CountTextBytes() : 0);
+        _connection.Server.Statistics.RecordLookups(_isWrite || txn.HasCacheMiss ? default : txn.Lookups);
         _pending.HasEmptyResult = _reply.Kind is ReplyKind.Null or ReplyKind.NullArray;
         _pending.HasShortReply = _isWrite && _reply.Kind is ReplyKind.Status or ReplyKind.Integer or ReplyKind.Null;
     }
@@ -186,7 +188,7 @@ internal sealed class SubmittedCommand : IPendingReply
             result is WriteResult.Success && _pending is { HasEmptyResult: true, BlockingKeys: not null };
         relay.HasUnansweredWrite |= IsLogged && !isStillWaiting;
         if (result is WriteResult.NotLeader or WriteResult.Rejected { IsLeadershipInDoubt: true }
-            || (result is WriteResult.Unknown && !_connection.Listener.Loop.Status.IsWritableLeader))
+            || (result is WriteResult.Unknown && !_connection.Server.Loop.Status.IsWritableLeader))
         {
             throw new LeadershipLostException();
         }
@@ -194,10 +196,10 @@ internal sealed class SubmittedCommand : IPendingReply
 
     private void RecordWrite(WriteResult result)
     {
-        var listener = _connection.Listener;
+        var server = _connection.Server;
         var success = result as WriteResult.Success;
-        var duration = listener.Loop.ElapsedSince(_pending.ArrivedAt);
-        listener.Metrics.RecordWrite(result.Outcome, duration, success?.Lag ?? default);
+        var duration = server.Loop.ElapsedSince(_pending.ArrivedAt);
+        server.Metrics.RecordWrite(result.Outcome, duration, success?.Lag ?? default);
         _span?.SetWriteOutcome(result);
         _span?.Dispose();
         if (result is WriteResult.Logged { Index: var index } && index > _connection.LastWrite.Index)
@@ -206,6 +208,5 @@ internal sealed class SubmittedCommand : IPendingReply
         }
     }
 
-    private Reply CreateReadOnlyError(string leaderId) =>
-        Reply.Error(ReplicationView.FormatReadOnlyError(_connection.Listener.Loop, leaderId));
+    private Reply CreateReadOnlyError(string leaderId) => Reply.Error(_connection.Server.FormatReadOnlyError(leaderId));
 }

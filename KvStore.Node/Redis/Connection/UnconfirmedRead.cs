@@ -10,7 +10,7 @@ namespace KvStore.Node.Redis.Connection;
 /// <param name="reply">The reply, which must not refer to the connection's receive buffer.</param>
 /// <param name="leaderTerm">The term in which the read began, or null if this node was not the leader.</param>
 internal sealed class UnconfirmedRead(
-    RedisConnection connection, Reply reply, Task<ReadOutcome> confirmation, long? leaderTerm = null) : IPendingReply
+    ClientReads reads, Reply reply, Task<ReadOutcome> confirmation, long? leaderTerm = null) : IPendingReply
 {
     public Task Completion => confirmation;
 
@@ -21,6 +21,6 @@ internal sealed class UnconfirmedRead(
     public async ValueTask<Reply> GetReplyAsync()
     {
         var outcome = await confirmation;
-        return outcome == ReadOutcome.Ready ? reply : connection.RefuseRead(outcome);
+        return outcome == ReadOutcome.Ready ? reply : reads.RefuseRead(outcome);
     }
 }

@@ -3,9 +3,6 @@ using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Connection;
 
-/// <summary>Handles a command that may complete asynchronously.</summary>
-internal delegate Task<Reply> AsyncHandler(RedisConnection connection, Arguments request);
-
 /// <summary>
 /// A command that acts as a barrier in the client's pipeline: it starts after all earlier commands have replied, and
 /// later commands wait until it completes. Scripts cannot contain it.

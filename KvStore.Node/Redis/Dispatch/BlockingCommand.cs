@@ -55,7 +55,7 @@ internal sealed class BlockingCommand(
 
     private async Task<Reply> BlockAsync(RedisConnection connection, Arguments request, KeyWait wait)
     {
-        var authorizingHandler = WithFlushAndErrorReplies(AuthorizeAndRun);
+        var handler = WithSaveAndErrorReplies(AuthorizeAndRun);
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(connection.Disconnected);
         timeout.CancelAfter(wait.Timeout);
         SubmittedCommand submitted;
@@ -65,7 +65,7 @@ internal sealed class BlockingCommand(
         do
         {
             submitted = new SubmittedCommand(
-                connection, Name, isWrite: true, wait.Keys.First(), authorizingHandler, request, wait);
+                connection, Name, isWrite: true, wait.Keys.First(), handler, request, (wait.Keys, wait.Type));
             connection.BlockedCommand = submitted;
             await submitted.SubmitAsync();
             await using (timeout.Token.Register(() => submitted.Unblock(Reply.NullArray)))

@@ -1,17 +1,9 @@
 using KvStore.Node.Redis.Metadata;
-using KvStore.Node.Replication;
 using KvStore.Resp;
-using KvStore.Scripting;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Connection;
-
-/// <summary>
-/// Handles a command within a transaction. Execution is optimistic: a handler may run on any thread and more than once,
-/// so it must have no side effects outside the transaction.
-/// </summary>
-internal delegate Reply DataHandler(Transaction txn, Arguments request);
 
 /// <summary>
 /// A command whose reply depends only on its arguments and on a <see cref="Transaction"/>. Only such commands are
@@ -19,16 +11,11 @@ internal delegate Reply DataHandler(Transaction txn, Arguments request);
 /// </summary>
 internal class DataCommand : ExecutableCommand
 {
-    /// <summary>The reply to a command that has met damaged data.</summary>
-    public const string DamagedDataError = $"TRYAGAIN {Replica.DamagedDataMessage}";
-
-    private const long MaxReadBytes = Transaction.MaxWrittenBytes;
-
     /// <summary>Declares a command. See <see cref="Command"/> for the parameters.</summary>
     public DataCommand(
         string name, int arity, CommandFlags flags, AclCategories categories, KeySpec keys, DataHandler handler)
         : base(name, arity, flags, categories, keys) =>
-        Handler = WithFlushAndErrorReplies(handler, Has(CommandFlags.DenyOom));
+        Handler = WithSaveAndErrorReplies(handler, Has(CommandFlags.DenyOom));
 
     /// <summary>Declares a container command. See <see cref="Command"/> for the parameters.</summary>
     public DataCommand(
@@ -39,10 +26,10 @@ internal class DataCommand : ExecutableCommand
         KeySpec keys,
         Subcommand<DataHandler>[] subcommands)
         : base(name, arity, flags, categories, keys, subcommands) =>
-        Handler = WithFlushAndErrorReplies(
+        Handler = WithSaveAndErrorReplies(
             (txn, request) => SelectHandler<DataHandler>(request)(txn, request), Has(CommandFlags.DenyOom));
 
-    /// <summary>The declared handler, wrapped by <see cref="WithFlushAndErrorReplies"/>.</summary>
+    /// <summary>The declared handler, wrapped by <see cref="WithSaveAndErrorReplies"/>.</summary>
     public DataHandler Handler { get; }
 
     /// <summary>
@@ -52,7 +39,7 @@ internal class DataCommand : ExecutableCommand
     /// reply, so that the other commands of a <c>MULTI</c> still take effect.
     /// </summary>
     /// <param name="addsData">The <see cref="Transaction.IsAddingData"/> with which the handler starts.</param>
-    public static DataHandler WithFlushAndErrorReplies(DataHandler handler, bool addsData = false) => (txn, request) =>
+    public static DataHandler WithSaveAndErrorReplies(DataHandler handler, bool addsData = false) => (txn, request) =>
     {
         try
         {
@@ -71,46 +58,8 @@ internal class DataCommand : ExecutableCommand
         }
     };
 
-    /// <summary>
-    /// Runs a handler. If it exceeds a limit on reads, writes or script execution, or meets damaged data, discards
-    /// its writes and returns an error.
-    /// </summary>
-    public static Reply RunWithinLimits(DataHandler handler, Transaction txn, Arguments request)
-    {
-        txn.RemainingReadBytes = MaxReadBytes;
-        string error;
-        try
-        {
-            var reply = handler(txn, request);
-            if (!txn.IsTooLarge)
-            {
-                return reply;
-            }
-
-            error = DescribeViolation(txn);
-        }
-        catch (ScriptLimitException e)
-        {
-            error = e.Message;
-        }
-        catch (CorruptionException)
-        {
-            error = DamagedDataError;
-        }
-
-        if (!txn.HasCacheMiss) // Otherwise the error means nothing, and the command must still be executed again.
-        {
-            txn.Begin(txn.NowMs); // Discards the writes.
-        }
-
-        return Reply.Error(error);
-    }
-
     /// <summary>Returns whether a follower can execute a request, as long as no script in it tries to write.</summary>
     public virtual bool RunsOnFollower(Arguments request) => !IsWrite;
-
-    /// <summary>Returns how many bytes a handler has read within <see cref="RunWithinLimits"/>.</summary>
-    public static long GetReadBytes(Transaction txn) => MaxReadBytes - txn.RemainingReadBytes;
 
     /// <summary>Executes a request inside <c>EXEC</c> or a script, where commands never block.</summary>
     public virtual Reply ExecuteNested(Transaction txn, Arguments request) => Handler(txn, request);
@@ -137,7 +86,7 @@ internal class DataCommand : ExecutableCommand
             return connection.ExecuteInOrderAsync(ReadAsync, request);
         }
 
-        return connection.TryReadInline(Handler, request, isSingleKey)
+        return connection.Reads.TryReadInline(Handler, request, isSingleKey)
             ? ValueTask.CompletedTask
             : connection.ExecuteInOrderAsync(ReadOnWorkerAsync, request);
     }
@@ -146,30 +95,9 @@ internal class DataCommand : ExecutableCommand
     public long EstimateBytes(Arguments request) =>
         request.ByteCount + (IsWrite ? 0 : (request.Count - 1L) * ReplyQueue.EstimatedReadBytes);
 
-    private static string DescribeViolation(Transaction txn)
-    {
-        if (txn.OversizedMemberBytes > 0)
-        {
-            return CommandException.DescribeLimit(
-                "ERR the member or field name is too long", txn.OversizedMemberBytes, Limits.MaxMemberBytes);
-        }
-
-        // The command stops at a limit, so it is unknown how much more it would have needed.
-        const string TooManyWrites = "ERR the transaction writes too much";
-        if (txn.WriteCount > Transaction.MaxWrites)
-        {
-            return CommandException.DescribeLimit(TooManyWrites, txn.WriteCount, Transaction.MaxWrites, "rows or more");
-        }
-
-        var (problem, bytes, limit) = txn.ExceedsWriteLimit
-            ? (TooManyWrites, txn.WrittenBytes, Transaction.MaxWrittenBytes)
-            : ("ERR the command reads too much", GetReadBytes(txn), MaxReadBytes);
-        return CommandException.DescribeLimit(problem, bytes, limit, "bytes or more");
-    }
-
     private Task<Reply> ReadAsync(RedisConnection connection, Arguments request) =>
-        connection.ReadConsistentAsync(Handler, request);
+        connection.Reads.ReadConsistentAsync(Handler, request);
 
     private Task<Reply> ReadOnWorkerAsync(RedisConnection connection, Arguments request) =>
-        connection.ReadConsistentAsync(Handler, request, tryInline: false);
+        connection.Reads.ReadConsistentAsync(Handler, request, tryInline: false);
 }

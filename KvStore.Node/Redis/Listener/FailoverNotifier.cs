@@ -8,7 +8,7 @@ namespace KvStore.Node.Redis.Connection;
 /// for the leader. Connections used only for pub/sub stay open, because any node can serve them.
 /// Connections from a proxy are handed back to it when this node stops leading.
 /// </summary>
-internal sealed class FailoverNotifier(RedisListener listener)
+internal sealed class FailoverNotifier(RedisServer server)
 {
     // StackExchange.Redis subscribes to this channel, and on a message asks every node for its role. If all its
     // connections were closed at once instead, it would subscribe to each of its channels several times.
@@ -19,7 +19,7 @@ internal sealed class FailoverNotifier(RedisListener listener)
     // The last commands of a deposed leader can still publish messages when they complete.
     private static readonly TimeSpan SubscriberDetachDelay = TimeSpan.FromMilliseconds(100);
 
-    private readonly string _nodeId = listener.Options.NodeId;
+    private readonly string _nodeId = server.Options.NodeId;
     private string? _leaderId;
     private Uri? _announcedUrl; // It outlives the previous leader's membership.
 
@@ -28,7 +28,7 @@ internal sealed class FailoverNotifier(RedisListener listener)
     {
         while (true)
         {
-            var (leaderId, leaderKnownAt) = await listener.Loop.ReadWhenAsync(
+            var (leaderId, leaderKnownAt) = await server.Loop.ReadWhenAsync(
                 HasLeaderChanged,
                 replica => (GetLeaderId(replica.Raft), replica.StatusPublisher.LeaderKnownAt),
                 stopping);
@@ -59,14 +59,14 @@ internal sealed class FailoverNotifier(RedisListener listener)
     private void CloseStaleConnections(string? previousLeaderId, long leaderKnownAt)
     {
         var isLeader = _leaderId == _nodeId;
-        var connections = listener.Connections;
+        var connections = server.Connections;
 
         // An application that subscribes to the announcement normally keeps its connections. It reacts by querying all
         // nodes, however, and waits for seconds on one that is down. So if the previous leader is down, the new leader
         // closes those connections too, because reconnecting is faster.
         var isPreviousLeaderUp =
-            listener.Loop.Status.Peers.Any(peer => peer.NodeId == previousLeaderId && peer.IsConnected);
-        var subscribers = listener.PubSub.GetSubscribers(StackExchangeChannel).ToHashSet();
+            server.Loop.Status.Peers.Any(peer => peer.NodeId == previousLeaderId && peer.IsConnected);
+        var subscribers = server.PubSub.GetSubscribers(StackExchangeChannel).ToHashSet();
         var exemptApplications = connections
             .Where(_ => !isLeader || isPreviousLeaderUp)
             .Where(connection => connection.Subscriber is { } subscriber && subscribers.Contains(subscriber))
@@ -95,7 +95,7 @@ internal sealed class FailoverNotifier(RedisListener listener)
 
     private async Task DetachRelayedClientsAsync(CancellationToken stopping)
     {
-        var relayed = listener.Connections.Where(connection => connection.RequiresLeader).ToList();
+        var relayed = server.Connections.Where(connection => connection.RequiresLeader).ToList();
         relayed.FindAll(connection => !connection.HasSubscriptions).ForEach(connection => connection.RequestClose());
         if (relayed.Count > 0)
         {
@@ -106,18 +106,18 @@ internal sealed class FailoverNotifier(RedisListener listener)
 
     private void AnnounceLeader()
     {
-        listener.PubSub.DeliverLocally(new Publication(PublicationKind.Plain, StackExchangeChannel, "*"u8.ToArray()));
+        server.PubSub.DeliverLocally(new Publication(PublicationKind.Plain, StackExchangeChannel, "*"u8.ToArray()));
 
-        var to = _leaderId == _nodeId ? listener.Url : listener.Loop.FindPeer(_leaderId)?.RedisUrl;
+        var to = _leaderId == _nodeId ? server.Url : server.Loop.FindPeer(_leaderId)?.RedisUrl;
         if (to is null)
         {
             return;
         }
 
-        var from = _announcedUrl ?? listener.Url;
+        var from = _announcedUrl ?? server.Url;
         _announcedUrl = to;
         var message = $"{ReplicationView.MasterName} {from.IdnHost} {from.Port} {to.IdnHost} {to.Port}";
-        listener.PubSub.DeliverLocally(
+        server.PubSub.DeliverLocally(
             new Publication(PublicationKind.Plain, SentinelChannel, Encoding.UTF8.GetBytes(message)));
     }
 }

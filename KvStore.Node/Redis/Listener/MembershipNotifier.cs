@@ -7,7 +7,7 @@ namespace KvStore.Node.Redis.Connection;
 /// Tells Redis clients about changes of membership. It publishes the events with which Sentinel announces a new or lost
 /// replica and sentinel, and disconnects every client when this node learns that it is not a voting member.
 /// </summary>
-internal sealed class MembershipNotifier(RedisListener listener)
+internal sealed class MembershipNotifier(RedisServer server)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
@@ -24,13 +24,13 @@ internal sealed class MembershipNotifier(RedisListener listener)
     {
         while (true)
         {
-            await listener.Loop.ReadWhenAsync(static raft => !IsActive(raft), static _ => true, stopping);
-            foreach (var connection in listener.Connections)
+            await server.Loop.ReadWhenAsync(static raft => !IsActive(raft), static _ => true, stopping);
+            foreach (var connection in server.Connections)
             {
                 connection.RequestClose();
             }
 
-            await listener.Loop.ReadWhenAsync(IsActive, static _ => true, stopping);
+            await server.Loop.ReadWhenAsync(IsActive, static _ => true, stopping);
         }
 
         static bool IsActive(RaftNode raft) => raft.MemberStatus == MemberStatus.Active;
@@ -40,7 +40,7 @@ internal sealed class MembershipNotifier(RedisListener listener)
     private async Task AnnounceChangesAsync(CancellationToken stopping)
     {
         // These are read on the loop, because a member that is added before the first poll must be announced too.
-        var initialPeers = await listener.Loop.ReadWhenAsync(
+        var initialPeers = await server.Loop.ReadWhenAsync(
             static raft => raft.IsCaughtUp, static replica => replica.Raft.PeerMembers, stopping);
         foreach (var peer in initialPeers.Where(peer => peer.Role != MemberRole.Learner))
         {
@@ -49,8 +49,8 @@ internal sealed class MembershipNotifier(RedisListener listener)
 
         while (true)
         {
-            var status = listener.Loop.Status;
-            var leaderUrl = status.IsLeader ? listener.Url : ReplicationView.FindLeaderUrl(listener.Loop, status);
+            var status = server.Loop.Status;
+            var leaderUrl = status.IsLeader ? server.Url : ReplicationView.FindLeaderUrl(server.Loop, status);
             if (leaderUrl is not null && status.HasRejoined)
             {
                 AnnounceChanges(status, leaderUrl);
@@ -62,7 +62,7 @@ internal sealed class MembershipNotifier(RedisListener listener)
 
     private void AnnounceChanges(ReplicaStatus status, Uri leaderUrl)
     {
-        foreach (var (url, peer) in ReplicationView.GetConnectedVoters(listener.Loop, status))
+        foreach (var (url, peer) in ReplicationView.GetConnectedVoters(server.Loop, status))
         {
             if (!_announced.ContainsKey(peer.NodeId))
             {
@@ -90,7 +90,7 @@ internal sealed class MembershipNotifier(RedisListener listener)
         {
             var message = $"{type} {name} {url.IdnHost} {url.Port} "
                 + $"@ {ReplicationView.MasterName} {leaderUrl.IdnHost} {leaderUrl.Port}";
-            listener.PubSub.DeliverLocally(new Publication(
+            server.PubSub.DeliverLocally(new Publication(
                 PublicationKind.Plain, Encoding.UTF8.GetBytes(channel), Encoding.UTF8.GetBytes(message)));
         }
     }

@@ -1,94 +1,37 @@
 using System.Net;
 using KvStore.Node.Configuration;
 using KvStore.Node.Listeners;
-using KvStore.Node.Peers;
-using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Redis.PubSub;
-using KvStore.Node.Redis.Tracking;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
 using KvStore.Node.Transport.Tunnels;
 using KvStore.Resp;
-using KvStore.Storage;
 using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Redis.Connection;
 
 /// <summary>
-/// Accepts Redis clients on <c>REDIS_PORT</c>, holds the services that their connections share, and owns the background
-/// tasks for pub/sub, client-side caching and failovers.
+/// Accepts Redis clients on <c>REDIS_PORT</c>, runs a <see cref="RequestLoop"/> for each, and owns the background tasks
+/// for pub/sub, client-side caching and failovers.
 /// </summary>
 internal sealed class RedisListener(
+    RedisServer server,
     NodeOptions options,
     ReplicationLoop loop,
     RedisBinding binding,
-    PeerConnectionManager peers,
-    NodeMetrics metrics,
     ClientConnections clients,
-    CommandTable commands,
-    UserStore users,
-    PubSubBroker pubSub,
-    ServerStatistics statistics,
-    IHostApplicationLifetime lifetime,
-    ILogger<RedisListener> logger) : IHostedService, IDisposable
+    ILogger<RedisListener> logger) : IHostedService
 {
     // Some clients send a whole pipeline before they read any reply. Applying backpressure to them would deadlock, so
     // their replies are buffered up to this limit.
     private const int MaxUnsentBytes = 64 << 20;
 
-    // Each open connection, with the task that serves it.
-    private readonly ConcurrentDictionary<RedisConnection, Task> _connections = [];
-
     // Each open tunnel, with the task that moves its data. Its streams are among the connections; it is not.
     private readonly ConcurrentDictionary<Tunnel, Task> _tunnels = [];
     private Task _runTask = Task.CompletedTask;
     private int _lastClientId;
-
-    public NodeOptions Options => options;
-
-    public ReplicationLoop Loop => loop;
-
-    public NodeMetrics Metrics => metrics;
-
-    /// <summary>The address at which Redis clients reach this node.</summary>
-    public Uri Url => new(peers.RedisUrl);
-
-    public CommandTable Commands => commands;
-
-    public UserStore Users => users;
-
-    public PubSubBroker PubSub => pubSub;
-
-    public ServerStatistics Statistics => statistics;
-
-    public SlowLog SlowLog { get; } = new(loop);
-
-    public LocalScriptCache LocalScripts { get; } = new();
-
-    public InlineReadTransactions InlineReads { get; } = new(loop);
-
-    /// <summary>The memory for large requests. Unread large replies can take as much again.</summary>
-    public LargeRequestBudget RequestBudget { get; } =
-        new(Math.Max(Limits.MaxRequestBytes, options.CacheBytes / 2), TimeProvider.System);
-
-    /// <summary>Makes checking for room for a large reply, and taking it, one step.</summary>
-    public Lock ReplyAdmissionGate { get; } = new();
-
-    /// <summary>A token that is canceled when the node begins to shut down.</summary>
-    public CancellationToken Stopping => lifetime.ApplicationStopping;
-
-    public InfoReport Info => field ??= new(this);
-
-    public TrackingTable Tracking { get; } = new(loop);
-
-    /// <summary>A snapshot of the open connections.</summary>
-    public ICollection<RedisConnection> Connections => _connections.Keys;
-
-    /// <summary>The parameters that clients have set on this node with <c>CONFIG SET</c>.</summary>
-    public ConcurrentDictionary<string, string> ConfigOverrides { get; } = [];
 
     /// <summary>Starts listening. This must happen before the node tells its peers which port it uses.</summary>
     /// <exception cref="IOException">The port cannot be bound.</exception>
@@ -109,22 +52,20 @@ internal sealed class RedisListener(
     /// <summary>Waits until every client has received its replies and every connection has closed.</summary>
     public Task StopAsync(CancellationToken cancellationToken) => _runTask;
 
-    public void Dispose() => InlineReads.Dispose();
-
     private async Task RunAsync(IConnectionListener listener)
     {
         // The listener owns the memory pool of its connections, so it must outlive them.
         await using (listener)
         {
-            var stopping = lifetime.ApplicationStopping;
+            var stopping = server.Stopping;
             var backgroundTasks = Task.WhenAll(
                 ClientConnections.AcceptAsync(listener, OnAccepted, logger, stopping),
-                new FailoverNotifier(this).RunAsync(stopping),
-                new MembershipNotifier(this).RunAsync(stopping),
+                new FailoverNotifier(server).RunAsync(stopping),
+                new MembershipNotifier(server).RunAsync(stopping),
                 CloseUnauthorizedClientsAsync(stopping),
-                pubSub.RunAsync(stopping),
-                KeyspaceNotifications.RunAsync(loop, pubSub, stopping),
-                Tracking.RunAsync(stopping));
+                server.PubSub.RunAsync(stopping),
+                KeyspaceNotifications.RunAsync(loop, server.PubSub, stopping),
+                server.Tracking.RunAsync(stopping));
             await backgroundTasks.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await listener.UnbindAsync();
             await CloseAllAsync();
@@ -133,12 +74,12 @@ internal sealed class RedisListener(
 
     private async Task CloseAllAsync()
     {
-        foreach (var connection in Connections)
+        foreach (var connection in server.Connections)
         {
             connection.RequestClose();
         }
 
-        await Task.WhenAll(_connections.Values)
+        await Task.WhenAll(server.ServingTasks.Values)
             .WaitAsync(options.WriteTimeout)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
@@ -150,12 +91,12 @@ internal sealed class RedisListener(
         await Task.WhenAll(_tunnels.Values).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
         // Every write has its reply by now, so the remaining clients are not reading.
-        foreach (var connection in Connections)
+        foreach (var connection in server.Connections)
         {
             connection.Abort();
         }
 
-        await Task.WhenAll(_connections.Values);
+        await Task.WhenAll(server.ServingTasks.Values);
     }
 
     private void OnAccepted(ConnectionContext transport)
@@ -170,7 +111,7 @@ internal sealed class RedisListener(
 
     private void OnStreamOpened(TunnelStream stream)
     {
-        if (Stopping.IsCancellationRequested)
+        if (server.Stopping.IsCancellationRequested)
         {
             stream.Abort();
         }
@@ -182,16 +123,16 @@ internal sealed class RedisListener(
 
     private void StartServing(ConnectionContext transport)
     {
-        var connection = new RedisConnection(transport, this, Interlocked.Increment(ref _lastClientId));
+        var connection = new RedisConnection(transport, server, Interlocked.Increment(ref _lastClientId));
         _ = connection.TryStartSession(); // After an error, each request tries again.
-        statistics.Add(Counter.Connections);
+        server.Statistics.Add(Counter.Connections);
 
         // Serving can finish synchronously and remove the entry, so a placeholder goes in first and is only ever
         // updated.
-        _connections[connection] = Task.CompletedTask;
+        server.ServingTasks[connection] = Task.CompletedTask;
         var serving = clients.ServeAsync(
             transport, () => ServeAsync(connection, transport), () => RejectAsync(connection, transport));
-        _connections.TryUpdate(connection, serving, Task.CompletedTask);
+        server.ServingTasks.TryUpdate(connection, serving, Task.CompletedTask);
     }
 
     private async Task ServeAsync(RedisConnection connection, ConnectionContext transport)
@@ -200,8 +141,9 @@ internal sealed class RedisListener(
         {
             try
             {
-                await connection.RunAsync();
-                if (connection.BecomesTunnel && !Stopping.IsCancellationRequested)
+                var requests = new RequestLoop(connection, transport);
+                await requests.RunAsync();
+                if (requests.BecomesTunnel && !server.Stopping.IsCancellationRequested)
                 {
                     await ServeTunnelAsync(connection, transport);
                 }
@@ -217,13 +159,13 @@ internal sealed class RedisListener(
             }
         }
 
-        _connections.TryRemove(connection, out _);
+        server.ServingTasks.TryRemove(connection, out _);
     }
 
     private async Task ServeTunnelAsync(RedisConnection connection, ConnectionContext transport)
     {
         var tunnel = new Tunnel(TunnelLink.FromAccepted(transport), MaxUnsentBytes, OnStreamOpened);
-        _connections.TryRemove(connection, out _);
+        server.ServingTasks.TryRemove(connection, out _);
         try
         {
             await (_tunnels[tunnel] = tunnel.RunAsync());
@@ -240,13 +182,13 @@ internal sealed class RedisListener(
 
     private async Task RejectAsync(RedisConnection connection, ConnectionContext transport)
     {
-        statistics.Add(Counter.RejectedConnections);
+        server.Statistics.Add(Counter.RejectedConnections);
         var error = Reply.Error($"ERR max number of clients reached. {ClientConnections.LimitMessage}");
         error.WriteTo(transport.Transport.Output, isResp3: false);
         await transport.Transport.Output.FlushAsync();
         (transport as TunnelStream)?.Abort(); // Rejected streams must not pile up in a tunnel that nobody reads.
         await transport.DisposeAsync();
-        _connections.TryRemove(connection, out _);
+        server.ServingTasks.TryRemove(connection, out _);
     }
 
     // As in Redis, a client is disconnected when its user is deleted or loses access to a subscribed channel.
@@ -254,13 +196,13 @@ internal sealed class RedisListener(
     {
         while (true)
         {
-            var snapshot = users.Current;
-            foreach (var connection in Connections.Where(connection => !connection.Session.IsValidIn(snapshot)))
+            var snapshot = server.Users.Current;
+            foreach (var connection in server.Connections.Where(client => !client.Session.IsValidIn(snapshot)))
             {
                 connection.Kill();
             }
 
-            await loop.ReadWhenAsync(_ => !users.IsCurrent(snapshot), static _ => true, stopping);
+            await loop.ReadWhenAsync(_ => !server.Users.IsCurrent(snapshot), static _ => true, stopping);
         }
     }
 }

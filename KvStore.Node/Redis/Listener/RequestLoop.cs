@@ -5,102 +5,39 @@ using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Redis.Relay;
 using KvStore.Node.Replication;
 using KvStore.Node.Transport;
+using KvStore.Node.Transport.Tunnels;
 using KvStore.Resp;
 using KvStore.Storage;
+using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Redis.Connection;
 
-// The request loop. A client's writes are submitted to the replication loop in order, without waiting for one another,
-// and the replies are sent in the same order. An idle connection waits in one place, the read from its input; a
-// completed command, a pub/sub message, an invalidation or a close request wakes it by canceling that read.
-internal sealed partial class RedisConnection
+/// <summary>Reads one client's requests and dispatches them.</summary>
+/// <remarks>
+/// A client's writes are submitted to the replication loop in order, without waiting for one another, and the replies
+/// are sent in the same order. An idle connection waits in one place, the read from its input; a completed command, a
+/// pub/sub message, an invalidation or a close request wakes it by canceling that read.
+/// </remarks>
+internal sealed class RequestLoop(RedisConnection connection, ConnectionContext transport)
 {
-    /// <summary>
-    /// The number of keys that a connection handles before it yields its thread. The keys may be on disk, and the
-    /// thread has other clients to serve.
-    /// </summary>
-    public const int MaxKeysPerYield = 50;
-
-    private const int FlushThresholdBytes = 64 << 10;
-
     // Limits the total input, because an unauthenticated client could otherwise pile up replies that it never reads.
     private const int MaxUnauthenticatedBytes = 64 << 10;
 
-    private static readonly TimeSpan SendTimeout = TimeSpan.FromMinutes(1);
-
     private readonly PipeReader _input = transport.Transport.Input;
     private readonly RequestReader _requestReader = new() { IsFromClient = true };
+    private readonly RedisServer _server = connection.Server;
+    private readonly ReplyQueue _replies = connection.Replies;
+    private readonly ClientOutput _output = connection.Output;
+    private readonly CallRecorder _calls = connection.Calls;
+    private readonly RequestMemory _memory = connection.RequestMemory;
 
-    private TaskCompletionSource? _wakeWhileBlocked;
-    private PipeWriter _output = transport.Transport.Output;
-    private long _consumedBytes; // Of the input, up to the start of the current read.
+    private RelayAttachment? _relay; // Null if the client is connected directly.
     private long _requestEnd; // The offset in the input at which the latest request ended.
     private long _unauthenticatedBytes;
     private long _threadPoolRequestCount;
-    private bool _hasSession;
-    private bool _isClosing; // Set by the connection itself; no further request is executed.
-    private volatile bool _isCloseRequested;
-    private volatile bool _isKilled;
-    private volatile bool _isLeaderCheckRequested;
 
-    /// <summary>
-    /// Closes the connection gracefully, after the requests that it has received have their replies. A proxy then moves
-    /// its client to the leader. Thread-safe.
-    /// </summary>
-    public void RequestClose()
-    {
-        _isCloseRequested = true;
-        Wake();
-    }
-
-    /// <summary>
-    /// Closes the connection gracefully, unless the client has already learned from this node that the node is now the
-    /// leader. Thread-safe.
-    /// </summary>
-    public void RequestCloseUnlessLeaderKnown()
-    {
-        _isLeaderCheckRequested = true;
-        Wake();
-    }
-
-    /// <summary>Closes the connection gracefully, and unblocks the client if it is blocked. Thread-safe.</summary>
-    public void Kill()
-    {
-        _isKilled = true;
-        RequestClose();
-        BlockedCommand?.Unblock(Reply.NullArray);
-    }
-
-    /// <summary>Closes the connection immediately, and discards unsent replies. Thread-safe.</summary>
-    public void Abort() => transport.Abort();
-
-    /// <summary>Makes the current command the last one of the connection.</summary>
-    /// <returns><paramref name="lastReply"/>, for the handler to return.</returns>
-    public Reply CloseAfter(Reply lastReply)
-    {
-        _isClosing = true;
-        return lastReply;
-    }
-
-    /// <summary>Runs a handler after all earlier commands have replied, and adds its reply.</summary>
-    /// <returns>A task that completes with the handler, so that the client's later commands wait for it.</returns>
-    public async ValueTask ExecuteInOrderAsync(AsyncHandler handler, Arguments request)
-    {
-        await DrainRepliesAsync(drainAll: true);
-        Calls.RestartTimer();
-        var reply = handler(this, request);
-        if (!reply.IsCompleted)
-        {
-            await FlushAsync();
-            if (Calls.Current?.Has(CommandFlags.Blocking) == true)
-            {
-                OnIdle();
-                await PushUntilAsync(reply);
-            }
-        }
-
-        Replies.Add(await reply);
-    }
+    /// <summary>Whether the client has asked to use the connection as a <see cref="Tunnel"/>.</summary>
+    public bool BecomesTunnel { get; private set; }
 
     /// <summary>Serves the client until either side closes the connection.</summary>
     /// <exception cref="IOException">The client has disconnected.</exception>
@@ -117,13 +54,11 @@ internal sealed partial class RedisConnection
             // The proxy sends the unanswered requests to the next leader.
         }
 
-        if (Relay is { } relay)
+        if (_relay is { } relay)
         {
-            await EndRelayAsync(relay, disconnectsClient: isSessionOver || _isKilled);
+            await relay.EndAsync(disconnectsClient: isSessionOver || connection.IsKilled);
         }
     }
-
-    void IThreadPoolWorkItem.Execute() => Wake();
 
     // Returns whether the client or one of its requests closed the connection, rather than the node.
     private async Task<bool> ServeRequestsAsync()
@@ -132,15 +67,15 @@ internal sealed partial class RedisConnection
         var isLastRead = false;
         while (!isLastRead)
         {
-            await SendReadyAsync();
-            Replies.WakeWhenReady();
-            OnIdle();
+            await _output.SendReadyAsync();
+            _replies.WakeWhenReady();
+            connection.OnIdle();
             var received = await _input.ReadAsync();
-            _requestMemory?.IsIdle = false;
+            _memory.OnBusy();
             var unread = received.Buffer;
             isInputComplete = received.IsCompleted;
-            isLastRead = isInputComplete || _isCloseRequested;
-            var shouldCheckLeader = _isLeaderCheckRequested && Interlocked.Exchange(ref _isLeaderCheckRequested, false);
+            isLastRead = isInputComplete || connection.IsCloseRequested;
+            var shouldCheckLeader = connection.TakeLeaderCheckRequest();
 
             // The read may have completed inline on a socket thread or on the replication loop, which other clients
             // share.
@@ -152,13 +87,13 @@ internal sealed partial class RedisConnection
 
             if (!unread.IsEmpty)
             {
-                Calls.RestartTimer();
+                _calls.RestartTimer();
             }
 
-            for (var count = 0; !_isClosing && _requestReader.TryRead(ref unread, out var request); count++)
+            for (var count = 0; !connection.IsClosing && TryReadRequest(ref unread, out var request); count++)
             {
                 var requestStart = _requestEnd;
-                _requestEnd = _consumedBytes + received.Buffer.Length - unread.Length;
+                _requestEnd = _memory.ConsumedBytes + received.Buffer.Length - unread.Length;
                 if (requestStart == 0 && RelayHandshake.IsHandshake(request))
                 {
                     AcceptRelay(request);
@@ -170,9 +105,9 @@ internal sealed partial class RedisConnection
                     continue;
                 }
 
-                if (MustDetach)
+                if (_relay is { MustDetach: true })
                 {
-                    await DrainRepliesAsync(drainAll: true);
+                    await _output.DrainAsync(drainAll: true);
                     throw new LeadershipLostException();
                 }
 
@@ -192,83 +127,105 @@ internal sealed partial class RedisConnection
                 }
                 catch (CommandException e)
                 {
-                    Replies.Add(e.Reply);
+                    _replies.Add(e.Reply);
                 }
                 catch (CorruptionException)
                 {
-                    Replies.Add(Reply.Error(DataCommand.DamagedDataError));
+                    _replies.Add(Reply.Error(HandlerLimits.DamagedDataError));
                 }
 
                 FinishRequest(request);
-                Relay?.OnRequest(_requestEnd - requestStart);
-                if (_requestMemory is not null || GetUnreservedMultiBytes() > Limits.LargeBytes)
+                _relay?.OnRequest(_requestEnd - requestStart);
+                if (_memory.IsHeld || _memory.UnreservedMultiBytes > Limits.LargeBytes)
                 {
-                    await SettleRequestMemoryAsync();
+                    await _memory.SettleAsync();
                 }
 
-                if (Replies.IsFull || _output.UnflushedBytes > FlushThresholdBytes)
+                if (_replies.IsFull || _output.IsLarge)
                 {
-                    await DrainRepliesAsync(drainAll: false);
-                    await FlushIfLargeAsync();
-                    Calls.RestartTimer();
+                    await _output.DrainAsync(drainAll: false);
+                    await _output.SendIfLargeAsync();
+                    _calls.RestartTimer();
                 }
             }
 
             if (_requestReader.Error is { } error)
             {
-                Replies.Add(CloseAfter(Reply.Error($"ERR Protocol error: {error}")));
+                _replies.Add(connection.CloseAfter(Reply.Error($"ERR Protocol error: {error}")));
             }
 
-            Calls.Flush();
-            listener.Statistics.Add(Counter.BytesIn, received.Buffer.Length - unread.Length);
-            _consumedBytes += received.Buffer.Length - unread.Length;
+            _calls.ReportBatch();
+            _server.Statistics.Add(Counter.BytesIn, received.Buffer.Length - unread.Length);
+            _memory.ConsumedBytes += received.Buffer.Length - unread.Length;
             var isSuspended = _requestReader.IsSuspended;
             _input.AdvanceTo(unread.Start, isSuspended ? unread.Start : unread.End);
             if (isSuspended)
             {
                 await ResumeReaderAsync();
                 isInputComplete = false; // The rest of the input is read next.
-                isLastRead = _isCloseRequested;
+                isLastRead = connection.IsCloseRequested;
             }
 
-            isLastRead |= _isClosing || Relay?.HasRestoreFailed == true || (shouldCheckLeader && !KnowsNodeIsLeader);
+            isLastRead |= connection.IsClosing
+                || connection.Relay?.HasRestoreFailed == true
+                || (shouldCheckLeader && !connection.KnowsNodeIsLeader);
         }
 
-        await DrainRepliesAsync(drainAll: true);
-        await SendReadyAsync();
-        return isInputComplete || _isClosing;
+        await _output.DrainAsync(drainAll: true);
+        await _output.SendReadyAsync();
+        return isInputComplete || connection.IsClosing;
     }
 
-    private void Wake()
+    private bool TryReadRequest(ref ReadOnlySequence<byte> unread, out Arguments request)
     {
-        _input.CancelPendingRead();
-        Interlocked.Exchange(ref _wakeWhileBlocked, null)?.TrySetResult();
+        _requestReader.IsUnauthenticated = connection.IsUnauthenticated;
+        return _requestReader.TryRead(ref unread, out request);
     }
 
-    // A blocked client still receives its messages and invalidations.
-    private async Task PushUntilAsync(Task unblocked)
+    /// <summary>Answers a discarded request, or gets the memory for which the request reader waits.</summary>
+    private async ValueTask ResumeReaderAsync()
     {
-        while (!unblocked.IsCompleted && (Subscriber is not null || Tracking is not null))
+        if (_requestReader.Rejection is { } rejection)
         {
-            var woken = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-            Interlocked.Exchange(ref _wakeWhileBlocked, woken);
-            await SendReadyAsync();
-            await Task.WhenAny(unblocked, woken.Task);
+            _requestReader.Rejection = null;
+            connection.Multi?.OnRejected();
+            _replies.Add(Reply.Error(rejection));
+            _replies.EndCommand();
+            _relay?.OnRequest(_memory.ConsumedBytes - _requestEnd);
+            _requestEnd = _memory.ConsumedBytes;
+            await _memory.SettleAsync();
         }
-    }
-
-    // Unlike Wake, this never runs the connection within the call. A socket thread first serves its ready sockets, so
-    // the messages that all of them publish reach a subscriber in one packet.
-    private void ScheduleWake()
-    {
-        if (transport is INonBlockingSocket socket)
+        else if (await _memory.TryReserveAsync(_requestReader.MissingBytes))
         {
-            socket.Post(this);
+            _requestReader.GrantMemory();
         }
         else
         {
-            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+            _requestReader.Reject(_server.RequestBudget.DescribeShortage("requests", _requestReader.MissingBytes));
         }
+    }
+
+    // This needs no authentication, because each stream is a new client that has yet to authenticate.
+    private bool TryAcceptTunnel(Arguments request)
+    {
+        BecomesTunnel = transport is not TunnelStream && Ascii.Equals(request[0].Span, Tunnel.Command);
+        if (BecomesTunnel)
+        {
+            _replies.Add(connection.CloseAfter(Reply.Ok));
+        }
+
+        return BecomesTunnel;
+    }
+
+    private void AcceptRelay(Arguments request)
+    {
+        _relay = RelayAttachment.TryAccept(connection, request);
+        if (_relay is { MustDetach: true })
+        {
+            throw new LeadershipLostException();
+        }
+
+        _relay?.OnRequest(bytes: 0);
     }
 
     // Looking up the keys of a pipeline together takes a fraction of the time of looking them up one by one.
@@ -277,149 +234,75 @@ internal sealed partial class RedisConnection
         Span<Range> keys = stackalloc Range[CacheTable.MaxPrefetchCount];
         Span<int> hashes = stackalloc int[CacheTable.MaxPrefetchCount];
         var count = RequestReader.PeekFirstArguments(pipelined, keys);
-        var ns = listener.Loop.Visible.Catalog.GetNamespace(Database);
+        var ns = _server.Loop.Visible.Catalog.GetNamespace(connection.Database);
         for (var i = 0; i < count; i++)
         {
             hashes[i] = StoredKey.Hash(ns, pipelined[keys[i]]);
         }
 
-        listener.Loop.Visible.Cache.Prefetch(hashes[..count]);
+        _server.Loop.Visible.Cache.Prefetch(hashes[..count]);
     }
 
     // On the thread pool every request may read from disk, while other work is waiting for the thread.
     private bool ShouldYieldBefore(Arguments request) =>
-        request.Count > MaxKeysPerYield
+        request.Count > RedisConnection.MaxKeysPerYield
         || request.OwnsMemory
-        || (Thread.CurrentThread.IsThreadPoolThread && ++_threadPoolRequestCount % MaxKeysPerYield == 0);
+        || (Thread.CurrentThread.IsThreadPoolThread
+            && ++_threadPoolRequestCount % RedisConnection.MaxKeysPerYield == 0);
 
     private ValueTask DispatchAsync(Arguments request)
     {
-        Calls.Current = null; // A rejected request does not count as a call.
-        if (!_hasSession && TryStartSession() is { } error)
+        _calls.Current = null; // A rejected request does not count as a call.
+        if (!connection.HasSession && connection.TryStartSession() is { } error)
         {
             throw new CommandException(error);
         }
 
-        Session.Refresh();
-        if (Relay?.TryRestoreWatch(request) == true)
+        connection.Session.Refresh();
+        if (_relay?.TryRestoreWatch(request) == true)
         {
             return ValueTask.CompletedTask;
         }
 
-        if (Multi is { } multi)
+        if (connection.Multi is { } multi)
         {
-            var found = listener.Commands.Find(request[0].Span);
+            var found = _server.Commands.Find(request[0].Span);
             if (found is null || !found.Has(CommandFlags.NeverQueued))
             {
-                Replies.Add(multi.Enqueue(request, this));
-                Calls.Current = found;
+                _replies.Add(MultiTransaction.Enqueue(multi, request, connection));
+                _calls.Current = found;
                 return ValueTask.CompletedTask;
             }
         }
 
-        var command = ExecutableCommand.Resolve(listener.Commands, request);
-        Session.Authorize(command, request, AclContext.TopLevel);
+        var command = ExecutableCommand.Resolve(_server.Commands, request);
+        connection.Session.Authorize(command, request, AclContext.TopLevel);
         command.ValidateArguments(request);
-        Calls.Current = command;
-        if (IsInSubscribedMode && !command.Has(CommandFlags.AllowedWhileSubscribed))
+        _calls.Current = command;
+        if (connection.IsInSubscribedMode && !command.Has(CommandFlags.AllowedWhileSubscribed))
         {
             throw new CommandException(
                 $"ERR Can't execute '{command.Name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET "
                 + "are allowed in this context");
         }
 
-        return command.ExecuteAsync(this, request);
+        return command.ExecuteAsync(connection, request);
     }
 
     private void FinishRequest(Arguments request)
     {
-        Calls.RecordCall(request);
-        Replies.EndCommand();
+        _calls.RecordCall(request);
+        _replies.EndCommand();
 
         // The CLIENT CACHING flag applies to one command or transaction. The command is looked up again because
-        // Calls.Current is null for a rejected command, and a rejected CLIENT also keeps the flag.
-        if (Tracking?.CachesNextCommand is not null && Multi is null
-            && listener.Commands.Find(request[0].Span)?.Has(CommandFlags.KeepsCachingFlag) != true)
+        // there is no current call for a rejected command, and a rejected CLIENT also keeps the flag.
+        if (connection.Tracking?.CachesNextCommand is not null && connection.Multi is null
+            && _server.Commands.Find(request[0].Span)?.Has(CommandFlags.KeepsCachingFlag) != true)
         {
-            Tracking.CachesNextCommand = null;
+            connection.Tracking.CachesNextCommand = null;
         }
 
-        _unauthenticatedBytes = IsUnauthenticated ? _unauthenticatedBytes + request.ByteCount : 0;
-        _isClosing |= _unauthenticatedBytes > MaxUnauthenticatedBytes;
-    }
-
-    // Sends the ready replies, messages and invalidations, in a single flush where possible.
-    private async ValueTask SendReadyAsync()
-    {
-        await WriteReadyRepliesAsync();
-        if (Relay?.IsRestoring != true)
-        {
-            WriteMessages();
-            WriteInvalidations();
-        }
-
-        await FlushAsync();
-    }
-
-    private async ValueTask WriteReadyRepliesAsync()
-    {
-        while (Replies.HasReady)
-        {
-            await Replies.WriteOldestAsync();
-            await FlushIfLargeAsync();
-
-            // All clients depend on the replication loop, so its thread writes at most one short reply.
-            if (LoopThread.IsCurrent && (Replies.HasReady || Subscriber is not null || Invalidations.HasPending))
-            {
-                await FlushAsync();
-                await Task.Yield();
-            }
-        }
-    }
-
-    // Applies backpressure: returns when the reply queue is empty or, without drainAll, no longer full.
-    private async ValueTask DrainRepliesAsync(bool drainAll)
-    {
-        while (drainAll ? Replies.HasPending : Replies.IsFull)
-        {
-            if (!Replies.HasReady)
-            {
-                await FlushAsync();
-                await Replies.OldestCompletion;
-                if (LoopThread.IsCurrent)
-                {
-                    await Task.Yield();
-                }
-            }
-
-            await WriteReadyRepliesAsync();
-        }
-    }
-
-    private ValueTask FlushIfLargeAsync() =>
-        _output.UnflushedBytes > FlushThresholdBytes ? FlushAsync() : ValueTask.CompletedTask;
-
-    private ValueTask FlushAsync()
-    {
-        Relay?.WriteCheckpoint();
-        return FlushOutputAsync();
-    }
-
-    // Waits only while the unsent output exceeds the limit that RedisListener sets on the transport.
-    private async ValueTask FlushOutputAsync()
-    {
-        if (_output.UnflushedBytes == 0)
-        {
-            return;
-        }
-
-        listener.Statistics.Add(Counter.BytesOut, _output.UnflushedBytes);
-        OnFlushing(_output.UnflushedBytes);
-        var flush = _output.FlushAsync();
-        var result = flush.IsCompletedSuccessfully ? flush.Result : await flush.AsTask().WaitAsync(SendTimeout);
-        if (result.IsCompleted)
-        {
-            throw new IOException("The client has disconnected.");
-        }
+        _unauthenticatedBytes = connection.IsUnauthenticated ? _unauthenticatedBytes + request.ByteCount : 0;
+        connection.IsClosing |= _unauthenticatedBytes > MaxUnauthenticatedBytes;
     }
 }

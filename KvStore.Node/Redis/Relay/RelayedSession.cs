@@ -8,16 +8,17 @@ namespace KvStore.Node.Redis.Connection;
 /// The node's side of the <see cref="RelayProtocol"/>, for a connection that comes from a proxy. It keeps the proxy
 /// informed of everything needed to continue the session on another node. Only the owning connection may use it.
 /// </summary>
-internal sealed class RelayedSession(RedisConnection connection, RelayFrameWriter output, RelayHandshake handshake)
+/// <param name="isInMulti">Returns whether the client has sent <c>MULTI</c> and not yet ended it.</param>
+internal sealed class RelayedSession(RelayFrameWriter output, RelayHandshake handshake, Func<bool> isInMulti)
 {
-    private static readonly ByteString InvalidationChannel = ByteString.CopyFromUtf8("__redis__:invalidate");
-
     // A request executes before the replies to earlier ones are written, so its effects on the session wait here.
     private readonly Queue<ExecutedRequest> _unanswered = new();
-    private SessionSettings _settings = SessionSettings.Capture(connection);
     private long _position = handshake.StartPosition;
     private long _replayPosition = handshake.StartPosition;
     private ExecutedRequest _answered;
+
+    /// <summary>Frames what is written for the client.</summary>
+    public RelayFrameWriter Output => output;
 
     /// <summary>Whether the requests are still those that restore the session, which get no replies.</summary>
     public bool IsRestoring { get; private set; } = true;
@@ -27,22 +28,6 @@ internal sealed class RelayedSession(RedisConnection connection, RelayFrameWrite
 
     /// <summary>Whether the log has a write of the command whose reply is next. It must never be repeated.</summary>
     public bool HasUnansweredWrite { get; set; }
-
-    /// <summary>
-    /// Handles the internal command that restores a <c>WATCH</c>. The keys may have changed during the failover, so the
-    /// client's next <c>EXEC</c> aborts.
-    /// </summary>
-    /// <returns>False if the request is another command.</returns>
-    public bool TryRestoreWatch(Arguments request)
-    {
-        if (!IsRestoring || !RelayHandshake.IsHandshake(request))
-        {
-            return false;
-        }
-
-        connection.WatchedKeys = [WatchedKey.Lost];
-        return true;
-    }
 
     /// <summary>Notes that a reply is about to be written.</summary>
     /// <returns>False if the reply must be dropped, because the client has already received it.</returns>
@@ -55,22 +40,24 @@ internal sealed class RelayedSession(RedisConnection connection, RelayFrameWrite
         }
 
         // An error within a replayed MULTI only makes its EXEC abort.
-        HasRestoreFailed |= IsRestoring && reply.Kind == ReplyKind.Error && connection.Multi is null;
+        HasRestoreFailed |= IsRestoring && reply.Kind == ReplyKind.Error && !isInMulti();
         return !IsRestoring;
     }
 
     /// <summary>Notes that a request has been executed or submitted.</summary>
     /// <param name="bytes">The input that was consumed since the previous call.</param>
-    public void OnRequest(long bytes)
+    /// <param name="queuedTotal">The number of replies that the client's reply queue has ever queued.</param>
+    /// <param name="needsReplay">
+    /// Whether the session has state that applies only to the next requests, such as an open <c>MULTI</c>. The proxy
+    /// restores it by replaying the requests that created it.
+    /// </param>
+    /// <param name="newSettings">The commands that restore the session's settings, if those have changed.</param>
+    public void OnRequest(long bytes, long queuedTotal, bool needsReplay, byte[]? newSettings)
     {
         _position += bytes;
-
-        // State that applies only to the next requests is restored by replaying the requests that created it.
-        byte[]? newSettings = null;
-        if (connection is { Multi: null, Replies.IsSkippingNext: false, Tracking: null or { CachesNextCommand: null } })
+        if (!needsReplay)
         {
             _replayPosition = _position;
-            newSettings = CaptureChangedSettings();
         }
 
         if (IsRestoring && (HasRestoreFailed || _position < handshake.AnsweredPosition))
@@ -80,10 +67,11 @@ internal sealed class RelayedSession(RedisConnection connection, RelayFrameWrite
 
         if (IsRestoring)
         {
-            FinishRestoring();
+            IsRestoring = false;
+            output.WriteFrame(RelayFrame.Attached);
         }
 
-        _unanswered.Enqueue(new(connection.Replies.QueuedTotal, _position, _replayPosition, newSettings));
+        _unanswered.Enqueue(new(queuedTotal, _position, _replayPosition, newSettings));
     }
 
     /// <summary>Tells the proxy about a subscription. No reply is pending when subscriptions change.</summary>
@@ -106,10 +94,11 @@ internal sealed class RelayedSession(RedisConnection connection, RelayFrameWrite
     }
 
     /// <summary>Tells the proxy which requests the output so far answers. Call only between two replies.</summary>
-    public void WriteCheckpoint()
+    /// <param name="dequeuedTotal">The number of queued replies that have been written.</param>
+    public void WriteCheckpoint(long dequeuedTotal)
     {
         var hasAdvanced = false;
-        while (_unanswered.TryPeek(out var request) && request.QueuedTotal <= connection.Replies.DequeuedTotal)
+        while (_unanswered.TryPeek(out var request) && request.QueuedTotal <= dequeuedTotal)
         {
             _answered = _unanswered.Dequeue();
             hasAdvanced = true;
@@ -128,43 +117,13 @@ internal sealed class RelayedSession(RedisConnection connection, RelayFrameWrite
         }
     }
 
-    /// <summary>Writes the final frame.</summary>
+    /// <summary>Writes the final frame. Call right after <see cref="WriteCheckpoint"/>.</summary>
     /// <param name="disconnectsClient">Whether the session is over, rather than moving to another node.</param>
     public void End(bool disconnectsClient)
     {
-        WriteCheckpoint();
         var handover = HasUnansweredWrite ? RelayFrame.InDoubt : RelayFrame.Detached;
         var frame = disconnectsClient ? RelayFrame.Closed : handover;
         output.WriteFrame(HasRestoreFailed ? RelayFrame.NotRestored : frame);
-    }
-
-    private byte[]? CaptureChangedSettings()
-    {
-        if (connection.Calls.Current is DataCommand && connection.Database == _settings.Database)
-        {
-            return null;
-        }
-
-        var settings = SessionSettings.Capture(connection);
-        if (settings == _settings)
-        {
-            return null;
-        }
-
-        _settings = settings;
-        return settings.ToCommands();
-    }
-
-    // The previous leader knew which keys the client has cached, and this node does not.
-    private void FinishRestoring()
-    {
-        IsRestoring = false;
-        output.WriteFrame(RelayFrame.Attached);
-        connection.Tracking?.Invalidate(null);
-        if (connection.Subscriber?.GetNames(ChannelKind.Plain).Contains(InvalidationChannel) == true)
-        {
-            connection.Invalidations.Add(null);
-        }
     }
 
     /// <param name="QueuedTotal">The request is answered once the reply queue has dequeued this many replies.</param>

@@ -18,20 +18,6 @@ internal readonly record struct SessionSettings(
     bool IsWatching,
     bool AreRepliesDisabled)
 {
-    public static SessionSettings Capture(RedisConnection connection) => new(
-        connection.Session.Credentials,
-        connection.Replies.IsResp3,
-        connection.Database,
-        connection.Name,
-        connection.LibraryName,
-        connection.LibraryVersion,
-        connection.Tracking is { } tracking
-            ? new TrackingSettings(
-                tracking.Redirect?.ClientId, tracking.Prefixes, tracking.IsOptIn, tracking.IsOptOut, tracking.IsNoLoop)
-            : null,
-        connection.WatchedKeys.Count > 0,
-        connection.Replies.AreDisabled);
-
     /// <summary>Returns the RESP commands that give a new connection these settings.</summary>
     public byte[] ToCommands()
     {

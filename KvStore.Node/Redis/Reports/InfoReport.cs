@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using KvStore.Node.Listeners;
 using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Redis.PubSub;
+using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Resp;
 using KvStore.Storage;
@@ -10,19 +11,17 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Node.Redis.Connection;
 
 /// <summary>Builds the reply to <c>INFO</c>, with the field names of Redis that dashboards and tools expect.</summary>
-internal sealed class InfoReport(RedisListener listener)
+internal sealed class InfoReport(ReplicationLoop loop, PubSubBroker pubSub, ServerStatistics statistics) : IInfoReport
 {
-    private readonly long _startedAt = listener.Loop.Timestamp;
+    private long? _startedAt;
 
-    /// <summary>Returns the text of the requested sections.</summary>
-    /// <param name="requested">The section names in lower case; empty for the default sections.</param>
     public string Format(Transaction txn, IReadOnlySet<string> requested, RedisConnection connection)
     {
         var includesAll = requested.Contains("all") || requested.Contains("everything");
         var includesDefaults = requested.Count == 0 || requested.Contains("default");
         var text = new StringBuilder();
         AppendSection("Server", () => GetServerSection(connection.Calls.IsSentinelClient == true));
-        AppendSection("Clients", GetClientsSection);
+        AppendSection("Clients", () => GetClientsSection(connection.Server.Connections));
         AppendSection("Memory", GetMemorySection);
         AppendSection("Cache", GetCacheSection);
         AppendSection("Disk", GetDiskSection);
@@ -119,7 +118,7 @@ internal sealed class InfoReport(RedisListener listener)
 
     private IEnumerable<string> GetServerSection(bool isSentinelClient)
     {
-        var uptime = listener.Loop.ElapsedSince(_startedAt);
+        var uptime = loop.ElapsedSince(_startedAt ??= loop.Timestamp);
         return
         [
             $"redis_version:{Reply.RedisVersion}",
@@ -127,21 +126,20 @@ internal sealed class InfoReport(RedisListener listener)
             $"os:{RuntimeInformation.OSDescription}",
             "arch_bits:64",
             $"process_id:{Environment.ProcessId}",
-            $"run_id:{listener.Loop.Status.StoreId}",
-            $"tcp_port:{listener.Loop.RedisPort}",
+            $"run_id:{loop.Status.StoreId}",
+            $"tcp_port:{loop.RedisPort}",
             $"uptime_in_seconds:{uptime.TotalSeconds:0}",
             $"uptime_in_days:{uptime.Days}",
         ];
     }
 
-    private IEnumerable<string> GetClientsSection()
+    private IEnumerable<string> GetClientsSection(ICollection<RedisConnection> connections)
     {
-        var connections = listener.Connections;
         return
         [
             $"connected_clients:{connections.Count}",
             $"maxclients:{ClientConnections.MaxClients}",
-            $"blocked_clients:{listener.Loop.BlockedCommandCount}",
+            $"blocked_clients:{loop.BlockedCommandCount}",
             $"tracking_clients:{connections.Count(connection => connection.Tracking is not null)}",
             $"pubsub_clients:{connections.Count(connection => connection.HasSubscriptions)}",
         ];
@@ -150,7 +148,7 @@ internal sealed class InfoReport(RedisListener listener)
     // Redis has no such section. An eviction only drops a copy of what is on disk, so evicted_keys stays 0.
     private IEnumerable<string> GetCacheSection()
     {
-        var cache = listener.Loop.CacheUsage;
+        var cache = loop.CacheUsage;
         return
         [
             .. FormatSize("cache_budget", cache.BudgetBytes),
@@ -164,17 +162,17 @@ internal sealed class InfoReport(RedisListener listener)
     // Redis has no such section. Its maxmemory stays 0, because tools compare that with used_memory.
     private IEnumerable<string> GetDiskSection()
     {
-        var quota = listener.Loop.Quota;
-        var volume = listener.Loop.Volume.Measure();
+        var quota = loop.Quota;
+        var volume = loop.Volume.Measure();
         return
         [
             .. FormatSize("quota_used", quota.UsedBytes),
             .. FormatSize("quota_limit", quota.LimitBytes),
-            .. FormatSize("disk_used", listener.Loop.DirectorySize.GetBytes()),
+            .. FormatSize("disk_used", loop.DirectorySize.GetBytes()),
             .. FormatSize("disk_capacity", volume.CapacityBytes),
             .. FormatSize("disk_available", volume.AvailableBytes),
-            $"quota_exceeded:{(listener.Loop.Alarms.IsActive(AlarmKind.Quota) ? 1 : 0)}",
-            $"quota_rejections:{listener.Loop.QuotaRejections}",
+            $"quota_exceeded:{(loop.Alarms.IsActive(AlarmKind.Quota) ? 1 : 0)}",
+            $"quota_rejections:{loop.QuotaRejections}",
         ];
     }
 
@@ -184,7 +182,7 @@ internal sealed class InfoReport(RedisListener listener)
         "loading:0",
         "rdb_changes_since_last_save:0",
         "rdb_bgsave_in_progress:0",
-        $"rdb_last_save_time:{listener.Loop.ClusterTimeMs / 1000}",
+        $"rdb_last_save_time:{loop.ClusterTimeMs / 1000}",
         "rdb_last_bgsave_status:ok",
         "aof_enabled:1",
         "aof_rewrite_in_progress:0",
@@ -194,7 +192,6 @@ internal sealed class InfoReport(RedisListener listener)
 
     private IEnumerable<string> GetStatsSection()
     {
-        var statistics = listener.Statistics;
         var rates = statistics.Rates;
         return
         [
@@ -206,30 +203,30 @@ internal sealed class InfoReport(RedisListener listener)
             $"instantaneous_input_kbps:{rates.BytesIn / 1024.0:0.00}",
             $"instantaneous_output_kbps:{rates.BytesOut / 1024.0:0.00}",
             $"rejected_connections:{statistics[Counter.RejectedConnections]}",
-            $"expired_keys:{listener.Loop.ExpiredKeyCount}",
+            $"expired_keys:{loop.ExpiredKeyCount}",
             "evicted_keys:0",
             $"keyspace_hits:{statistics[Counter.KeyspaceHits]}",
             $"keyspace_misses:{statistics[Counter.KeyspaceMisses]}",
-            $"pubsub_channels:{listener.PubSub.GetActiveNames(ChannelKind.Plain).Count}",
-            $"pubsub_patterns:{listener.PubSub.GetActiveNames(ChannelKind.Pattern).Count}",
-            $"pubsubshard_channels:{listener.PubSub.GetActiveNames(ChannelKind.Sharded).Count}",
+            $"pubsub_channels:{pubSub.GetActiveNames(ChannelKind.Plain).Count}",
+            $"pubsub_patterns:{pubSub.GetActiveNames(ChannelKind.Pattern).Count}",
+            $"pubsubshard_channels:{pubSub.GetActiveNames(ChannelKind.Sharded).Count}",
             "latest_fork_usec:0",
             $"total_error_replies:{statistics.Errors.Sum(error => error.Value)}",
-            $"total_write_executions:{listener.Loop.WriteExecutions}",
-            $"total_write_reexecutions:{listener.Loop.WriteReexecutions}",
+            $"total_write_executions:{loop.WriteExecutions}",
+            $"total_write_reexecutions:{loop.WriteReexecutions}",
         ];
     }
 
     private IEnumerable<string> GetCommandStatsSection()
     {
-        foreach (var (command, calls, ticks) in listener.Statistics.GetCommandCalls())
+        foreach (var (command, calls, ticks) in statistics.GetCommandCalls())
         {
-            var microseconds = listener.Loop.ToTimeSpan(ticks).TotalMicroseconds;
+            var microseconds = loop.ToTimeSpan(ticks).TotalMicroseconds;
             yield return $"cmdstat_{command.Name}:calls={calls},usec={microseconds:0},"
                 + $"usec_per_call={microseconds / calls:0.00}";
         }
     }
 
     private IEnumerable<string> GetErrorStatsSection() =>
-        listener.Statistics.Errors.Select(error => $"errorstat_{error.Key}:count={error.Value}");
+        statistics.Errors.Select(error => $"errorstat_{error.Key}:count={error.Value}");
 }

@@ -16,7 +16,7 @@ internal static class ReplicationView
     /// </summary>
     public static ReplicaStatus GetStatusForClient(RedisConnection connection)
     {
-        var status = connection.Listener.Loop.Status;
+        var status = connection.Server.Loop.Status;
         if (connection.RequiresLeader)
         {
             // The primary endpoint looks like a master without replicas, so that its clients never try another address.
@@ -30,13 +30,6 @@ internal static class ReplicationView
     /// <summary>Returns the Redis address of the leader, or null if the leader is unknown or is this node.</summary>
     public static Uri? FindLeaderUrl(ReplicationLoop loop, ReplicaStatus status) =>
         loop.FindPeer(status.LeaderId)?.RedisUrl;
-
-    /// <summary>Returns the error for a write on a follower.</summary>
-    public static string FormatReadOnlyError(ReplicationLoop loop, string leaderId)
-    {
-        var leader = loop.FindPeer(leaderId)?.RedisUrl?.Authority ?? leaderId;
-        return $"READONLY You can't write against a read only replica. The leader is {leader}.";
-    }
 
     /// <summary>
     /// Returns the peers that can be offered to clients: the voters that are connected to this node and serve Redis
@@ -58,7 +51,7 @@ internal static class ReplicationView
     /// <summary>Returns the lines of the Replication section of <c>INFO</c>.</summary>
     public static IEnumerable<string> GetInfoSection(RedisConnection connection)
     {
-        var loop = connection.Listener.Loop;
+        var loop = connection.Server.Loop;
         var status = GetStatusForClient(connection);
         var roleLines = status.IsWritableLeader
             ? DescribeAsMaster(GetConnectedVoters(loop, status))

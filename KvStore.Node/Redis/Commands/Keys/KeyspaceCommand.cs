@@ -27,5 +27,5 @@ internal sealed class KeyspaceCommand(
     }
 
     private Task<Reply> ReadAsync(RedisConnection connection, Arguments request) =>
-        connection.ReadConsistentAsync(ExecuteUnvalidated, request, allowsStale: Has(CommandFlags.Stale));
+        connection.Reads.ReadConsistentAsync(ExecuteUnvalidated, request, allowsStale: Has(CommandFlags.Stale));
 }

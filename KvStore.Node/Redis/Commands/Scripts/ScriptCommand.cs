@@ -55,7 +55,7 @@ internal sealed class ScriptCommand : DataCommand
 
     private Task<Reply> RunAloneAsync(RedisConnection connection, Arguments request) =>
         connection.FindRemoteLeader() is { } leaderId && RunsOnFollower(request)
-            ? connection.RunOnFollowerAsync(Handler, request, leaderId)
+            ? connection.Reads.RunOnFollowerAsync(Handler, request, leaderId)
             : CreateSubmission(connection, request).RunAsync();
 
     private SubmittedCommand CreateSubmission(RedisConnection connection, Arguments request)

@@ -45,7 +45,7 @@ internal static class AclCommands
     private static Task<Reply> SetUserAsync(RedisConnection connection, Arguments request) =>
         ModifyUsersAsync(connection, (txn, _) =>
         {
-            connection.Listener.Users.Put(txn, request.GetString(2), GetStrings(request, start: 3));
+            connection.Server.Users.Put(txn, request.GetString(2), GetStrings(request, start: 3));
             return Reply.Ok;
         });
 
@@ -55,13 +55,13 @@ internal static class AclCommands
     private static async Task<Reply> ModifyUsersAsync(RedisConnection connection, DataHandler modify)
     {
         connection.Session.MarkAuthenticated();
-        var handler = DataCommand.WithFlushAndErrorReplies(modify);
+        var handler = DataCommand.WithSaveAndErrorReplies(modify);
         var write = new SubmittedCommand(connection, "acl", isWrite: true, key: default, handler, request: default);
         await write.SubmitAsync();
         var reply = await write.GetReplyAsync();
 
         // Reloads the users, so that the change applies to every client of this node before the reply is sent.
-        _ = connection.Listener.Users.Current;
+        _ = connection.Server.Users.Current;
         return reply;
     }
 
@@ -70,7 +70,7 @@ internal static class AclCommands
 
     private static Reply GetUser(RedisConnection connection, Arguments request)
     {
-        if (connection.Listener.Users.Current.Find(request.GetString(2)) is not { } user)
+        if (connection.Server.Users.Current.Find(request.GetString(2)) is not { } user)
         {
             return Reply.Null;
         }
@@ -94,7 +94,7 @@ internal static class AclCommands
         GetSortedUsers(connection).Select(user => (Reply)user.Name).ToArray();
 
     private static IEnumerable<User> GetSortedUsers(RedisConnection connection) =>
-        connection.Listener.Users.Current.ByName.Values.OrderBy(user => user.Name, StringComparer.Ordinal);
+        connection.Server.Users.Current.ByName.Values.OrderBy(user => user.Name, StringComparer.Ordinal);
 
     private static Reply WhoAmI(RedisConnection connection, Arguments request) => connection.Session.User!.Name;
 
@@ -107,7 +107,7 @@ internal static class AclCommands
 
         var category = CommandRule.ParseCategory(request.GetString(2));
         CommandException.ThrowIf(category == AclCategories.None, $"ERR Unknown category '{request.GetString(2)}'");
-        var commands = connection.Listener.Commands.All;
+        var commands = connection.Server.Commands.All;
         var commandNames =
             from command in commands
             where command.Categories.HasFlag(category)
@@ -122,10 +122,10 @@ internal static class AclCommands
 
     private static Reply DryRun(RedisConnection connection, Arguments request)
     {
-        var user = connection.Listener.Users.Current.Find(request.GetString(2))
+        var user = connection.Server.Users.Current.Find(request.GetString(2))
             ?? throw new CommandException($"ERR User '{request.GetString(2)}' not found");
         var simulated = request.Slice(3);
-        var command = connection.Listener.Commands.Find(simulated[0].Span)
+        var command = connection.Server.Commands.Find(simulated[0].Span)
             ?? throw new CommandException($"ERR Command '{simulated.GetString(0)}' not found");
         CommandException.ThrowIfWrongArity(!command.AcceptsArgumentCount(simulated.Count), simulated);
         return user.Check(command, simulated) is { } denial ? denial.Describe(user) : Reply.Ok;
@@ -142,7 +142,7 @@ internal static class AclCommands
 
     private static Reply Log(RedisConnection connection, Arguments request)
     {
-        var log = connection.Listener.Users.Log;
+        var log = connection.Server.Users.Log;
         if (request.Count == 2)
         {
             return log.Describe(DefaultLogCount);

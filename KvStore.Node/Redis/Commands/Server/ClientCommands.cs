@@ -127,7 +127,7 @@ internal static class ClientCommands
         CommandException.ThrowIf(
             request.Count == 4 && !isError && !request.Is(3, "TIMEOUT"u8),
             "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-        var target = connection.Listener.Connections.FirstOrDefault(client => client.Id == id);
+        var target = connection.Server.Connections.FirstOrDefault(client => client.Id == id);
         if (target?.BlockedCommand is not { } blocked)
         {
             return 0;
@@ -146,7 +146,7 @@ internal static class ClientCommands
                 .Skip(2)
                 .Select(id => Arguments.ParseInteger(id.Span, "ERR Invalid client ID"))
                 .ToHashSet();
-            clients = connection.Listener.Connections.Where(client => ids.Contains(client.Id));
+            clients = connection.Server.Connections.Where(client => ids.Contains(client.Id));
         }
         else
         {
@@ -161,7 +161,7 @@ internal static class ClientCommands
         if (request.Count == 3)
         {
             var address = request.GetString(2);
-            var killedCount = KillAll(connection.Listener.Connections.Where(client => client.RemoteAddress == address));
+            var killedCount = KillAll(connection.Server.Connections.Where(client => client.RemoteAddress == address));
             return killedCount > 0 ? Reply.Ok : Reply.Error("ERR No such client");
         }
 
@@ -180,7 +180,7 @@ internal static class ClientCommands
     private static IEnumerable<RedisConnection> FilterClients(
         RedisConnection connection, RequestOptions filters, bool skipsSelfByDefault)
     {
-        var listener = connection.Listener;
+        var server = connection.Server;
         var id = filters.GetInteger("ID", "ERR client-id should be greater than 0", min: 1);
         var minAgeSeconds = filters.GetInteger("MAXAGE", "ERR maxage is not an integer or out of range");
         CommandException.ThrowIf(minAgeSeconds < 1, "ERR maxage should be greater than 0");
@@ -191,7 +191,7 @@ internal static class ClientCommands
 
         var userName = filters.GetString("USER");
         CommandException.ThrowIf(
-            userName is not null && listener.Users.Current.Find(userName) is null, $"ERR No such user '{userName}'");
+            userName is not null && server.Users.Current.Find(userName) is null, $"ERR No such user '{userName}'");
 
         var address = filters.GetString("ADDR");
         var skipsSelf = filters.GetString("SKIPME")?.ToUpperInvariant() switch
@@ -202,13 +202,13 @@ internal static class ClientCommands
             _ => throw new CommandException(),
         };
 
-        return listener.Connections.Where(client =>
+        return server.Connections.Where(client =>
             (id is null || client.Id == id)
             && (type is null || type.Equals(GetClientType(client), StringComparison.OrdinalIgnoreCase))
             && (userName is null || client.Session.User?.Name == userName)
             && (address is null || client.RemoteAddress == address)
             && (!skipsSelf || client != connection)
-            && (minAgeSeconds is null || listener.Loop.ElapsedSince(client.ConnectedAt).TotalSeconds >= minAgeSeconds));
+            && (minAgeSeconds is null || server.Loop.ElapsedSince(client.ConnectedAt).TotalSeconds >= minAgeSeconds));
     }
 
     private static string GetClientType(RedisConnection client) => client.HasSubscriptions ? "pubsub" : "normal";

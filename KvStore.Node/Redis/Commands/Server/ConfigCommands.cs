@@ -93,7 +93,7 @@ internal static class ConfigCommands
             if (patterns.Exists(pattern => Glob.IsMatch(pattern, Encoding.ASCII.GetBytes(name))))
             {
                 fields.Add(name);
-                fields.Add(connection.Listener.ConfigOverrides.GetValueOrDefault(name, defaultValue));
+                fields.Add(connection.Server.ConfigOverrides.GetValueOrDefault(name, defaultValue));
             }
         }
 
@@ -132,19 +132,19 @@ internal static class ConfigCommands
 
         foreach (var (name, value) in parameters)
         {
-            connection.Listener.ConfigOverrides[name] = value;
+            connection.Server.ConfigOverrides[name] = value;
         }
 
         if (parameters.TryGetValue(SlowLog.ThresholdParameter, out var microseconds))
         {
-            connection.Listener.SlowLog.SetThreshold(int.Parse(microseconds, CultureInfo.InvariantCulture));
+            connection.Server.SlowLog.SetThreshold(int.Parse(microseconds, CultureInfo.InvariantCulture));
         }
 
         return Reply.Ok;
     }
 
     private static KeyspaceEventFlags GetKeyspaceEvents(RedisConnection connection) =>
-        connection.Listener.Loop.Visible.Catalog.KeyspaceEvents ?? connection.Listener.Options.KeyspaceEvents;
+        connection.Server.Loop.Visible.Catalog.KeyspaceEvents ?? connection.Server.Options.KeyspaceEvents;
 
     // The setting is replicated, because applications set it once and rely on it after a failover.
     private static async Task<Reply> SetKeyspaceEventsAsync(RedisConnection connection, KeyspaceEventFlags flags)
@@ -194,7 +194,7 @@ internal static class ConfigCommands
 
     private static Reply ResetStatistics(RedisConnection connection, Arguments request)
     {
-        connection.Listener.Statistics.Reset();
+        connection.Server.Statistics.Reset();
         return Reply.Ok;
     }
 

@@ -53,7 +53,7 @@ internal static class ConnectionCommands
             + "<user> <pass> option can be used to authenticate the client and select the RESP protocol version at "
             + "the same time");
         connection.Replies.IsResp3 = protocol == 3;
-        var isMaster = connection.RequiresLeader || connection.Listener.Loop.Status.IsWritableLeader;
+        var isMaster = connection.RequiresLeader || connection.Server.Loop.Status.IsWritableLeader;
         return Reply.Map(
             "server", "redis",
             "version", Reply.RedisVersion,
@@ -91,7 +91,7 @@ internal static class ConnectionCommands
         CommandException.ThrowIf(request.Count > 3);
         var hasUserName = request.Count == 3;
         CommandException.ThrowIf(
-            !hasUserName && connection.Listener.Users.Current.Find(User.DefaultName)!.HasNoPassword,
+            !hasUserName && connection.Server.Users.Current.Find(User.DefaultName)!.HasNoPassword,
             "ERR AUTH <password> called without any password configured for the default user. "
             + "Are you sure your configuration is correct?");
         var userName = hasUserName ? request.GetString(1) : User.DefaultName;

@@ -42,7 +42,7 @@ internal static class IntrospectionCommands
         },
     ];
 
-    private static Reply Count(RedisConnection connection, Arguments request) => connection.Listener.Commands.All.Count;
+    private static Reply Count(RedisConnection connection, Arguments request) => connection.Server.Commands.All.Count;
 
     // The documentation only feeds interactive hints, and redis-cli works without it.
     private static Reply Docs(RedisConnection connection, Arguments request) => Reply.Map();
@@ -56,13 +56,13 @@ internal static class IntrospectionCommands
 
         return request.Rest
             .Skip(1)
-            .Select(name => connection.Listener.Commands.Find(name.Span))
+            .Select(name => connection.Server.Commands.Find(name.Span))
             .Select(command => command is null ? Reply.Null : Describe(command))
             .ToArray();
     }
 
     private static Reply DescribeAll(RedisConnection connection) =>
-        connection.Listener.Commands.All.Select(Describe).ToArray();
+        connection.Server.Commands.All.Select(Describe).ToArray();
 
     private static Reply Describe(Command command)
     {
@@ -77,7 +77,7 @@ internal static class IntrospectionCommands
     {
         var hasPattern = request.Count == 5 && request.Is(2, "FILTERBY"u8) && request.Is(3, "PATTERN"u8);
         CommandException.ThrowIf(request.Count != 2 && !hasPattern);
-        return connection.Listener.Commands.All
+        return connection.Server.Commands.All
             .Where(command => !hasPattern || Glob.IsMatch(request[4].Span, Encoding.ASCII.GetBytes(command.Name)))
             .Select(command => (Reply)command.Name)
             .ToArray();
@@ -94,7 +94,7 @@ internal static class IntrospectionCommands
     private static List<(ReadOnlyMemory<byte> Key, KeyAccess Access)> FindKeys(
         RedisConnection connection, Arguments inspected)
     {
-        var command = connection.Listener.Commands.Find(inspected[0].Span)
+        var command = connection.Server.Commands.Find(inspected[0].Span)
             ?? throw new CommandException("ERR Invalid command specified");
         CommandException.ThrowIf(
             !command.Keys.HasFixedKeys && !command.Keys.HasFinder, "ERR The command has no key arguments");

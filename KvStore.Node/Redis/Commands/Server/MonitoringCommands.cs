@@ -38,7 +38,7 @@ internal static class MonitoringCommands
     // The feed is a subscription, so a slow monitor never delays the clients that it observes.
     private static Reply Monitor(RedisConnection connection, Arguments request)
     {
-        connection.Listener.PubSub.Subscribe(ChannelKind.Monitor, ByteString.Empty, connection.GetOrCreateSubscriber());
+        connection.Server.PubSub.Subscribe(ChannelKind.Monitor, ByteString.Empty, connection.GetOrCreateSubscriber());
         return Reply.Ok;
     }
 
@@ -48,15 +48,15 @@ internal static class MonitoringCommands
             ? DefaultSlowLogCount
             : request.GetInteger(2, "ERR count should be greater than or equal to -1", min: -1);
         var limit = count is < 0 or > SlowLog.MaxEntries ? SlowLog.MaxEntries : (int)count;
-        return connection.Listener.SlowLog.GetNewest(limit);
+        return connection.Server.SlowLog.GetNewest(limit);
     }
 
     private static Reply GetSlowLogLength(RedisConnection connection, Arguments request) =>
-        connection.Listener.SlowLog.Count;
+        connection.Server.SlowLog.Count;
 
     private static Reply ResetSlowLog(RedisConnection connection, Arguments request)
     {
-        connection.Listener.SlowLog.Clear();
+        connection.Server.SlowLog.Clear();
         return Reply.Ok;
     }
 

@@ -90,7 +90,7 @@ internal static class PubSubCommands
         var confirmations = new List<Reply>();
         foreach (var name in CopyNames(request))
         {
-            connection.Listener.PubSub.Subscribe(kind, name, subscriber);
+            connection.Server.PubSub.Subscribe(kind, name, subscriber);
             confirmations.Add(CreateConfirmation(connection, request, kind, name.Memory));
         }
 
@@ -106,13 +106,13 @@ internal static class PubSubCommands
         {
             if (subscriber is not null)
             {
-                connection.Listener.PubSub.Unsubscribe(kind, name, subscriber);
+                connection.Server.PubSub.Unsubscribe(kind, name, subscriber);
             }
 
             confirmations.Add(CreateConfirmation(connection, request, kind, name.Memory));
         }
 
-        connection.WriteMessages(); // Messages that have already arrived must precede the confirmations.
+        connection.Output.WriteMessages(); // Messages that have already arrived must precede the confirmations.
         return names.Count > 0
             ? new Reply(ReplyKind.Sequence, Items: [.. confirmations])
             : CreateConfirmation(connection, request, kind, Reply.Null);
@@ -137,17 +137,17 @@ internal static class PubSubCommands
         ListActiveNames(connection, request, ChannelKind.Sharded);
 
     private static Reply ListActiveNames(RedisConnection connection, Arguments request, ChannelKind kind) =>
-        connection.Listener.PubSub.GetActiveNames(kind)
+        connection.Server.PubSub.GetActiveNames(kind)
             .Where(name => request.Count == 2 || Glob.IsMatch(request[2].Span, name.Span))
             .Select(name => (Reply)name.Memory)
             .ToArray();
 
     private static Reply CountPatterns(RedisConnection connection, Arguments request) =>
-        connection.Listener.PubSub.GetActiveNames(ChannelKind.Pattern).Count;
+        connection.Server.PubSub.GetActiveNames(ChannelKind.Pattern).Count;
 
     private static async Task<Reply> CountSubscribersAsync(RedisConnection connection, Arguments request)
     {
-        var counts = await connection.Listener.PubSub.CountSubscribersAsync(request);
+        var counts = await connection.Server.PubSub.CountSubscribersAsync(request);
         return request.Rest.Skip(1).SelectMany((channel, i) => new Reply[] { channel, counts[i] }).ToArray();
     }
 }

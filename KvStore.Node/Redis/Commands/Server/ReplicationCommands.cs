@@ -26,7 +26,7 @@ internal static class ReplicationCommands
 
     private static Reply Role(RedisConnection connection, Arguments request)
     {
-        var loop = connection.Listener.Loop;
+        var loop = connection.Server.Loop;
         var status = ReplicationView.GetStatusForClient(connection);
         if (status.IsWritableLeader)
         {
@@ -88,7 +88,7 @@ internal static class ReplicationCommands
             }
 
             var index = connection.LastWrite.Index;
-            return _format(await connection.Listener.Loop.ReadWhenAsync(
+            return _format(await connection.Server.Loop.ReadWhenAsync(
                 raft => raft.CountAcknowledgements(index) >= requiredFollowers,
                 timeout,
                 replica => replica.Raft.CountAcknowledgements(index)));

@@ -34,7 +34,7 @@ internal static class TrackingCommands
         tracking.IsOptIn = options.Has("OPTIN");
         tracking.IsOptOut = options.Has("OPTOUT");
         tracking.CachesNextCommand = null;
-        connection.Listener.Tracking.Add(tracking);
+        connection.Server.Tracking.Add(tracking);
         return Reply.Ok;
     }
 
@@ -90,7 +90,7 @@ internal static class TrackingCommands
             return null;
         }
 
-        return connection.Listener.Connections.FirstOrDefault(client => client.Id == id)
+        return connection.Server.Connections.FirstOrDefault(client => client.Id == id)
             ?? throw new CommandException("ERR The client ID you want redirect to does not exist");
     }
 

@@ -6,7 +6,7 @@ using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Server;
 
-/// <summary>The commands of Redis transactions. <see cref="MultiState"/> queues and executes their contents.</summary>
+/// <summary>The commands of Redis transactions. <see cref="MultiTransaction"/> executes their contents.</summary>
 internal static class TransactionCommands
 {
     private const int MaxWatchedKeys = 1_000;
@@ -45,7 +45,7 @@ internal static class TransactionCommands
         // The handler can run several times, and the command can still fail afterwards. Only the final result counts.
         // The reply reveals nothing about the keys, and EXEC fails if the captured writes are lost.
         List<WatchedKey> captured = [];
-        var reply = await connection.ReadConsistentAsync(Capture, request, allowsStale: true);
+        var reply = await connection.Reads.ReadConsistentAsync(Capture, request, allowsStale: true);
         if (reply.Kind != ReplyKind.Error)
         {
             connection.WatchedKeys.AddRange(captured);
@@ -72,12 +72,13 @@ internal static class TransactionCommands
     {
         public override async ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
         {
-            var multi = connection.Multi ?? throw new CommandException("ERR EXEC without MULTI");
+            var queued = connection.Multi ?? throw new CommandException("ERR EXEC without MULTI");
             var watchedKeys = connection.WatchedKeys;
             connection.Multi = null;
             connection.WatchedKeys = [];
-            CommandException.ThrowIf(multi.HasErrors, "EXECABORT Transaction discarded because of previous errors.");
+            CommandException.ThrowIf(queued.HasErrors, "EXECABORT Transaction discarded because of previous errors.");
 
+            var multi = new MultiTransaction(queued);
             multi.TrackKeys(connection);
             var bytes = multi.EstimateBytes();
             if (bytes > RedisConnection.MaxKeysPerYield * ReplyQueue.EstimatedReadBytes)
@@ -89,7 +90,7 @@ internal static class TransactionCommands
 
             // Scripts consult the connection's state on a follower and for tracking, and other commands change it.
             var hasState = connection.FindRemoteLeader() is not null || connection.Tracking is not null;
-            if (multi.HasDeferredCommands || multi.SelectsDatabase || (hasState && multi.HasScripts))
+            if (multi.HasConnectionCommands || multi.SelectsDatabase || (hasState && multi.HasScripts))
             {
                 await connection.ExecuteInOrderAsync(RunAloneAsync, request);
             }
@@ -102,20 +103,20 @@ internal static class TransactionCommands
                 new(connection, Name, multi.IsWrite, multi.GetFirstKey(), Execute, request: default)
                 {
                     Bytes = bytes,
-                    IsLongRunning = multi.IsLongRunning,
+                    IsLongRunning = queued.IsLongRunning,
                 };
 
             async Task<Reply> RunAloneAsync(RedisConnection connection, Arguments request)
             {
                 var reply = connection.FindRemoteLeader() is { } leaderId && multi.RunsOnFollower
-                    ? await connection.RunOnFollowerAsync(Execute, request, leaderId)
+                    ? await connection.Reads.RunOnFollowerAsync(Execute, request, leaderId)
                     : await CreateSubmission().RunAsync();
                 if (reply.Kind != ReplyKind.Error)
                 {
                     connection.Database = finalDatabase;
                 }
 
-                return await multi.ExecuteDeferredAsync(connection, reply);
+                return await multi.ExecuteConnectionCommandsAsync(connection, reply);
             }
 
             Reply Execute(Transaction txn, Arguments _)

@@ -5,9 +5,16 @@ using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Connection;
 
-// Reads of the visible state. They are local on a follower, and linearizable on the leader.
-internal sealed partial class RedisConnection
+/// <summary>
+/// Serves one client's reads of the visible state. They are local on a follower, and linearizable on the leader.
+/// </summary>
+internal sealed class ClientReads(RedisConnection connection)
 {
+    private readonly RedisServer _server = connection.Server;
+
+    /// <inheritdoc cref="IRedisCaller.ReadOnlyError"/>
+    public string? ReadOnlyError { get; private set; }
+
     /// <summary>Tries to execute a read on the current thread, and adds its reply to the reply queue.</summary>
     /// <param name="isSingleKey">Whether the request names at most one key.</param>
     /// <returns>
@@ -18,15 +25,15 @@ internal sealed partial class RedisConnection
     {
         // After one disk read, a pipeline continues on the thread pool. A permit lets its later reads use the disk
         // right there, without a thread switch and a separate packet for each.
-        using var diskPermit = listener.Loop.TryAcquireDiskReadPermit();
-        var txn = listener.InlineReads.Get(isSingleKey);
+        using var diskPermit = _server.Loop.TryAcquireDiskReadPermit();
+        var txn = _server.InlineReads.Get(isSingleKey);
         txn.IsCacheOnly = !diskPermit.IsAcquired;
-        var ticket = listener.Loop.BeginRead();
+        var ticket = _server.Loop.BeginRead();
         Reply reply;
         try
         {
             txn.Begin(ticket.NowMs);
-            reply = RunHandler(handler, txn, request, Database);
+            reply = connection.RunHandler(handler, txn, request, connection.Database);
             if (!txn.Validate(txn.NowMs))
             {
                 return false;
@@ -41,14 +48,15 @@ internal sealed partial class RedisConnection
             txn.CloseTrees();
         }
 
-        Calls.RecordLookups(txn.Lookups);
+        connection.Calls.RecordLookups(txn.Lookups);
         if (txn.HasRead && Confirm(ticket, txn.ReadPosition) is { } confirmation)
         {
-            Replies.Add(new UnconfirmedRead(this, reply.DetachFrom(request.Raw.Span), confirmation, ticket.LeaderTerm));
+            var detached = reply.DetachFrom(request.Raw.Span);
+            connection.Replies.Add(new UnconfirmedRead(this, detached, confirmation, ticket.LeaderTerm));
         }
         else
         {
-            Replies.Add(reply);
+            connection.Replies.Add(reply);
         }
 
         return true;
@@ -61,13 +69,13 @@ internal sealed partial class RedisConnection
     public async Task<Reply> ReadConsistentAsync(
         DataHandler handler, Arguments request, bool tryInline = true, int? database = null, bool allowsStale = false)
     {
-        database ??= Database;
-        var ticket = listener.Loop.BeginRead();
+        database ??= connection.Database;
+        var ticket = _server.Loop.BeginRead();
         LogPosition? position = null;
         Reply reply;
         try
         {
-            reply = (await listener.Loop.ReadAsync(Read, tryInline: tryInline)).Result;
+            reply = (await _server.Loop.ReadAsync(Read, tryInline: tryInline)).Result;
         }
         catch (OffloadRequiredException)
         {
@@ -79,10 +87,27 @@ internal sealed partial class RedisConnection
 
         Reply Read(Transaction txn)
         {
-            var result = RunHandler(handler, txn, request, database.Value);
-            listener.Statistics.RecordLookups(txn.Lookups);
+            var result = connection.RunHandler(handler, txn, request, database.Value);
+            _server.Statistics.RecordLookups(txn.Lookups);
             position = txn.HasRead ? txn.ReadPosition : null;
             return result;
+        }
+    }
+
+    /// <summary>
+    /// Runs a handler with scripts as a read of this follower's state. It fails if a script calls a write command.
+    /// No other command of the client may be in flight.
+    /// </summary>
+    public async Task<Reply> RunOnFollowerAsync(DataHandler handler, Arguments request, string leaderId)
+    {
+        ReadOnlyError = _server.FormatReadOnlyError(leaderId);
+        try
+        {
+            return await ReadConsistentAsync(handler, request);
+        }
+        finally
+        {
+            ReadOnlyError = null;
         }
     }
 
@@ -90,9 +115,9 @@ internal sealed partial class RedisConnection
     /// <exception cref="LeadershipLostException">The client's proxy can repeat the read on the next leader.</exception>
     public Reply RefuseRead(ReadOutcome outcome)
     {
-        if (outcome == ReadOutcome.NotLeader || !listener.Loop.Status.IsWritableLeader)
+        if (connection.RequiresLeader && (outcome == ReadOutcome.NotLeader || !_server.Loop.Status.IsWritableLeader))
         {
-            ThrowIfLeaderRequired();
+            throw new LeadershipLostException();
         }
 
         return Reply.Error(outcome == ReadOutcome.NotLeader
@@ -104,10 +129,10 @@ internal sealed partial class RedisConnection
     // Returns null if the reply can be sent at once.
     private Task<ReadOutcome>? Confirm(in ReadTicket ticket, LogPosition position)
     {
-        if (!ticket.IsLeader && (KnowsNodeIsLeader || RequiresLeader))
+        if (!ticket.IsLeader && (connection.KnowsNodeIsLeader || connection.RequiresLeader))
         {
             // The client would take a local read for a linearizable one. Reconnecting makes it look for the leader.
-            RequestClose();
+            connection.RequestClose();
             return Task.FromResult(ReadOutcome.NotLeader);
         }
 

@@ -1,0 +1,6 @@
+using KvStore.Resp;
+
+namespace KvStore.Node.Redis.Connection;
+
+/// <summary>Handles a command that may complete asynchronously.</summary>
+internal delegate Task<Reply> AsyncHandler(RedisConnection connection, Arguments request);

@@ -1,0 +1,75 @@
+using KvStore.Node.Replication;
+using KvStore.Resp;
+using KvStore.Scripting;
+using KvStore.Storage;
+using KvStore.Storage.Transactions;
+
+namespace KvStore.Node.Redis.Connection;
+
+/// <summary>Applies the limits of one execution to a <see cref="DataHandler"/>.</summary>
+internal static class HandlerLimits
+{
+    /// <summary>The reply to a command that has met damaged data.</summary>
+    public const string DamagedDataError = $"TRYAGAIN {Replica.DamagedDataMessage}";
+
+    private const long MaxReadBytes = Transaction.MaxWrittenBytes;
+
+    /// <summary>
+    /// Runs a handler. If it exceeds a limit on reads, writes or script execution, or meets damaged data, discards
+    /// its writes and returns an error.
+    /// </summary>
+    public static Reply Run(DataHandler handler, Transaction txn, Arguments request)
+    {
+        txn.RemainingReadBytes = MaxReadBytes;
+        string error;
+        try
+        {
+            var reply = handler(txn, request);
+            if (!txn.IsTooLarge)
+            {
+                return reply;
+            }
+
+            error = DescribeViolation(txn);
+        }
+        catch (ScriptLimitException e)
+        {
+            error = e.Message;
+        }
+        catch (CorruptionException)
+        {
+            error = DamagedDataError;
+        }
+
+        if (!txn.HasCacheMiss) // Otherwise the error means nothing, and the command must still be executed again.
+        {
+            txn.Begin(txn.NowMs); // Discards the writes.
+        }
+
+        return Reply.Error(error);
+    }
+
+    /// <summary>Returns how many bytes a handler has read within <see cref="Run"/>.</summary>
+    public static long GetReadBytes(Transaction txn) => MaxReadBytes - txn.RemainingReadBytes;
+
+    private static string DescribeViolation(Transaction txn)
+    {
+        if (txn.OversizedMemberBytes > 0)
+        {
+            return CommandException.DescribeLimit(
+                "ERR the member or field name is too long", txn.OversizedMemberBytes, Limits.MaxMemberBytes);
+        }
+
+        // The command stops at a limit, so it is unknown how much more it would have needed.
+        const string TooManyWrites = "ERR the transaction writes too much";
+        if (txn.WriteCount > Transaction.MaxWrites)
+        {
+            return CommandException.DescribeLimit(TooManyWrites, txn.WriteCount, Transaction.MaxWrites, "rows or more");
+        }
+
+        var (problem, bytes, limit) = txn.ExceedsWriteLimit
+            ? (TooManyWrites, txn.WrittenBytes, Transaction.MaxWrittenBytes)
+            : ("ERR the command reads too much", GetReadBytes(txn), MaxReadBytes);
+        return CommandException.DescribeLimit(problem, bytes, limit, "bytes or more");
+    }
+}

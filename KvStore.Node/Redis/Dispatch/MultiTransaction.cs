@@ -1,0 +1,161 @@
+using KvStore.Node.Redis.Acl;
+using KvStore.Node.Redis.Metadata;
+using KvStore.Resp;
+using KvStore.Storage.Transactions;
+
+namespace KvStore.Node.Redis.Connection;
+
+/// <summary>
+/// Executes the commands that were queued between <c>MULTI</c> and <c>EXEC</c>. The data commands execute in one
+/// transaction and become one log entry, so they take effect atomically.
+/// </summary>
+/// <remarks>
+/// A transaction can be executed several times, or not take effect at all. Commands that act on the connection or the
+/// node, such as <c>CLIENT SETNAME</c>, therefore execute only after it has succeeded.
+/// </remarks>
+internal sealed class MultiTransaction
+{
+    private const int MaxReplyBytes = 8 << 20;
+
+    private static readonly string TooManyReplyBytes =
+        $"ERR the command was skipped, because the transaction's server commands have returned {MaxReplyBytes} bytes";
+
+    private readonly List<(DataCommand Command, Arguments Request)> _dataCommands;
+    private readonly List<(int Position, ExecutableCommand Command, Arguments Request)> _connectionCommands = [];
+
+    public MultiTransaction(MultiState multi)
+    {
+        _dataCommands = new(multi.Count);
+        for (var position = 0; position < multi.Count; position++)
+        {
+            var (command, request) = multi.Queued[position];
+            if (command is DataCommand dataCommand)
+            {
+                _dataCommands.Add((dataCommand, request));
+            }
+            else
+            {
+                _connectionCommands.Add((position, (ExecutableCommand)command, request));
+            }
+        }
+    }
+
+    public bool IsWrite => _dataCommands.Exists(queued => queued.Command.IsWrite);
+
+    /// <summary>Whether a follower can execute the commands, as long as no script in them tries to write.</summary>
+    public bool RunsOnFollower =>
+        _dataCommands.TrueForAll(queued => queued.Command.RunsOnFollower(queued.Request));
+
+    public bool HasScripts =>
+        _dataCommands.Exists(queued => queued.Command.Categories.HasFlag(AclCategories.Scripting));
+
+    public bool HasConnectionCommands => _connectionCommands.Count > 0;
+
+    /// <summary>Whether the client's later commands depend on this transaction for their database.</summary>
+    public bool SelectsDatabase => _dataCommands.Exists(queued => queued.Command.Has(CommandFlags.SelectsDatabase));
+
+    /// <summary>
+    /// Estimates the memory that the requests and their replies occupy while <c>EXEC</c> is in flight.
+    /// </summary>
+    public long EstimateBytes() => _dataCommands.Sum(queued => queued.Command.EstimateBytes(queued.Request));
+
+    /// <summary>Returns the first key, which represents the transaction; empty if there is none.</summary>
+    public ReadOnlyMemory<byte> GetFirstKey()
+    {
+        foreach (var (command, request) in _dataCommands)
+        {
+            if (command.Keys.HasFixedKeys)
+            {
+                return request[command.Keys.First];
+            }
+        }
+
+        return default;
+    }
+
+    /// <summary>Registers the keys that the commands will read, for client-side caching.</summary>
+    public void TrackKeys(RedisConnection connection)
+    {
+        foreach (var (command, request) in _dataCommands)
+        {
+            connection.TrackKeys(command, request);
+        }
+    }
+
+    /// <summary>Validates a request, and queues it.</summary>
+    /// <exception cref="CommandException">The request is rejected, so that <c>EXEC</c> must abort.</exception>
+    public static Reply Enqueue(MultiState multi, Arguments request, IRedisCaller caller)
+    {
+        multi.OnReceived(request);
+        var command = ExecutableCommand.Resolve(caller.Commands, request);
+        caller.Authorize(command, request, AclContext.Multi);
+        command.ValidateArguments(request);
+        CommandException.ThrowIf(
+            command.Has(CommandFlags.NoMulti) || command.FindSubcommand(request) is { IsNoMulti: true },
+            "ERR Command not allowed inside a transaction");
+        multi.Add(command, request);
+        return Reply.Status("QUEUED");
+    }
+
+    /// <summary>Executes the data commands, and returns the reply to <c>EXEC</c>.</summary>
+    public Reply Execute(Transaction txn)
+    {
+        var replies = Reply.Array(_dataCommands
+            .TakeWhile(_ => !txn.ExceedsWriteLimit)
+            .Select(queued => Execute(txn, queued.Command, queued.Request)));
+        if (replies.Kind == ReplyKind.Error && !txn.HasCacheMiss)
+        {
+            txn.Begin(txn.NowMs); // The reply is too large, so all writes are discarded.
+        }
+
+        // A non-null list makes the pub/sub broker look for publications in the nested replies.
+        return replies with { Publications = [] };
+    }
+
+    /// <summary>Executes the other commands if the transaction has succeeded, and adds their replies.</summary>
+    /// <param name="execReply">The final result of <see cref="Execute(Transaction)"/>, or why there is none.</param>
+    public async Task<Reply> ExecuteConnectionCommandsAsync(RedisConnection connection, Reply execReply)
+    {
+        if (execReply.Kind != ReplyKind.Array)
+        {
+            return execReply;
+        }
+
+        var replies = execReply.Items!.ToList();
+        var bytes = 0L;
+        foreach (var (position, command, request) in _connectionCommands)
+        {
+            Reply reply;
+            try
+            {
+                CommandException.ThrowIf(bytes > MaxReplyBytes, TooManyReplyBytes);
+                connection.Session.Refresh();
+                connection.Session.Authorize(command, request, AclContext.Multi);
+                reply = await command.ExecuteAfterTransactionAsync(connection, request);
+            }
+            catch (CommandException e)
+            {
+                reply = e.Reply;
+            }
+
+            bytes += reply.CountTextBytes();
+            replies.Insert(position, reply);
+        }
+
+        return execReply with { Items = [.. replies] };
+    }
+
+    private static Reply Execute(Transaction txn, DataCommand command, Arguments request)
+    {
+        try
+        {
+            // The user's permissions can have changed since the command was queued.
+            IRedisCaller.Require(txn).Authorize(command, request, AclContext.Multi);
+            return command.ExecuteNested(txn, request);
+        }
+        catch (CommandException e)
+        {
+            return e.Reply;
+        }
+    }
+}

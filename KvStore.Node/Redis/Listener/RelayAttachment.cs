@@ -1,0 +1,132 @@
+using System.Security.Cryptography;
+using KvStore.Node.Redis.PubSub;
+using KvStore.Node.Redis.Relay;
+using KvStore.Resp;
+
+namespace KvStore.Node.Redis.Connection;
+
+/// <summary>
+/// Attaches a proxy's client to this node: accepts the handshake, restores the client's state, reports that state to
+/// the <see cref="RelayedSession"/> after each request, and hands the client back.
+/// </summary>
+internal sealed class RelayAttachment(RedisConnection connection, RelayedSession session)
+{
+    private static readonly ByteString InvalidationChannel = ByteString.CopyFromUtf8("__redis__:invalidate");
+    private static readonly TimeSpan LingerTimeout = TimeSpan.FromSeconds(2);
+
+    private SessionSettings _settings = CaptureSettings(connection);
+
+    /// <summary>Whether this node cannot serve the client's next request.</summary>
+    public bool MustDetach => session.HasRestoreFailed || !connection.Server.Loop.Status.IsWritableLeader;
+
+    /// <summary>Handles a <see cref="RelayHandshake"/>.</summary>
+    /// <returns>Null if the handshake is refused, in which case the connection closes after an error reply.</returns>
+    public static RelayAttachment? TryAccept(RedisConnection connection, Arguments request)
+    {
+        var secret = connection.Server.Options.ClusterSecret;
+        RelayHandshake handshake;
+        try
+        {
+            handshake = RelayHandshake.Parse(request);
+            CommandException.ThrowIf(
+                secret is not null
+                    && !CryptographicOperations.FixedTimeEquals(
+                        Encoding.UTF8.GetBytes(handshake.Secret), Encoding.UTF8.GetBytes(secret)),
+                "ERR The proxy and the nodes have different secrets: give them the same CLUSTER_SECRET.");
+        }
+        catch (CommandException e)
+        {
+            connection.Replies.Add(connection.CloseAfter(e.Reply));
+            return null;
+        }
+
+        var output = new RelayFrameWriter(connection.Replies.Output);
+        var session = new RelayedSession(output, handshake, () => connection.Multi is not null);
+        connection.RelayThrough(session, handshake.ClientId, secret is null ? null : handshake.ClientAddress);
+        return new RelayAttachment(connection, session);
+    }
+
+    /// <summary>
+    /// Handles the internal command that restores a <c>WATCH</c>. The keys may have changed during the failover, so the
+    /// client's next <c>EXEC</c> aborts.
+    /// </summary>
+    /// <returns>False if the request is another command.</returns>
+    public bool TryRestoreWatch(Arguments request)
+    {
+        if (!session.IsRestoring || !RelayHandshake.IsHandshake(request))
+        {
+            return false;
+        }
+
+        connection.WatchedKeys = [WatchedKey.Lost];
+        return true;
+    }
+
+    /// <summary>Notes that a request has been executed or submitted.</summary>
+    /// <param name="bytes">The input that was consumed since the previous call.</param>
+    public void OnRequest(long bytes)
+    {
+        var needsReplay = connection
+            is not { Multi: null, Replies.IsSkippingNext: false, Tracking: null or { CachesNextCommand: null } };
+        var wasRestoring = session.IsRestoring;
+        var newSettings = needsReplay ? null : CaptureChangedSettings();
+        session.OnRequest(bytes, connection.Replies.QueuedTotal, needsReplay, newSettings);
+        if (wasRestoring && !session.IsRestoring)
+        {
+            InvalidateCachedKeys();
+        }
+    }
+
+    /// <summary>Sends the final frame, and gives the proxy time to close the connection.</summary>
+    /// <param name="disconnectsClient">Whether the session is over, rather than moving to another node.</param>
+    public async Task EndAsync(bool disconnectsClient)
+    {
+        session.WriteCheckpoint(connection.Replies.DequeuedTotal);
+        session.End(disconnectsClient);
+        await connection.Output.SendWrittenAsync();
+
+        // A node that stops aborts its tunnels after the last client, which could discard the final frames.
+        await Task.Delay(LingerTimeout, connection.Disconnected).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    private static SessionSettings CaptureSettings(RedisConnection connection) => new(
+        connection.Session.Credentials,
+        connection.Replies.IsResp3,
+        connection.Database,
+        connection.Name,
+        connection.LibraryName,
+        connection.LibraryVersion,
+        connection.Tracking is { } tracking
+            ? new SessionSettings.TrackingSettings(
+                tracking.Redirect?.ClientId, tracking.Prefixes, tracking.IsOptIn, tracking.IsOptOut, tracking.IsNoLoop)
+            : null,
+        connection.WatchedKeys.Count > 0,
+        connection.Replies.AreDisabled);
+
+    private byte[]? CaptureChangedSettings()
+    {
+        if (connection.Calls.Current is DataCommand && connection.Database == _settings.Database)
+        {
+            return null;
+        }
+
+        var settings = CaptureSettings(connection);
+        if (settings == _settings)
+        {
+            return null;
+        }
+
+        _settings = settings;
+        return settings.ToCommands();
+    }
+
+    // The previous leader knew which keys the client has cached, and this node does not.
+    private void InvalidateCachedKeys()
+    {
+        connection.Tracking?.Invalidate(null);
+        if (connection.Subscriber?.GetNames(ChannelKind.Plain).Contains(InvalidationChannel) == true)
+        {
+            connection.Invalidations.Add(null);
+        }
+    }
+}

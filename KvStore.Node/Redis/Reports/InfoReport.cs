@@ -13,7 +13,7 @@ namespace KvStore.Node.Redis.Connection;
 /// <summary>Builds the reply to <c>INFO</c>, with the field names of Redis that dashboards and tools expect.</summary>
 internal sealed class InfoReport(ReplicationLoop loop, PubSubBroker pubSub, ServerStatistics statistics) : IInfoReport
 {
-    private long? _startedAt;
+    private readonly long _startedAt = loop.Timestamp;
 
     public string Format(Transaction txn, IReadOnlySet<string> requested, RedisConnection connection)
     {
@@ -118,7 +118,7 @@ internal sealed class InfoReport(ReplicationLoop loop, PubSubBroker pubSub, Serv
 
     private IEnumerable<string> GetServerSection(bool isSentinelClient)
     {
-        var uptime = loop.ElapsedSince(_startedAt ??= loop.Timestamp);
+        var uptime = loop.ElapsedSince(_startedAt);
         return
         [
             $"redis_version:{Reply.RedisVersion}",

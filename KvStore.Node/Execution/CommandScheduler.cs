@@ -18,6 +18,9 @@ namespace KvStore.Node.Replication;
 internal sealed class CommandScheduler(
     CommandQueue commands, CommandExecutor executor, ClusterTime clock, IReplicaOutput output)
 {
+    /// <summary>The number of failed validations after which a long-running command executes exclusively.</summary>
+    public const int ConflictsBeforeExclusive = 2;
+
     /// <summary>The longest time for which one exclusive execution holds other commands back.</summary>
     public static readonly TimeSpan ExclusiveTimeout = TimeSpan.FromSeconds(5);
 

@@ -4,7 +4,7 @@ namespace KvStore.Node.Replication;
 
 /// <summary>
 /// Writes the log changes and the hard state of a <see cref="Ready"/> to the store. A leader's own entries come from
-/// <see cref="Proposer"/> instead, and share the fsync. Used only on the replication loop.
+/// <see cref="LogAppender"/> instead, and share the fsync. Used only on the replication loop.
 /// </summary>
 internal sealed class LogWriter(
     NodeStore store,

@@ -5,27 +5,24 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// Dequeues commands, validates them against the log tail, and proposes their writes to Raft in batches. Every write
-/// enters the log through this class. Used only on the replication loop.
+/// Dequeues commands, validates them against the log tail, and decides whether each one is logged, blocked, executed
+/// again or answered. Every write enters the log through this class. Used only on the replication loop.
 /// </summary>
 /// <param name="executor">Executes the commands that were deferred or fail validation.</param>
-/// <param name="writes">Receives the commands that are appended to the log.</param>
+/// <param name="appender">Appends the writes that pass.</param>
 /// <param name="reads">Confirms the results of commands that wrote nothing.</param>
-internal sealed partial class Proposer(
+internal sealed class Proposer(
     ReplicaOptions options,
     NodeStore store,
     RaftNode raft,
     CommandQueue commands,
     CommandScheduler scheduler,
     CommandExecutor executor,
-    PendingWrites writes,
+    LogAppender appender,
     PendingReads reads,
     DiskQuota quota,
     ClusterTime clock)
 {
-    // The number of failed validations after which a long-running command executes exclusively.
-    private const int ConflictsBeforeExclusive = 2;
-
     // The number of failed validations after which a long-running command is rejected. Even an exclusive execution can
     // fail, because a key that it has read can expire.
     private const int MaxConflicts = 4;
@@ -38,10 +35,11 @@ internal sealed partial class Proposer(
     // Expensive commands must not keep the leader from sending heartbeats.
     private static readonly TimeSpan MaxTimePerIteration = TimeSpan.FromMilliseconds(100);
 
+    private readonly LargeWrites _largeWrites = new(options, raft, commands, scheduler, appender, clock);
     private WriteResult.Rejected? _stopResult;
 
     /// <summary>Whether <see cref="ProposePending"/> has a command or a fragment to process.</summary>
-    public bool HasPending => scheduler.HasPending(CanRetryBlocked) || CanContinueRun;
+    public bool HasPending => scheduler.HasPending(CanRetryBlocked) || _largeWrites.CanContinueRun;
 
     private bool CanAcceptWrites => raft.Role == Role.Leader && !raft.HasLostQuorum && _stopResult is null;
 
@@ -56,7 +54,11 @@ internal sealed partial class Proposer(
         || raft.UncommittedBytes >= options.Limits.MaxPendingBytes;
 
     /// <summary>Rejects all commands from now on, with the given result.</summary>
-    public void Stop(WriteResult.Rejected result) => _stopResult = result;
+    public void Stop(WriteResult.Rejected result)
+    {
+        _stopResult = result;
+        appender.DiscardBatch();
+    }
 
     /// <summary>Processes pending commands until none are left or this iteration's time is used up.</summary>
     public void ProposePending()
@@ -67,7 +69,11 @@ internal sealed partial class Proposer(
         }
 
         var deadline = clock.Elapsed + MaxTimePerIteration;
-        ContinueRun();
+        if (_largeWrites.Run is { } run)
+        {
+            _largeWrites.ContinueRun(isAdmitted: CheckAdmission(run.Command, isLogFull: false) is null);
+        }
+
         while (scheduler.HasPending(CanRetryBlocked) && clock.Elapsed < deadline)
         {
             ProposeBatch(deadline);
@@ -109,7 +115,7 @@ internal sealed partial class Proposer(
     private static int GetClockToleranceMs(PendingCommand command) => command switch
     {
         { IsLongRunning: false } => ClockToleranceMs,
-        { ConflictCount: < ConflictsBeforeExclusive } => LongRunningClockToleranceMs,
+        { ConflictCount: < CommandScheduler.ConflictsBeforeExclusive } => LongRunningClockToleranceMs,
         _ => ExclusiveClockToleranceMs,
     };
 
@@ -132,14 +138,13 @@ internal sealed partial class Proposer(
 
     private void ProposeBatch(TimeSpan deadline)
     {
-        var batch = new EntryBatch();
         var batchBytes = 0;
         var isLogFull = IsLogFull;
         var headroomBytes = quota.GetHeadroomBytes();
         while (batchBytes < options.Limits.MaxMessageBytes && clock.Elapsed < deadline)
         {
             // A settings change is proposed on its own, so it cannot follow entries that are still being collected.
-            var command = scheduler.Dequeue(CanRetryBlocked, allowSettingsChange: batch.Entries.Count == 0);
+            var command = scheduler.Dequeue(CanRetryBlocked, allowSettingsChange: !appender.HasBatch);
             if (command is null)
             {
                 break;
@@ -149,58 +154,34 @@ internal sealed partial class Proposer(
             switch (verdict is Verdict.Append ? CheckQuota(command, ref headroomBytes) : verdict)
             {
                 case Verdict.Append when command.UpdateSettings is not null:
-                    AppendSettings(command);
+                    appender.ProposeSettings(command);
                     break;
-                case Verdict.Append when IsLarge(command):
-                    StartRunOrWait(command, batch);
+                case Verdict.Append when _largeWrites.IsLarge(command):
+                    _largeWrites.StartRunOrWait(command);
                     continue;
                 case Verdict.Append:
-                    Interleave(command.Transaction!.Entry!, batch);
-                    var entry = CreateEntry(command, raft.LastIndex + 1 + batch.Entries.Count);
-                    AddWrite(command, entry);
-                    batch.Entries.Add(entry);
-                    batchBytes += entry.DataBytes;
+                    _largeWrites.Interleave(command.Transaction!.Entry!);
+                    batchBytes += appender.AppendWrite(command);
                     break;
                 case Verdict.Duplicate duplicate:
-                    TrackDuplicate(command, duplicate.Index);
+                    appender.TrackDuplicate(command, duplicate.Index);
                     break;
                 case Verdict.Block:
                     commands.Blocked.Add(command); // No write runs between validation and blocking: no lost wake-up.
                     break;
                 case Verdict.Offload:
-                    scheduler.Offload(command, isExclusive: command.ConflictCount >= ConflictsBeforeExclusive);
+                    scheduler.Offload(command, command.ConflictCount >= CommandScheduler.ConflictsBeforeExclusive);
                     continue;
                 case Verdict.Respond response:
                     Respond(command, response);
                     break;
             }
 
-            OnSequenced(command);
+            scheduler.OnSequenced(command);
+            _largeWrites.PassTurn(command);
         }
 
-        ProposeEntries(batch);
-    }
-
-    /// <summary>Proposes the entries that a batch has collected, if any, and empties the batch.</summary>
-    private void ProposeEntries(EntryBatch batch)
-    {
-        if (batch.Entries.Count > 0)
-        {
-            ProposeRow(batch.Entries.Count, batch.ToByteString());
-            batch.Entries.Clear();
-        }
-    }
-
-    private void ProposeRow(int count, ByteString encoded)
-    {
-        store.AppendRow(new LogSlice(raft.LastIndex + 1, count, encoded));
-        raft.Propose(count, encoded.Length);
-    }
-
-    private void OnSequenced(PendingCommand command)
-    {
-        scheduler.OnSequenced(command);
-        PassTurn(command);
+        appender.ProposeBatch();
     }
 
     /// <summary>Checks whether this node can accept a command at all.</summary>
@@ -259,7 +240,7 @@ internal sealed partial class Proposer(
 
         // A large write in progress has a claim to its space until it is applied.
         var bytes = txn.Entry!.DataBytes;
-        if (bytes + (_run?.TotalBytes ?? 0L) < headroomBytes || !txn.GrowsData)
+        if (bytes + (_largeWrites.Run?.TotalBytes ?? 0L) < headroomBytes || !txn.GrowsData)
         {
             headroomBytes -= bytes;
             return Verdict.Append.Instance;
@@ -350,55 +331,6 @@ internal sealed partial class Proposer(
             commands.Complete(command, result);
         }
     }
-
-    private void AppendSettings(PendingCommand command)
-    {
-        var index = raft.Propose(command.UpdateSettings!(raft.LatestSettings!));
-        store.AppendConfig(index, raft.Term, clock.NowMs);
-        Track(command, new LogPosition(raft.Term, index), writeQuorum: 0);
-    }
-
-    // The entry joins the log tail immediately, so the next command of the batch is validated against it.
-    private void AddWrite(PendingCommand command, Entry entry)
-    {
-        store.Add(entry);
-        commands.Blocked.SignalKeys(entry, store.LogTail.Catalog);
-        command.Transaction = null; // Frees the read set while the client waits for replication.
-        Track(command, new LogPosition(raft.Term, entry.Index), entry.WriteQuorum);
-    }
-
-    private Entry CreateEntry(PendingCommand command, long index)
-    {
-        var txn = command.Transaction!;
-        var entry = txn.Entry!;
-        entry.SetPosition(raft.Term, index);
-        entry.WriteQuorum = raft.Settings!.WriteQuorum;
-        entry.TimeMs = Math.Max(clock.NowMs, txn.NowMs); // A clock correction can move time back after execution.
-        entry.IdempotencyKey = command.IdempotencyKey ?? "";
-        entry.Fingerprint = command.Fingerprint;
-        entry.Writer = command.Writer;
-        return entry;
-    }
-
-    private void TrackDuplicate(PendingCommand command, long index)
-    {
-        var writeQuorum = raft.Settings!.WriteQuorum;
-        try
-        {
-            writeQuorum = index < raft.FirstIndex ? writeQuorum : store.ReadEntry(index)!.WriteQuorum;
-        }
-        catch (CorruptionException)
-        {
-            // As for a compacted entry, the original quorum is unknown, so the current setting applies.
-        }
-
-        // If members have been removed since, the original quorum could never be reached.
-        writeQuorum = Math.Min(writeQuorum, raft.FollowerCount);
-        Track(command, new LogPosition(raft.Terms.TermAt(index), index), writeQuorum, isDuplicate: true);
-    }
-
-    private void Track(PendingCommand command, LogPosition position, int writeQuorum, bool isDuplicate = false) =>
-        writes.Add(new LoggedWrite(command, position, writeQuorum, isDuplicate, clock.Elapsed + options.WriteTimeout));
 
     /// <summary>What to do with a dequeued command, as determined by admission and validation.</summary>
     private abstract record Verdict

@@ -60,7 +60,9 @@ internal sealed partial class Replica
         _reads = new PendingReads(_raft, options.WriteTimeout);
         _scheduler = new CommandScheduler(Commands, Executor, _clock, output);
         Quota = new DiskQuota(options, store, _raft, Alarms);
-        _proposer = new Proposer(options, store, _raft, Commands, _scheduler, Executor, _writes, _reads, Quota, _clock);
+        var appender = new LogAppender(options, store, _raft, Commands.Blocked, _writes, _clock);
+        _proposer = new Proposer(
+            options, store, _raft, Commands, _scheduler, Executor, appender, _reads, Quota, _clock);
         _storeState = options.StoreState;
         Comparison = new StateComparison(options, store, _raft, _clock, output, RunOnWorker, ReportDamage, Alarms, log);
         Membership = new MembershipPublisher(options.NodeId, _raft, output);

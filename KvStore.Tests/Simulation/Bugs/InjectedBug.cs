@@ -204,11 +204,17 @@ public enum InjectedBug
     /// <summary>A write that is refused for lack of space is logged all the same.</summary>
     [Mutation("""
         case Verdict.Respond response:
-        [[if (BUG && response.Result is WriteResult.Rejected { IsOutOfSpace: true } && _run is null)
+        [[if (BUG && response.Result is WriteResult.Rejected { IsOutOfSpace: true } && _largeWrites.Run is null)
         {
-            batch.Entries.Add(CreateEntry(command, raft.LastIndex + 1 + batch.Entries.Count));
-            store.Add(batch.Entries[^1]);
+            appender.AppendWithoutClient(command);
         }]]
+        """)]
+    [Mutation("""
+        [[public void AppendWithoutClient(PendingCommand command)
+        {
+            _batch.Entries.Add(CreateEntry(command));
+            store.Add(_batch.Entries[^1]);
+        } ]]public void DiscardBatch()
         """)]
     RefusedWriteIsLogged,
 

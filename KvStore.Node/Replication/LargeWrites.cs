@@ -1,70 +1,74 @@
-using System.Runtime.InteropServices;
+using KvStore.Node.Configuration;
 using KvStore.Storage;
 
 namespace KvStore.Node.Replication;
 
-/// <content>
+/// <summary>
 /// Proposes large writes, one at a time, as runs of fragments (Rule 18 in docs/replication.md). Other writes continue
 /// between the fragments, and the large write is validated again before its last entry, which alone has an effect. If
-/// that fails, the run is canceled, and the command starts over while other writes wait.
-/// </content>
-internal sealed partial class Proposer
+/// that fails, the run is canceled, and the command starts over while other writes wait. Used only on the replication
+/// loop.
+/// </summary>
+internal sealed class LargeWrites(
+    ReplicaOptions options,
+    RaftNode raft,
+    CommandQueue commands,
+    CommandScheduler scheduler,
+    LogAppender appender,
+    ClusterTime clock)
 {
     private const int UnappliedEntryOverheadBytes = 500;
 
     // The first command has its turn. It keeps it while it is re-executed, until it is sequenced.
-    private readonly Queue<PendingCommand> _largeCommands = new();
+    private readonly Queue<PendingCommand> _waiting = new();
     private FragmentedWrite? _run;
     private bool _wasRunCanceled; // For the command that has its turn.
 
-    private bool CanContinueRun => _run is { } run
+    /// <summary>The write whose fragments are being logged; null if there is none.</summary>
+    public FragmentedWrite? Run => _run;
+
+    /// <summary>Whether <see cref="ContinueRun"/> has something to do.</summary>
+    public bool CanContinueRun => _run is { } run
         && (!IsLeaderOf(run) || (run.HasRoom() && !(run.IsLogged && scheduler.Exclusive is not null)));
 
-    private static ByteString Encode(Entry entry) => new EntryBatch { Entries = { entry } }.ToByteString();
-
-    private bool IsLarge(PendingCommand command) =>
+    /// <summary>Returns whether an executed command's writes are too large for one entry.</summary>
+    public bool IsLarge(PendingCommand command) =>
         command.Transaction is { Entry: { PackedRows.IsEmpty: false } entry }
         && entry.PackedRows.Length + entry.Events.Length > options.Limits.MaxEntryBytes;
 
-    private bool IsLeaderOf(FragmentedWrite run) => raft.Role == Role.Leader && raft.Term == run.Term;
-
     /// <summary>Starts the run of a validated large command, or makes the command wait for its turn.</summary>
-    /// <param name="batch">The entries that are being collected, which the first fragment joins.</param>
-    private void StartRunOrWait(PendingCommand command, EntryBatch batch)
+    public void StartRunOrWait(PendingCommand command)
     {
         CommandScheduler.Suspend(command);
-        if (!_largeCommands.TryPeek(out var current) || current != command)
+        if (!_waiting.TryPeek(out var current) || current != command)
         {
-            _largeCommands.Enqueue(command);
+            _waiting.Enqueue(command);
             commands.HasLargeWrite = true;
         }
 
-        if (_largeCommands.Peek() != command)
+        if (_waiting.Peek() != command)
         {
             command.DiscardExecution();
             return;
         }
 
-        ProposeEntries(batch);
-        _run = new FragmentedWrite(command, raft.LastIndex + 1, raft, options.Limits, clock);
-        ProposeFragment(_run.CreateFragment(raft.LastIndex + 1), _run.Data);
+        appender.ProposeBatch();
+        _run = new FragmentedWrite(command, appender.NextIndex, raft, options.Limits, clock);
+        appender.ProposeFragment(_run.CreateFragment(appender.NextIndex), _run.Data);
 
         // A run is applied as one batch, in which the deletion of all keys must come first.
         scheduler.IsPaused = _wasRunCanceled
-            || command.ConflictCount >= ConflictsBeforeExclusive
+            || command.ConflictCount >= CommandScheduler.ConflictsBeforeExclusive
             || command.Transaction!.Entry!.DeletesAll;
     }
 
     /// <summary>Proposes the entries of the current run that there is room for, or abandons the run.</summary>
-    private void ContinueRun()
+    /// <param name="isAdmitted">Whether this node would still accept the command of the <see cref="Run"/>.</param>
+    public void ContinueRun(bool isAdmitted)
     {
-        if (_run is not { } run)
-        {
-            return;
-        }
-
+        var run = _run!;
         var command = run.Command;
-        if (!IsLeaderOf(run) || CheckAdmission(command, isLogFull: false) is not null)
+        if (!IsLeaderOf(run) || !isAdmitted)
         {
             RestartLargeWrite(); // The command is then admitted again, which gives it its error.
             return;
@@ -91,7 +95,7 @@ internal sealed partial class Proposer
 
         while (!run.IsLogged && run.HasRoom())
         {
-            ProposeFragment(run.CreateFragment(raft.LastIndex + 1));
+            appender.ProposeFragment(run.CreateFragment(appender.NextIndex));
         }
 
         if (run.IsLogged && scheduler.Exclusive is null)
@@ -100,19 +104,8 @@ internal sealed partial class Proposer
         }
     }
 
-    private void FinishRun(FragmentedWrite run)
-    {
-        run.PrepareLastEntry();
-        var entry = CreateEntry(run.Command, raft.LastIndex + 1);
-        var encoded = Encode(entry); // The store gives the entry its rows back.
-        AddWrite(run.Command, entry);
-        ProposeRow(count: 1, encoded);
-        EndRun();
-        OnSequenced(run.Command);
-    }
-
     /// <summary>Makes room in the current run, if there is one, for a write that is about to be appended.</summary>
-    private void Interleave(Entry entry, EntryBatch batch)
+    public void Interleave(Entry entry)
     {
         if (_run is not { } run)
         {
@@ -124,9 +117,42 @@ internal sealed partial class Proposer
         scheduler.IsPaused |= run.InterleavedBytes >= options.Limits.MaxPendingBytes;
         if (entry.DeletesAll)
         {
-            ProposeEntries(batch);
+            appender.ProposeBatch();
             RestartLargeWrite();
         }
+    }
+
+    /// <summary>Gives the turn to the next large write, if the command that had it has been sequenced.</summary>
+    public void PassTurn(PendingCommand sequenced)
+    {
+        if (!_waiting.TryPeek(out var current) || current != sequenced)
+        {
+            return;
+        }
+
+        _waiting.Dequeue();
+        _wasRunCanceled = false;
+        commands.HasLargeWrite = _waiting.TryPeek(out var next);
+        if (next is not null)
+        {
+            scheduler.Resume(next);
+        }
+    }
+
+    private bool IsLeaderOf(FragmentedWrite run) => raft.Role == Role.Leader && raft.Term == run.Term;
+
+    private void FinishRun(FragmentedWrite run)
+    {
+        run.PrepareLastEntry();
+        appender.ProposeLastFragment(run.Command);
+        EndRun();
+        OnSequenced(run.Command);
+    }
+
+    private void OnSequenced(PendingCommand command)
+    {
+        scheduler.OnSequenced(command);
+        PassTurn(command);
     }
 
     private void RestartLargeWrite()
@@ -139,7 +165,7 @@ internal sealed partial class Proposer
     {
         if (IsLeaderOf(_run!))
         {
-            ProposeFragment(_run!.CreateCancellation(raft.LastIndex + 1));
+            appender.ProposeFragment(_run!.CreateCancellation(appender.NextIndex));
         }
 
         _wasRunCanceled = true;
@@ -150,29 +176,5 @@ internal sealed partial class Proposer
     {
         _run = null;
         scheduler.Unpause();
-    }
-
-    private void PassTurn(PendingCommand sequenced)
-    {
-        if (!_largeCommands.TryPeek(out var current) || current != sequenced)
-        {
-            return;
-        }
-
-        _largeCommands.Dequeue();
-        _wasRunCanceled = false;
-        commands.HasLargeWrite = _largeCommands.TryPeek(out var next);
-        if (next is not null)
-        {
-            scheduler.Resume(next);
-        }
-    }
-
-    // Each fragment is a log row of its own, and therefore fits into one message.
-    private void ProposeFragment(Entry entry, ReadOnlyMemory<byte> rows = default)
-    {
-        var encoded = Encode(entry);
-        store.Add(entry, MemoryMarshal.AsMemory(rows));
-        ProposeRow(count: 1, encoded);
     }
 }

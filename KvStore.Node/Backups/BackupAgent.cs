@@ -16,7 +16,7 @@ namespace KvStore.Node.Backups;
 /// </remarks>
 internal sealed class BackupAgent(BackupOptions options, Replica replica, TimeProvider time, Random random, ILogger log)
 {
-    private const int FlushTimeoutIntervals = 2;
+    private const int FinalArchiveIntervals = 2;
 
     private readonly ConcurrentQueue<TaskCompletionSource<BackupSnapshot>> _requests = new();
     private volatile LogArchiver? _archiver;
@@ -116,8 +116,8 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
             }
 
             // There may be no next leader, because the whole cluster is stopping.
-            using var timeout = new CancellationTokenSource(options.ArchiveInterval * FlushTimeoutIntervals, time);
-            await IgnoreCancellationAsync(archiver.FlushAsync(timeout.Token));
+            using var timeout = new CancellationTokenSource(options.ArchiveInterval * FinalArchiveIntervals, time);
+            await IgnoreCancellationAsync(archiver.ArchiveRemainderAsync(timeout.Token));
         }
     }
 

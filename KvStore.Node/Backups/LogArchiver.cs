@@ -90,7 +90,7 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
     }
 
     /// <summary>After <see cref="RunAsync"/>, makes one attempt to archive the remaining entries.</summary>
-    public async Task FlushAsync(CancellationToken cancellationToken)
+    public async Task ArchiveRemainderAsync(CancellationToken cancellationToken)
     {
         try
         {

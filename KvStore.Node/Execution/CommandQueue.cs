@@ -101,7 +101,7 @@ internal sealed class CommandQueue(
         return command;
     }
 
-    /// <summary>Sets a command's result. The next <see cref="FlushCompletions"/> publishes it.</summary>
+    /// <summary>Sets a command's result. The next <see cref="DispatchResults"/> publishes it.</summary>
     public void Complete(PendingCommand command, WriteResult result)
     {
         command.Result = result;
@@ -109,7 +109,7 @@ internal sealed class CommandQueue(
     }
 
     /// <summary>Dispatches the results that were set since the last call, as one batch.</summary>
-    public void FlushCompletions()
+    public void DispatchResults()
     {
         if (_completed.Count > 0)
         {

@@ -40,7 +40,7 @@ internal static class LargeValueJson
         body.Write(json.AsSpan((valueStart + "\"\"".Length)..));
     }
 
-    /// <summary>Writes a JSON string in segments, and flushes the response after each.</summary>
+    /// <summary>Writes a JSON string in segments, and sends each to the client.</summary>
     /// <param name="isText">Whether to write the value as it is, which needs <see cref="Utf8"/>, or as base64.</param>
     public static async ValueTask WriteValueAsync(
         HttpContext context, Utf8JsonWriter json, ReadOnlyMemory<byte> value, bool isText, TimeProvider time)
@@ -59,10 +59,10 @@ internal static class LargeValueJson
             }
 
             await json.FlushAsync(context.RequestAborted);
-            await StreamingResponse.FlushOrAbortAsync(context, time);
+            await StreamingResponse.SendOrAbortAsync(context, time);
             if (Poller.Current is not null)
             {
-                await Task.Yield(); // A flush can complete on a socket thread, whose other clients would wait.
+                await Task.Yield(); // A send can complete on a socket thread, whose other clients would wait.
             }
         }
     }

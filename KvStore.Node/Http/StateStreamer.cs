@@ -220,12 +220,12 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
         {
             await writeRow(row);
 
-            // Utf8JsonWriter holds only a few KiB itself. The rest accumulates in the body writer until it is flushed.
+            // Utf8JsonWriter holds only a few KiB itself. The rest accumulates in the body writer until it is sent.
             var bufferedBytes = json.BytesPending + context.Response.BodyWriter.UnflushedBytes;
-            if (bufferedBytes > StreamingResponse.FlushThresholdBytes)
+            if (bufferedBytes > StreamingResponse.SendThresholdBytes)
             {
                 await json.FlushAsync(context.RequestAborted);
-                await StreamingResponse.FlushOrAbortAsync(context, time);
+                await StreamingResponse.SendOrAbortAsync(context, time);
             }
         }
     }

@@ -154,8 +154,8 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
                 WriteText(body, $": changes from version {cursor.NextIndex} on\n{idLine}\n");
             }
 
-            await StreamingResponse.FlushOrAbortAsync(context, time);
-            var flushedAt = loop.Timestamp;
+            await StreamingResponse.SendOrAbortAsync(context, time);
+            var sentAt = loop.Timestamp;
             do
             {
                 var entries = await GetSharedRead(cursor.NextIndex).WaitAsync(context.RequestAborted)
@@ -178,7 +178,7 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
                     await WriteEventsAsync(context, entry.Position, events);
                 }
             }
-            while (body.UnflushedBytes == 0 && loop.ElapsedSince(flushedAt) < KeepAliveInterval);
+            while (body.UnflushedBytes == 0 && loop.ElapsedSince(sentAt) < KeepAliveInterval);
         }
     }
 
@@ -192,9 +192,9 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
             var isLast = i == events.Count - 1;
             await LargeValueJson.WriteKeyInfoAsync(context, events[i].Lines, events[i].LargeValue, time);
             WriteText(body, isLast ? $"id: {position}\n\n" : "\n");
-            if (body.UnflushedBytes > StreamingResponse.FlushThresholdBytes)
+            if (body.UnflushedBytes > StreamingResponse.SendThresholdBytes)
             {
-                await StreamingResponse.FlushOrAbortAsync(context, time);
+                await StreamingResponse.SendOrAbortAsync(context, time);
             }
         }
     }

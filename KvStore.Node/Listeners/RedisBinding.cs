@@ -19,7 +19,7 @@ internal sealed class RedisBinding(
         [.. "-ERR This port requires TLS: connect with rediss://, or redis-cli --tls.\r\n"u8];
 
     /// <summary>Starts listening on the interfaces that the HTTP listener uses.</summary>
-    /// <param name="maxUnsentBytes">The number of unsent bytes on a connection above which a flush waits.</param>
+    /// <param name="maxUnsentBytes">The number of unsent bytes on a connection above which a send waits.</param>
     /// <exception cref="IOException">The port cannot be bound.</exception>
     public async Task<IConnectionListener> BindAsync(
         int port, bool usesRuntimeSockets, int maxUnsentBytes, CancellationToken cancellationToken)

@@ -12,7 +12,7 @@ namespace KvStore.Node.Peers;
 /// <remarks>Only the replication loop sends, so the send buffers need no lock.</remarks>
 /// <param name="onMessage">Called for each received message.</param>
 /// <param name="onWritable">
-/// Called when more data might be waiting for <see cref="Flush"/>, such as after an asynchronous write.
+/// Called when more data might be waiting for <see cref="SendBuffered"/>, such as after an asynchronous write.
 /// </param>
 internal sealed class PeerConnection(
     IDuplexPipe pipe, Action<PeerConnection, Message> onMessage, Action onWritable, TimeProvider time)
@@ -67,11 +67,11 @@ internal sealed class PeerConnection(
         }
     }
 
-    public void Flush()
+    public void SendBuffered()
     {
         _fragments.WriteTo(_pending);
 
-        // While a write is in progress, the data stays buffered for a later flush.
+        // While a write is in progress, the data stays buffered for a later call.
         if (_pending.WrittenCount == 0 || _isWriting)
         {
             return;

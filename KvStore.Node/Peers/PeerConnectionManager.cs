@@ -135,7 +135,7 @@ internal sealed partial class PeerConnectionManager(
             }
         }
 
-        // Every iteration of the loop flushes the connections.
+        // Every iteration of the loop sends what the connections have buffered.
         void WakeLoop() => loop.Post(static _ => { });
     }
 

@@ -15,7 +15,7 @@ internal interface IPeerConnection
     void Publish(ReadOnlyMemory<byte> publications);
 
     /// <summary>Transmits everything that is buffered, in one write.</summary>
-    void Flush();
+    void SendBuffered();
 
     /// <summary>Buffers a keep-alive if one is due, and aborts the connection if the peer has been silent.</summary>
     /// <param name="wasProcessPaused">

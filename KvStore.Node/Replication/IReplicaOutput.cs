@@ -17,7 +17,7 @@ internal interface IReplicaOutput
     void Send(string to, Message message);
 
     /// <summary>Transmits the buffered messages, in one write per peer. Called before and after each fsync.</summary>
-    void Flush();
+    void SendBuffered();
 
     /// <summary>Closes all peer connections, so that the peers need no timeout to notice a halted replica.</summary>
     void DisconnectPeers();

@@ -20,11 +20,11 @@ internal sealed class LoopOutput(PeerDirectory peers, LoopSignal signal, SocketT
 
     public void Send(string to, Message message) => peers.Find(to)?.Connection?.Send(message);
 
-    public void Flush()
+    public void SendBuffered()
     {
         foreach (var peer in peers.All)
         {
-            peer.Connection?.Flush();
+            peer.Connection?.SendBuffered();
         }
     }
 

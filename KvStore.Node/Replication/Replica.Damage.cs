@@ -111,7 +111,7 @@ internal sealed partial class Replica
         _proposer.CheckExclusiveExecution();
         _proposer.ProposePending(); // Rejects the commands.
         _reads.CompleteReady(Now);
-        Commands.FlushCompletions();
+        Commands.DispatchResults();
         return _posted.IsEmpty && !_proposer.HasPending ? HaltedIterationInterval : TimeSpan.Zero;
     }
 

@@ -205,7 +205,7 @@ internal sealed partial class Replica
         _writes.CompleteReady(Now);
         _reads.CompleteReady(Now);
         Comparison.Tick();
-        Flush();
+        SendOutput();
 
         var untilApply = _applier.ApplyIfDue();
         var untilStatus = StatusPublisher.PublishIfDue();
@@ -253,7 +253,7 @@ internal sealed partial class Replica
             Sender.Send(request);
         }
 
-        Flush();
+        SendOutput();
         var fsyncTime = LogWriter.Persist(ready);
         LogWriter.MakeVisible(ready.NewlyVisible);
         foreach (var (to, message) in ready.MessagesAfterSync)
@@ -349,10 +349,10 @@ internal sealed partial class Replica
         Quota.MeasureIfDue(Now);
     }
 
-    private void Flush()
+    private void SendOutput()
     {
-        _output.Flush();
-        Commands.FlushCompletions();
+        _output.SendBuffered();
+        Commands.DispatchResults();
     }
 
     // Runs disk work on the thread pool and its continuation on the loop. A failure is rethrown on the loop, which

@@ -250,7 +250,7 @@ public sealed class CommandExecutorTests : IDisposable
 
         public void Send(string to, Message message) => throw new NotSupportedException();
 
-        public void Flush() => throw new NotSupportedException();
+        public void SendBuffered() => throw new NotSupportedException();
 
         public void SetPeers(IReadOnlyList<Member> peers)
         {

@@ -317,7 +317,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
     }
 
     /// <inheritdoc />
-    public void Flush()
+    public void SendBuffered()
     {
         // Send does not buffer.
     }

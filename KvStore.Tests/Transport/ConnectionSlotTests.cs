@@ -103,7 +103,7 @@ public sealed class ConnectionSlotTests
 
         public void Publish(ReadOnlyMemory<byte> publications) => throw new NotSupportedException();
 
-        public void Flush() => throw new NotSupportedException();
+        public void SendBuffered() => throw new NotSupportedException();
 
         public void CheckKeepAlive(bool wasProcessPaused) => throw new NotSupportedException();
 

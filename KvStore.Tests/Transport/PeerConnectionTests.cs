@@ -12,12 +12,12 @@ public sealed class PeerConnectionTests
         var stream = new SlowStream();
         PeerConnection connection = null!;
         connection = new PeerConnection(
-            new StreamPipe(stream), (_, _) => { }, onWritable: () => connection.Flush(), TimeProvider.System);
+            new StreamPipe(stream), (_, _) => { }, onWritable: () => connection.SendBuffered(), TimeProvider.System);
 
         connection.Publish(new byte[] { 1 });
-        connection.Flush();
+        connection.SendBuffered();
         connection.Publish(new byte[] { 2 });
-        connection.Flush();
+        connection.SendBuffered();
         Assert.Equal([[1]], stream.Writes);
 
         stream.CompleteWrite();

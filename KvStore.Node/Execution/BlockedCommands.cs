@@ -30,6 +30,7 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
     /// <summary>Blocks a command on its keys, behind all commands that are already blocked.</summary>
     public void Add(PendingCommand command)
     {
+        Invariant.Check(command.BlockSequence == 0, $"Blocking: command {command.BlockSequence} is blocked twice.");
         _lastSequence++;
         command.BlockSequence = _lastSequence;
         command.ConflictCount = 0;

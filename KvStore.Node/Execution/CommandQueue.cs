@@ -70,6 +70,7 @@ internal sealed class CommandQueue(
     {
         ContendedKeys.Remove(command);
         Interlocked.Decrement(ref _unfinishedCount);
+        CheckHasNoResult(command);
         command.Result = new WriteResult.Rejected(reason);
         command.PublishResult();
     }
@@ -104,6 +105,7 @@ internal sealed class CommandQueue(
     /// <summary>Sets a command's result. The next <see cref="DispatchResults"/> publishes it.</summary>
     public void Complete(PendingCommand command, WriteResult result)
     {
+        CheckHasNoResult(command);
         command.Result = result;
         _completed.Add(command);
     }
@@ -118,6 +120,9 @@ internal sealed class CommandQueue(
             output.DispatchCompletions(batch);
         }
     }
+
+    private static void CheckHasNoResult(PendingCommand command) => Invariant.Check(
+        command.Result is null, $"Accurate Outcomes: a command was completed again after {command.Result?.Outcome}.");
 
     // One large write must not fill the queue for everyone. Large requests have a memory budget of their own.
     private static long GetQueuedBytes(PendingCommand command)

@@ -115,6 +115,7 @@ internal sealed class CommandScheduler(
         Suspend(command);
         if (isExclusive)
         {
+            Invariant.Check(Exclusive is null, $"Isolation: two commands would execute exclusively at {clock.NowMs}.");
             Exclusive = command;
             ExclusiveDeadline = clock.Elapsed + ExclusiveTimeout;
         }

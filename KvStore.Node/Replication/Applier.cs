@@ -55,6 +55,9 @@ internal sealed class Applier(
         _applyThreshold = random.Next(options.MaxApplyEntries / 4, options.MaxApplyEntries);
         _lastAppliedAt = now;
 
+        Invariant.Check(
+            targetIndex <= raft.CommitIndex,
+            $"Convergence: entry {targetIndex} would be applied, but the commit index is {raft.CommitIndex}.");
         var write = store.BeginApply(targetIndex, options.MaxApplyEntries, out var isBulk);
         if (isBulk)
         {

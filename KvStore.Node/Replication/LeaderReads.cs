@@ -54,6 +54,9 @@ internal sealed class LeaderReads(long term, IReplicaOutput output)
     /// <summary>Publishes the leader's progress. Call it on the loop.</summary>
     public void Publish(long commitIndex, TimeSpan leaseExpiresAt)
     {
+        Invariant.Check(
+            !_isDeposed && commitIndex >= _commitIndex,
+            $"Linearizability: term {term} has ended, or its commit index fell from {_commitIndex} to {commitIndex}.");
         Volatile.Write(ref _commitIndex, commitIndex);
         Volatile.Write(ref _leaseExpiresAtTicks, leaseExpiresAt.Ticks);
     }

@@ -15,6 +15,7 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
     private readonly Dictionary<long, LoggedWrite> _byIndex = []; // The most recent request for each log index.
     private readonly Queue<LoggedWrite> _byDeadline = new(); // Sorted, because all writes have the same timeout.
     private long _checkedIndex; // Writes up to here have been checked since they became committed and durable.
+    private LogPosition _lastAdded; // Of the newest entry; a retry waits for an older one.
     private bool _couldCommit = true;
 
     /// <summary>The time at which the next write times out; <see cref="TimeSpan.MaxValue"/> if none waits.</summary>
@@ -24,6 +25,11 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
     public void Add(LoggedWrite write)
     {
         var index = write.Position.Index;
+        Invariant.Check(write.Command.Result is null, $"Accurate Outcomes: the write at {index} was answered already.");
+        Invariant.Check(
+            write.IsDuplicate || _lastAdded.IsOlderThan(write.Position),
+            $"Log Matching: the write at {write.Position} was logged after the one at {_lastAdded}.");
+        _lastAdded = _lastAdded.Max(write.Position);
         if (_byIndex.TryGetValue(index, out var previous))
         {
             // Requests for one entry complete together, so the largest of their quorums applies (Write Quorum).
@@ -123,6 +129,12 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
         var (term, index) = latest.Position;
         var acknowledgements = raft.CountAcknowledgements(index);
         var isCommitted = index <= raft.CommitIndex;
+        Invariant.Check(
+            unknownReason is not null || (index <= raft.PersistedIndex && acknowledgements >= latest.WriteQuorum),
+            $"Durability: the write at {index} would be acknowledged before its fsync or its write quorum.");
+        Invariant.Check(
+            unknownReason is not null || isCommitted || !latest.Command.RequiresCommit,
+            $"Accurate Outcomes: the write at {index} would be acknowledged before it is committed.");
         if (ReferenceEquals(_byIndex.GetValueOrDefault(index), latest))
         {
             _byIndex.Remove(index); // Otherwise the slot belongs to a later request, which keeps waiting.

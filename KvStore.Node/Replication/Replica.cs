@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Runtime.ExceptionServices;
 using KvStore.Node.Configuration;
 using KvStore.Node.Telemetry;
@@ -32,6 +33,7 @@ internal sealed partial class Replica
     private readonly Applier _applier;
     private readonly ConcurrentQueue<Action<Replica>> _posted = new();
     private readonly List<RaftInput> _raftInputs = []; // For the next iteration.
+    private Thread? _iteratingThread; // Null between iterations.
 
     /// <summary>Restores the replica from the state in a store.</summary>
     /// <param name="alarms">The node's alarms, if they must outlive this replica.</param>
@@ -134,11 +136,11 @@ internal sealed partial class Replica
     }
 
     /// <summary>Queues a peer's message for the Raft core, which <see cref="RunIteration"/> delivers.</summary>
-    public void Receive(string from, Message message) => _raftInputs.Add(new RaftInput(from, message));
+    public void Receive(string from, Message message) => AddRaftInput(new RaftInput(from, message));
 
     /// <inheritdoc cref="RaftNode.SetConnected"/>
     public void SetConnected(string peer, bool isConnected, int? format = null, string? url = null) =>
-        _raftInputs.Add(new RaftInput(peer, Message: null, isConnected, format, url));
+        AddRaftInput(new RaftInput(peer, Message: null, isConnected, format, url));
 
     /// <summary>Processes all pending input with at most one fsync, and sends the messages and results.</summary>
     /// <returns>
@@ -149,6 +151,8 @@ internal sealed partial class Replica
     /// </exception>
     public TimeSpan RunIteration()
     {
+        Invariant.Check(_iteratingThread is null, $"Two iterations of {_options.NodeId} overlap.");
+        _iteratingThread = Thread.CurrentThread;
         try
         {
             return _failure is null ? RunStep() : RunHaltedIteration();
@@ -161,16 +165,25 @@ internal sealed partial class Replica
         {
             Halt(new DiskFullException(e.Message, e));
         }
+        finally
+        {
+            _iteratingThread = null;
+        }
 
         return TimeSpan.Zero;
     }
 
     /// <inheritdoc cref="Proposer.CancelBlocking"/>
-    public void CancelBlocking(PendingCommand command) => _proposer.CancelBlocking(command);
+    public void CancelBlocking(PendingCommand command)
+    {
+        CheckOnLoop();
+        _proposer.CancelBlocking(command);
+    }
 
     /// <summary>Completes all pending requests and rejects new writes, because the node is shutting down.</summary>
     public void Stop()
     {
+        CheckOnLoop();
         _proposer.Stop(WriteResult.Rejected.Stopping);
         _writes.CompleteAllAsUnknown("The node is stopping.");
         _reads.Stop();
@@ -319,6 +332,15 @@ internal sealed partial class Replica
         {
             action(this);
         }
+    }
+
+    private void CheckOnLoop([CallerMemberName] string member = "") => Invariant.Check(
+        _iteratingThread == Thread.CurrentThread, $"{member} was called off the replication loop; use Post.");
+
+    private void AddRaftInput(RaftInput input)
+    {
+        CheckOnLoop();
+        _raftInputs.Add(input);
     }
 
     private void DeliverRaftInputs()

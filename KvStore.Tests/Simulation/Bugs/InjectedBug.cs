@@ -90,6 +90,7 @@ public enum InjectedBug
 
     /// <summary>An entry is reported as committed as soon as it is on the leader's disk.</summary>
     [Mutation("isCommitted = [[(BUG || ]]index <= raft.CommitIndex[[)]] && raft.Terms")]
+    [Mutation("[[BUG || ]]unknownReason is not null || isCommitted")] // The oracle must notice without the invariant.
     RespondsBeforeCommit,
 
     /// <summary>A linearizable read confirms leadership with one follower instead of a quorum.</summary>
@@ -105,6 +106,8 @@ public enum InjectedBug
 
     /// <summary>A write is reported as successful as soon as it has an index, before the fsync.</summary>
     [Mutation("[[if (BUG) Complete(write, unknownReason: null); else ]]if (write.IsDuplicate) { CompleteAcknowledged(")]
+    [Mutation("[[BUG || ]]unknownReason is not null || (index <= raft.PersistedIndex")]
+    [Mutation("[[BUG || ]]unknownReason is not null || isCommitted")]
     RespondsBeforeFsync,
 
     /// <summary>All clients in a batch of responses receive the same response.</summary>

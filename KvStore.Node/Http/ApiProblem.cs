@@ -15,6 +15,9 @@ internal sealed record ApiProblem(int Status, string Detail) : IResult
 
     private const int MaxQuotedLength = 60;
 
+    /// <summary>The response to a read or delete of a key that does not exist.</summary>
+    public static ApiProblem KeyNotFound { get; } = new(StatusCodes.Status404NotFound, "Key not found");
+
     /// <summary>Always <c>about:blank</c>: problem types have no documentation pages of their own.</summary>
     public string Type { get; } = "about:blank";
 
@@ -47,13 +50,13 @@ internal sealed record ApiProblem(int Status, string Detail) : IResult
     /// <summary>The term of the log entry at <see cref="Version"/>.</summary>
     public long? Term { get; init; }
 
-    /// <summary>The <see cref="SessionToken"/> for the client's next request. Also sent as a header.</summary>
+    /// <summary>The session token for the client's next request. Also sent as a header.</summary>
     public string? Token { get; init; }
 
     /// <summary>The leader's public URL, when the request has to go there.</summary>
     public string? Leader { get; init; }
 
-    /// <summary>Whether the response has the header <see cref="LeaderRouting.NotLeaderHeader"/>.</summary>
+    /// <summary>Whether the response has the header <see cref="ApiHeaders.NotLeader"/>.</summary>
     [JsonIgnore]
     public bool IsNotLeader { get; init; }
 
@@ -91,8 +94,8 @@ internal sealed record ApiProblem(int Status, string Detail) : IResult
     {
         var headers = httpContext.Response.Headers;
         headers.Location = Location;
-        headers[SessionToken.HeaderName] = Token;
-        headers[LeaderRouting.NotLeaderHeader] = IsNotLeader ? "true" : null;
+        headers[ApiHeaders.SessionToken] = Token;
+        headers[ApiHeaders.NotLeader] = IsNotLeader ? "true" : null;
         headers.WWWAuthenticate = Challenge ?? headers.WWWAuthenticate;
         headers.Allow = Allow ?? headers.Allow;
 

@@ -9,12 +9,6 @@ namespace KvStore.Node.Http;
 /// </summary>
 internal static class LeaderRouting
 {
-    /// <summary>
-    /// The response header by which a node says that it executed nothing because it is not the leader, or is giving up
-    /// that role. The primary endpoint then sends the request to the next leader.
-    /// </summary>
-    public const string NotLeaderHeader = "KvStore-Not-Leader";
-
     private const string NoLeader =
         "The cluster has no leader. Retry in a moment, and check GET /replication if this persists.";
 

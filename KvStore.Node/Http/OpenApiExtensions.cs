@@ -46,15 +46,15 @@ internal static class OpenApiExtensions
             ParameterLocation.Query,
             "The `token` of an earlier response. This response reflects every write that the earlier one did.")
         .WithParameter(
-            SessionToken.HeaderName,
+            ApiHeaders.SessionToken,
             ParameterLocation.Header,
             "The `token` of an earlier response, as an alternative to the `after` parameter.");
 
     /// <summary>Declares the <c>Idempotency-Key</c> header.</summary>
     public static RouteHandlerBuilder WithIdempotencyKey(this RouteHandlerBuilder endpoint) => endpoint.WithParameter(
-        WriteEndpoints.IdempotencyKeyHeader,
+        ApiHeaders.IdempotencyKey,
         ParameterLocation.Header,
-        $"A unique ID for this write, of 1 to {WriteEndpoints.MaxIdempotencyKeyLength} visible ASCII characters. "
+        $"A unique ID for this write, of 1 to {ApiLimits.MaxIdempotencyKeyLength} visible ASCII characters. "
         + "A write that is retried with the same ID is applied only once.");
 
     /// <summary>Declares a JSON body that <see cref="JsonBodyReader"/> reads, and limits its size.</summary>
@@ -63,7 +63,7 @@ internal static class OpenApiExtensions
     /// whereas the API specifies 422.
     /// </remarks>
     public static RouteHandlerBuilder WithJsonBody<TBody>(this RouteHandlerBuilder endpoint) => endpoint
-        .WithMetadata(new RequestSizeLimitAttribute(WriteRequest.MaxBodyBytes))
+        .WithMetadata(new RequestSizeLimitAttribute(ApiLimits.MaxBodyBytes))
         .AddOpenApiOperationTransformer(async (operation, context, cancellationToken) =>
         {
             var schema = await context.GetOrCreateSchemaAsync(typeof(TBody), cancellationToken: cancellationToken);

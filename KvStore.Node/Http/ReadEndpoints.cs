@@ -18,9 +18,6 @@ internal static class ReadEndpoints
     // Only keys that are too long to be text can fill a page before it has its number of keys.
     private const int MaxPageBytes = MaxPageSize * Limits.MaxTextKeyBytes;
 
-    /// <summary>The response to a read or delete of a key that does not exist.</summary>
-    public static ApiProblem KeyNotFound { get; } = new(StatusCodes.Status404NotFound, "Key not found");
-
     public static void MapReadEndpoints(this IEndpointRouteBuilder app)
     {
         app.MapGet("/keys", ListKeysAsync)
@@ -88,11 +85,11 @@ internal static class ReadEndpoints
         var token = sessionPosition.Max(result.Position).ToString();
         if (result.Value is null)
         {
-            return KeyNotFound with { Token = token };
+            return ApiProblem.KeyNotFound with { Token = token };
         }
 
         var headers = context.Response.Headers;
-        headers[SessionToken.HeaderName] = token;
+        headers[ApiHeaders.SessionToken] = token;
         headers.ETag = Precondition.FormatETag(result.Position);
         if (precondition is null || precondition.IsSatisfiedBy(result))
         {
@@ -161,7 +158,7 @@ internal static class ReadEndpoints
         page ??= TakePage(view!.Rows(database, withStrings: false, prefixBytes, after).Select(row => row.Key));
 
         var token = view!.Token.ToString();
-        context.Response.Headers[SessionToken.HeaderName] = token;
+        context.Response.Headers[ApiHeaders.SessionToken] = token;
         return JsonResponse.Create(page with { Token = token });
 
         KeysInfo ReadKeyspace(Transaction txn)

@@ -23,7 +23,7 @@ internal static class RequestRewriting
     /// <summary>Returns the decoded key of a request to <c>/keys/{key}</c>.</summary>
     /// <exception cref="ApiException">404: the request names no key.</exception>
     public static byte[] GetKey(this HttpContext context) =>
-        (byte[]?)context.Items[KeyItem] ?? throw new ApiException(ReadEndpoints.KeyNotFound);
+        (byte[]?)context.Items[KeyItem] ?? throw new ApiException(ApiProblem.KeyNotFound);
 
     /// <summary>Finds the percent-encoded key in the raw request target.</summary>
     /// <returns>False if the raw path does not start with <c>/keys/</c>.</returns>

@@ -8,9 +8,6 @@ namespace KvStore.Node.Http;
 /// </summary>
 internal static class SessionToken
 {
-    /// <summary>The request and response header that carries the token.</summary>
-    public const string HeaderName = "KvStore-Token";
-
     /// <summary>Reads the token from the <c>after</c> query parameter or, failing that, from the header.</summary>
     /// <param name="allowQuery">False for an endpoint whose <c>after</c> parameter has another meaning.</param>
     /// <returns>The session's log position; null if the request has no token.</returns>
@@ -19,7 +16,7 @@ internal static class SessionToken
     {
         var request = context.Request;
         var token = allowQuery && request.QueryString.HasValue ? (string?)request.Query["after"] : null;
-        token ??= request.Headers[HeaderName];
+        token ??= request.Headers[ApiHeaders.SessionToken];
         if (token is null)
         {
             return null;

@@ -88,7 +88,7 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
             var token = view.Token.ToString();
             var response = httpContext.Response;
             response.ContentType = ApiJson.ContentType;
-            response.Headers[SessionToken.HeaderName] = token;
+            response.Headers[ApiHeaders.SessionToken] = token;
 
             var options = new JsonWriterOptions { Encoder = ApiJson.Encoder };
             await using var json = new Utf8JsonWriter(response.BodyWriter, options);

@@ -11,11 +11,6 @@ namespace KvStore.Node.Http;
 /// </summary>
 internal sealed class WriteEndpoints(ReplicationLoop loop, NodeMetrics metrics)
 {
-    /// <summary>The header in which a client identifies a write, so that a retry is applied only once.</summary>
-    public const string IdempotencyKeyHeader = "Idempotency-Key";
-
-    public const int MaxIdempotencyKeyLength = 255;
-
     // The response echoes the value. For a value below this size, the replication loop sends the response itself.
     private const int ShortValueBytes = 1_000;
 
@@ -61,7 +56,7 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeMetrics metrics)
     // Returns null if the request has no idempotency key.
     private static string? ReadIdempotencyKey(IHeaderDictionary headers)
     {
-        var values = headers[IdempotencyKeyHeader];
+        var values = headers[ApiHeaders.IdempotencyKey];
         if (values.Count == 0)
         {
             return null;
@@ -69,10 +64,11 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeMetrics metrics)
 
         var key = values[0]?.Trim() ?? "";
         var isVisibleAscii = !key.AsSpan().ContainsAnyExceptInRange('!', '~');
-        if (values.Count > 1 || key.Length is 0 or > MaxIdempotencyKeyLength || !isVisibleAscii)
+        if (values.Count > 1 || key.Length is 0 or > ApiLimits.MaxIdempotencyKeyLength || !isVisibleAscii)
         {
             throw new ApiException(WriteProblems.Unprocessable(
-                $"Send a single {IdempotencyKeyHeader} of 1 to {MaxIdempotencyKeyLength} visible ASCII characters "
+                $"Send a single {ApiHeaders.IdempotencyKey} of 1 to {ApiLimits.MaxIdempotencyKeyLength} "
+                + "visible ASCII characters "
                 + "without spaces."));
         }
 
@@ -134,7 +130,7 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeMetrics metrics)
         var position = new LogPosition(result.Term, result.Index);
         var token = CreateToken(sessionPosition, position);
         var headers = context.Response.Headers;
-        headers[SessionToken.HeaderName] = token;
+        headers[ApiHeaders.SessionToken] = token;
         headers.ETag = Precondition.FormatETag(position);
 
         var write = request.Writes[0];
@@ -177,7 +173,7 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeMetrics metrics)
 
             case WriteResult.Unchanged unchanged:
                 // A request changes nothing only if it has failed or it deletes a key that does not exist.
-                var problem = request.Failure ?? ReadEndpoints.KeyNotFound;
+                var problem = request.Failure ?? ApiProblem.KeyNotFound;
                 return problem with { Token = CreateToken(sessionPosition, unchanged.At) };
 
             case WriteResult.SessionLost:
@@ -185,7 +181,7 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeMetrics metrics)
 
             case WriteResult.IdempotencyConflict:
                 return WriteProblems.Unprocessable(
-                    $"The {IdempotencyKeyHeader} was already used for a different write. Use a new one.");
+                    $"The {ApiHeaders.IdempotencyKey} was already used for a different write. Use a new one.");
 
             default:
                 throw new UnreachableException();

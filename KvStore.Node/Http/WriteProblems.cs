@@ -48,12 +48,12 @@ internal static class WriteProblems
         };
     }
 
-    /// <summary>Creates the 413 for a request body that exceeds <see cref="WriteRequest.MaxBodyBytes"/>.</summary>
+    /// <summary>Creates the 413 for a request body that exceeds <see cref="ApiLimits.MaxBodyBytes"/>.</summary>
     /// <param name="contentLength">The body's declared length in bytes; null if it is unknown.</param>
     public static ApiProblem BodyTooLarge(long? contentLength)
     {
         var size = contentLength is null ? "too large" : $"{contentLength} bytes";
-        var detail = $"The request body is {size}. The limits are {WriteRequest.MaxBodyBytes} bytes for the body, "
+        var detail = $"The request body is {size}. The limits are {ApiLimits.MaxBodyBytes} bytes for the body, "
             + $"{Limits.MaxHttpValueBytes} bytes (1 MiB) for a value, and {Limits.MaxTextKeyBytes} bytes for a key.";
         return new ApiProblem(StatusCodes.Status413PayloadTooLarge, detail)
         {

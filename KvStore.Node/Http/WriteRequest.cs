@@ -11,9 +11,6 @@ namespace KvStore.Node.Http;
 /// <param name="Writes">At least one write, each for a different key.</param>
 internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
 {
-    /// <summary>The body size limit, which fits a key and a 1 MiB value with every byte escaped as \u00XX.</summary>
-    public const long MaxBodyBytes = 8 << 20;
-
     private const int MaxBatchSize = 1_000;
     private const long MaxTtlSeconds = 1_000_000_000; // About 31 years.
 
@@ -140,7 +137,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
     private static ValueTask<T> ReadBodyAsync<T>(HttpContext context, Func<JsonBodyReader, T> readFields)
     {
         var contentLength = context.Request.ContentLength;
-        if (contentLength > MaxBodyBytes)
+        if (contentLength > ApiLimits.MaxBodyBytes)
         {
             // Lifting the limit lets Kestrel drain the body after responding. Otherwise it would reset the connection,
             // and a client that is still sending would never see the 413.

@@ -5,7 +5,7 @@ namespace KvStore.Node.Proxy;
 
 /// <summary>
 /// Relays HTTP requests to the leader. A request moves on to the next leader only if it is a read, or if it provably
-/// was not executed: it was never sent, or a node answered with <see cref="LeaderRouting.NotLeaderHeader"/>.
+/// was not executed: it was never sent, or a node answered with <see cref="ApiHeaders.NotLeader"/>.
 /// </summary>
 /// <remarks>
 /// This is not a general reverse proxy. Those stream a request's body and normalize its target, whereas this class must
@@ -87,7 +87,7 @@ internal sealed class HttpRelay(
     {
         var detail = $"The connection to node '{leader.NodeId}' was lost before it responded. "
             + "The write may or may not take effect; read the key with latest=true, "
-            + $"or repeat the write if it has an {WriteEndpoints.IdempotencyKeyHeader}.";
+            + $"or repeat the write if it has an {ApiHeaders.IdempotencyKey}.";
         return ApiProblem.Unavailable(detail) with { Outcome = WriteProblems.UnknownOutcome };
     }
 
@@ -144,7 +144,7 @@ internal sealed class HttpRelay(
 
         using (response)
         {
-            if (response.Headers.NonValidated.Contains(LeaderRouting.NotLeaderHeader))
+            if (response.Headers.NonValidated.Contains(ApiHeaders.NotLeader))
             {
                 return false;
             }

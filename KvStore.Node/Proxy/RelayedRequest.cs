@@ -83,7 +83,7 @@ internal sealed class RelayedRequest : IDisposable
             var result = await reader.ReadAsync(_context.RequestAborted);
             try
             {
-                if ((declaredBytes ?? _body.WrittenCount + result.Buffer.Length) > WriteRequest.MaxBodyBytes)
+                if ((declaredBytes ?? _body.WrittenCount + result.Buffer.Length) > ApiLimits.MaxBodyBytes)
                 {
                     throw new ApiException(WriteProblems.BodyTooLarge(declaredBytes));
                 }

@@ -34,7 +34,7 @@ public sealed class HttpRelayTests
         Assert.Empty((await proxy.Client.RequestAsync(HttpMethod.Head, "/health")).Body);
         (await proxy.Client.PostRawAsync("/keys", "{")).AssertProblem(HttpStatusCode.UnprocessableEntity);
         (await proxy.Client.PostRawAsync("/alive", "")).AssertProblem(HttpStatusCode.MethodNotAllowed);
-        (await proxy.Client.PostRawAsync("/keys", new string(' ', (int)WriteRequest.MaxBodyBytes + 1)))
+        (await proxy.Client.PostRawAsync("/keys", new string(' ', (int)ApiLimits.MaxBodyBytes + 1)))
             .AssertProblem(HttpStatusCode.RequestEntityTooLarge);
 
         // The proxy knows the secret, but only the client's credentials count.

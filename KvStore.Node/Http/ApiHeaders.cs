@@ -1,0 +1,17 @@
+namespace KvStore.Node.Http;
+
+/// <summary>The headers that the HTTP API defines.</summary>
+internal static class ApiHeaders
+{
+    /// <summary>The request and response header that carries a session token.</summary>
+    public const string SessionToken = "KvStore-Token";
+
+    /// <summary>The header in which a client identifies a write, so that a retry is applied only once.</summary>
+    public const string IdempotencyKey = "Idempotency-Key";
+
+    /// <summary>
+    /// The response header by which a node says that it executed nothing because it is not the leader, or is giving up
+    /// that role. The primary endpoint then sends the request to the next leader.
+    /// </summary>
+    public const string NotLeader = "KvStore-Not-Leader";
+}

@@ -39,7 +39,7 @@ namespace KvStore.Node.Replication;
 /// <param name="logTail">The view that handlers read. It includes entries that are not committed yet.</param>
 /// <param name="queue">Receives each command once it has been executed or deferred.</param>
 internal sealed class CommandExecutor(
-    KeySource logTail, CommandQueue queue, ClusterTime clock, IReplicaOutput output, ILogger log)
+    KeySource logTail, CommandQueue queue, ClusterTime clock, INodeThreads threads, ILogger log)
 {
     /// <summary>
     /// The budget, in <see cref="Transaction.Steps"/>, of a command on a shared thread: a few milliseconds of work.
@@ -120,7 +120,7 @@ internal sealed class CommandExecutor(
     {
         Interlocked.Increment(ref _offloadedCount);
         var thread = command.IsLongRunning ? ExecutionThread.Dedicated : ExecutionThread.ThreadPool;
-        return output.RunOnWorkerAsync(Run, command.IsLongRunning);
+        return threads.RunOnWorkerAsync(Run, command.IsLongRunning);
 
         void Run()
         {

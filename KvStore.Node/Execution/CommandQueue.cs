@@ -9,7 +9,7 @@ namespace KvStore.Node.Replication;
 /// <remarks>Members must be called on the replication loop unless they are documented as thread-safe.</remarks>
 /// <param name="logTail">The view in which blocked commands check their keys.</param>
 internal sealed class CommandQueue(
-    RaftLimits limits, KeySource logTail, ClusterTime clock, TimeProvider time, IReplicaOutput output)
+    RaftLimits limits, KeySource logTail, ClusterTime clock, TimeProvider time, INodeThreads threads)
 {
     private const int MaxQueuedBytes = 64 << 20;
 
@@ -61,7 +61,7 @@ internal sealed class CommandQueue(
         _queue.Enqueue(command);
         if (_groupCommit.ShouldWakeLoop(Interlocked.Increment(ref _queuedCount)))
         {
-            output.Wake();
+            threads.Wake();
         }
     }
 
@@ -117,7 +117,7 @@ internal sealed class CommandQueue(
         {
             var batch = new CompletionBatch(_completed, count => Interlocked.Add(ref _unfinishedCount, -count));
             _completed = [];
-            output.DispatchCompletions(batch);
+            threads.DispatchCompletions(batch);
         }
     }
 

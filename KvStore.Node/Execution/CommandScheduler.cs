@@ -16,7 +16,7 @@ namespace KvStore.Node.Replication;
 /// </para>
 /// </remarks>
 internal sealed class CommandScheduler(
-    CommandQueue commands, CommandExecutor executor, ClusterTime clock, IReplicaOutput output)
+    CommandQueue commands, CommandExecutor executor, ClusterTime clock, INodeThreads threads)
 {
     /// <summary>The number of failed validations after which a long-running command executes exclusively.</summary>
     public const int ConflictsBeforeExclusive = 2;
@@ -172,6 +172,6 @@ internal sealed class CommandScheduler(
     private void OnExecuted(PendingCommand command)
     {
         _returned.Enqueue(command);
-        output.Wake();
+        threads.Wake();
     }
 }

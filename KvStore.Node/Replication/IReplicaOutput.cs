@@ -1,8 +1,8 @@
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// The network and the threads, as a <see cref="Replica"/> uses them. The node implements this with
-/// <see cref="LoopOutput"/>, and the simulation with a virtual network and virtual time.
+/// The connections to the other nodes, as the replication loop uses them. The node implements this with sockets, and
+/// the simulation with a virtual network.
 /// </summary>
 /// <remarks>No member blocks. Members are called on the replication loop unless documented as thread-safe.</remarks>
 internal interface IReplicaOutput
@@ -27,17 +27,4 @@ internal interface IReplicaOutput
     /// is known.
     /// </summary>
     string? GetHandshakeError(string peer);
-
-    /// <summary>Executes a batch of completions on a thread where it does not stall replication.</summary>
-    void DispatchCompletions(CompletionBatch completions);
-
-    /// <summary>Executes short work that sends replies, on a thread where it does not stall replication.</summary>
-    void Dispatch(IThreadPoolWorkItem work);
-
-    /// <summary>Runs work on a worker thread, where it can block on the disk. Thread-safe.</summary>
-    /// <param name="isLongRunning">Whether the work needs a dedicated thread instead of a thread-pool thread.</param>
-    Task RunOnWorkerAsync(Action work, bool isLongRunning);
-
-    /// <summary>Requests a call to <see cref="Replica.RunIteration"/> as soon as possible. Thread-safe.</summary>
-    void Wake();
 }

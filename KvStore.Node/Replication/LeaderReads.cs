@@ -5,7 +5,7 @@ namespace KvStore.Node.Replication;
 /// (Rules 14 and 17 in docs/replication.md). The loop publishes the commit index and the lease here. Reads that these
 /// do not confirm wait for the loop, in batches.
 /// </summary>
-internal sealed class LeaderReads(long term, IReplicaOutput output)
+internal sealed class LeaderReads(long term, INodeThreads threads)
 {
     private static readonly Task<ReadOutcome> NotLeader = Task.FromResult(ReadOutcome.NotLeader);
 
@@ -47,7 +47,7 @@ internal sealed class LeaderReads(long term, IReplicaOutput output)
             }
         }
 
-        output.Wake();
+        threads.Wake();
         return completion.Task;
     }
 
@@ -95,7 +95,7 @@ internal sealed class LeaderReads(long term, IReplicaOutput output)
     private void Complete(Batch batch, ReadOutcome outcome)
     {
         batch.Outcome = outcome;
-        output.Dispatch(batch);
+        threads.Dispatch(batch);
     }
 
     private sealed class Batch : IThreadPoolWorkItem

@@ -21,7 +21,7 @@ internal sealed partial class LoopThread : IDisposable
     private readonly string _nodeId;
     private readonly Replica _replica;
     private readonly LoopSignal _signal;
-    private readonly PeerDirectory _peers;
+    private readonly Action<bool> _checkKeepAlives;
     private readonly TimeProvider _time;
     private readonly ITimer _watchdog;
     private readonly Thread _thread;
@@ -32,12 +32,14 @@ internal sealed partial class LoopThread : IDisposable
     private volatile bool _isStopping;
 
     /// <summary>Starts the thread and the watchdog.</summary>
-    public LoopThread(string nodeId, Replica replica, LoopSignal signal, PeerDirectory peers, TimeProvider time)
+    /// <param name="checkKeepAlives">Called before each iteration, with whether the process was paused.</param>
+    public LoopThread(
+        string nodeId, Replica replica, LoopSignal signal, Action<bool> checkKeepAlives, TimeProvider time)
     {
         _nodeId = nodeId;
         _replica = replica;
         _signal = signal;
-        _peers = peers;
+        _checkKeepAlives = checkKeepAlives;
         _time = time;
         _watchdog = time.CreateTimer(_ => OnWatchdogTick(), null, WatchdogInterval, WatchdogInterval);
         _thread = new Thread(Run) { Name = "replica", IsBackground = true };
@@ -89,11 +91,7 @@ internal sealed partial class LoopThread : IDisposable
                 var wasProcessPaused = _time.GetElapsedTime(waitStartedAt) > timeout + ProcessPauseThreshold;
 
                 _iterationSeconds = -1; // The first tick comes after less than a full second, so it does not count.
-                foreach (var peer in _peers.All)
-                {
-                    peer.Connection?.CheckKeepAlive(wasProcessPaused);
-                }
-
+                _checkKeepAlives(wasProcessPaused);
                 timeout = _replica.RunIteration();
                 _iterationSeconds = Idle;
             }

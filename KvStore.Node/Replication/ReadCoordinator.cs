@@ -12,7 +12,7 @@ internal sealed class ReadCoordinator(
     PendingReads pending,
     StatusPublisher status,
     ClusterTime clock,
-    IReplicaOutput output)
+    INodeThreads threads)
 {
     // Outlives its term until the log shows which of that term's entries were committed. Null on other followers.
     private volatile LeaderReads? _leaderReads;
@@ -99,7 +99,7 @@ internal sealed class ReadCoordinator(
                 }
             }
 
-            reads = new LeaderReads(raft.Term, output);
+            reads = new LeaderReads(raft.Term, threads);
         }
 
         reads.Publish(raft.CommitIndex, raft.LeaseExpiresAt);

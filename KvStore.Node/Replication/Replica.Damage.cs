@@ -60,7 +60,7 @@ internal sealed partial class Replica
     {
         if (Interlocked.CompareExchange(ref _damage, reason, null) is null)
         {
-            _output.Wake();
+            _threads.Wake();
         }
     }
 

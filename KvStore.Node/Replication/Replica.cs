@@ -22,6 +22,7 @@ internal sealed partial class Replica
     private readonly ReplicaOptions _options;
     private readonly NodeStore _store;
     private readonly IReplicaOutput _output;
+    private readonly INodeThreads _threads;
     private readonly TimeProvider _time;
     private readonly ILogger _log;
     private readonly RaftNode _raft;
@@ -41,6 +42,7 @@ internal sealed partial class Replica
         ReplicaOptions options,
         NodeStore store,
         IReplicaOutput output,
+        INodeThreads threads,
         TimeProvider time,
         Random random,
         ILogger log,
@@ -49,18 +51,19 @@ internal sealed partial class Replica
         _options = options;
         _store = store;
         _output = output;
+        _threads = threads;
         _time = time;
         _log = log;
         Alarms = alarms ?? new Alarms(time, log);
         _raft = new RaftNode(options, store.StoreId, store.HardState, store.Bounds, random);
         _clock = new ClusterTime(time);
         Statistics = new WriteStatistics(time);
-        Commands = new CommandQueue(options.Limits, store.LogTail, _clock, time, output);
-        Executor = new CommandExecutor(store.LogTail, Commands, _clock, output, log);
+        Commands = new CommandQueue(options.Limits, store.LogTail, _clock, time, threads);
+        Executor = new CommandExecutor(store.LogTail, Commands, _clock, threads, log);
         Expiration = new ExpirationSweeper(store, Executor, _clock);
         _writes = new PendingWrites(_raft, Commands, Statistics);
         _reads = new PendingReads(_raft, options.WriteTimeout);
-        _scheduler = new CommandScheduler(Commands, Executor, _clock, output);
+        _scheduler = new CommandScheduler(Commands, Executor, _clock, threads);
         Quota = new DiskQuota(options, store, _raft, Alarms);
         var appender = new LogAppender(options, store, _raft, Commands.Blocked, _writes, _clock);
         _proposer = new Proposer(
@@ -69,7 +72,7 @@ internal sealed partial class Replica
         Comparison = new StateComparison(options, store, _raft, _clock, output, RunOnWorker, ReportDamage, Alarms, log);
         Membership = new MembershipPublisher(options.NodeId, _raft, output);
         StatusPublisher = new StatusPublisher(options.NodeId, store, _raft, Membership, output, _clock, time, log);
-        Reads = new ReadCoordinator(store, _raft, _reads, StatusPublisher, _clock, output);
+        Reads = new ReadCoordinator(store, _raft, _reads, StatusPublisher, _clock, threads);
         Views = new StoreViews(options.NodeId, store, _raft, _clock, ThrowIfHalted, () => Damage);
         LogWriter = new LogWriter(store, _writes, Statistics, Comparison, _clock, time);
         Sender = new MessageSender(options.Limits, store, _raft, Statistics, output, RunOnWorker);
@@ -132,7 +135,7 @@ internal sealed partial class Replica
     public void Post(Action<Replica> action)
     {
         _posted.Enqueue(action);
-        _output.Wake();
+        _threads.Wake();
     }
 
     /// <summary>Queues a peer's message for the Raft core, which <see cref="RunIteration"/> delivers.</summary>
@@ -144,7 +147,7 @@ internal sealed partial class Replica
 
     /// <summary>Processes all pending input with at most one fsync, and sends the messages and results.</summary>
     /// <returns>
-    /// The time until the next call is due, unless <see cref="IReplicaOutput.Wake"/> requests an earlier one.
+    /// The time until the next call is due, unless <see cref="INodeThreads.Wake"/> requests an earlier one.
     /// </returns>
     /// <exception cref="StorageException">
     /// The disk failed, and the process must exit. A full disk or damaged data sets <see cref="Failure"/> instead.
@@ -381,7 +384,7 @@ internal sealed partial class Replica
     // handles it like one of its own.
     private void RunOnWorker(Action work, Action continuation)
     {
-        _ = _output.RunOnWorkerAsync(Run, isLongRunning: false);
+        _ = _threads.RunOnWorkerAsync(Run, isLongRunning: false);
 
         void Run()
         {

@@ -47,7 +47,7 @@ internal sealed partial class ReplicationLoop
                 }
                 else
                 {
-                    await _output.RunOnWorkerAsync(Execute, isLongRunning: thread == ExecutionThread.Dedicated);
+                    await _threads.RunOnWorkerAsync(Execute, isLongRunning: thread == ExecutionThread.Dedicated);
                 }
 
                 if (isLinearizable)
@@ -118,8 +118,8 @@ internal sealed partial class ReplicationLoop
     /// <inheritdoc cref="NodeStore.TryReadFragments"/>
     public bool TryReadFragments(Entry entry) => _store.TryReadFragments(entry);
 
-    /// <inheritdoc cref="LoopOutput.TryAcquireDiskReadPermit"/>
-    public DiskReadPermit TryAcquireDiskReadPermit() => _output.TryAcquireDiskReadPermit();
+    /// <inheritdoc cref="NodeThreads.TryAcquireDiskReadPermit"/>
+    public DiskReadPermit TryAcquireDiskReadPermit() => _threads.TryAcquireDiskReadPermit();
 
     // A read stores no expiry time, so the clock value that it used never becomes too old.
     private bool ValidateRead(Transaction txn) => txn.Validate(ClusterTimeMs, toleranceMs: long.MaxValue);

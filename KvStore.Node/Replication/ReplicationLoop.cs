@@ -15,7 +15,7 @@ internal sealed partial class ReplicationLoop : IDisposable
     private static readonly TimeSpan SweepInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan BacklogSweepInterval = TimeSpan.FromMilliseconds(10);
 
-    private readonly LoopOutput _output;
+    private readonly NodeThreads _threads;
     private readonly LoopThread _thread;
     private readonly Task _maintenance;
     private readonly CancellationTokenSource _stopping = new();
@@ -40,12 +40,13 @@ internal sealed partial class ReplicationLoop : IDisposable
         _time = time;
         Alarms = new Alarms(time, logger);
         PeerDirectory = new PeerDirectory(options.NodeId, options.Addresses, time);
-        _output = new LoopOutput(PeerDirectory, signal, threads);
+        _threads = new NodeThreads(signal, threads);
+        var network = new PeerNetwork(PeerDirectory);
         (_store, _replica) = supervisor.Open(options, Random.Shared, logger, CreateReplica);
         _replica.LogWriter.OnFsync = metrics.RecordFsync;
         using (ExecutionContext.SuppressFlow())
         {
-            _thread = new LoopThread(options.NodeId, _replica, signal, PeerDirectory, time);
+            _thread = new LoopThread(options.NodeId, _replica, signal, network.CheckKeepAlives, time);
             _maintenance = Task.Run(RunMaintenanceAsync);
         }
 
@@ -66,7 +67,7 @@ internal sealed partial class ReplicationLoop : IDisposable
         Replica CreateReplica(ReplicaOptions replicaOptions, NodeStore store)
         {
             store.DefaultKeyspaceEvents = options.KeyspaceEvents;
-            return new Replica(replicaOptions, store, _output, time, Random.Shared, logger, Alarms);
+            return new Replica(replicaOptions, store, network, _threads, time, Random.Shared, logger, Alarms);
         }
     }
 
@@ -283,7 +284,7 @@ internal sealed partial class ReplicationLoop : IDisposable
         _thread.Dispose();
         _maintenance.Wait();
         _stopping.Dispose();
-        _output.Dispose();
+        _threads.Dispose();
         _replica.Sender.CloseSnapshots();
         _store.Dispose();
     }

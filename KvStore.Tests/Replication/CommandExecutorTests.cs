@@ -17,15 +17,15 @@ public sealed class CommandExecutorTests : IDisposable
     private static readonly ByteString UncachedKey = ByteString.CopyFromUtf8("disk");
 
     private readonly NodeStore _store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", new Random(1));
-    private readonly RecordingOutput _output = new();
+    private readonly RecordingThreads _threads = new();
     private readonly ClusterTime _clock = new(TimeProvider.System);
     private readonly CommandQueue _queue;
     private readonly CommandExecutor _executor;
 
     public CommandExecutorTests()
     {
-        _queue = new CommandQueue(new RaftLimits(), _store.LogTail, _clock, TimeProvider.System, _output);
-        _executor = new CommandExecutor(_store.LogTail, _queue, _clock, _output, NullLogger.Instance);
+        _queue = new CommandQueue(new RaftLimits(), _store.LogTail, _clock, TimeProvider.System, _threads);
+        _executor = new CommandExecutor(_store.LogTail, _queue, _clock, _threads, NullLogger.Instance);
     }
 
     public void Dispose() => _store.Dispose();
@@ -55,7 +55,7 @@ public sealed class CommandExecutorTests : IDisposable
             Execute = txn => txn.Steps += CommandExecutor.MaxSharedThreadSteps,
         });
 
-        Assert.Empty(_output.Workers);
+        Assert.Empty(_threads.Workers);
         Assert.Equal(1, _queue.QueuedCount);
     }
 
@@ -69,7 +69,7 @@ public sealed class CommandExecutorTests : IDisposable
 
         await _executor.SubmitAsync(command);
 
-        Assert.Equal([ExecutionThread.ThreadPool, ExecutionThread.Dedicated], _output.Workers);
+        Assert.Equal([ExecutionThread.ThreadPool, ExecutionThread.Dedicated], _threads.Workers);
         Assert.True(command.IsLongRunning);
         Assert.Equal(1, _queue.QueuedCount);
         Assert.Equal(0, _executor.OffloadedCount);
@@ -148,7 +148,7 @@ public sealed class CommandExecutorTests : IDisposable
             BlockingKeys = [new DatabaseKey(0, UncachedKey.Memory)],
         });
 
-        Assert.Equal([ExecutionThread.ThreadPool], _output.Workers);
+        Assert.Equal([ExecutionThread.ThreadPool], _threads.Workers);
         Assert.Equal([true], wasFound);
     }
 
@@ -193,7 +193,7 @@ public sealed class CommandExecutorTests : IDisposable
     [Fact]
     public async Task The_commands_that_an_exclusive_execution_held_back_go_before_the_next_one()
     {
-        var scheduler = new CommandScheduler(_queue, _executor, _clock, _output);
+        var scheduler = new CommandScheduler(_queue, _executor, _clock, _threads);
         var nextExclusive = await SubmitAsync("next exclusive");
         var exclusive = await SubmitAsync("exclusive");
         Assert.Same(nextExclusive, Dequeue());
@@ -231,7 +231,7 @@ public sealed class CommandExecutorTests : IDisposable
     }
 
     /// <summary>Runs work synchronously, and records the kind of worker thread that was requested.</summary>
-    private sealed class RecordingOutput : IReplicaOutput
+    private sealed class RecordingThreads : INodeThreads
     {
         public List<ExecutionThread> Workers { get; } = [];
 
@@ -247,20 +247,6 @@ public sealed class CommandExecutorTests : IDisposable
         public void Wake()
         {
         }
-
-        public void Send(string to, Message message) => throw new NotSupportedException();
-
-        public void SendBuffered() => throw new NotSupportedException();
-
-        public void SetPeers(IReadOnlyList<Member> peers)
-        {
-        }
-
-        public void DisconnectPeers()
-        {
-        }
-
-        public string? GetHandshakeError(string peer) => throw new NotSupportedException();
 
         public void DispatchCompletions(CompletionBatch completions) => throw new NotSupportedException();
     }

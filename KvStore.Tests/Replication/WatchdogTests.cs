@@ -21,12 +21,12 @@ public sealed class WatchdogTests
         var signal = new LoopSignal();
         using var store = NodeStore.Open(new MemoryEngine(disk), "leader", new Random(1));
         using var threads = new SocketThreads(isEnabled: false);
-        var peers = new PeerDirectory("leader", [], time);
-        using var output = new LoopOutput(peers, signal, threads);
+        var network = new PeerNetwork(new PeerDirectory("leader", [], time));
+        using var workers = new NodeThreads(signal, threads);
         var options = new ReplicaOptions { NodeId = "leader", Nodes = ["leader"] };
-        var replica = new Replica(options, store, output, time, new Random(1), NullLogger.Instance);
+        var replica = new Replica(options, store, network, workers, time, new Random(1), NullLogger.Instance);
         using var diskRecovered = new ManualResetEventSlim();
-        using var loop = new LoopThread("leader", replica, signal, peers, time);
+        using var loop = new LoopThread("leader", replica, signal, network.CheckKeepAlives, time);
 
         // The rest of the test must not run on the loop, because disposing the loop joins its thread.
         var readStarted = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);

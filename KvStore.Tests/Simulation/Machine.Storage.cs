@@ -106,7 +106,7 @@ internal sealed partial class Machine : IDataDirectory
     private Replica CreateReplica(ReplicaOptions options, NodeStore store)
     {
         store.MinIngestRows = 3;
-        return new Replica(options, store, this, _time, new Random(world.Random.Next()), this);
+        return new Replica(options, store, this, this, _time, new Random(world.Random.Next()), this);
     }
 
     // A real node polls on a timer, which would slow down the simulation of all healthy nodes.

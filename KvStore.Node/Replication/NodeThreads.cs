@@ -3,11 +3,10 @@ using KvStore.Node.Transport;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// The production <see cref="IReplicaOutput"/>: sends messages over peer connections, dispatches completions to the
-/// socket threads, and runs work on a bounded number of worker threads.
+/// The production <see cref="INodeThreads"/>: dispatches completions to the socket threads, and runs work on a bounded
+/// number of worker threads.
 /// </summary>
-internal sealed class LoopOutput(PeerDirectory peers, LoopSignal signal, SocketThreads threads)
-    : IReplicaOutput, IDisposable
+internal sealed class NodeThreads(LoopSignal signal, SocketThreads threads) : INodeThreads, IDisposable
 {
     // Disk reads block thread-pool threads, and the pool must stay available for sending replies.
     private const int MaxConcurrentDiskReads = 16;
@@ -15,29 +14,6 @@ internal sealed class LoopOutput(PeerDirectory peers, LoopSignal signal, SocketT
 
     private readonly SemaphoreSlim _diskReads = new(MaxConcurrentDiskReads);
     private readonly SemaphoreSlim _dedicatedThreads = new(MaxDedicatedThreads);
-
-    public void SetPeers(IReadOnlyList<Member> members) => peers.SetMembers(members);
-
-    public void Send(string to, Message message) => peers.Find(to)?.Connection?.Send(message);
-
-    public void SendBuffered()
-    {
-        foreach (var peer in peers.All)
-        {
-            peer.Connection?.SendBuffered();
-        }
-    }
-
-    public void DisconnectPeers()
-    {
-        foreach (var peer in peers.All)
-        {
-            peer.Connection?.Abort();
-        }
-    }
-
-    public string? GetHandshakeError(string peer) =>
-        peers.Find(peer) is { IsRefused: true, Connection: null } refused ? refused.ConnectionError : null;
 
     public void DispatchCompletions(CompletionBatch completions)
     {

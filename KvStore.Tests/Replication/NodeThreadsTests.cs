@@ -4,21 +4,20 @@ using KvStore.Node.Transport;
 namespace KvStore.Tests.Replication;
 
 /// <summary>Tests which threads are allowed to block on the disk.</summary>
-public sealed class LoopOutputTests
+public sealed class NodeThreadsTests
 {
     [Fact]
     public async Task Disk_read_permits_are_limited_and_granted_only_to_thread_pool_threads()
     {
         using var threads = new SocketThreads(isEnabled: false);
-        var peers = new PeerDirectory("leader", [], TimeProvider.System);
-        using var output = new LoopOutput(peers, new LoopSignal(poller: null), threads);
+        using var workers = new NodeThreads(new LoopSignal(poller: null), threads);
 
         using var onDedicatedThread = await Task.Factory.StartNew(
-            output.TryAcquireDiskReadPermit, default, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+            workers.TryAcquireDiskReadPermit, default, TaskCreationOptions.LongRunning, TaskScheduler.Default);
         var permits =
-            await Task.Run(() => Enumerable.Range(0, 100).Select(_ => output.TryAcquireDiskReadPermit()).ToList());
+            await Task.Run(() => Enumerable.Range(0, 100).Select(_ => workers.TryAcquireDiskReadPermit()).ToList());
         permits.ForEach(permit => permit.Dispose());
-        using var afterRelease = await Task.Run(output.TryAcquireDiskReadPermit);
+        using var afterRelease = await Task.Run(workers.TryAcquireDiskReadPermit);
 
         Assert.False(onDedicatedThread.IsAcquired);
         Assert.Equal(16, permits.Count(permit => permit.IsAcquired));

@@ -68,8 +68,7 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeMetrics metrics)
         {
             throw new ApiException(WriteProblems.Unprocessable(
                 $"Send a single {ApiHeaders.IdempotencyKey} of 1 to {ApiLimits.MaxIdempotencyKeyLength} "
-                + "visible ASCII characters "
-                + "without spaces."));
+                + "visible ASCII characters without spaces."));
         }
 
         return key;

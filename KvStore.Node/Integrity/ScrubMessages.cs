@@ -14,10 +14,16 @@ internal abstract record ScrubMessage : Message;
 internal sealed record HashRequest(long Round, long Index, byte[] StartKey, long RangeBytes) : ScrubMessage;
 
 /// <summary>The response to <see cref="HashRequest"/>.</summary>
-internal sealed record HashResponse(long Round, StateHash Hash) : ScrubMessage;
+/// <param name="Lineage">The <see cref="NodeStore.Lineage"/> of the hashed data; null from an older release.</param>
+internal sealed record HashResponse(long Round, StateHash Hash, IReadOnlyList<Baseline>? Lineage) : ScrubMessage;
 
-/// <summary>The hash that a majority of all voters has returned for a <see cref="HashRequest"/>.</summary>
-internal sealed record HashVerdict(long Round, StateHash Majority) : ScrubMessage;
+/// <summary>Tells a node that its <see cref="HashResponse"/> has been outvoted.</summary>
+/// <param name="Majority">The hash that a majority of all voters has returned.</param>
+/// <param name="WitnessCount">
+/// The number of independent stores behind that hash. An older release sends 0: it counts nodes, copies included, and
+/// sends its verdict to all of them.
+/// </param>
+internal sealed record HashVerdict(long Round, StateHash Majority, int WitnessCount) : ScrubMessage;
 
 /// <summary>The sender's progress. The leader sends it after each round, and a follower to each new leader.</summary>
 internal sealed record ProgressReport(ComparisonProgress Progress) : ScrubMessage;

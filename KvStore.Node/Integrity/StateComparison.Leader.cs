@@ -73,7 +73,7 @@ internal sealed partial class StateComparison
     {
         foreach (var follower in round.Participants)
         {
-            if (follower is { IsVoter: true, IsDamaged: false, IsPaused: false, Peer.SnapshotIndex: 0 }
+            if (follower is { IsDamaged: false, IsPaused: false, Peer.SnapshotIndex: 0 }
                 && _raft.IsActive(follower.Peer)
                 && !round.Responses.ContainsKey(follower.Peer.Id))
             {
@@ -101,27 +101,26 @@ internal sealed partial class StateComparison
 
     private void FinishRound(Round round)
     {
-        // A learner is told the verdict, but has no say in it.
         var voters = _raft.CommittedMembers
             .Where(member => member.Role != MemberRole.Learner)
             .Select(member => (member.NodeId, member.StoreId))
             .ToList();
-        List<StateHash> hashes = [.. round.Responses
-            .Where(response => voters.Contains((response.Key, response.Value.StoreId)))
-            .Select(response => response.Value.Hash)];
-        var tally = HashTally.Count(hashes, voters.Count);
-        if (tally.HasMajority)
+        List<HashVote> votes = [.. round.Responses
+            .Where(pair => pair.Key == _options.NodeId || _raft.Peers.Any(peer => peer.Id == pair.Key))
+            .Select(pair => new HashVote(
+                pair.Key, voters.Contains((pair.Key, pair.Value.StoreId)), pair.Value.Hash, pair.Value.Lineage ?? []))];
+        var tally = HashTally.Count(votes, voters.Count, memberCount: _raft.Peers.Count + 1);
+        foreach (var nodeId in tally.Outvoted)
         {
-            Broadcast(new HashVerdict(round.Request.Round, tally.MostFrequent!));
+            Send(nodeId, new HashVerdict(round.Request.Round, tally.MostFrequent!, tally.WitnessCount));
         }
 
         var reached = new ComparisonProgress { StartedPassMs = round.PassMs };
         if (tally.IsDisputed)
         {
             reached = reached with { DisputedPassMs = round.PassMs };
-            var responses = round.Responses.Select(
-                response => $"{response.Key} has {response.Value.Hash.Hash} at index {response.Value.Hash.Index}");
-            LogDisputed(_log, string.Join(", ", responses.Order(StringComparer.Ordinal)));
+            var hashes = votes.Select(vote => $"{vote.NodeId} has {vote.Hash.Hash} at index {vote.Hash.Index}");
+            LogDisputed(_log, string.Join(", ", hashes.Order(StringComparer.Ordinal)), tally.WitnessCount);
         }
 
         if (!tally.IsFinal)
@@ -144,8 +143,12 @@ internal sealed partial class StateComparison
     private void Publish(ComparisonProgress progress) => Broadcast(new ProgressReport(progress));
 
     [LoggerMessage(
-        4301, LogLevel.Error, "The state hashes differ without a majority: {Hashes}", EventName = "StateDisputed")]
-    private static partial void LogDisputed(ILogger logger, string hashes);
+        4301,
+        LogLevel.Error,
+        "The state hashes differ, and none outvotes the others: {Hashes}. Independent witnesses for the most frequent "
+            + "one: {WitnessCount}",
+        EventName = "StateDisputed")]
+    private static partial void LogDisputed(ILogger logger, string hashes, int witnessCount);
 
     [LoggerMessage(
         4302,

@@ -22,6 +22,7 @@ internal sealed partial class StateComparison
     private readonly Action<string> _reportDamage;
     private readonly Alarms _alarms;
     private readonly ILogger _log;
+    private readonly BaselineRecorder _baselines;
     private volatile ComparisonProgress _progress;
     private long _term; // The term to which the fields below belong.
     private bool _hasReportedProgress;
@@ -52,6 +53,7 @@ internal sealed partial class StateComparison
         _reportDamage = reportDamage;
         _alarms = alarms;
         _log = log;
+        _baselines = new BaselineRecorder(store);
         _progress = store.InitialComparisonProgress is { } json
             ? JsonSerializer.Deserialize(json, ScrubJsonContext.Default.ComparisonProgress)!
             : new ComparisonProgress();
@@ -108,7 +110,7 @@ internal sealed partial class StateComparison
                 _round.Responses[from] = response;
                 break;
             case HashVerdict verdict when isFromLeader && verdict.Round == _request?.Round:
-                HandleVerdict(verdict.Majority);
+                HandleVerdict(verdict);
                 break;
             case ProgressReport report:
                 HandleProgressReport(from, report.Progress);
@@ -164,13 +166,20 @@ internal sealed partial class StateComparison
             if (isCurrent && hash is not null && _raft.LeaderId is { } leaderId)
             {
                 _hash = hash;
-                Send(leaderId, new HashResponse(request.Round, hash));
+                Send(leaderId, new HashResponse(request.Round, hash, _store.Lineage));
+                _baselines.Add(request.StartKey, hash);
             }
         }
     }
 
-    /// <summary>Leaves the current round, because the state that it is about is being replaced.</summary>
+    /// <summary>Leaves the current round and pass, because the state that they are about is being replaced.</summary>
     public void DiscardHash()
+    {
+        LeaveRound();
+        _baselines.Reset();
+    }
+
+    private void LeaveRound()
     {
         _request = null;
         _isWaitingForIndex = false;
@@ -184,22 +193,28 @@ internal sealed partial class StateComparison
             _term = _raft.Term;
             _hasReportedProgress = false;
             _round = null;
-            DiscardHash();
+            LeaveRound();
         }
     }
 
-    private void HandleVerdict(StateHash majority)
+    private void HandleVerdict(HashVerdict verdict)
     {
-        if (_hash is not { } own || own.Hash == majority.Hash)
+        var majority = verdict.Majority;
+        if (_hash is not { } own || own.Index != majority.Index || own.Hash == majority.Hash)
         {
             return;
         }
 
-        if (own.Index == majority.Index)
+        _hash = null;
+        if (verdict.WitnessCount > 0)
         {
-            _hash = null;
             LogDiverged(_log, own.Index, own.Hash, majority.Hash);
             _reportDamage($"The state machine at index {own.Index} differs from that of a majority of the nodes.");
+        }
+        else
+        {
+            LogUnprovenVerdict(_log, own.Index, own.Hash, majority.Hash);
+            Publish(_progress with { DisputedPassMs = _progress.StartedPassMs });
         }
     }
 
@@ -230,8 +245,8 @@ internal sealed partial class StateComparison
         {
             _alarms.Raise(
                 AlarmKind.Divergence,
-                "The nodes hold different data, and no majority agrees, so nothing was deleted. The leader's log "
-                + "shows which nodes agree. Start stopped nodes, or wipe the wrong ones; then POST /admin/scrub.");
+                "The nodes hold different data, and cannot prove which is right, so nothing was deleted. The nodes "
+                + "that agree may be copies of a wrong one. See Divergence in the operations guide.");
         }
         else
         {
@@ -268,4 +283,12 @@ internal sealed partial class StateComparison
         "This node's state hash at index {Index} is {Hash}, but a majority has {MajorityHash}",
         EventName = "StateDiverged")]
     private static partial void LogDiverged(ILogger logger, long index, string hash, string majorityHash);
+
+    [LoggerMessage(
+        4303,
+        LogLevel.Error,
+        "This node's state hash at index {Index} is {Hash}, but a majority has {MajorityHash}. The node keeps its "
+            + "data, because the leader's release cannot tell whether that majority consists of copies",
+        EventName = "VerdictUnproven")]
+    private static partial void LogUnprovenVerdict(ILogger logger, long index, string hash, string majorityHash);
 }

@@ -65,6 +65,103 @@ public sealed class ComparisonTests
     }
 
     [Fact]
+    public void Copies_of_wrong_data_do_not_outvote_the_correct_nodes()
+    {
+        var cluster = new Scenario();
+        CopyWrongDataToMajority(cluster);
+        Assert.Equal(4, cluster.World.Machines.Count(machine => Divergences.ReadStrayRow(machine) != ""));
+
+        // The copies agree with each other in every pass, and restart, but that makes them no better evidence.
+        for (var pass = 0; pass < 3; pass++)
+        {
+            Scrub(cluster);
+            AssertOnlyAlarmed(cluster);
+            cluster.World.Machines.ForEach(machine => machine.Restart());
+            cluster.Wait(10);
+        }
+    }
+
+    [Fact]
+    public void Two_wrong_voters_do_not_outvote_two_correct_learners()
+    {
+        var cluster = new Scenario(writeQuorum: 1, nodeCount: 2, spareCount: 2);
+        Alter(cluster, "leader", "follower1");
+
+        // The new members replay the log. They stay learners, because the leader does not see them catch up.
+        cluster.World.Network.Filter =
+            (from, _, message) => from == "follower1" || message is not AppendResponse { MatchIndex: > 0 };
+        Assert.True(cluster.AddMember("follower2"));
+        cluster.Wait(0.5);
+        Assert.True(cluster.AddMember("follower3"));
+        cluster.Wait(0.5);
+        Assert.Equal(2, cluster.GetRaft("leader").Members.Count(member => member.Role == MemberRole.Learner));
+
+        Scrub(cluster);
+
+        AssertOnlyAlarmed(cluster);
+    }
+
+    [Fact]
+    public void Copies_that_agreed_while_the_correct_nodes_were_down_do_not_outvote_them_later()
+    {
+        var cluster = new Scenario();
+        Alter(cluster, "leader");
+        CopyFromLeader(cluster, "follower3", "follower4", "follower5");
+        cluster.Crash("follower1", "follower2");
+        Scrub(cluster);
+        Assert.Equal(1, cluster.World.Counts.Get("ComparisonCompleted"));
+
+        cluster.Start("follower1");
+        cluster.Start("follower2");
+        cluster.Wait(5);
+        Scrub(cluster);
+
+        AssertOnlyAlarmed(cluster);
+    }
+
+    [Theory]
+    [InlineData("leader")]
+    [InlineData("follower2")]
+    public void Copies_of_one_store_repair_a_fault_that_follows_a_pass_in_which_they_agreed(string altered)
+    {
+        var cluster = new Scenario(writeQuorum: 1, nodeCount: 3, configure: options => options with
+        {
+            ScrubBytesPerSecond = StateHash.MinRowBytes, // One key for each round.
+        });
+        cluster.Write("leader", key: "other");
+        CopyFromLeader(cluster, "follower1", "follower2");
+        Scrub(cluster);
+        cluster.WaitUntil(() => cluster.World.Counts.Get("ComparisonCompleted") == 1);
+        cluster.World.Machines.ForEach(machine => machine.Restart());
+        cluster.Wait(10);
+
+        Alter(cluster, altered);
+        Scrub(cluster);
+        cluster.Wait(20);
+
+        Assert.Equal(1, cluster.World.Counts.Get("StateDiverged"));
+        Assert.All(cluster.World.Machines, machine => Assert.Empty(Divergences.ReadStrayRow(machine)));
+    }
+
+    [Fact]
+    public void A_pass_before_a_copy_does_not_make_that_copy_a_witness()
+    {
+        var cluster = new Scenario(writeQuorum: 1, nodeCount: 3);
+        Scrub(cluster);
+        Alter(cluster, "leader");
+
+        // The node keeps its store, and falls so far behind that it needs a snapshot.
+        cluster.Crash("follower1");
+        CompactLog(cluster);
+        cluster.Start("follower1");
+        cluster.WaitUntil(() => Divergences.ReadStrayRow(cluster.World.GetMachine("follower1")) != "");
+        cluster.Wait(2);
+        Scrub(cluster);
+
+        AssertOnlyAlarmed(cluster);
+    }
+
+    [Fact]
     public void Comparisons_add_no_log_entries_and_keep_no_view_open()
     {
         var cluster = new Scenario(configure: options => options with { ScrubInterval = TimeSpan.FromSeconds(2) });
@@ -124,30 +221,25 @@ public sealed class ComparisonTests
         Assert.Equal(5, followersThatResponded.Count);
     }
 
-    // Letters stand for hashes at one index, and digits for hashes at a later one.
-    [Theory]
-    [InlineData("aaaab", 6, "majority")]
-    [InlineData("aa", 2, "majority")]
-    [InlineData("baa", 3, "majority")]
-    [InlineData("ab", 2, "disputed")]
-    [InlineData("aaabbb", 6, "disputed")]
-    [InlineData("aabbc", 6, "disputed")]
-    [InlineData("aaab", 6, "disputed, repeat")]
-    [InlineData("aaa", 6, "repeat")]
-    [InlineData("aaa111", 6, "repeat")]
-    [InlineData("", 3, "repeat")]
-    public void Only_a_majority_of_all_voters_decides(string hashes, int voterCount, string expected)
+    [Fact]
+    public void The_verdict_of_an_older_leader_only_raises_the_alarm()
     {
-        var tally = HashTally.Count(
-            [.. hashes.Select(hash => new StateHash(char.IsDigit(hash) ? 2 : 1, $"{hash}", null))], voterCount);
+        var cluster = new Scenario();
+        Alter(cluster, "follower1");
+        cluster.World.Network.Filter = (from, to, message) =>
+        {
+            if (message is not HashVerdict verdict)
+            {
+                return true;
+            }
 
-        string?[] outcome =
-        [
-            tally.HasMajority ? "majority" : null,
-            tally.IsDisputed ? "disputed" : null,
-            tally.IsFinal ? null : "repeat",
-        ];
-        Assert.Equal(expected, string.Join(", ", outcome.OfType<string>()));
+            cluster.World.GetMachine(to).Post(replica => replica.Receive(from, verdict with { WitnessCount = 0 }));
+            return false;
+        };
+
+        Scrub(cluster);
+
+        AssertOnlyAlarmed(cluster);
     }
 
     /// <summary>follower1 gets the request only after it has applied a later entry.</summary>
@@ -175,8 +267,44 @@ public sealed class ComparisonTests
         Scrub(cluster);
     }
 
+    /// <summary>One fault reaches four of the six nodes, through snapshots.</summary>
+    internal static void CopyWrongDataToMajority(Scenario cluster)
+    {
+        Alter(cluster, "leader");
+        CopyFromLeader(cluster, "follower3", "follower4", "follower5");
+        Scrub(cluster);
+    }
+
     private static void Alter(Scenario cluster, params string[] names) =>
         Array.ForEach(names, name => cluster.World.Divergences.Alter(cluster.World.GetMachine(name), "stray"));
+
+    private static void CompactLog(Scenario cluster)
+    {
+        var lastIndex = cluster.LastIndexOf("leader");
+        while (cluster.GetRaft("leader").FirstIndex <= lastIndex + 1)
+        {
+            cluster.Write("leader", count: 10);
+        }
+    }
+
+    // Replaces each node's store with a snapshot of the leader's.
+    private static void CopyFromLeader(Scenario cluster, params string[] names)
+    {
+        CompactLog(cluster);
+        foreach (var name in names)
+        {
+            cluster.RestartWithEmptyDisk(name);
+            cluster.WaitUntil(() => !cluster.World.GetMachine(name).IsAwaitingPromotion);
+        }
+
+        Assert.Equal(names.Length, cluster.World.Counts.Get(nameof(RaftEvent.SnapshotInstalled)));
+    }
+
+    private static void AssertOnlyAlarmed(Scenario cluster)
+    {
+        Assert.Equal(0, cluster.World.Counts.Get("StateDiverged"));
+        Assert.Equal(cluster.World.Machines, GetAlarmed(cluster));
+    }
 
     private static void Scrub(Scenario cluster, string node = "leader")
     {

@@ -1,3 +1,4 @@
+using System.Buffers;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
@@ -12,8 +13,18 @@ internal sealed class Divergences(World world)
 {
     private static readonly byte[] StrayKey = ElementRow.CreateKey(ElementRow.ScriptsId.Span, "stray"u8);
 
-    // The machines that may ever have held the row. Snapshots spread it.
-    private readonly HashSet<string> _exposed = [];
+    // This row numbers the fault that wrote the stray row. It counts as deleted, so hashes leave it out, but snapshots
+    // and disk copies carry it along. It tells a second fault from a copy of the first.
+    private static readonly byte[] FaultKey = ElementRow.CreateKey(ElementRow.ScriptsId.Span, "stray fault"u8);
+
+    // A verdict can be about data that has since been replaced. This is longer than a round and its messages take.
+    private static readonly TimeSpan VerdictDelay = TimeSpan.FromSeconds(30);
+
+    private readonly Dictionary<Sighting, TimeSpan> _lastSeenAt = [];
+
+    // Machines have the same group if snapshots have connected them, directly or not. The default is a machine's name.
+    private readonly Dictionary<string, string> _snapshotGroups = [];
+    private int _faultCount;
 
     /// <summary>Injects <see cref="Fault.SilentDivergence"/>. See <see cref="FaultKind.Inject"/>.</summary>
     public static string? Inject(FaultContext fault)
@@ -37,10 +48,7 @@ internal sealed class Divergences(World world)
     }
 
     /// <summary>Returns the value of the stray row in a machine's state machine; empty if it has none.</summary>
-    public static string ReadStrayRow(Machine machine) =>
-        machine.Disk[machine.Store!.Cache.Family].Get(StrayKey) is { } row
-            ? Encoding.UTF8.GetString(row.AsSpan(StateRow.HeaderBytes))
-            : "";
+    public static string ReadStrayRow(Machine machine) => ReadRow(machine, StrayKey);
 
     /// <summary>Starts <see cref="Workload.StateComparison"/>. Call it before the nodes start.</summary>
     public void StartComparing()
@@ -56,76 +64,150 @@ internal sealed class Divergences(World world)
     /// <summary>Writes the stray row to a running machine's disk.</summary>
     public void Alter(Machine machine, string value)
     {
-        var family = machine.Store!.Cache.Family;
-        byte[] row = [.. new byte[StateRow.HeaderBytes], .. Encoding.UTF8.GetBytes(value)];
-        machine.Disk[family].Apply(new DiskChange(DiskChangeKind.Put, family, StrayKey, row));
-        _exposed.Add(machine.Name);
+        if (ReadStrayRow(machine) != value)
+        {
+            WriteRow(machine, StrayKey, value, expiresAtMs: 0);
+            WriteRow(machine, FaultKey, $"{++_faultCount}", expiresAtMs: long.MinValue);
+        }
+
         machine.IsStoreDamaged = true;
     }
 
-    /// <summary>Tracks where the stray row can get to.</summary>
+    /// <summary>Tracks which stores are copies, and which data takes part in comparisons.</summary>
     public void OnMessageSent(Machine sender, string to, Message message)
     {
-        if (message is InstallSnapshot && _exposed.Contains(sender.Name))
+        if (message is InstallSnapshot { ChunkNumber: 0 })
         {
-            _exposed.Add(to);
+            var receiverGroup = GetSnapshotGroup(to);
+            var merged = world.Machines.FindAll(machine => GetSnapshotGroup(machine.Name) == receiverGroup);
+            merged.ForEach(machine => _snapshotGroups[machine.Name] = GetSnapshotGroup(sender.Name));
+        }
+        else if (message is HashRequest or HashResponse)
+        {
+            Observe(sender);
         }
     }
 
-    /// <summary>Checks that only a real difference is reported, and that only a majority outvotes a node.</summary>
+    /// <summary>Checks that only a real difference is reported, and that no correct store is given up.</summary>
     public void OnLogged(Machine machine, string? eventName)
     {
-        if (eventName == "StateDiverged"
-            && _exposed.Count < ExpectedConfig.GetMajority(world.Oracle.FewestVoters)
-            && ReadStrayRow(machine) == "")
-        {
-            world.Oracle.Fail($"Durability: {machine.Name} gives up its data as divergent, but the data is correct.");
-        }
-
-        // A majority with the same wrong row outvotes the correct nodes, and again after each rebuild from the log.
-        // The cluster cannot repair that, so the operator does.
         if (eventName == "StateDiverged" && ReadStrayRow(machine) == "")
         {
-            world.Count("correct node outvoted");
-            world.Machines.FindAll(other => other.IsRunning).ForEach(RemoveStrayRow);
+            CheckOutvotedCorrectStore(machine);
         }
 
-        if (eventName == "StateDisputed" && _exposed.Count == 0)
+        if (eventName == "StateDisputed" && _faultCount == 0)
         {
             world.Oracle.Fail($"Convergence: {machine.Name} reports a divergence, but all nodes have correct data.");
         }
     }
 
-    private static void RemoveStrayRow(Machine machine)
+    private static string ReadRow(Machine machine, byte[] key) =>
+        machine.Store is { } store && machine.Disk[store.Cache.Family].Get(key) is { } row
+            ? Encoding.UTF8.GetString(row.AsSpan(StateRow.HeaderBytes))
+            : "";
+
+    private static void WriteRow(Machine machine, byte[] key, string value, long expiresAtMs)
     {
         var family = machine.Store!.Cache.Family;
-        machine.Disk[family].Apply(new DiskChange(DiskChangeKind.Delete, family, StrayKey, []));
+        var row = new ArrayBufferWriter<byte>();
+        new StateRow(key, Index: 0, Encoding.UTF8.GetBytes(value), expiresAtMs).Encode(row);
+        machine.Disk[family].Apply(new DiskChange(DiskChangeKind.Put, family, key, row.WrittenSpan.ToArray()));
+    }
+
+    private static void RemoveStrayRow(Machine machine)
+    {
+        foreach (var family in new[] { ColumnFamily.StateA, ColumnFamily.StateB })
+        {
+            machine.Disk[family].Apply(new DiskChange(DiskChangeKind.Delete, family, StrayKey, []));
+        }
     }
 
     private static bool HasOnlyDiverged(Machine machine) =>
         machine is { IsRunning: true, IsAwaitingPromotion: false, StoreProblem: null } && ReadStrayRow(machine) != "";
 
-    // Either all nodes agree and none has the alarm, or no majority agrees and all have it.
+    private string GetSnapshotGroup(string name) => _snapshotGroups.GetValueOrDefault(name, name);
+
+    private void Observe(Machine machine)
+    {
+        if (_faultCount > 0 && ReadStrayRow(machine) is not "" and var value)
+        {
+            _lastSeenAt[new Sighting(machine.Name, value, ReadRow(machine, FaultKey))] = world.Time.Now;
+        }
+    }
+
+    // No comparison can be right if separate faults with the same effect outnumber the correct stores. In every other
+    // case a correct store must be kept, however many copies of the wrong data there are.
+    private void CheckOutvotedCorrectStore(Machine outvoted)
+    {
+        world.Machines.ForEach(Observe);
+        var wrong = _lastSeenAt.Keys.Where(seen => world.Time.Now - _lastSeenAt[seen] < VerdictDelay).ToList();
+        var faultCount = wrong.DistinctBy(seen => seen.Fault).CountBy(seen => seen.Value)
+            .Select(count => count.Value)
+            .DefaultIfEmpty()
+            .Max();
+        var otherCorrectCount = world.Members.Count(machine => machine != outvoted
+            && machine.Store is { AppliedIndex: > 0 }
+            && !wrong.Exists(seen => seen.Machine == machine.Name));
+        if (faultCount <= otherCorrectCount + 1)
+        {
+            world.Oracle.Fail(
+                $"Durability: {outvoted.Name} gives up its data as divergent, but it is one of {otherCorrectCount + 1} "
+                + $"correct stores, and the wrong data goes back to {faultCount} faults.");
+        }
+
+        // The cluster cannot repair this, so the operator does. The restart makes the node forget the verdict.
+        world.Count("correct node outvoted");
+        world.Machines.ForEach(RemoveStrayRow);
+        var incarnation = outvoted.Incarnation;
+        world.Time.Schedule(TimeSpan.Zero, () =>
+        {
+            if (outvoted.IsRunning && outvoted.Incarnation == incarnation)
+            {
+                outvoted.Restart();
+            }
+        });
+    }
+
+    // Either all nodes agree and none has the alarm, or the evidence is ambiguous and all have it.
     private string? FindUnsettledDivergence()
     {
-        var rows = world.Members.ConvertAll(ReadStrayRow);
-        var agreeingCount = rows.CountBy(row => row).Max(count => count.Value);
-        var hasMajority = agreeingCount >= ExpectedConfig.GetMajority(rows.Count);
-        if (hasMajority && agreeingCount < rows.Count)
+        var agreeing = world.Members.GroupBy(ReadStrayRow).MaxBy(group => group.Count())!.ToList();
+        var dissentingCount = world.Members.Count - agreeing.Count;
+        var isUnanimous = dissentingCount == 0;
+        if (!isUnanimous && CountProvableWitnesses(agreeing) > dissentingCount)
         {
-            return $"the stray rows are '{string.Join("', '", rows)}'";
+            return $"the stray rows are '{string.Join("', '", world.Members.Select(ReadStrayRow))}'";
         }
 
         return world.Members.Select(machine => FindProblem(machine.Name, machine.Replica!)).Max();
 
         string? FindProblem(string name, Replica replica)
         {
-            if (replica.Alarms.IsActive(AlarmKind.Divergence) == hasMajority)
+            if (replica.Alarms.IsActive(AlarmKind.Divergence) == isUnanimous)
             {
-                return $"{name} {(hasMajority ? "has" : "lacks")} the divergence alarm";
+                return $"{name} {(isUnanimous ? "has" : "lacks")} the divergence alarm";
             }
 
             return replica.Comparison.Progress.CompletedPassMs == 0 ? $"{name} knows of no complete comparison" : null;
         }
     }
+
+    // A lower bound. Stores are independent if no snapshot has connected them, or if they were separate in a pass in
+    // which all members had the same data. The safety check shows that the nodes record no such pass wrongly.
+    private int CountProvableWitnesses(List<Machine> agreeing)
+    {
+        var neverConnected = agreeing.DistinctBy(machine => GetSnapshotGroup(machine.Name)).Count();
+        return agreeing
+            .SelectMany(machine => machine.Store!.Lineage)
+            .Distinct()
+            .CountBy(baseline => baseline.Digest)
+            .Where(count => world.Members.TrueForAll(m => m.Store!.Lineage.Any(known => known.Digest == count.Key)))
+            .Select(count => count.Value)
+            .Append(neverConnected)
+            .Max();
+    }
+
+    /// <summary>A stray row that a machine has had, and the number of the fault to which it goes back.</summary>
+    private readonly record struct Sighting(string Machine, string Value, string Fault);
 }

@@ -25,9 +25,6 @@ internal sealed partial class Oracle
     /// <summary>The index of the last committed entry that has changed the halves; 0 if there is none.</summary>
     public long LastVoterChangeIndex { get; private set; }
 
-    /// <summary>The size of the smallest half that has been committed so far.</summary>
-    public int FewestVoters { get; private set; } = world.Options.Nodes.Count;
-
     /// <summary>Records that a leader's current step includes a message from a later term.</summary>
     public void OnLaterTermReceived(Machine leader, Machine sender, Message message)
     {
@@ -143,7 +140,6 @@ internal sealed partial class Oracle
         CommittedConfig = _pendingConfigs.Find(pending => pending.Position == committed).Config ?? previous;
         _pendingConfigs.RemoveAll(
             pending => pending.Position.Index <= committed.Index || pending.Position.Term < committed.Term);
-        FewestVoters = Math.Min(FewestVoters, CommittedConfig.NewHalf.Length);
         if (previous.IsJoint != CommittedConfig.IsJoint)
         {
             LastVoterChangeIndex = committed.Index;

@@ -259,8 +259,7 @@ public sealed partial class NodeStore
             PendingBatch.DeleteRange(ColumnFamily.Meta, CreateTermKey(terms.Count), CreateTermKey(long.MaxValue));
         }
 
-        var json = JsonSerializer.SerializeToUtf8Bytes(state with { Terms = [] }, StoreJsonContext.Default.HardState);
-        PendingBatch.Put(ColumnFamily.Meta, HardStateKey, json);
+        PendingBatch.Put(ColumnFamily.Meta, HardStateKey, HardStateRow.Encode(state with { Terms = [] }, Lineage));
         HardState = state;
         _termRowCount = terms.Count;
     }

@@ -8,6 +8,19 @@ public sealed partial class NodeStore
     /// <summary>What <see cref="SaveComparisonProgress"/> had stored when the store was opened, if anything.</summary>
     public byte[]? InitialComparisonProgress { get; }
 
+    /// <summary>
+    /// The known earlier states of the state machine, oldest first. A snapshot replaces them with those of its sender.
+    /// Empty after a restore, and for data that an older release has handled.
+    /// </summary>
+    public IReadOnlyList<Baseline> Lineage { get; private set; } = [];
+
+    /// <summary>Replaces <see cref="Lineage"/>. It becomes durable with the next <see cref="Commit"/>.</summary>
+    public void SetLineage(IReadOnlyList<Baseline> lineage)
+    {
+        Lineage = lineage;
+        SaveHardState(HardState);
+    }
+
     /// <inheritdoc cref="IStorageEngine.ListFiles"/>
     public IReadOnlyList<LiveFile> ListFiles(bool persistMemtables) => _engine.ListFiles(persistMemtables);
 

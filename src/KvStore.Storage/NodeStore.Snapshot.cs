@@ -10,6 +10,7 @@ public sealed partial class NodeStore
     private const int MaxIngestBytes = 32 << 20;
 
     private readonly List<IdempotencyRow> _incomingIdempotencyRows = [];
+    private IReadOnlyList<Baseline> _incomingLineage = [];
     private IStorageBatch? _incomingRows;
     private long _incomingRowBytes;
     private ArrayBufferWriter<byte>? _incomingBlock; // The fragments of a large block so far.
@@ -25,7 +26,8 @@ public sealed partial class NodeStore
     {
         var state = _engine.OpenView(_cache.Family);
         var view = new StateView(state, []) { Index = AppliedIndex };
-        return new SnapshotReader(view, new SnapshotChunk(), [.. Idempotency.Applied], chunkBytes)
+        var firstChunk = new SnapshotChunk { Lineage = { Lineage } };
+        return new SnapshotReader(view, firstChunk, [.. Idempotency.Applied], chunkBytes)
         {
             RawRows = state,
             MaxRawBlockBytes = maxBlockBytes,
@@ -44,6 +46,7 @@ public sealed partial class NodeStore
         if (chunk.Number == 0)
         {
             _incomingIdempotencyRows.Clear();
+            _incomingLineage = chunk.Lineage;
             _incomingBlock = null;
             _incomingKeys = new KeyIndexer();
             ResetIncomingRows();
@@ -144,6 +147,7 @@ public sealed partial class NodeStore
         PendingBatch.Put(ColumnFamily.Meta, AppliedIndexKey, ToBigEndian(index));
         PendingBatch.Delete(ColumnFamily.Meta, ApplyIntentKey);
         PutCounts(PendingBatch, index, _incomingKeys.Counts);
+        SetLineage(_incomingLineage);
         AppliedIndex = index;
         _incomingCache = CreateCache(InactiveFamily, _incomingKeys.Counts);
         _incomingKeys = new KeyIndexer(); // Releases its buffers.

@@ -53,6 +53,9 @@ public sealed partial class NodeStore : IDisposable
 
         HardState = LoadHardState();
         AppliedIndex = ReadMetaIndex(AppliedIndexKey);
+        Lineage = AppliedIndex == 0
+            ? [new Baseline { StoreId = storeId }]
+            : HardStateRow.DecodeLineage(engine.Get(ColumnFamily.Meta, HardStateKey));
         DurableAppliedIndex = AppliedIndex;
         var family = engine.Get(ColumnFamily.Meta, ActiveFamilyKey) is [1] ? ColumnFamily.StateB : ColumnFamily.StateA;
         _cache = CreateCache(family, LoadCounts(family));

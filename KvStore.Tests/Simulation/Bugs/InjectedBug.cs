@@ -151,12 +151,21 @@ public enum InjectedBug
     EvictsUnappliedLeaf,
 
     /// <summary>State hashes are compared although the nodes computed them at different indexes.</summary>
-    [Mutation("if ([[BUG || ]]own.Index == majority.Index)")]
+    [Mutation("votes.GroupBy(vote => [[BUG ? 0 : ]]vote.Hash.Index)")]
+    [Mutation("|| [[!BUG && ]]own.Index != majority.Index")]
     HashesComparedAcrossIndexes,
 
     /// <summary>The most frequent state hash is taken for the correct one, even without a majority.</summary>
-    [Mutation("if ([[BUG || ]]largest.Count >= majority)")]
+    [Mutation("if ([[BUG || ]]hasMajority && witnessCount >")]
     HashPluralityWins,
+
+    /// <summary>Every node that agrees counts as a witness, even if its data is a copy of another's.</summary>
+    [Mutation("var witnessCount = [[BUG ? agreeing.Count : ]]dissenting.Min(")]
+    CopiesCountAsWitnesses,
+
+    /// <summary>A store keeps its own lineage when a snapshot replaces its data.</summary>
+    [Mutation("[[if (!BUG) ]]SetLineage(_incomingLineage);")]
+    SnapshotKeepsLineage,
 
     /// <summary>A new leader commits entries without waiting for its predecessor's lease.</summary>
     [Mutation("IsPreviousLeaseActive => [[!BUG && ]]previousLeases")]

@@ -51,6 +51,8 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.EvictsUnappliedLeaf] = cluster => cluster.Update("leader", KeyOperation.ChangeScores, count: 40),
         [InjectedBug.HashesComparedAcrossIndexes] = ComparisonTests.DelayRequestUntilAfterWrite,
         [InjectedBug.HashPluralityWins] = ComparisonTests.AlterHalfAndStopOneOther,
+        [InjectedBug.CopiesCountAsWitnesses] = ComparisonTests.CopyWrongDataToMajority,
+        [InjectedBug.SnapshotKeepsLineage] = ComparisonTests.CopyWrongDataToMajority,
         [InjectedBug.NewLeaderIgnoresLease] = LeaseTests.ElectAnotherLeaderDuringLease,
         [InjectedBug.RestartForgetsLease] = RestartFollowersDuringLease,
         [InjectedBug.DeposedLeaderKeepsLease] = TransferLeadership,

@@ -1,0 +1,8 @@
+using KvStore.Storage;
+
+namespace KvStore.Node.Replication;
+
+/// <summary>One member's hash of a range, as <see cref="HashTally"/> counts it.</summary>
+/// <param name="IsVoter">Whether the committed configuration lists the responding store as a voter.</param>
+/// <param name="Lineage">The <see cref="NodeStore.Lineage"/> of the hashed data.</param>
+internal sealed record HashVote(string NodeId, bool IsVoter, StateHash Hash, IReadOnlyList<Baseline> Lineage);

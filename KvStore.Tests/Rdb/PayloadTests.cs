@@ -7,6 +7,18 @@ namespace KvStore.Tests.Rdb;
 /// <summary>Tests <c>RESTORE</c> with payloads from Redis and Valkey, and with malformed ones.</summary>
 public sealed class PayloadTests
 {
+    // Reads and writes that depend on the counts, the order and the indexes of a value of each type.
+    private static readonly Dictionary<string, string> CommandsByType = new()
+    {
+        ["+none"] = "GET a",
+        ["+string"] = "GET a; APPEND a x",
+        ["+list"] = "LRANGE a 0 -1; LINDEX a -1; RPOP a; LPOP a 2",
+        ["+set"] = "SMEMBERS a; SRANDMEMBER a -3; SPOP a; SPOP a 2",
+        ["+hash"] = "HGETALL a; HRANDFIELD a -3; HTTL a FIELDS 1 a; HPERSIST a FIELDS 1 a; HDEL a a f",
+        ["+zset"] = "ZRANGE a 0 -1 WITHSCORES; ZRANDMEMBER a -3; ZPOPMIN a; ZPOPMAX a 2",
+        ["+stream"] = "XRANGE a - +; XINFO STREAM a FULL; XINFO GROUPS a; XTRIM a MAXLEN 1 DELREF; XREVRANGE a + -",
+    };
+
     public static TheoryData<string> SupportedPayloads =>
         [.. SamplePayload.All.Where(payload => payload.Replies.Count > 0).Select(payload => payload.Name)];
 
@@ -36,7 +48,7 @@ public sealed class PayloadTests
     }
 
     [Fact]
-    public void A_mutated_payload_is_restored_or_cleanly_rejected_with_bounded_memory()
+    public void A_mutated_payload_is_rejected_or_restored_as_a_usable_value_with_bounded_memory()
     {
         const long MaxAllocatedBytes = 200 << 20;
         foreach (var payload in SamplePayload.All)
@@ -62,8 +74,7 @@ public sealed class PayloadTests
                     reply == "+OK" || reply.StartsWith("-ERR ", StringComparison.Ordinal),
                     $"{payload.Name}, seed {seed}: {reply}");
                 Assert.True(reply == "+OK" || harness.Run("EXISTS", "a") == ":0", $"{payload.Name}, seed {seed}");
-                Assert.True(harness.Execute("DUMP", "a").Kind != ReplyKind.Error, $"{payload.Name}, seed {seed}");
-                harness.Run("DEL", "a");
+                UseAndDelete(harness, $"{payload.Name}, seed {seed}");
             }
         }
     }
@@ -102,6 +113,17 @@ public sealed class PayloadTests
         static IEnumerable<byte> Repeat(byte[] bytes, int count) => Enumerable.Repeat(bytes, count).SelectMany(b => b);
 
         static IEnumerable<byte> BigEndian(int number) => BitConverter.GetBytes(number).Reverse();
+    }
+
+    private static void UseAndDelete(CommandHarness harness, string label)
+    {
+        foreach (var command in $"DUMP a; {CommandsByType[harness.Run("TYPE", "a")]}; DEL a".Split("; "))
+        {
+            var reply = harness.Run(command.Split(' '));
+            Assert.False(reply.StartsWith('-'), $"{label}: {command} → {reply}");
+        }
+
+        Assert.True(harness.CountRows() == 0, $"{label}: rows remain after DEL");
     }
 
     private static void AssertReplies(CommandHarness harness, SamplePayload payload)

@@ -195,6 +195,21 @@ internal sealed class CommandHarness : IDisposable
         _store = OpenStore();
     }
 
+    /// <summary>Appends an entry to the log, and makes it visible.</summary>
+    public void Append(Entry entry)
+    {
+        entry.SetPosition(term: 1, _store.LastIndex + 1);
+        _store.Add(entry);
+        _store.AppendRow(new LogSlice(entry.Index, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
+        _store.Commit(null);
+        _store.MakeVisible(entry.Index);
+        _notifications.AddRange(KeyspaceNotifications.GetPublications(entry));
+        if (_random.Next(10) == 0)
+        {
+            ApplyAll();
+        }
+    }
+
     /// <summary>Logs writes that no command makes, such as rows in the layout of an earlier format.</summary>
     public void Write(Action<Transaction> write) => RunAndLog(
         (txn, _) =>
@@ -258,20 +273,9 @@ internal sealed class CommandHarness : IDisposable
     {
         // A real leader packs only large writes to several keys.
         txn.CreateEntry(txn.WriteCount > 0 && _random.Next(3) == 0 ? 1 : RowBlock.MinLargeRows);
-        if (txn.Entry is not { } entry || DiscardsWrites)
+        if (txn.Entry is { } entry && !DiscardsWrites)
         {
-            return;
-        }
-
-        entry.SetPosition(term: 1, _store.LastIndex + 1);
-        _store.Add(entry);
-        _store.AppendRow(new LogSlice(entry.Index, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
-        _store.Commit(null);
-        _store.MakeVisible(entry.Index);
-        _notifications.AddRange(KeyspaceNotifications.GetPublications(entry));
-        if (_random.Next(10) == 0)
-        {
-            ApplyAll();
+            Append(entry);
         }
     }
 

@@ -1,4 +1,6 @@
 using System.IO.Hashing;
+using KvStore.Storage;
+using KvStore.Storage.Types;
 
 namespace KvStore.Tests.Redis;
 
@@ -101,5 +103,22 @@ public sealed class DumpTests
 
         Assert.Equal("ERR DUMP payload version or checksum are wrong", reply.ToText());
         Assert.Null(store.LastEntry);
+    }
+
+    // An earlier build could store such a set from a forged payload.
+    [Fact]
+    public void A_set_that_claims_more_members_than_it_has_can_be_popped_and_deleted()
+    {
+        using var store = new CommandHarness(cacheBytes: NodeStore.DefaultCacheBytes);
+        store.Run("SADD", "k", "a");
+        store.Write(txn =>
+        {
+            var set = RedisSet.Find(txn, "k"u8.ToArray())!.Collection;
+            set.Metadata.Count = 100;
+            set.MarkModified();
+        });
+
+        Assert.Equal("*1 $1 a", store.Run("SPOP", "k", "2"));
+        Assert.Equal(":1", store.Run("DEL", "k"));
     }
 }

@@ -176,6 +176,34 @@ public sealed class CommandExecutorTests : IDisposable
         }
     }
 
+    [Theory]
+    [InlineData(-1, 0, "", "")] // An unknown type.
+    [InlineData(64, 0, "", "")]
+    [InlineData(0, -5, "", "")] // A negative expiry.
+    [InlineData(1, 0, "68FFFFFFFFFFFFFFFFFF01", "")] // A hash whose next field expires at -1.
+    [InlineData(0, 0, "", "01")] // A short collection ID.
+    [InlineData(0, 0, "", "00000000000000000000000000000003")] // The ID of the database catalog.
+    public async Task A_write_that_the_nodes_could_not_apply_is_rejected_before_it_is_queued(
+        int type, long expiresAtMs, string value, string deletedCollectionId)
+    {
+        var command = new PendingCommand([], arrivedAt: 1) { Execute = Write };
+
+        await _executor.SubmitAsync(command);
+
+        Assert.IsType<WriteResult.Rejected>(command.Result);
+        Assert.Equal(0, _queue.QueuedCount);
+
+        void Write(Transaction txn)
+        {
+            txn.PutRow("k"u8.ToArray(), Convert.FromHexString(value), (DataType)type, expiresAtMs);
+            if (deletedCollectionId.Length > 0)
+            {
+                var id = ByteString.CopyFrom(Convert.FromHexString(deletedCollectionId));
+                txn.DeleteRows(txn.OpenRows(id, version: 0), isLarge: true);
+            }
+        }
+    }
+
     [Fact]
     public async Task A_deferred_command_counts_toward_the_byte_limit_while_it_is_queued()
     {

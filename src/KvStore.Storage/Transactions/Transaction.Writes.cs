@@ -247,6 +247,7 @@ public sealed partial class Transaction
     /// The number of rows from which an entry with several keys is packed. A packed entry is cheaper for every node,
     /// but loses the order in which the keys were written, which is the order of their change events.
     /// </param>
+    /// <exception cref="InvalidDataException">The nodes could not apply the entry; it must not be logged.</exception>
     public void CreateEntry(int minPackedRows = RowBlock.MinLargeRows)
     {
         if (WriteCount == 0 || Entry is not null)
@@ -280,6 +281,11 @@ public sealed partial class Transaction
         if (_droppedCollectionIds is not null)
         {
             Entry!.DroppedCollectionIds.AddRange(_droppedCollectionIds);
+        }
+
+        if (Entry is not null)
+        {
+            EntryValidator.Validate(Entry);
         }
     }
 

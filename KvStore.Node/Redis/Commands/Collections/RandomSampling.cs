@@ -12,6 +12,9 @@ internal static class RandomSampling
     // A sample of more than one element in this many is cheaper to take from a full scan.
     private const int MinElementsPerLookup = 4;
 
+    // After this many lookups that add nothing to a sample, a scan takes over. It ends whatever the counts claim.
+    private const int MaxMisses = 1_000_000;
+
     /// <summary>Parses the arguments <c>key [count [WITHVALUES | WITHSCORES]]</c>.</summary>
     /// <param name="withValuesKeyword">The option that adds each element's value to the reply.</param>
     /// <returns>The count, or null if there is none.</returns>
@@ -42,8 +45,13 @@ internal static class RandomSampling
         txn.Steps += size;
         var samples = new List<T>(size);
         var drawnSlots = count > 1 ? new HashSet<long>() : null;
-        while (samples.Count < size && !txn.IsTooLarge)
+        for (var lookups = 0L; samples.Count < size && !txn.IsTooLarge; lookups++)
         {
+            if (lookups - samples.Count > MaxMisses)
+            {
+                return DrawFromAll([.. population.GetAll()], size, allowsRepetition: count < 0);
+            }
+
             var slot = Random.Shared.NextInt64(population.SlotCount);
             if (drawnSlots?.Add(slot) != false && population.GetAt(slot) is { } element)
             {

@@ -10,6 +10,7 @@ COPY src/KvStore.Client/KvStore.Client.csproj src/KvStore.Client/
 COPY src/KvStore.Raft/KvStore.Raft.csproj src/KvStore.Raft/
 COPY src/KvStore.Storage/KvStore.Storage.csproj src/KvStore.Storage/
 COPY src/KvStore.Resp/KvStore.Resp.csproj src/KvStore.Resp/
+COPY src/KvStore.Rdb/KvStore.Rdb.csproj src/KvStore.Rdb/
 COPY src/KvStore.Scripting/KvStore.Scripting.csproj src/KvStore.Scripting/
 COPY src/KvStore.Backup/KvStore.Backup.csproj src/KvStore.Backup/
 COPY tools/KvStore.Cli/KvStore.Cli.csproj tools/KvStore.Cli/
@@ -21,6 +22,7 @@ COPY src/KvStore.Client src/KvStore.Client
 COPY src/KvStore.Raft src/KvStore.Raft
 COPY src/KvStore.Storage src/KvStore.Storage
 COPY src/KvStore.Resp src/KvStore.Resp
+COPY src/KvStore.Rdb src/KvStore.Rdb
 COPY src/KvStore.Scripting src/KvStore.Scripting
 COPY src/KvStore.Backup src/KvStore.Backup
 COPY tools/KvStore.Cli tools/KvStore.Cli

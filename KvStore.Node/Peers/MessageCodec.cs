@@ -65,7 +65,7 @@ internal static class MessageCodec
         output.Write(stackalloc byte[HeaderBytes]);
         var kind = WriteFields(message, output);
         var fieldsLength = output.WrittenCount - start - HeaderBytes;
-        if (message is Publication publication)
+        if (message is PublicationMessage(var publication))
         {
             output.Write(publication.Body.Span);
         }
@@ -149,7 +149,7 @@ internal static class MessageCodec
     /// <returns>The message's kind.</returns>
     private static int WriteFields(Message message, ArrayBufferWriter<byte> output)
     {
-        if (message is Publication publication)
+        if (message is PublicationMessage(var publication))
         {
             output.Write(publication.Channel.Span);
             return (int)publication.Kind;
@@ -192,7 +192,7 @@ internal static class MessageCodec
         if (kind >= (byte)PublicationKind.Plain)
         {
             var body = isShared ? payload.First : payload.ToArray();
-            return new Publication((PublicationKind)kind, fields.ToArray(), body);
+            return new PublicationMessage(new Publication((PublicationKind)kind, fields.ToArray(), body));
         }
 
         if (kind == FragmentKind)

@@ -125,7 +125,7 @@ internal sealed partial class PeerConnectionManager(
 
         void OnMessage(PeerConnection source, Message message)
         {
-            if (message is not Publication publication)
+            if (message is not PublicationMessage(var publication))
             {
                 loop.Receive(peer, source, message);
             }

@@ -64,7 +64,7 @@ internal sealed class PublicationBatcher : IDisposable
             }
 
             var isFirst = _batch.WrittenCount == 0;
-            MessageCodec.Write(publication, _batch);
+            MessageCodec.Write(new PublicationMessage(publication), _batch);
             if (isFirst)
             {
                 StartBatch();

@@ -1,5 +1,5 @@
 using System.Buffers.Binary;
-using KvStore.Resp.Rdb;
+using KvStore.Rdb;
 
 namespace KvStore.Tests.Rdb;
 

@@ -1,12 +1,20 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using KvStore.Resp;
+using KvStore.Storage;
 
 namespace KvStore.Tests.Redis;
 
 /// <summary>Tests how replies are built and serialized.</summary>
 public sealed class ReplyTests
 {
+    [Fact]
+    public void The_limits_on_replies_are_those_of_the_store()
+    {
+        Assert.Equal(Limits.MaxRequestBytes, Reply.MaxArrayBytes);
+        Assert.Equal(Limits.LargeBytes, ReplyWriter.MaxCopiedBytes);
+    }
+
     [Fact]
     public async Task A_nested_reply_that_spans_many_buffers_is_written_completely()
     {

@@ -57,7 +57,7 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
         using var follower = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower1"));
         const string Script = "if ARGV[1] then redis.pcall('del', 'k') end return 'on a follower'";
         const string Evaluated = "return 'evaluated on a follower'";
-        var evaluatedSha1 = Scripting.Script.ComputeSha1(Encoding.ASCII.GetBytes(Evaluated));
+        var evaluatedSha1 = Scripting.RedisLibrary.ComputeSha1(Encoding.ASCII.GetBytes(Evaluated));
 
         var sha1 = (await follower.ExecuteAsync($"SCRIPT LOAD \"{Script}\"")).Split(' ')[1];
 

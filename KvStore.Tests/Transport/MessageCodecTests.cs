@@ -60,7 +60,7 @@ public sealed class MessageCodecTests
         static byte[] Encode(params Publication[] publications)
         {
             var output = new ArrayBufferWriter<byte>();
-            Array.ForEach(publications, publication => MessageCodec.Write(publication, output));
+            Array.ForEach(publications, each => MessageCodec.Write(new PublicationMessage(each), output));
             return output.WrittenSpan.ToArray();
         }
     }

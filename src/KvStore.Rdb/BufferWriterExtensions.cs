@@ -1,4 +1,4 @@
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>Writes values of any size to a growing buffer.</summary>
 internal static class BufferWriterExtensions

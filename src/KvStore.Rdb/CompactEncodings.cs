@@ -1,4 +1,4 @@
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>
 /// Readers for the encodings in which Redis packs a small collection into one RDB string. Each reader lazily consumes

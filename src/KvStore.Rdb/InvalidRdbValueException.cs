@@ -1,4 +1,4 @@
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>
 /// A value is encoded correctly, but breaks a rule of its data type. The value has been consumed, so the reader can

@@ -1,4 +1,4 @@
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>Builds a listpack, the encoding that <see cref="CompactEncodings.ReadListPack"/> reads.</summary>
 internal sealed class ListPackWriter

@@ -1,4 +1,4 @@
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>A decompressor for Marc Lehmann's LZF, which Redis uses for long strings.</summary>
 internal static class Lzf

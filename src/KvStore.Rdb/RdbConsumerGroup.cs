@@ -1,10 +1,10 @@
 using KvStore.Storage;
 using KvStore.Storage.Types;
 
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>A consumer group of an <see cref="RdbStream"/>, with its pending entries list and its consumers.</summary>
-internal sealed record RdbConsumerGroup(
+public sealed record RdbConsumerGroup(
     ReadOnlyMemory<byte> Name,
     ConsumerGroupState State,
     Dictionary<StreamId, PendingEntry> PendingEntries,

@@ -2,10 +2,10 @@ using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
 
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>Converts between stored values and <see cref="RdbValue"/>, for <c>DUMP</c> and <c>RESTORE</c>.</summary>
-internal static class RdbConverter
+public static class RdbConverter
 {
     /// <summary>Reads a key's whole value into memory, or returns null if the key does not exist.</summary>
     public static RdbValue? Dump(Transaction txn, ReadOnlyMemory<byte> key)

@@ -1,11 +1,11 @@
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>RDB data is malformed, too large or unsupported. The default message is Redis's own.</summary>
-internal class RdbException(string message = RdbException.BadFormat) : Exception(message)
+public class RdbException(string message = RdbException.BadFormat) : Exception(message)
 {
     private const string BadFormat = "Bad data format";
 
-    public static void ThrowIf(bool condition, string message = BadFormat)
+    internal static void ThrowIf(bool condition, string message = BadFormat)
     {
         if (condition)
         {

@@ -1,10 +1,10 @@
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>
 /// Reads an RDB file from disk or from a full replication sync. The properties are filled in as
 /// <see cref="ReadKeys"/> is enumerated.
 /// </summary>
-internal sealed class RdbFile(RdbReader input)
+public sealed class RdbFile(RdbReader input)
 {
     private const int MinVersionWithChecksum = 5;
 

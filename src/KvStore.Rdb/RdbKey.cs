@@ -1,4 +1,6 @@
-namespace KvStore.Resp.Rdb;
+using KvStore.Resp;
+
+namespace KvStore.Rdb;
 
 /// <summary>A key to be imported from another server, with its value in both serialized and parsed form.</summary>
 /// <param name="Payload">
@@ -7,7 +9,7 @@ namespace KvStore.Resp.Rdb;
 /// </param>
 /// <param name="Value">The parsed value, or null if there is a <see cref="Problem"/>.</param>
 /// <param name="ExpiresAtMs">The expiry in Unix milliseconds, or 0 if there is no TTL.</param>
-internal sealed record RdbKey(
+public sealed record RdbKey(
     ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte>? Payload, RdbValue? Value, long ExpiresAtMs)
 {
     // Restoring many small elements takes many times the payload's size in memory, and is one long transaction.
@@ -45,7 +47,7 @@ internal sealed record RdbKey(
     /// <param name="type">The <see cref="RdbType"/>, which has already been read.</param>
     /// <param name="version">The file's RDB version.</param>
     /// <exception cref="RdbException">The end of the value, and so the next key, cannot be found.</exception>
-    public static RdbKey Read(byte type, RdbReader input, ushort version, long expiresAtMs)
+    internal static RdbKey Read(byte type, RdbReader input, ushort version, long expiresAtMs)
     {
         var name = input.ReadString();
         input.BeginCapture();

@@ -1,4 +1,4 @@
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>Skips data written by Redis modules. Its meaning is opaque, but each item is tagged with a type.</summary>
 internal static class RdbModule

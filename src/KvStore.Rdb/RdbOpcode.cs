@@ -1,4 +1,4 @@
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>The markers of an RDB file's records other than keys (<c>RDB_OPCODE_*</c> in Redis).</summary>
 internal static class RdbOpcode

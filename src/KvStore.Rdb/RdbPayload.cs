@@ -2,13 +2,13 @@ using System.IO.Hashing;
 using KvStore.Storage;
 using KvStore.Storage.Types;
 
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>
 /// The payload format of <c>DUMP</c> and <c>RESTORE</c>: the <see cref="RdbType"/>, the value, the RDB version and a
 /// CRC-64. Redis rejects payloads that are newer than itself, so each value is written in the oldest possible encoding.
 /// </summary>
-internal static class RdbPayload
+public static class RdbPayload
 {
     /// <summary>The size limit of a payload: a request's, less room for the key and the other arguments.</summary>
     public const int MaxBytes = Limits.MaxRequestBytes - (1 << 20);
@@ -21,7 +21,7 @@ internal static class RdbPayload
     private const int FooterBytes = sizeof(ushort) + sizeof(ulong);
 
     /// <summary>The parameters of CRC-64/Jones, the variant that Redis uses.</summary>
-    public static Crc64ParameterSet Checksum { get; } =
+    internal static Crc64ParameterSet Checksum { get; } =
         Crc64ParameterSet.Create(0xAD93D23594C935A9, 0, 0, reflectValues: true);
 
     /// <summary>Returns whether a payload has a footer with the correct checksum. The value is not examined.</summary>
@@ -91,7 +91,7 @@ internal static class RdbPayload
     }
 
     /// <summary>Builds a payload from an already serialized value, such as one copied from an RDB file.</summary>
-    public static byte[] Wrap(byte type, ReadOnlySpan<byte> value, ushort version) =>
+    internal static byte[] Wrap(byte type, ReadOnlySpan<byte> value, ushort version) =>
         Join([type], value, version);
 
     /// <summary>Extracts the source code of each library from a <c>FUNCTION DUMP</c> payload.</summary>

@@ -1,15 +1,16 @@
 using System.IO.Hashing;
+using KvStore.Resp;
 
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>
 /// Reads the primitives of the RDB format (lengths, strings and numbers) from memory or from a stream. Buffers are
 /// never reused, so returned memory stays valid indefinitely.
 /// </summary>
-internal sealed class RdbReader
+public sealed class RdbReader
 {
     /// <summary>The approximate cost of an element in memory and in the log, in addition to its bytes.</summary>
-    public const int ElementOverheadBytes = 24;
+    internal const int ElementOverheadBytes = 24;
 
     private const int MaxStringBytes = 512 << 20; // Redis's own limit.
     private const int MinBufferBytes = 64 << 10;
@@ -26,6 +27,7 @@ internal sealed class RdbReader
     private long _remainingBudget;
     private Crc64? _checksum;
 
+    /// <summary>Creates a reader of input that is in memory.</summary>
     /// <param name="maxBytes">The budget for <see cref="ChargeBytes"/>, which guards against compression bombs.</param>
     public RdbReader(ReadOnlyMemory<byte> bytes, long maxBytes = long.MaxValue)
     {
@@ -34,6 +36,7 @@ internal sealed class RdbReader
         _remainingBudget = maxBytes;
     }
 
+    /// <summary>Creates a reader that blocks on a stream, which the caller disposes.</summary>
     public RdbReader(Stream stream)
     {
         _stream = stream;
@@ -55,14 +58,14 @@ internal sealed class RdbReader
     }
 
     /// <summary>Starts a CRC-64 over everything that is read from now on.</summary>
-    public void BeginChecksum()
+    internal void BeginChecksum()
     {
         _checksum = new Crc64(RdbPayload.Checksum);
         _checksumOffset = _offset;
     }
 
     /// <summary>Returns the CRC-64 of the bytes read since <see cref="BeginChecksum"/>.</summary>
-    public ulong GetChecksum()
+    internal ulong GetChecksum()
     {
         UpdateChecksum();
         return _checksum?.GetCurrentHashAsUInt64() ?? 0;
@@ -86,7 +89,7 @@ internal sealed class RdbReader
 
     /// <summary>Counts memory that parsing allocates against the reader's budget.</summary>
     /// <exception cref="RdbException">The budget is exceeded.</exception>
-    public void ChargeBytes(long bytes)
+    internal void ChargeBytes(long bytes)
     {
         _remainingBudget -= bytes;
         if (_remainingBudget < 0)
@@ -96,6 +99,7 @@ internal sealed class RdbReader
         }
     }
 
+    /// <summary>Reads one byte, and fails like <see cref="Read"/>.</summary>
     public byte ReadByte() => Read(1).Span[0];
 
     /// <summary>Reads exactly <paramref name="count"/> bytes.</summary>
@@ -114,7 +118,7 @@ internal sealed class RdbReader
     }
 
     /// <summary>Reads a signed little-endian integer of 1 to 8 bytes.</summary>
-    public long ReadInteger(int byteCount)
+    internal long ReadInteger(int byteCount)
     {
         var bytes = Read(byteCount).Span;
         var number = 0UL;
@@ -128,7 +132,7 @@ internal sealed class RdbReader
     }
 
     /// <summary>Reads an unsigned big-endian integer of 1 to 8 bytes.</summary>
-    public ulong ReadBigEndian(int byteCount)
+    internal ulong ReadBigEndian(int byteCount)
     {
         var number = 0UL;
         foreach (var next in Read(byteCount).Span)
@@ -139,10 +143,10 @@ internal sealed class RdbReader
         return number;
     }
 
-    public double ReadDouble() => BitConverter.Int64BitsToDouble(ReadInteger(sizeof(double)));
+    internal double ReadDouble() => BitConverter.Int64BitsToDouble(ReadInteger(sizeof(double)));
 
     /// <summary>Reads an unsigned integer in RDB's variable-size length encoding.</summary>
-    public ulong ReadLength()
+    internal ulong ReadLength()
     {
         var length = ReadLength(out var isSpecialEncoding);
         RdbException.ThrowIf(isSpecialEncoding);
@@ -150,7 +154,7 @@ internal sealed class RdbReader
     }
 
     /// <summary>Reads a raw, integer-encoded or LZF-compressed string.</summary>
-    public ReadOnlyMemory<byte> ReadString()
+    internal ReadOnlyMemory<byte> ReadString()
     {
         var length = ReadLength(out var isSpecialEncoding);
         if (!isSpecialEncoding)
@@ -170,7 +174,7 @@ internal sealed class RdbReader
     }
 
     /// <summary>Lazily reads a number of strings, and charges each as an element.</summary>
-    public IEnumerable<ReadOnlyMemory<byte>> ReadStrings(ulong count)
+    internal IEnumerable<ReadOnlyMemory<byte>> ReadStrings(ulong count)
     {
         for (; count > 0; count--)
         {

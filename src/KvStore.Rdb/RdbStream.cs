@@ -1,11 +1,11 @@
 using KvStore.Storage;
 using KvStore.Storage.Types;
 
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>A whole stream in memory, as it is read from or written to RDB.</summary>
 /// <param name="EntriesAdded">The number of entries ever added, or null if the encoding does not record it.</param>
-internal sealed record RdbStream(
+public sealed record RdbStream(
     List<(StreamId Id, StreamEntry Entry)> Entries,
     StreamId LastId,
     StreamId MaxDeletedId,
@@ -18,7 +18,7 @@ internal sealed record RdbStream(
     /// <summary>Parses a stream.</summary>
     /// <param name="version">The encoding: 1 for Redis 5, 2 for 7.0, 3 for 7.2, 4 for 8.6 and 5 for 8.8.</param>
     /// <exception cref="RdbException">The stream is malformed or inconsistent.</exception>
-    public static RdbStream Read(RdbReader input, int version)
+    internal static RdbStream Read(RdbReader input, int version)
     {
         var entries = new List<(StreamId Id, StreamEntry Entry)>();
         for (var nodeCount = input.ReadLength(); nodeCount > 0; nodeCount--)

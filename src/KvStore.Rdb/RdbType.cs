@@ -1,4 +1,4 @@
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>The type byte that precedes a value and identifies its encoding (<c>RDB_TYPE_*</c> in Redis).</summary>
 internal static class RdbType

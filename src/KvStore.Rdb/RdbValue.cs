@@ -1,18 +1,18 @@
 using KvStore.Storage;
 using KvStore.Storage.Types;
 
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>A whole value in memory, independent of the RDB encoding that it is read from or written to.</summary>
 /// <param name="Elements">The elements. A string has exactly one, and a stream has none.</param>
 /// <param name="Stream">The content of a stream, or null for other types.</param>
-internal sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStream? Stream = null)
+public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStream? Stream = null)
 {
     /// <summary>Replaces the length byte of a text-encoded score to denote positive infinity.</summary>
-    public const byte PositiveInfinityScore = 254;
+    internal const byte PositiveInfinityScore = 254;
 
     /// <summary>Replaces the length byte of a text-encoded score to denote negative infinity.</summary>
-    public const byte NegativeInfinityScore = 255;
+    internal const byte NegativeInfinityScore = 255;
 
     private const byte NaNScore = 253;
     private const int PlainQuickListNode = 1;
@@ -22,7 +22,7 @@ internal sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStr
     /// <exception cref="UnsupportedRdbTypeException">The value was skipped because its type is unsupported.</exception>
     /// <exception cref="InvalidRdbValueException">The value was skipped because it is invalid or empty.</exception>
     /// <exception cref="RdbException">The value is malformed, too large, or in an unknown encoding.</exception>
-    public static RdbValue Read(byte type, RdbReader input) => type switch
+    internal static RdbValue Read(byte type, RdbReader input) => type switch
     {
         RdbType.String => new(DataType.String, [new(input.ReadString())]),
 

@@ -1,4 +1,4 @@
-namespace KvStore.Resp.Rdb;
+namespace KvStore.Rdb;
 
 /// <summary>
 /// A well-formed value has a data type that this store does not implement. The value has been consumed, so the reader

@@ -1,4 +1,4 @@
-using KvStore.Storage.Types;
+using System.Buffers.Text;
 
 namespace KvStore.Resp;
 
@@ -8,7 +8,7 @@ namespace KvStore.Resp;
 /// </summary>
 /// <param name="bytes">The buffer that contains the arguments.</param>
 /// <param name="ranges">The location of each argument. The array may be longer than <paramref name="count"/>.</param>
-internal readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int Length)[] ranges, int count)
+public readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int Length)[] ranges, int count)
 {
     /// <summary>The number of arguments, including the command name.</summary>
     public int Count => count;
@@ -25,6 +25,7 @@ internal readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int L
     /// <summary>The arguments after the command name.</summary>
     public IEnumerable<ReadOnlyMemory<byte>> Rest => EnumerateRest(this);
 
+    /// <summary>Returns an argument without copying it. Index 0 is the command name.</summary>
     public ReadOnlyMemory<byte> this[int index] => bytes.Slice(ranges[index].Start, ranges[index].Length);
 
     /// <summary>Creates a request by copying a command name and its arguments.</summary>
@@ -46,9 +47,15 @@ internal readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int L
     public static long ParseInteger(ReadOnlySpan<byte> text, string error = CommandException.NotAnInteger) =>
         TryParseInteger(text, out var number) ? number : throw new CommandException(error);
 
-    /// <inheritdoc cref="IntegerText.TryParse"/>
-    public static bool TryParseInteger(ReadOnlySpan<byte> text, out long number) =>
-        IntegerText.TryParse(text, out number);
+    /// <summary>Parses an integer as strictly as Redis: no plus sign, whitespace, leading zeros or "-0".</summary>
+    public static bool TryParseInteger(ReadOnlySpan<byte> text, out long number)
+    {
+        number = 0;
+        var hasCanonicalStart = text is [(byte)'0']
+            or [>= (byte)'1' and <= (byte)'9', ..]
+            or [(byte)'-', >= (byte)'1' and <= (byte)'9', ..];
+        return hasCanonicalStart && Utf8Parser.TryParse(text, out number, out var consumed) && consumed == text.Length;
+    }
 
     /// <summary>Copies the request into memory of its own, unless it is there already.</summary>
     public Arguments Copy() => OwnsMemory ? this : new(bytes.ToArray(), ranges[..count], count);
@@ -83,27 +90,6 @@ internal readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int L
         var options = new RequestOptions(this, from, known);
         CommandException.ThrowIf(options.NextIndex < count);
         return options;
-    }
-
-    /// <summary>Parses <c>numkeys key [key ...]</c>.</summary>
-    /// <param name="countIndex">The index of <c>numkeys</c>.</param>
-    /// <param name="invalidCountError">The error reply if <c>numkeys</c> is not a positive integer.</param>
-    /// <param name="tooManyError">The error reply if the request has fewer keys than <c>numkeys</c>.</param>
-    /// <param name="step">The distance between keys, such as 2 for key-value pairs.</param>
-    /// <exception cref="CommandException">The count or one of the keys is invalid.</exception>
-    public ReadOnlyMemory<byte>[] GetKeys(
-        int countIndex, string invalidCountError, string tooManyError = CommandException.Syntax, int step = 1)
-    {
-        var keyCount = GetInteger(countIndex, invalidCountError, min: 1);
-        CommandException.ThrowIf(keyCount > (count - countIndex - 1) / step, tooManyError);
-        var keys = new ReadOnlyMemory<byte>[keyCount];
-        for (var i = 0; i < keys.Length; i++)
-        {
-            keys[i] = this[countIndex + 1 + (i * step)];
-            CommandException.ThrowIfInvalidKey(keys[i].Span);
-        }
-
-        return keys;
     }
 
     // Static because a lambda in a struct cannot capture this.

@@ -6,7 +6,7 @@ namespace KvStore.Resp;
 /// Collects bulk strings into an array reply. They are encoded as they come, which spares each a <see cref="Reply"/> of
 /// its own, unless they are so large that copying them twice would cost more.
 /// </summary>
-internal ref struct BulkArrayBuilder
+public ref struct BulkArrayBuilder
 {
     private const int MaxEncodedBytes = 64 << 10;
 
@@ -18,6 +18,7 @@ internal ref struct BulkArrayBuilder
     private int _count;
     private List<Reply>? _items; // Replaces the buffer once that is full.
 
+    /// <summary>Starts an empty array. It borrows the thread's buffer until <see cref="Build"/>.</summary>
     public BulkArrayBuilder()
     {
         _buffer = _threadBuffer ?? new byte[MaxEncodedBytes];

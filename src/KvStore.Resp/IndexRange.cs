@@ -4,7 +4,7 @@ namespace KvStore.Resp;
 /// An inclusive index range as Redis commands take it. Negative indexes count from the end, and either index may be out
 /// of bounds.
 /// </summary>
-internal readonly record struct IndexRange(long First, long Last)
+public readonly record struct IndexRange(long First, long Last)
 {
     /// <summary>Whether both indexes are negative and out of order, which always denotes an empty range.</summary>
     public bool IsInverted => First < 0 && Last < First;

@@ -1,7 +1,7 @@
 namespace KvStore.Resp;
 
 /// <summary>Makes arbitrary bytes safe to print on one line of a terminal.</summary>
-internal static class PrintableText
+public static class PrintableText
 {
     private const int MaxKeyBytes = 200;
 

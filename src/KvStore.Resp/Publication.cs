@@ -3,8 +3,7 @@ namespace KvStore.Resp;
 /// <summary>A pub/sub message, which is delivered to local subscribers and broadcast to the other nodes.</summary>
 /// <param name="Channel">The channel name or, for a count request and its responses, a correlation ID.</param>
 /// <param name="Body">The published message, or the content of a count request or response.</param>
-internal sealed record Publication(PublicationKind Kind, ReadOnlyMemory<byte> Channel, ReadOnlyMemory<byte> Body)
-    : Message
+public sealed record Publication(PublicationKind Kind, ReadOnlyMemory<byte> Channel, ReadOnlyMemory<byte> Body)
 {
     private const int OverheadBytes = 200;
 

@@ -1,7 +1,7 @@
 namespace KvStore.Resp;
 
 /// <summary>The kinds of pub/sub messages between nodes. The values are frame types of the peer protocol.</summary>
-internal enum PublicationKind : byte
+public enum PublicationKind : byte
 {
     /// <summary>A message from <c>PUBLISH</c>.</summary>
     Plain = 252,

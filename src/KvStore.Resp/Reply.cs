@@ -1,5 +1,4 @@
 using System.Buffers.Text;
-using KvStore.Storage;
 
 namespace KvStore.Resp;
 
@@ -7,21 +6,28 @@ namespace KvStore.Resp;
 /// <param name="Number">The value of an integer, or the item count if <see cref="HasEncodedItems"/>.</param>
 /// <param name="Text">The content of a status, error, string or double, or the encoded items.</param>
 /// <param name="Items">The items of an aggregate. For a map, keys and values alternate.</param>
-internal readonly record struct Reply(
+public readonly record struct Reply(
     ReplyKind Kind, long Number = 0, ReadOnlyMemory<byte> Text = default, Reply[]? Items = null)
 {
     /// <summary>The Redis version whose replies are imitated. Clients use it for feature detection.</summary>
     public const string RedisVersion = "8.8.0";
 
-    private const int MaxArrayBytes = Limits.MaxRequestBytes;
+    /// <summary>The most text that an array can hold, counted at every depth.</summary>
+    public const int MaxArrayBytes = 80 << 20;
+
     private const int MinArrayCapacity = 16;
     private const int MaxInitialArrayCapacity = 10_000; // A client can ask for far more items than the limit allows.
 
     // Stands in for the items of an aggregate that holds them encoded.
     private static readonly Reply[] EncodedItems = new Reply[1];
 
+    /// <summary>The simple string <c>OK</c>.</summary>
     public static readonly Reply Ok = Status("OK");
+
+    /// <summary>The reply for a missing value.</summary>
     public static readonly Reply Null = new(ReplyKind.Null);
+
+    /// <summary>The reply for a missing array, as after the timeout of a blocking command.</summary>
     public static readonly Reply NullArray = new(ReplyKind.NullArray);
 
     /// <summary>Sends nothing to the client.</summary>
@@ -52,17 +58,23 @@ internal readonly record struct Reply(
     /// </summary>
     public IReadOnlyList<Publication>? Publications { get; init; }
 
+    /// <summary>Creates an integer.</summary>
     public static implicit operator Reply(long number) => new(ReplyKind.Integer, number);
 
+    /// <summary>Creates a bulk string without copying it, or <see cref="Null"/>.</summary>
     public static implicit operator Reply(ReadOnlyMemory<byte>? value) =>
         value is { } bytes ? new(ReplyKind.Bulk, Text: bytes) : Null;
 
+    /// <summary>Creates a bulk string that refers to the memory, which must not change.</summary>
     public static implicit operator Reply(ReadOnlyMemory<byte> value) => new(ReplyKind.Bulk, Text: value);
 
+    /// <summary>Creates a bulk string that refers to the array, which must not change.</summary>
     public static implicit operator Reply(byte[] value) => new(ReplyKind.Bulk, Text: value);
 
+    /// <summary>Creates a bulk string in UTF-8.</summary>
     public static implicit operator Reply(string text) => new(ReplyKind.Bulk, Text: Encoding.UTF8.GetBytes(text));
 
+    /// <summary>Creates an array without checking its size.</summary>
     public static implicit operator Reply(Reply[] items) => new(ReplyKind.Array, Items: items);
 
     /// <summary>Creates a simple string.</summary>
@@ -109,11 +121,13 @@ internal readonly record struct Reply(
     }
 
     /// <summary>Creates an array from encoded bulk strings, which are the same in RESP2 and RESP3.</summary>
-    public static Reply EncodedArray(ReadOnlyMemory<byte> bulkStrings, int count) =>
+    internal static Reply EncodedArray(ReadOnlyMemory<byte> bulkStrings, int count) =>
         new(ReplyKind.Array, count, bulkStrings, EncodedItems);
 
+    /// <summary>Creates a map from alternating keys and values. RESP2 sends it as a flat array.</summary>
     public static Reply Map(params Reply[] keysAndValues) => new(ReplyKind.Map, Items: keysAndValues);
 
+    /// <summary>Creates a set. RESP2 sends it as an array.</summary>
     public static Reply Set(params Reply[] items) => new(ReplyKind.Set, Items: items);
 
     /// <summary>Creates a double from its formatted text. RESP2 sends it as a bulk string.</summary>

@@ -4,17 +4,36 @@ namespace KvStore.Resp;
 /// The kinds of replies. A kind that is a RESP3 type has that type's prefix byte as its value. RESP2 has only the first
 /// five; the others are sent as their nearest RESP2 equivalent.
 /// </summary>
-internal enum ReplyKind : byte
+public enum ReplyKind : byte
 {
+    /// <summary>A simple string, such as <c>OK</c>.</summary>
     Status = (byte)'+',
+
+    /// <summary>An error, whose text starts with a code such as <c>ERR</c>.</summary>
     Error = (byte)'-',
+
+    /// <summary>A signed 64-bit integer.</summary>
     Integer = (byte)':',
+
+    /// <summary>A string of arbitrary bytes.</summary>
     Bulk = (byte)'$',
+
+    /// <summary>An ordered list of replies.</summary>
     Array = (byte)'*',
+
+    /// <summary>Alternating keys and values. RESP2 sends a flat array.</summary>
     Map = (byte)'%',
+
+    /// <summary>An unordered list of replies. RESP2 sends an array.</summary>
     Set = (byte)'~',
+
+    /// <summary>Text for people to read. RESP2 sends a bulk string.</summary>
     Verbatim = (byte)'=',
+
+    /// <summary>A floating-point number as text. RESP2 sends a bulk string.</summary>
     Double = (byte)',',
+
+    /// <summary>A message that answers no request. RESP2 sends an array.</summary>
     Push = (byte)'>',
 
     /// <summary>Null in RESP3, and a null bulk string in RESP2.</summary>

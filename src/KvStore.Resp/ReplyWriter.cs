@@ -1,6 +1,5 @@
 using System.Buffers.Text;
 using System.Runtime.CompilerServices;
-using KvStore.Storage;
 
 namespace KvStore.Resp;
 
@@ -8,10 +7,13 @@ namespace KvStore.Resp;
 /// Serializes replies as RESP2 or RESP3. It fills each buffer that the output provides before it asks for another, so
 /// the items of an aggregate do not each cost two interface calls.
 /// </summary>
-internal ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
+public ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
 {
     /// <summary>The maximum number of bytes that the protocol adds to the text of one reply or item.</summary>
-    public const int MaxFramingBytes = 32;
+    internal const int MaxFramingBytes = 32;
+
+    /// <summary>A longer bulk string is written by <see cref="WriteLarge"/>.</summary>
+    public const int MaxCopiedBytes = 2 << 20;
 
     private const int PieceBytes = 64 << 10;
     private const int CrLfBytes = 2;
@@ -23,7 +25,7 @@ internal ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
     /// <summary>Encodes a bulk string at the start of a buffer.</summary>
     /// <returns>The number of bytes written.</returns>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    public static int WriteBulk(Span<byte> buffer, ReadOnlySpan<byte> text)
+    internal static int WriteBulk(Span<byte> buffer, ReadOnlySpan<byte> text)
     {
         var headerBytes = WriteHeader(buffer, ReplyKind.Bulk, text.Length);
         return headerBytes + WriteLine(buffer[headerBytes..], text);
@@ -50,7 +52,7 @@ internal ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
     /// <summary>Writes a reply and its items. The output has all of it only after <see cref="Commit"/>.</summary>
     public void Write(in Reply reply)
     {
-        if (reply.Text.Length > Limits.LargeBytes && reply.Kind == ReplyKind.Bulk)
+        if (reply.Text.Length > MaxCopiedBytes && reply.Kind == ReplyKind.Bulk)
         {
             WriteLargeBulk(reply.Text);
             return;
@@ -175,7 +177,7 @@ internal ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
 
             // Nearly all items are bulk strings, which are written here without a call.
             ref readonly var item = ref items[i];
-            if (item.Kind == ReplyKind.Bulk && item.Text.Length <= Limits.LargeBytes)
+            if (item.Kind == ReplyKind.Bulk && item.Text.Length <= MaxCopiedBytes)
             {
                 var text = item.Text.Span;
                 Reserve(MaxFramingBytes + text.Length);

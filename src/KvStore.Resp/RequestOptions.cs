@@ -4,7 +4,7 @@ namespace KvStore.Resp;
 /// The keyword options of a request, which may come in any order and may take arguments: <c>LIMIT 0 10 ALPHA</c>. If an
 /// option is repeated, lookups by name return its last occurrence.
 /// </summary>
-internal readonly struct RequestOptions
+public readonly struct RequestOptions
 {
     private readonly Arguments _request;
     private readonly List<(string Name, int ArgumentIndex)>? _options; // Null if there are none, which is common.
@@ -44,6 +44,7 @@ internal readonly struct RequestOptions
         }
     }
 
+    /// <summary>Returns whether the request has an option, given by its name in uppercase.</summary>
     public bool Has(string name) => ArgumentIndex(name) > 0;
 
     /// <summary>Returns the index in the request of an option's first argument, or 0 if the option is absent.</summary>

@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using KvStore.Storage;
 
 namespace KvStore.Resp;
 
@@ -7,17 +6,26 @@ namespace KvStore.Resp;
 /// An incremental parser for one connection's requests: RESP arrays of bulk strings, and inline commands. It resumes
 /// where it stopped when more data arrives, so a fragmented request is not parsed repeatedly.
 /// </summary>
-internal sealed partial class RequestReader
+/// <remarks>
+/// A large request is consumed as it arrives, into a buffer of its own that the caller must allow first. A request that
+/// exceeds a limit is read to its end and discarded, so that the client gets an error and can go on.
+/// </remarks>
+/// <param name="limits">
+/// The limits for input that is still arriving from a client, with which the reader can be suspended (see
+/// <see cref="IsSuspended"/>). Without them, requests of any size are parsed in place.
+/// </param>
+public sealed class RequestReader(RequestLimits? limits = null)
 {
     private const int MaxBulkBytes = 512 << 20; // As in Redis, a longer string is taken for a protocol error.
     private const int MaxUnauthenticatedRequestBytes = 16 << 10;
-    private const int MaxArguments = 100_000;
     private const int MaxLineBytes = 64 << 10;
     private const int InitialRanges = 8;
     private const int MaxReusedRanges = 1_000;
     private const int CrLfBytes = 2;
     private const int MaxLengthDigits = 7; // Enough for a request that is not large, and too few to overflow.
 
+    private readonly int _largeBytes = limits?.LargeBytes ?? int.MaxValue;
+    private LargeRequest? _large;
     private (int Start, int Length)[] _ranges = new (int, int)[InitialRanges];
     private int _argumentCount;
     private int _remainingArguments; // Announced by the array header and not yet parsed.
@@ -33,13 +41,21 @@ internal sealed partial class RequestReader
     public bool IsUnauthenticated { get; set; }
 
     /// <summary>
-    /// Whether the input is still arriving from a client, so that limits apply and the reader can be suspended (see
-    /// <see cref="IsSuspended"/>). Otherwise requests of any size are parsed in place.
+    /// How much more memory the current request needs. If it is not 0, the caller must call <see cref="GrantMemory"/>
+    /// or <see cref="Reject"/>.
     /// </summary>
-    public bool IsFromClient { get; init; }
+    public int MissingBytes => _large?.MissingBytes ?? 0;
 
-    private bool IsLarge => _position + _bulkLength + CrLfBytes > Limits.LargeBytes
-        || _argumentCount + _remainingArguments > MaxArguments;
+    /// <summary>
+    /// The error reply for a request that has just been discarded, or null. The caller must send it and then reset it.
+    /// </summary>
+    public string? Rejection { get; set; }
+
+    /// <summary>Whether there are <see cref="MissingBytes"/> or a <see cref="Rejection"/>.</summary>
+    public bool IsSuspended => MissingBytes > 0 || Rejection is not null;
+
+    private bool IsLarge => _position + _bulkLength + CrLfBytes > _largeBytes
+        || _argumentCount + _remainingArguments > LargeRequest.MaxArguments;
 
     /// <summary>Finds the first argument, which is usually a key, of each pipelined request.</summary>
     /// <param name="input">Unconsumed input that starts with a request.</param>
@@ -107,6 +123,12 @@ internal sealed partial class RequestReader
         return TryReadIncrementally(ref input, out request);
     }
 
+    /// <summary>Allocates the <see cref="MissingBytes"/>.</summary>
+    public void GrantMemory() => _large!.Grow();
+
+    /// <summary>Discards the current large request. The error becomes the <see cref="Rejection"/> at its end.</summary>
+    public void Reject(string error) => _large!.Discard(error);
+
     // Reads a prefix, a canonical non-negative number and CRLF. Returns -1 for anything else.
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static int ReadLength(ReadOnlySpan<byte> bytes, ref int position, char prefix)
@@ -135,7 +157,7 @@ internal sealed partial class RequestReader
     private bool TryReadWholeArray(ReadOnlyMemory<byte> segment, out Arguments request)
     {
         request = default;
-        var maxBytes = IsUnauthenticated ? MaxUnauthenticatedRequestBytes : Limits.LargeBytes;
+        var maxBytes = IsUnauthenticated ? MaxUnauthenticatedRequestBytes : _largeBytes;
         var bytes = segment.Span[..Math.Min(segment.Length, maxBytes)];
         var position = 0;
         var count = ReadLength(bytes, ref position, '*');
@@ -167,9 +189,9 @@ internal sealed partial class RequestReader
         while (Error is null && TryReadToken(ref reader))
         {
             _position = (int)reader.Consumed;
-            if (IsFromClient && _bulkLength >= 0 && IsLarge)
+            if (limits is not null && _bulkLength >= 0 && IsLarge)
             {
-                _large = new LargeRequest(_argumentCount + _remainingArguments);
+                _large = new LargeRequest(_argumentCount + _remainingArguments, limits);
                 return TryReadLarge(ref input, out request);
             }
 
@@ -200,6 +222,76 @@ internal sealed partial class RequestReader
 
         request = default;
         return false;
+    }
+
+    private bool TryReadLarge(ref ReadOnlySequence<byte> input, out Arguments request)
+    {
+        request = default;
+        var large = _large!;
+        while (Error is null && (_bulkLength < 0 || TryBeginArgument(large, ref input)))
+        {
+            var count = Math.Min(large.UnreadBytes, input.Length);
+            large.Consume(ref input, count);
+            large.UnreadBytes -= count;
+            if (large.UnreadBytes > 0)
+            {
+                return false;
+            }
+
+            if (_remainingArguments == 0)
+            {
+                return CompleteLarge(large, out request);
+            }
+
+            var reader = new SequenceReader<byte>(input);
+            if (!TryReadToken(ref reader))
+            {
+                return false;
+            }
+
+            _position = (int)reader.Consumed;
+        }
+
+        return false;
+    }
+
+    // Consumes everything before the content of the bulk string whose header has been parsed.
+    private bool TryBeginArgument(LargeRequest large, ref ReadOnlySequence<byte> input)
+    {
+        if (!large.TryMakeRoom(_position, _bulkLength))
+        {
+            return false;
+        }
+
+        large.Consume(ref input, _position);
+        if (!large.IsDiscarded)
+        {
+            AddArgument((int)large.Length, _bulkLength);
+        }
+
+        large.UnreadBytes = _bulkLength + CrLfBytes;
+        _position = 0;
+        _bulkLength = -1;
+        _remainingArguments--;
+        return true;
+    }
+
+    private bool CompleteLarge(LargeRequest large, out Arguments request)
+    {
+        request = default;
+        if (large.IsDiscarded)
+        {
+            Rejection = large.DescribeRejection();
+        }
+        else
+        {
+            request = new Arguments(large.Bytes, _ranges, _argumentCount) { OwnsMemory = true };
+        }
+
+        _large = null;
+        _ranges = new (int, int)[InitialRanges];
+        _argumentCount = 0;
+        return !large.IsDiscarded;
     }
 
     // Reads the content of a bulk string, or one line. Returns false if it has not fully arrived.
@@ -262,7 +354,7 @@ internal sealed partial class RequestReader
     private void ParseArrayHeader(ReadOnlySpan<byte> countText)
     {
         if (!Arguments.TryParseInteger(countText, out var count)
-            || count > (IsUnauthenticated ? MaxArguments : int.MaxValue))
+            || count > (IsUnauthenticated ? LargeRequest.MaxArguments : int.MaxValue))
         {
             Error = "invalid multibulk length";
             return;

@@ -1,5 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
-using System.Security.Cryptography;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
@@ -9,14 +7,8 @@ using Lua.Runtime;
 namespace KvStore.Scripting;
 
 /// <summary>A compiled <c>EVAL</c> script or function library. Immutable, and shared between threads.</summary>
-/// <param name="Name">The SHA-1 of a script's source, or a library's name.</param>
-/// <param name="IsReadOnly">Whether a script declares the <c>no-writes</c> flag. Always false for a library.</param>
-/// <param name="IsLibrary">Whether the source was given to <c>FUNCTION LOAD</c>.</param>
-internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool IsLibrary)
+public sealed class Script
 {
-    /// <summary>How many bytes of source are compiled in one step of the budget, about a microsecond.</summary>
-    public const int SourceBytesPerStep = 20;
-
     private const int MaxSourceBytes = 8 << 20;
     private const int MaxCacheBytes = 4 << 20;
     private const int MinCacheEntryBytes = 4 << 10; // A short script is counted as this large.
@@ -29,11 +21,29 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
 
     private static long _cacheBytes;
 
+    private Script(string name, Prototype code)
+    {
+        Name = name;
+        Code = code;
+    }
+
+    /// <summary>The SHA-1 of a script's source in lowercase hexadecimal, or a library's name.</summary>
+    public string Name { get; }
+
+    internal Prototype Code { get; }
+
+    /// <summary>Whether the source was given to <c>FUNCTION LOAD</c>.</summary>
+    internal bool IsLibrary { get; private init; }
+
+    /// <summary>Whether a script declares the <c>no-writes</c> flag. Always false for a library.</summary>
+    internal bool IsReadOnly { get; private init; }
+
     /// <summary>Whether a script declares the <c>allow-oom</c> flag. Always false for a library.</summary>
-    public bool AllowsOom { get; private init; }
+    internal bool AllowsOom { get; private init; }
 
     /// <summary>Returns the compiled form of a script, from the cache if possible.</summary>
     /// <param name="txn">The transaction that is charged for the compilation.</param>
+    /// <param name="isLibrary">Whether the source is a function library rather than an <c>EVAL</c> script.</param>
     /// <exception cref="CommandException">The source has a syntax error or an invalid shebang line.</exception>
     public static Script GetOrCompile(ReadOnlySpan<byte> source, Transaction txn, bool isLibrary = false)
     {
@@ -43,7 +53,7 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
             return script;
         }
 
-        txn.Steps += source.Length / SourceBytesPerStep;
+        txn.Steps += source.Length / LuaCompiler.SourceBytesPerStep;
         try
         {
             script = isLibrary ? CompileLibrary(source) : CompileScript(source);
@@ -51,7 +61,7 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
         catch (LuaCompileException e)
         {
             var kind = isLibrary ? "function" : "script (new function)";
-            throw new CommandException($"ERR Error compiling {kind}: {FormatCompileError(e)}");
+            throw new CommandException($"ERR Error compiling {kind}: {LuaCompiler.FormatError(e)}");
         }
 
         // Clearing is simpler than LRU eviction, and the scripts in use are recompiled by their next call.
@@ -65,29 +75,14 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
         return script;
     }
 
-    /// <summary>Returns the SHA-1 in lowercase hexadecimal, as <c>EVALSHA</c> takes it.</summary>
-    [SuppressMessage("Security", "CA5350", Justification = "Redis identifies scripts by SHA-1. It protects nothing.")]
-    public static string ComputeSha1(ReadOnlySpan<byte> source) => Convert.ToHexStringLower(SHA1.HashData(source));
-
-    /// <param name="chunkName">The name that error messages use for the source.</param>
-    /// <exception cref="LuaCompileException">The source has a syntax error or is too large.</exception>
-    public static Prototype Compile(string source, string chunkName = "@user_script") =>
-        BytecodeRewriter.Rewrite(LuaState.Create().Load(source, chunkName).Proto);
-
-    /// <summary>
-    /// Returns the message for a compile error. Lua-CSharp prints some tokens as internal non-ASCII characters, and
-    /// such a message is replaced with a generic one.
-    /// </summary>
-    public static string FormatCompileError(LuaCompileException e) =>
-        e.Message.All(char.IsAscii) ? e.Message : $"{e.ChunkName}:{e.Position.Line}: syntax error near {e.NearToken}";
-
     private static Script CompileScript(ReadOnlySpan<byte> source)
     {
         var text = Encoding.Latin1.GetString(source);
-        var code = Compile(text);
+        var code = LuaCompiler.Compile(text);
         var flags = ScriptHeader.ParseFlags(text);
-        return new Script(ComputeSha1(source), code, flags.Contains(ScriptHeader.ReadOnlyFlag), IsLibrary: false)
+        return new Script(RedisLibrary.ComputeSha1(source), code)
         {
+            IsReadOnly = flags.Contains(ScriptHeader.ReadOnlyFlag),
             AllowsOom = flags.Contains(ScriptHeader.AllowOomFlag),
         };
     }
@@ -96,6 +91,6 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
     {
         var text = Encoding.Latin1.GetString(source);
         var name = ScriptHeader.ParseLibraryName(text);
-        return new Script(name, Compile(text, "@user_function"), IsReadOnly: false, IsLibrary: true);
+        return new Script(name, LuaCompiler.Compile(text, "@user_function")) { IsLibrary = true };
     }
 }

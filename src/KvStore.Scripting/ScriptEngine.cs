@@ -14,11 +14,8 @@ namespace KvStore.Scripting;
 /// way that <c>pcall</c> cannot catch. Its standard library does not bound time or memory, so the <c>*Library</c>
 /// classes in this project replace it.
 /// </remarks>
-internal sealed class ScriptEngine
+public sealed class ScriptEngine
 {
-    /// <summary>The length of the longest string that a script can create.</summary>
-    public const int MaxStringBytes = Limits.MaxValueBytes;
-
     private const int InstructionsPerHook = 500;
     private const int StepsPerHook = 5; // The cost of those instructions in Transaction.Steps (about 1 µs each).
     private const int MaxPooledStackSlots = 10_000;

@@ -24,7 +24,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     private const int MaxUnauthenticatedBytes = 64 << 10;
 
     private readonly PipeReader _input = transport.Transport.Input;
-    private readonly RequestReader _requestReader = new() { IsFromClient = true };
+    private readonly RequestReader _requestReader = new(ArgumentLimits.ForRequests);
     private readonly RedisServer _server = connection.Server;
     private readonly ReplyQueue _replies = connection.Replies;
     private readonly ClientOutput _output = connection.Output;

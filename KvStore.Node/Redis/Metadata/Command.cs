@@ -124,14 +124,14 @@ internal abstract class Command
         var lastKey = Keys.GetLastPosition(request.Count);
         for (var i = Keys.First; i <= lastKey; i += Keys.Step)
         {
-            CommandException.ThrowIfInvalidKey(request[i].Span);
+            ArgumentLimits.ThrowIfInvalidKey(request[i].Span);
         }
 
         if (request.ByteCount > Limits.MaxValueBytes && !TakesPayload)
         {
             for (var i = 1; i < request.Count; i++)
             {
-                CommandException.ThrowIfValueTooLong(request[i].Length);
+                ArgumentLimits.ThrowIfValueTooLong(request[i].Length);
             }
         }
     }

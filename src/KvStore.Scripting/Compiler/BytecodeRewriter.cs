@@ -8,11 +8,11 @@ namespace KvStore.Scripting;
 /// <remarks>
 /// <list type="bullet">
 /// <item>
-/// <c>a .. b</c> becomes a call of <see cref="StringLibrary.ConcatOperator"/>. The built-in instruction has no length
+/// <c>a .. b</c> becomes a call of <see cref="LuaOperators.ConcatOperator"/>. The built-in instruction has no length
 /// limit and formats numbers as .NET does.
 /// </item>
 /// <item>
-/// <c>#a</c> becomes a call of <see cref="TableLibrary.LengthOperator"/>. The built-in instruction scans the table.
+/// <c>#a</c> becomes a call of <see cref="LuaOperators.LengthOperator"/>. The built-in instruction scans the table.
 /// </item>
 /// <item>A tail call becomes an ordinary call, so that an error reports the caller's line.</item>
 /// </list>
@@ -65,7 +65,7 @@ internal static class BytecodeRewriter
             function.ParameterCount,
             function.MaxStackSize + ScratchRegisters,
             function.HasVariableArguments,
-            [.. function.Constants, StringLibrary.ConcatOperator, TableLibrary.LengthOperator],
+            [.. function.Constants, LuaOperators.ConcatOperator, LuaOperators.LengthOperator],
             [.. code],
             Array.ConvertAll(function.ChildPrototypes.ToArray(), Rewrite),
             [.. lines],

@@ -169,14 +169,14 @@ internal static class BaseLibrary
     private static int Load(LuaCall call)
     {
         var source = call.GetString(0);
-        call.Context.Charge(source.Length / Script.SourceBytesPerStep);
+        call.Context.Charge(source.Length / LuaCompiler.SourceBytesPerStep);
         try
         {
-            return call.Return(new LuaClosure(call.State, Script.Compile(source), call.Context.Globals));
+            return call.Return(new LuaClosure(call.State, LuaCompiler.Compile(source), call.Context.Globals));
         }
         catch (LuaCompileException e)
         {
-            return call.Return(LuaValue.Nil, Script.FormatCompileError(e));
+            return call.Return(LuaValue.Nil, LuaCompiler.FormatError(e));
         }
     }
 
@@ -270,7 +270,7 @@ internal static class BaseLibrary
     {
         var table = call.GetTable(0);
         long first = call.GetTableIndex(1, 1);
-        long last = call.GetTableIndex(2, TableLibrary.GetLength(table));
+        long last = call.GetTableIndex(2, LuaOperators.GetLength(table));
         var count = Math.Max(last - first + 1, 0);
         if (count > MaxResults)
         {

@@ -94,7 +94,7 @@ internal static class MessagePackLibrary
     {
         call.Context.Charge(0); // Enforces the script limits: tables that share subtables expand exponentially.
         var count = table.Count();
-        var isArray = count == TableLibrary.GetLength(table);
+        var isArray = count == LuaOperators.GetLength(table);
         _ = count switch
         {
             < 16 => output.AppendByte((isArray ? FixArray : FixMap) | count),

@@ -1,3 +1,5 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Security.Cryptography;
 using KvStore.Resp;
 using KvStore.Storage;
 using Lua;
@@ -40,6 +42,10 @@ internal static class RedisLibrary
             ("replicate_commands", static call => call.Return(true)),
             ("set_repl", static call => call.Return())),
     ];
+
+    /// <summary>Returns the SHA-1 in lowercase hexadecimal, as <c>EVALSHA</c> takes it.</summary>
+    [SuppressMessage("Security", "CA5350", Justification = "Redis identifies scripts by SHA-1. It protects nothing.")]
+    public static string ComputeSha1(ReadOnlySpan<byte> source) => Convert.ToHexStringLower(SHA1.HashData(source));
 
     private static int ExecuteCommand(LuaCall call, bool raisesErrors)
     {
@@ -142,7 +148,10 @@ internal static class RedisLibrary
         var function = call.Count switch
         {
             1 => ParseNamedArguments(call),
-            2 => new LibraryFunction(call[0].TryRead<string>(out var name) ? name : "", call[1], Description: null, []),
+            2 => new LibraryFunction(call[0].TryRead<string>(out var name) ? name : "", Description: null, Flags: [])
+            {
+                Callback = call[1],
+            },
             _ => throw call.Error("wrong number of arguments to redis.register_function"),
         };
         if (GetRegistrationError(function, functions) is { } error)
@@ -186,7 +195,10 @@ internal static class RedisLibrary
         string[] flags = table["flags"].TryRead<LuaTable>(out var flagTable)
             ? [.. flagTable.Select(static pair => LuaConvert.AsString(pair.Value) ?? "")]
             : [];
-        return new LibraryFunction(name, table["callback"], LuaConvert.AsString(table["description"]), flags);
+        return new LibraryFunction(name, LuaConvert.AsString(table["description"]), flags)
+        {
+            Callback = table["callback"],
+        };
     }
 
     /// <summary>Returns the reason that a function cannot be added to a library, or null if it can.</summary>
@@ -224,7 +236,7 @@ internal static class RedisLibrary
             throw call.Error("wrong number of arguments");
         }
 
-        return call.Return(Script.ComputeSha1(Encoding.Latin1.GetBytes(call.GetString(0))));
+        return call.Return(ComputeSha1(Encoding.Latin1.GetBytes(call.GetString(0))));
     }
 
     // The message is dropped, because a script may be re-executed and would then log more than once.

@@ -7,9 +7,6 @@ internal static class StringLibrary
 {
     private const int AsciiCaseBit = 0x20;
 
-    /// <summary>Implements <c>a .. b .. c</c>; see <see cref="BytecodeRewriter"/>.</summary>
-    public static readonly LuaFunction ConcatOperator = LuaFactory.CreateFunction("concat", Concat);
-
     public static readonly (LuaValue Name, LuaValue Value)[] Members = LuaFactory.CreateFunctions(
         ("byte", Byte),
         ("char", Char),
@@ -27,21 +24,6 @@ internal static class StringLibrary
         ("upper", static call => Map(call, static c => char.IsAsciiLetterLower(c) ? (char)(c & ~AsciiCaseBit) : c)));
 
     private static readonly SearchValues<char> PatternMetacharacters = SearchValues.Create("^$*+?.([%-");
-
-    private static int Concat(LuaCall call)
-    {
-        var operands = new string[call.Count];
-        var length = 0L;
-        for (var i = 0; i < operands.Length; i++)
-        {
-            operands[i] = LuaConvert.AsString(call[i])
-                ?? throw call.Error($"attempt to concatenate a {call[i].TypeToString()} value");
-            length += operands[i].Length;
-        }
-
-        call.ChargeString(length);
-        return call.Return(string.Concat(operands));
-    }
 
     /// <summary>Returns a substring. Positions are inclusive and 1-based; negative ones count from the end.</summary>
     private static string Slice(string text, int first, int last)

@@ -10,79 +10,25 @@ internal static class TableLibrary
     private const int TraversedItemsPerStep = 1_000;
     private const int SortedItemsPerStep = 50;
 
-    /// <summary>Implements <c>#a</c>; see <see cref="BytecodeRewriter"/>.</summary>
-    public static readonly LuaFunction LengthOperator = LuaFactory.CreateFunction("length", Length);
-
     public static readonly (LuaValue Name, LuaValue Value)[] Members = LuaFactory.CreateFunctions(
         ("concat", Concat),
         ("foreach", static call => ForEach(call, call.GetTable(0).Select(static pair => (pair.Key, pair.Value)))),
         ("foreachi", ForEachIndex),
-        ("getn", static call => call.Return(GetLength(call.GetTable(0)))),
+        ("getn", static call => call.Return(LuaOperators.GetLength(call.GetTable(0)))),
         ("insert", Insert),
         ("maxn", MaxN),
         ("remove", Remove),
         ("sort", Sort));
 
-    /// <summary>
-    /// Returns a table's length in O(log n). As in Lua, that is an index whose item is followed by nil; a table with
-    /// holes has several, and any of them may be returned.
-    /// </summary>
-    public static int GetLength(LuaTable table)
-    {
-        // Invariant of the search: the item at low is not nil (or low is 0), and the item at high is nil.
-        var array = table.GetArraySpan();
-        var low = 0;
-        var high = array.Length;
-        if (array.Length == 0 || array[^1].Type != LuaValueType.Nil)
-        {
-            // The array part is full, so the sequence may continue in the hash part.
-            low = array.Length;
-            high = low + 1;
-            while (table.HashMapCount > 0 && table[high].Type != LuaValueType.Nil)
-            {
-                low = high;
-                high *= 2;
-            }
-        }
-
-        while (high - low > 1)
-        {
-            var middle = (low + high) / 2;
-            if (table[middle].Type == LuaValueType.Nil)
-            {
-                high = middle;
-            }
-            else
-            {
-                low = middle;
-            }
-        }
-
-        return low;
-    }
-
     private static void ChargeTraversal(LuaCall call, int length) =>
         call.Context.Charge(length / TraversedItemsPerStep);
-
-    private static int Length(LuaCall call)
-    {
-        var value = call[0];
-        if (value.TryRead<LuaTable>(out var table))
-        {
-            return call.Return(GetLength(table));
-        }
-
-        return value.Type == LuaValueType.String
-            ? call.Return(value.Read<string>().Length)
-            : throw call.Error($"attempt to get length of a {value.TypeToString()} value");
-    }
 
     private static int Concat(LuaCall call)
     {
         var table = call.GetTable(0);
         var separator = call.GetString(1, "");
         var first = call.GetTableIndex(2, 1);
-        var length = GetLength(table);
+        var length = LuaOperators.GetLength(table);
         ChargeTraversal(call, length);
         var last = call.GetTableIndex(3, length);
 
@@ -101,7 +47,7 @@ internal static class TableLibrary
     private static int Insert(LuaCall call)
     {
         var table = call.GetWritableTable(0);
-        var length = GetLength(table);
+        var length = LuaOperators.GetLength(table);
         if (call.Count == 2)
         {
             table[length + 1] = call[1];
@@ -122,7 +68,7 @@ internal static class TableLibrary
     private static int Remove(LuaCall call)
     {
         var table = call.GetWritableTable(0);
-        var length = GetLength(table);
+        var length = LuaOperators.GetLength(table);
         var index = call.GetTableIndex(1, length);
         if (index < 1 || index > length)
         {
@@ -146,7 +92,7 @@ internal static class TableLibrary
     private static int ForEachIndex(LuaCall call)
     {
         var table = call.GetTable(0);
-        var length = GetLength(table);
+        var length = LuaOperators.GetLength(table);
         ChargeTraversal(call, length);
         return ForEach(call, Enumerable.Range(1, length).Select(i => ((LuaValue)i, table[i])));
     }
@@ -194,7 +140,7 @@ internal static class TableLibrary
             throw call.BadArgument(1, "function");
         }
 
-        var length = GetLength(table);
+        var length = LuaOperators.GetLength(table);
         ChargeTraversal(call, length);
         var items = Enumerable.Range(1, length).Select(i => table[i]).ToArray();
         call.Context.Charge(length / SortedItemsPerStep);

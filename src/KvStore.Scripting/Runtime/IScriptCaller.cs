@@ -3,7 +3,7 @@ using KvStore.Resp;
 namespace KvStore.Scripting;
 
 /// <summary>The client on whose behalf a script runs.</summary>
-internal interface IScriptCaller
+public interface IScriptCaller
 {
     /// <summary>Returns whether the client's user has permission for a request.</summary>
     /// <exception cref="CommandException">The command is unknown, or the number of arguments is wrong.</exception>

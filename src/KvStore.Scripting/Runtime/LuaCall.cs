@@ -1,3 +1,4 @@
+using KvStore.Storage;
 using Lua;
 
 namespace KvStore.Scripting;
@@ -11,6 +12,9 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
 {
     /// <summary>Copying or scanning this many bytes of a string takes about a microsecond.</summary>
     public const int StringBytesPerStep = 1_000;
+
+    /// <summary>The length of the longest string that a script can create.</summary>
+    private const int MaxStringBytes = Limits.MaxValueBytes;
 
     // Calls back into Lua nest on the thread's stack, and a stack overflow would kill the process.
     private const int MaxCallDepth = 200;
@@ -48,9 +52,9 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
     /// <summary>Enforces the string length limit. Cheap enough to call after every append.</summary>
     public void CheckStringLength(long length)
     {
-        if (length > ScriptEngine.MaxStringBytes)
+        if (length > MaxStringBytes)
         {
-            throw Error($"resulting string too large: {length} bytes, and the limit is {ScriptEngine.MaxStringBytes}");
+            throw Error($"resulting string too large: {length} bytes, and the limit is {MaxStringBytes}");
         }
     }
 

@@ -5,4 +5,4 @@ namespace KvStore.Scripting;
 
 /// <summary>Executes one <c>redis.call</c> or <c>redis.pcall</c> in the script's transaction.</summary>
 /// <param name="isReadOnly">Whether write commands must be rejected.</param>
-internal delegate Reply ScriptCommandExecutor(Transaction txn, Arguments request, bool isReadOnly);
+public delegate Reply ScriptCommandExecutor(Transaction txn, Arguments request, bool isReadOnly);

@@ -36,7 +36,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     /// <summary>Messages from <c>PUBLISH</c>, which are delivered after the script has finished; or null.</summary>
     public List<Publication>? Publications { get; private set; }
 
-    /// <summary>The script's own globals, which fall back to <see cref="BaseLibrary.Globals"/>.</summary>
+    /// <summary>The script's own globals, which fall back to the shared ones.</summary>
     public required LuaTable Globals { get; init; }
 
     /// <summary>Whether write commands are rejected.</summary>

@@ -8,4 +8,4 @@ namespace KvStore.Scripting;
 /// this exception.
 /// </remarks>
 /// <param name="message">The error reply for the client.</param>
-internal sealed class ScriptLimitException(string message) : OperationCanceledException(message);
+public sealed class ScriptLimitException(string message) : OperationCanceledException(message);

@@ -2,7 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using KvStore.Cli.Import;
 using KvStore.Cli.Infrastructure;
-using KvStore.Resp.Rdb;
+using KvStore.Rdb;
 
 namespace KvStore.Cli.Commands;
 

@@ -1,6 +1,6 @@
 using KvStore.Cli.Infrastructure;
+using KvStore.Rdb;
 using KvStore.Resp;
-using KvStore.Resp.Rdb;
 
 namespace KvStore.Cli.Import;
 

@@ -1,4 +1,4 @@
-using KvStore.Resp.Rdb;
+using KvStore.Rdb;
 using KvStore.Storage;
 
 namespace KvStore.Cli.Import;

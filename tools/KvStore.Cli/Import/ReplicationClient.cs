@@ -1,4 +1,4 @@
-using KvStore.Resp.Rdb;
+using KvStore.Rdb;
 
 namespace KvStore.Cli.Import;
 

@@ -1,5 +1,5 @@
+using KvStore.Rdb;
 using KvStore.Resp;
-using KvStore.Resp.Rdb;
 using KvStore.Storage;
 
 namespace KvStore.Cli.Import;

@@ -3,8 +3,8 @@ using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using KvStore.Client.Configuration;
+using KvStore.Rdb;
 using KvStore.Resp;
-using KvStore.Resp.Rdb;
 
 namespace KvStore.Cli.Import;
 

@@ -133,7 +133,7 @@ internal static class GeoSearchCommands
             CommandException.ThrowIf(
                 options.Has("WITHDIST") || options.Has("WITHHASH") || options.Has("WITHCOORD"),
                 $"ERR {subject} is not compatible with WITHDIST, WITHHASH and WITHCOORD options");
-            CommandException.ThrowIfInvalidKey(key.Span);
+            ArgumentLimits.ThrowIfInvalidKey(key.Span);
         }
     }
 

@@ -1,7 +1,7 @@
 using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
+using KvStore.Rdb;
 using KvStore.Resp;
-using KvStore.Resp.Rdb;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
@@ -98,7 +98,7 @@ internal static class DumpCommands
     {
         foreach (var element in value.Elements)
         {
-            CommandException.ThrowIfValueTooLong(Math.Max(element.Name.Length, element.Value.Length));
+            ArgumentLimits.ThrowIfValueTooLong(Math.Max(element.Name.Length, element.Value.Length));
         }
 
         if (value.Stream is not { } stream)
@@ -108,7 +108,7 @@ internal static class DumpCommands
 
         foreach (var item in stream.Entries.SelectMany(entry => entry.Entry.FieldsAndValues))
         {
-            CommandException.ThrowIfValueTooLong(item.Length);
+            ArgumentLimits.ThrowIfValueTooLong(item.Length);
         }
 
         var names = stream.Groups.SelectMany(

@@ -39,7 +39,7 @@ internal static class SortCommands
             return ToReply(GetSortedValues(txn, request, options));
         }
 
-        CommandException.ThrowIfInvalidKey(destination.Span);
+        ArgumentLimits.ThrowIfInvalidKey(destination.Span);
 
         // All values are read before the destination is replaced, because it can be one of the source keys.
         var values = GetSortedValues(txn, request, options).ToList();

@@ -1,6 +1,6 @@
 using KvStore.Node.Redis.Metadata;
+using KvStore.Rdb;
 using KvStore.Resp;
-using KvStore.Resp.Rdb;
 using KvStore.Scripting;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;

@@ -1,4 +1,5 @@
 using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
 
@@ -60,7 +61,7 @@ internal sealed record StreamReadRequest(
         var streams = new List<(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Id)>(keyCount);
         for (var i = firstKey; i < firstKey + keyCount; i++)
         {
-            CommandException.ThrowIfInvalidKey(request[i].Span);
+            ArgumentLimits.ThrowIfInvalidKey(request[i].Span);
             streams.Add((request[i], request[i + keyCount]));
         }
 

@@ -178,7 +178,7 @@ internal static class BitmapCommands
         for (var i = 0; i < replies.Length; i++)
         {
             var operation = operations[i];
-            CommandException.ThrowIfValueTooLong(operation.IsWrite ? operation.Field.RequiredBytes : 0);
+            ArgumentLimits.ThrowIfValueTooLong(operation.IsWrite ? operation.Field.RequiredBytes : 0);
             replies[i] = operation.Apply(bitmap) ?? Reply.Null;
             hasWritten |= operation.IsWrite && replies[i].Kind != ReplyKind.Null;
         }

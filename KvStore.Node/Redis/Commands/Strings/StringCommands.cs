@@ -229,7 +229,7 @@ internal static class StringCommands
         ReadOnlyMemory<byte> bytes,
         string eventName)
     {
-        CommandException.ThrowIfValueTooLong(long.CreateSaturating((Int128)offset + bytes.Length));
+        ArgumentLimits.ThrowIfValueTooLong(long.CreateSaturating((Int128)offset + bytes.Length));
         if (offset == 0 && bytes.Length >= value.Length)
         {
             txn.Put(key, bytes, value.ExpiresAtMs);

@@ -1,0 +1,79 @@
+using Lua;
+
+namespace KvStore.Scripting;
+
+/// <summary>The operators that <see cref="BytecodeRewriter"/> puts in the place of Lua-CSharp's own.</summary>
+internal static class LuaOperators
+{
+    /// <summary>Implements <c>a .. b .. c</c>.</summary>
+    public static readonly LuaFunction ConcatOperator = LuaFactory.CreateFunction("concat", Concat);
+
+    /// <summary>Implements <c>#a</c>.</summary>
+    public static readonly LuaFunction LengthOperator = LuaFactory.CreateFunction("length", Length);
+
+    /// <summary>
+    /// Returns a table's length in O(log n). As in Lua, that is an index whose item is followed by nil; a table with
+    /// holes has several, and any of them may be returned.
+    /// </summary>
+    public static int GetLength(LuaTable table)
+    {
+        // Invariant of the search: the item at low is not nil (or low is 0), and the item at high is nil.
+        var array = table.GetArraySpan();
+        var low = 0;
+        var high = array.Length;
+        if (array.Length == 0 || array[^1].Type != LuaValueType.Nil)
+        {
+            // The array part is full, so the sequence may continue in the hash part.
+            low = array.Length;
+            high = low + 1;
+            while (table.HashMapCount > 0 && table[high].Type != LuaValueType.Nil)
+            {
+                low = high;
+                high *= 2;
+            }
+        }
+
+        while (high - low > 1)
+        {
+            var middle = (low + high) / 2;
+            if (table[middle].Type == LuaValueType.Nil)
+            {
+                high = middle;
+            }
+            else
+            {
+                low = middle;
+            }
+        }
+
+        return low;
+    }
+
+    private static int Concat(LuaCall call)
+    {
+        var operands = new string[call.Count];
+        var length = 0L;
+        for (var i = 0; i < operands.Length; i++)
+        {
+            operands[i] = LuaConvert.AsString(call[i])
+                ?? throw call.Error($"attempt to concatenate a {call[i].TypeToString()} value");
+            length += operands[i].Length;
+        }
+
+        call.ChargeString(length);
+        return call.Return(string.Concat(operands));
+    }
+
+    private static int Length(LuaCall call)
+    {
+        var value = call[0];
+        if (value.TryRead<LuaTable>(out var table))
+        {
+            return call.Return(GetLength(table));
+        }
+
+        return value.Type == LuaValueType.String
+            ? call.Return(value.Read<string>().Length)
+            : throw call.Error($"attempt to get length of a {value.TypeToString()} value");
+    }
+}

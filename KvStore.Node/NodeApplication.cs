@@ -54,8 +54,9 @@ internal static class NodeApplication
         configureServices?.Invoke(builder.Services);
 
         var app = builder.Build();
+        app.Services.StartReplica();
         app.Logger.StoreOpened(
-            options.NodeId, app.Services.GetRequiredService<ReplicationLoop>().Status.StoreId, options.DataDirectory);
+            options.NodeId, app.Services.GetRequiredService<NodeStatus>().Current.StoreId, options.DataDirectory);
         app.Logger.ClientLimit(ClientConnections.MaxClients, ClientConnections.MaxOpenFiles);
         if (options.PeerToken is null)
         {
@@ -99,23 +100,18 @@ internal static class NodeApplication
                 provider => ActivatorUtilities.CreateInstance<SocketTransport>(provider, MaxUnsentHttpBytes));
         }
 
-        services.AddSingleton<IDataDirectory>(
-            new DataDirectory(
-                options.DataDirectory,
-                options.NodeId,
-                options.CacheBytes,
-                reservedBytes: options.MinFreeDiskBytes ?? DiskQuota.MaxReserveBytes,
-                options.QuotaBytes));
-        services.AddSingleton<StoreSupervisor>();
-        services.AddSingleton<ReplicationLoop>();
-        services.AddSingleton(provider => provider.GetRequiredService<ReplicationLoop>().Alarms);
+        services.AddReplica(options);
         services.AddSingleton<BackupService>();
         services.AddHostedService(provider => provider.GetRequiredService<BackupService>()); // It stops last.
         services.AddSingleton<PubSubRelay>();
         services.AddSingleton<NodeHttpClient>();
         services.AddSingleton<PeerIpCache>();
         services.AddSingleton<PeerConnectionManager>();
-        services.AddHostedService(provider => provider.GetRequiredService<PeerConnectionManager>());
+        services.AddSingleton<AdvertisedAddresses>();
+        services.AddSingleton<Handshaker>();
+        services.AddSingleton<PeerAcceptor>();
+        services.AddSingleton<PeerDialer>();
+        services.AddHostedService<NodeLifecycle>();
         services.AddHostedService<JoinService>();
         services.AddSingleton<ClientConnections>();
         services.AddOptions<KestrelServerOptions>().Configure<ClientConnections>(UseClientLimit);
@@ -130,7 +126,6 @@ internal static class NodeApplication
         services.AddSingleton<RedisBinding>();
         services.AddSingleton<RedisListener>();
         services.AddHostedService(provider => provider.GetRequiredService<RedisListener>());
-        services.AddSingleton<NodeMetrics>();
         services.AddSingleton<FileScrubber>();
         services.AddHostedService(provider => provider.GetRequiredService<FileScrubber>());
         services.AddSingleton<StateStreamer>();
@@ -157,7 +152,7 @@ internal static class NodeApplication
     }
 
     // Peers present a client certificate, and ordinary clients do not. The TLS handshake accepts both.
-    // PeerConnectionManager validates a peer's certificate afterwards, when it can respond with an error message.
+    // PeerAcceptor validates a peer's certificate afterwards, when it can respond with an error message.
     private static void UseTls(HttpsConnectionAdapterOptions https, NodeOptions options)
     {
         if (options.Certificates is not { LocalCertificate: not null } certificates)

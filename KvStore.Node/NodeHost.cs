@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using KvStore.Node.Replication;
+using KvStore.Storage;
 
 namespace KvStore.Node;
 
@@ -36,7 +37,7 @@ internal static class NodeHost
             await using var node = NodeApplication.Build(args, KeepSupervisor);
             supervisor = node.Services.GetRequiredService<StoreSupervisor>();
             using var compactor =
-                new HeapCompactor(node.Services.GetRequiredService<ReplicationLoop>().CacheUsage.BudgetBytes);
+                new HeapCompactor(node.Services.GetRequiredService<NodeStore>().CacheUsage.BudgetBytes);
             await node.StartAsync(CancellationToken.None);
             mustReopen = await WaitForReopenAsync(supervisor, node.Lifetime.ApplicationStopping, stopping);
             await node.StopAsync(CancellationToken.None);

@@ -10,7 +10,7 @@ internal sealed class BackupService : BackgroundService
     private readonly BackupOptions? _options;
 
     public BackupService(
-        NodeOptions options, ReplicationLoop loop, IMeterFactory meters, TimeProvider time, ILogger<BackupAgent> logger)
+        NodeOptions options, Replica replica, IMeterFactory meters, TimeProvider time, ILogger<BackupAgent> logger)
     {
         _options = options.Backup;
         if (_options is null)
@@ -18,7 +18,7 @@ internal sealed class BackupService : BackgroundService
             return;
         }
 
-        Agent = new BackupAgent(_options, loop.Replica, time, Random.Shared, logger);
+        Agent = new BackupAgent(_options, replica, time, Random.Shared, logger);
         var meter = meters.Create("KvStore.Node");
         meter.CreateObservableGauge(
             "kvstore.backup.snapshot.age",

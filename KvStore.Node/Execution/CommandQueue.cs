@@ -13,6 +13,8 @@ internal sealed class CommandQueue(
 {
     private const int MaxQueuedBytes = 64 << 20;
 
+    private static readonly TimeSpan DrainPollInterval = TimeSpan.FromMilliseconds(10);
+
     private readonly ConcurrentQueue<PendingCommand> _queue = new();
     private readonly GroupCommit _groupCommit = new();
     private List<PendingCommand> _completed = [];
@@ -73,6 +75,15 @@ internal sealed class CommandQueue(
         CheckHasNoResult(command);
         command.Result = new WriteResult.Rejected(reason);
         command.PublishResult();
+    }
+
+    /// <summary>Waits until no command is in flight. Blocked commands do not count. Thread-safe.</summary>
+    public async Task DrainAsync()
+    {
+        while (InFlightCount > 0)
+        {
+            await Task.Delay(DrainPollInterval);
+        }
     }
 
     /// <summary>Requeues all blocked commands, so that they learn that this node cannot accept writes.</summary>

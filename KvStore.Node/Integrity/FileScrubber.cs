@@ -11,7 +11,11 @@ namespace KvStore.Node.Replication;
 /// </summary>
 internal sealed partial class FileScrubber(
     NodeOptions options,
-    ReplicationLoop loop,
+    NodeStore store,
+    StateComparison comparison,
+    StatusPublisher status,
+    Replica replica,
+    ClusterTime clock,
     Alarms alarms,
     NodeMetrics metrics,
     TimeProvider time,
@@ -40,7 +44,7 @@ internal sealed partial class FileScrubber(
     public override Task StartAsync(CancellationToken cancellationToken)
     {
         SetProgress(LoadProgress() ?? new Progress(time.GetUtcNow()));
-        loop.Comparison.ScrubRequested += () => _isRequested = true;
+        comparison.ScrubRequested += () => _isRequested = true;
         if (options.ScrubInterval > TimeSpan.Zero)
         {
             metrics.ObserveScrub(() => Age.Duration(), GetComparisonAge);
@@ -78,7 +82,7 @@ internal sealed partial class FileScrubber(
             catch (CorruptionException e)
             {
                 LogDamageFound(logger, e.Message);
-                loop.Post(replica => replica.ReportDamage(e.Message));
+                replica.ReportDamage(e.Message);
                 return;
             }
             catch (Exception e) when (e is StorageException or IOException or UnauthorizedAccessException)
@@ -91,8 +95,8 @@ internal sealed partial class FileScrubber(
         }
     }
 
-    private TimeSpan GetComparisonAge() => loop.Comparison.Progress.BaselineMs is > 0 and var baselineMs
-        ? TimeSpan.FromMilliseconds(Math.Max(0, loop.ClusterTimeMs - baselineMs))
+    private TimeSpan GetComparisonAge() => comparison.Progress.BaselineMs is > 0 and var baselineMs
+        ? TimeSpan.FromMilliseconds(Math.Max(0, clock.NowMs - baselineMs))
         : TimeSpan.Zero;
 
     // A file that is deleted during the pass needs no check: compaction has verified what it copied from it.
@@ -105,7 +109,7 @@ internal sealed partial class FileScrubber(
         }
 
         // The write-ahead log is rewritten in place and cannot be checked while in use. The flush makes it obsolete.
-        var files = loop.ListFiles(persistMemtables: true)
+        var files = store.ListFiles(persistMemtables: true)
             .Where(file => file.Number > _progress.VerifiedFileNumber)
             .ToList();
         var buffer = FileVerifier.CreateBuffer();
@@ -121,7 +125,7 @@ internal sealed partial class FileScrubber(
                 owedPause += TimeSpan.FromSeconds((double)chunkBytes / options.ScrubBytesPerSecond);
                 if (owedPause >= MinPause)
                 {
-                    var isBusy = load.IsBusy(time.GetElapsedTime(0), loop.Status.CommitIndex);
+                    var isBusy = load.IsBusy(time.GetElapsedTime(0), status.Current.CommitIndex);
                     await Task.Delay(isBusy ? owedPause * WriteLoad.ScrubSlowdown : owedPause, time, cancellationToken);
                     owedPause = TimeSpan.Zero;
                 }
@@ -148,7 +152,7 @@ internal sealed partial class FileScrubber(
         }
         catch (CorruptionException)
         {
-            if (loop.ListFiles(persistMemtables: false).Any(live => live.Path == file.Path))
+            if (store.ListFiles(persistMemtables: false).Any(live => live.Path == file.Path))
             {
                 throw;
             }

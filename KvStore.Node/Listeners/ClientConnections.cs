@@ -23,13 +23,13 @@ internal sealed class ClientConnections
     private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(10);
 
     private readonly ConcurrentDictionary<ConnectionContext, bool> _connections = []; // Used as a set.
-    private readonly ReplicationLoop _loop;
+    private readonly CommandQueue _commands;
     private readonly TimeProvider _time;
     private volatile bool _isShuttingDown;
     private volatile bool _hasRecentRedirect;
 
     /// <exception cref="IOException">The process's limit of open files is too low for a node.</exception>
-    public ClientConnections(ReplicationLoop loop, TimeProvider time)
+    public ClientConnections(CommandQueue commands, TimeProvider time)
     {
         if (MaxOpenFiles <= ReservedFiles)
         {
@@ -38,7 +38,7 @@ internal sealed class ClientConnections
                 + "raise the limit (ulimit -n).");
         }
 
-        _loop = loop;
+        _commands = commands;
         _time = time;
     }
 
@@ -152,7 +152,7 @@ internal sealed class ClientConnections
     /// <summary>Waits for the writes in flight and a grace period, then aborts the remaining connections.</summary>
     public async Task CloseAllAsync()
     {
-        await _loop.DrainAsync();
+        await _commands.DrainAsync();
         await Task.Delay(ShutdownGracePeriod, _time);
         foreach (var connection in _connections.Keys)
         {

@@ -15,7 +15,8 @@ namespace KvStore.Node.Peers;
 /// </remarks>
 internal sealed partial class JoinService(
     NodeOptions options,
-    ReplicationLoop loop,
+    Replica replica,
+    StatusPublisher status,
     NodeHttpClient http,
     IHostApplicationLifetime lifetime,
     TimeProvider time,
@@ -36,12 +37,12 @@ internal sealed partial class JoinService(
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         // A store that is being rebuilt is empty too, but its node is a member already, or has been removed.
-        if (options.JoinUrls.Count == 0 || loop.Replica.StoreState != StoreState.Normal)
+        if (options.JoinUrls.Count == 0 || replica.StoreState != StoreState.Normal)
         {
             return;
         }
 
-        if (loop.Status.ClusterId is { } clusterId)
+        if (status.Current.ClusterId is { } clusterId)
         {
             await Task.WhenAll(options.JoinUrls.Select(url => WarnIfOtherClusterAsync(url, clusterId, stoppingToken)));
             return;
@@ -53,7 +54,7 @@ internal sealed partial class JoinService(
         await listening.Task.WaitAsync(stoppingToken);
 
         HashSet<string> logged = [];
-        while (loop.Status.ClusterId is null)
+        while (status.Current.ClusterId is null)
         {
             List<string> errors = [];
             foreach (var url in options.JoinUrls)
@@ -61,7 +62,7 @@ internal sealed partial class JoinService(
                 if (await RequestAsync(url, stoppingToken) is not { } error)
                 {
                     LogAdded(logger, options.NodeId, OwnUrl);
-                    loop.Replica.StatusPublisher.JoinProblem =
+                    status.JoinProblem =
                         $"{options.NodeId} has been added to the cluster, and waits for the "
                         + $"leader to connect to {OwnUrl}. If that address is wrong, remove the member, and start "
                         + "this node with the right one in PEER_URL.";
@@ -69,13 +70,13 @@ internal sealed partial class JoinService(
                 }
 
                 errors.Add(error);
-                if (loop.Status.ClusterId is null && logged.Add(error))
+                if (status.Current.ClusterId is null && logged.Add(error))
                 {
                     LogCannotJoin(logger, options.NodeId, error);
                 }
             }
 
-            loop.Replica.StatusPublisher.JoinProblem =
+            status.JoinProblem =
                 $"{options.NodeId} cannot join the cluster yet. {string.Join(' ', errors)}";
             await Task.Delay(RetryInterval, time, stoppingToken);
         }

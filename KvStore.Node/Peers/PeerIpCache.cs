@@ -30,9 +30,9 @@ internal sealed partial class PeerIpCache
     private readonly long _startedAt;
     private string _saved = "";
 
-    public PeerIpCache(NodeOptions options, ReplicationLoop loop, TimeProvider time, ILogger<PeerIpCache> logger)
+    public PeerIpCache(NodeOptions options, PeerDirectory peers, TimeProvider time, ILogger<PeerIpCache> logger)
     {
-        _peers = loop.PeerDirectory;
+        _peers = peers;
         _time = time;
         _logger = logger;
         _path = Path.Combine(options.DataDirectory, FileName);

@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Threading.Channels;
+using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;
@@ -11,12 +12,13 @@ namespace KvStore.Node.Peers;
 /// The messages bypass the Raft log and the leader. Delivery is at most once: when a buffer is full they are
 /// dropped, so that they cannot hold up replication (the Bounded Resources invariant).
 /// </remarks>
-internal sealed class PubSubRelay(ReplicationLoop loop, TimeProvider time) : IDisposable
+internal sealed class PubSubRelay(
+    NodeOptions options, ReplicationLoop loop, PeerDirectory peers, TimeProvider time) : IDisposable
 {
     private const int MaxIncomingBytes = Limits.MaxRequestBytes;
 
     private readonly PublicationBatcher _outgoing = new(
-        batcher => loop.Post(_ => Broadcast(loop, batcher.Dequeue())), time);
+        batcher => loop.Post(_ => Broadcast(peers, batcher.Dequeue())), time);
 
     private readonly Channel<Publication> _incoming =
         Channel.CreateUnbounded<Publication>(new() { SingleReader = true });
@@ -25,7 +27,7 @@ internal sealed class PubSubRelay(ReplicationLoop loop, TimeProvider time) : IDi
 
     /// <summary>The number of connected peers that have a Redis listener.</summary>
     public int ReachablePeerCount =>
-        loop.Peers.Count(static peer => peer is { Connection: not null, RedisUrl: not null });
+        peers.Members.Count(static peer => peer is { Connection: not null, RedisUrl: not null });
 
     /// <summary>Returns whether any client of this node has a subscription. Thread-safe.</summary>
     public bool HasSubscribers() => Volatile.Read(ref _subscriptionCount) > 0;
@@ -42,7 +44,7 @@ internal sealed class PubSubRelay(ReplicationLoop loop, TimeProvider time) : IDi
     /// </summary>
     public void Receive(Publication publication)
     {
-        if (loop.RedisPort is null)
+        if (options.RedisPort is null)
         {
             return; // Without a Redis listener there are no subscribers.
         }
@@ -68,9 +70,9 @@ internal sealed class PubSubRelay(ReplicationLoop loop, TimeProvider time) : IDi
     public void Dispose() => _outgoing.Dispose();
 
     // Runs on the loop. The publishers have encoded the messages already, so the loop only copies one buffer per peer.
-    private static void Broadcast(ReplicationLoop loop, ReadOnlyMemory<byte> publications)
+    private static void Broadcast(PeerDirectory peers, ReadOnlyMemory<byte> publications)
     {
-        foreach (var peer in loop.Peers)
+        foreach (var peer in peers.Members)
         {
             peer.Connection?.Publish(publications);
         }

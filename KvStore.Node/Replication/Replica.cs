@@ -87,6 +87,8 @@ internal sealed partial class Replica
 
     public NodeStore Store => _store;
 
+    public ClusterTime Clock => _clock;
+
     public MembershipPublisher Membership { get; }
 
     public StatusPublisher StatusPublisher { get; }

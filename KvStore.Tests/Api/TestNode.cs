@@ -84,7 +84,7 @@ public sealed class TestNode : IAsyncDisposable
     public IServiceProvider Services => _app.Services;
 
     /// <summary>Whether the node currently considers itself the leader.</summary>
-    public bool IsLeader => !_isDisposed && Services.GetRequiredService<ReplicationLoop>().Status.IsLeader;
+    public bool IsLeader => !_isDisposed && Services.GetRequiredService<NodeStatus>().Current.IsLeader;
 
     /// <summary>Starts a node and returns once it is listening.</summary>
     /// <param name="url">The address to listen on.</param>

@@ -127,7 +127,7 @@ public sealed class RedisFailoverTests
 
         await client.SendAsync("INCR n\r\nGET n\r\nSETNX n 0\r\nINCR n\r\n"u8.ToArray());
         await Eventually.IsTrueAsync("both writes", async () => await cluster.GetLastIndexAsync() >= lastIndex + 2);
-        await cluster.Leader.Services.GetRequiredService<ReplicationLoop>()
+        await cluster.Leader.Services.GetRequiredService<ClusterAdmin>()
             .ResignLeadershipAsync(TimeSpan.FromSeconds(60));
 
         foreach (var expected in new[] { ":2", "$1 2", ":0", ":3" })
@@ -217,7 +217,7 @@ public sealed class RedisFailoverTests
         Assert.Equal("+OK", await client.ExecuteAsync("SELECT 1"));
         await worker.SendAsync(RedisClient.Encode("BRPOP jobs 0"));
 
-        await cluster.Leader.Services.GetRequiredService<ReplicationLoop>()
+        await cluster.Leader.Services.GetRequiredService<ClusterAdmin>()
             .ResignLeadershipAsync(TimeSpan.FromSeconds(60));
 
         await proxy.WaitForMetricAsync("redis_moves", 2);

@@ -169,13 +169,13 @@ public sealed class LinearizableReadTests
     // The followers keep answering heartbeats, so the leader keeps its lease.
     private static async Task LogUncommittedAsync(TestCluster cluster, RedisClient writer, string command)
     {
-        var loop = cluster.Leader.Services.GetRequiredService<ReplicationLoop>();
+        var status = cluster.Leader.Services.GetRequiredService<NodeStatus>();
         await cluster.PauseReplicationAsync("follower1");
         await cluster.PauseReplicationAsync("follower2");
-        var lastIndex = (await loop.ReadStatusAsync()).LastIndex;
+        var lastIndex = (await status.RefreshAsync()).LastIndex;
         await writer.SendAsync(RedisClient.Encode(command));
         await Eventually.IsTrueAsync(
-            "the write to be visible", async () => (await loop.ReadStatusAsync()).LastIndex > lastIndex);
+            "the write to be visible", async () => (await status.RefreshAsync()).LastIndex > lastIndex);
     }
 
     private static Task CommitAsync(TestCluster cluster) =>

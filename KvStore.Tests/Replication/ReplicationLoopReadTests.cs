@@ -1,17 +1,15 @@
-using System.Diagnostics.Metrics;
 using Google.Protobuf;
 using KvStore.Client.Configuration;
+using KvStore.Node;
 using KvStore.Node.Configuration;
 using KvStore.Node.Http;
 using KvStore.Node.Replication;
-using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Tests.Storage;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace KvStore.Tests.Replication;
 
@@ -19,13 +17,8 @@ namespace KvStore.Tests.Replication;
 public sealed class ReplicationLoopReadTests : IDisposable
 {
     private readonly TemporaryFolder _folder = new();
-    private readonly ServiceProvider _services = new ServiceCollection().AddMetrics().BuildServiceProvider();
 
-    public void Dispose()
-    {
-        _services.Dispose();
-        _folder.Dispose();
-    }
+    public void Dispose() => _folder.Dispose();
 
     [Theory]
     [InlineData(false)]
@@ -46,10 +39,11 @@ public sealed class ReplicationLoopReadTests : IDisposable
         }
 
         using var threads = new SocketThreads(isEnabled: false);
-        using var loop = OpenLoop(threads);
+        using var node = StartReplica(threads);
+        var reads = node.GetRequiredService<ReadExecutor>();
 
-        Assert.Equal([ExecutionThread.ThreadPool], await ReadKeyAsync(loop, isLinearizable));
-        Assert.Equal([ExecutionThread.Inline], await ReadKeyAsync(loop, isLinearizable));
+        Assert.Equal([ExecutionThread.ThreadPool], await ReadKeyAsync(reads, isLinearizable));
+        Assert.Equal([ExecutionThread.Inline], await ReadKeyAsync(reads, isLinearizable));
     }
 
     [Fact]
@@ -57,8 +51,8 @@ public sealed class ReplicationLoopReadTests : IDisposable
     {
         const int Scans = 1_000;
         using var threads = new SocketThreads(isEnabled: OperatingSystem.IsLinux());
-        using var loop = OpenLoop(threads);
-        using var streamer = new StateStreamer(loop, TimeProvider.System);
+        using var node = StartReplica(threads);
+        using var streamer = ActivatorUtilities.CreateInstance<StateStreamer>(node);
         var scansOffPoller = 0;
         for (var i = 0; i < Scans; i++)
         {
@@ -80,11 +74,11 @@ public sealed class ReplicationLoopReadTests : IDisposable
     }
 
     /// <summary>Reads the test key, and returns the threads on which the handler ran to completion.</summary>
-    private static async Task<List<ExecutionThread>> ReadKeyAsync(ReplicationLoop loop, bool isLinearizable)
+    private static async Task<List<ExecutionThread>> ReadKeyAsync(ReadExecutor reads, bool isLinearizable)
     {
         using var isCallingThread = new ThreadLocal<bool> { Value = true };
         var threads = new List<ExecutionThread>();
-        var reading = loop.ReadAsync(Read, isLinearizable: isLinearizable);
+        var reading = reads.ReadAsync(Read, isLinearizable: isLinearizable);
         isCallingThread.Value = false; // After the await, the thread pool can reuse this thread for the read.
         var (outcome, value) = await reading;
 
@@ -102,7 +96,7 @@ public sealed class ReplicationLoopReadTests : IDisposable
         }
     }
 
-    private ReplicationLoop OpenLoop(SocketThreads threads)
+    private ServiceProvider StartReplica(SocketThreads threads)
     {
         var options = new NodeOptions
         {
@@ -116,11 +110,11 @@ public sealed class ReplicationLoopReadTests : IDisposable
             DataDirectory = _folder.Path,
             UsesRuntimeSockets = !OperatingSystem.IsLinux(),
         };
-        var metrics = new NodeMetrics(_services.GetRequiredService<IMeterFactory>());
-        var directory = new DataDirectory(_folder.Path, options.NodeId, options.CacheBytes, reservedBytes: 0);
-        var supervisor = new StoreSupervisor(directory, TimeProvider.System);
-        return new ReplicationLoop(
-            options, supervisor, threads, metrics, TimeProvider.System, NullLogger<Replica>.Instance);
+        var services = new ServiceCollection().AddMetrics().AddLogging();
+        services.AddSingleton(TimeProvider.System).AddSingleton(threads).AddReplica(options);
+        var provider = services.BuildServiceProvider();
+        provider.StartReplica();
+        return provider;
     }
 
     private sealed class WorkItem(Action run) : IThreadPoolWorkItem

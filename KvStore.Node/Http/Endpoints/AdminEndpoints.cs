@@ -56,18 +56,20 @@ internal static class AdminEndpoints
             .Produces<BackupInfo>();
     }
 
-    private static Task<IResult> PauseAsync(string follower, ReplicationLoop loop, ILogger<ReplicationLoop> logger) =>
-        SetPausedAsync(follower, isPaused: true, loop, logger);
+    private static Task<IResult> PauseAsync(
+        string follower, NodeStatus nodeStatus, ReplicationLoop loop, ILogger<ReplicationLoop> logger) =>
+        SetPausedAsync(follower, isPaused: true, nodeStatus.Current, loop, logger);
 
-    private static Task<IResult> ResumeAsync(string follower, ReplicationLoop loop, ILogger<ReplicationLoop> logger) =>
-        SetPausedAsync(follower, isPaused: false, loop, logger);
+    private static Task<IResult> ResumeAsync(
+        string follower, NodeStatus nodeStatus, ReplicationLoop loop, ILogger<ReplicationLoop> logger) =>
+        SetPausedAsync(follower, isPaused: false, nodeStatus.Current, loop, logger);
 
     private static async Task<IResult> SetPausedAsync(
-        string follower, bool isPaused, ReplicationLoop loop, ILogger logger)
+        string follower, bool isPaused, ReplicaStatus current, ReplicationLoop loop, ILogger logger)
     {
-        if (loop.Status.Peers.All(peer => peer.NodeId != follower))
+        if (current.Peers.All(peer => peer.NodeId != follower))
         {
-            return UnknownFollower(follower, loop);
+            return UnknownFollower(follower, current);
         }
 
         await loop.InvokeAsync(replica => replica.Raft.SetReplicationPaused(follower, isPaused));
@@ -76,11 +78,11 @@ internal static class AdminEndpoints
         return JsonResponse.Create(new AdminInfo(status, follower));
     }
 
-    private static async Task<IResult> TransferLeadershipAsync(string node, ReplicationLoop loop)
+    private static async Task<IResult> TransferLeadershipAsync(string node, NodeStatus nodeStatus, ClusterAdmin admin)
     {
-        if (loop.Status.Members.FirstOrDefault(member => member.NodeId == node) is not { } target)
+        if (nodeStatus.Current.Members.FirstOrDefault(member => member.NodeId == node) is not { } target)
         {
-            return UnknownFollower(node, loop);
+            return UnknownFollower(node, nodeStatus.Current);
         }
 
         if (!target.Role.IsInNewConfig)
@@ -89,13 +91,13 @@ internal static class AdminEndpoints
                 StatusCodes.Status409Conflict, $"{node} is catching up or being removed, so it cannot lead.");
         }
 
-        var error = await loop.TransferLeadershipAsync(node, TransferTimeout);
+        var error = await admin.TransferLeadershipAsync(node, TransferTimeout);
         return error is null ? JsonResponse.Create(new AdminInfo("leads", node)) : ApiProblem.Unavailable(error);
     }
 
-    private static async Task<IResult> ClearPreferredLeaderAsync(ReplicationLoop loop, NodeOptions options)
+    private static async Task<IResult> ClearPreferredLeaderAsync(ClusterAdmin admin, NodeOptions options)
     {
-        var error = await loop.UpdateSettingsAsync(static settings => settings with { PreferredLeader = "" });
+        var error = await admin.UpdateSettingsAsync(static settings => settings with { PreferredLeader = "" });
         return error is null
             ? JsonResponse.Create(new AdminInfo("leads", options.NodeId))
             : ApiProblem.Unavailable(error);
@@ -120,7 +122,7 @@ internal static class AdminEndpoints
 
     // The snapshot continues if the client stops waiting.
     private static async Task<IResult> BackUpAsync(
-        BackupService backups, ReplicationLoop loop, IHostApplicationLifetime lifetime, HttpContext context)
+        BackupService backups, NodeStatus nodeStatus, IHostApplicationLifetime lifetime, HttpContext context)
     {
         if (backups.Agent is not { } agent)
         {
@@ -133,8 +135,9 @@ internal static class AdminEndpoints
         try
         {
             var snapshot = await agent.TakeSnapshotAsync().WaitAsync(stopWaiting.Token);
+            var clusterId = nodeStatus.Current.ClusterId!;
             return JsonResponse.Create(
-                new BackupInfo(loop.Status.ClusterId!, snapshot.Index, snapshot.Time.UtcDateTime, snapshot.SizeBytes));
+                new BackupInfo(clusterId, snapshot.Index, snapshot.Time.UtcDateTime, snapshot.SizeBytes));
         }
         catch (BackupException e)
         {
@@ -146,9 +149,9 @@ internal static class AdminEndpoints
         }
     }
 
-    private static ApiProblem UnknownFollower(string nodeId, ReplicationLoop loop)
+    private static ApiProblem UnknownFollower(string nodeId, ReplicaStatus status)
     {
-        var followers = string.Join(", ", loop.Status.Peers.Select(peer => peer.NodeId));
+        var followers = string.Join(", ", status.Peers.Select(peer => peer.NodeId));
         return new ApiProblem(
             StatusCodes.Status404NotFound,
             $"'{ApiProblem.Truncate(nodeId)}' is not a follower. "

@@ -1,7 +1,10 @@
 using KvStore.Client.Api;
 using KvStore.Node.Backups;
 using KvStore.Node.Configuration;
+using KvStore.Node.Peers;
 using KvStore.Node.Replication;
+using KvStore.Node.Telemetry;
+using KvStore.Storage;
 
 namespace KvStore.Node.Http;
 
@@ -23,22 +26,26 @@ internal static class ClusterEndpoints
     }
 
     private static async Task<IResult> GetNodeInfoAsync(
-        HttpResponse response, ReplicationLoop loop, NodeOptions options)
+        HttpResponse response,
+        NodeStatus nodeStatus,
+        PeerDirectory peers,
+        AdvertisedAddresses addresses,
+        NodeOptions options)
     {
-        if (loop.RedisPort is { } port)
+        if (addresses.RedisPort is { } port)
         {
             var usesTls = options.Certificates?.LocalCertificate is not null;
             response.Headers[RedisListenerInfo.HeaderName] = new RedisListenerInfo(port, usesTls).ToString();
         }
 
-        var status = await loop.ReadStatusAsync();
+        var status = await nodeStatus.RefreshAsync();
         return JsonResponse.Create(new NodeInfo(
             GetRoleName(status),
             status.NodeId,
             Environment.ProcessId,
-            Followers: status.IsLeader ? GetFollowerUrls(status, loop) : null,
+            Followers: status.IsLeader ? GetFollowerUrls(status, peers) : null,
             WriteQuorum: status.IsLeader ? status.Settings?.WriteQuorum : null,
-            Leader: status.IsLeader ? null : loop.FindPeer(status.LeaderId)?.Url,
+            Leader: status.IsLeader ? null : peers.Find(status.LeaderId)?.Url,
             status.ClusterId,
             status.StoreId,
             status.Term,
@@ -49,17 +56,17 @@ internal static class ClusterEndpoints
             status.DescribeMembers()));
     }
 
-    private static List<string> GetFollowerUrls(ReplicaStatus status, ReplicationLoop loop) =>
+    private static List<string> GetFollowerUrls(ReplicaStatus status, PeerDirectory peers) =>
     [
         .. status.Peers
             .Where(peer => peer.Role != MemberRole.Learner)
-            .Select(peer => loop.FindPeer(peer.NodeId)?.Url)
+            .Select(peer => peers.Find(peer.NodeId)?.Url)
             .OfType<string>(),
     ];
 
-    private static IResult CheckHealth(ReplicationLoop loop)
+    private static IResult CheckHealth(NodeStatus nodeStatus)
     {
-        var status = loop.Status;
+        var status = nodeStatus.Current;
         var isHealthy = IsHealthy(status);
         var problem = status.Problem;
         if (problem is null && status.LeaderId is null)
@@ -91,7 +98,13 @@ internal static class ClusterEndpoints
         return status.HasRejoined && status.Settings?.PreferredLeader != status.NodeId;
     }
 
-    private static async Task<IResult> GetReplicationInfoAsync(ReplicationLoop loop, BackupService backups)
+    private static async Task<IResult> GetReplicationInfoAsync(
+        ReplicationLoop loop,
+        PeerDirectory peers,
+        Alarms alarms,
+        DirectorySize directorySize,
+        Volume volume,
+        BackupService backups)
     {
         // Measuring a follower's lag may read the log from disk, so the replication loop only prepares the readers.
         var (status, lagReaders) = await loop.QueryAsync(static replica =>
@@ -105,11 +118,11 @@ internal static class ClusterEndpoints
         if (status.IsLeader)
         {
             followers = [.. status.Peers.Zip(
-                lagReaders, (follower, readLag) => DescribeFollower(follower, readLag(), status.Term, loop))];
+                lagReaders, (follower, readLag) => DescribeFollower(follower, readLag(), status.Term, peers))];
         }
         else
         {
-            otherNodes = [.. status.Peers.Select(peer => DescribeOtherNode(peer, loop))];
+            otherNodes = [.. status.Peers.Select(peer => DescribeOtherNode(peer, peers))];
         }
 
         return JsonResponse.Create(new ReplicationInfo(
@@ -129,8 +142,8 @@ internal static class ClusterEndpoints
             status.Problem,
             followers,
             otherNodes,
-            loop.Alarms.Active,
-            new DiskInfo(loop.DirectorySize.GetBytes(), loop.Volume.Measure().AvailableBytes),
+            alarms.Active,
+            new DiskInfo(directorySize.GetBytes(), volume.Measure().AvailableBytes),
             DescribeBackups(backups.Agent),
             status.DescribeMembers()));
     }
@@ -140,14 +153,14 @@ internal static class ClusterEndpoints
             ? new BackupAgeInfo(Math.Round(snapshotAge.TotalSeconds, 3), Math.Round(archiveAge.TotalSeconds, 3))
             : null;
 
-    private static FollowerInfo DescribeFollower(PeerStatus follower, TimeSpan lag, long term, ReplicationLoop loop) =>
+    private static FollowerInfo DescribeFollower(PeerStatus follower, TimeSpan lag, long term, PeerDirectory peers) =>
         new(
             follower.NodeId,
             Role: "follower",
             Term: follower.IsConnected ? term : null,
-            GetUrl(follower, loop),
+            GetUrl(follower, peers),
             follower.State,
-            GetCause(follower, loop),
+            GetCause(follower, peers),
             follower.IsPaused,
             follower.StoreId,
             follower.MatchIndex,
@@ -156,15 +169,15 @@ internal static class ClusterEndpoints
             Math.Round(lag.TotalSeconds, 3),
             follower.SinceContact is { } sinceContact ? Math.Round(sinceContact.TotalSeconds, 3) : null);
 
-    private static OtherNodeInfo DescribeOtherNode(PeerStatus peer, ReplicationLoop loop) =>
-        new(peer.NodeId, GetUrl(peer, loop), peer.IsConnected, peer.IsConnected ? null : GetCause(peer, loop));
+    private static OtherNodeInfo DescribeOtherNode(PeerStatus peer, PeerDirectory peers) =>
+        new(peer.NodeId, GetUrl(peer, peers), peer.IsConnected, peer.IsConnected ? null : GetCause(peer, peers));
 
     // The peer may have been removed since the status was taken.
-    private static string GetUrl(PeerStatus peer, ReplicationLoop loop) => loop.FindPeer(peer.NodeId)?.Url ?? "";
+    private static string GetUrl(PeerStatus peer, PeerDirectory peers) => peers.Find(peer.NodeId)?.Url ?? "";
 
     // For a disconnected peer, the last connection error is more specific than the replica's generic cause.
-    private static string? GetCause(PeerStatus peer, ReplicationLoop loop) =>
-        peer.IsConnected ? peer.Cause : loop.FindPeer(peer.NodeId)?.ConnectionError ?? peer.Cause;
+    private static string? GetCause(PeerStatus peer, PeerDirectory peers) =>
+        peer.IsConnected ? peer.Cause : peers.Find(peer.NodeId)?.ConnectionError ?? peer.Cause;
 
     // GET / and GET /health know only two roles, so a candidate is reported as a follower.
     private static string GetRoleName(ReplicaStatus status) => status.IsLeader ? "leader" : "follower";

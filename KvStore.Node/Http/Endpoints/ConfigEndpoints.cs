@@ -33,18 +33,18 @@ internal static class ConfigEndpoints
             .Produces<LagInfo>();
     }
 
-    private static async Task<IResult> GetQuorumAsync(ReplicationLoop loop)
+    private static async Task<IResult> GetQuorumAsync(NodeStatus nodeStatus)
     {
-        var status = await loop.ReadStatusAsync();
+        var status = await nodeStatus.RefreshAsync();
         return JsonResponse.Create(new QuorumInfo(status.Settings!.WriteQuorum, status.FollowerCount));
     }
 
-    private static async Task<IResult> SetQuorumAsync(HttpContext context, ReplicationLoop loop)
+    private static async Task<IResult> SetQuorumAsync(HttpContext context, NodeStatus nodeStatus, ClusterAdmin admin)
     {
         Caller.Authenticate(context).Authorize("config", "SET"u8.ToArray());
 
         // Clients rely on this exact detail both for an out-of-range number (400) and for an invalid body (422).
-        var followerCount = loop.Status.Members.Count(member => member.Role.IsInNewConfig) - 1;
+        var followerCount = nodeStatus.Current.Members.Count(member => member.Role.IsInNewConfig) - 1;
         var detail = followerCount > 0
             ? $"Quorum must be between 1 and {followerCount}"
             : "A single node has no followers, so its quorum is 0. Add a member first.";
@@ -56,7 +56,7 @@ internal static class ConfigEndpoints
 
         var oldQuorum = 0;
         var newQuorum = (int)quorum;
-        var error = await loop.UpdateSettingsAsync(settings =>
+        var error = await admin.UpdateSettingsAsync(settings =>
         {
             oldQuorum = settings.WriteQuorum;
             return settings with { WriteQuorum = newQuorum };
@@ -66,13 +66,13 @@ internal static class ConfigEndpoints
             : ApiProblem.Unavailable(error);
     }
 
-    private static async Task<IResult> GetLagAsync(ReplicationLoop loop)
+    private static async Task<IResult> GetLagAsync(NodeStatus nodeStatus)
     {
-        var settings = (await loop.ReadStatusAsync()).Settings!;
+        var settings = (await nodeStatus.RefreshAsync()).Settings!;
         return JsonResponse.Create(new LagInfo(settings.MinDelayMs, settings.MaxDelayMs));
     }
 
-    private static async Task<IResult> SetLagAsync(HttpContext context, ReplicationLoop loop, NodeOptions options)
+    private static async Task<IResult> SetLagAsync(HttpContext context, ClusterAdmin admin, NodeOptions options)
     {
         var (minDelayMs, maxDelayMs) = await JsonBodyReader.ReadAsync(
             context, static body => (body.ReadInteger("min_delay_ms"), body.ReadInteger("max_delay_ms")));
@@ -82,7 +82,7 @@ internal static class ConfigEndpoints
         }
 
         var lag = new LagInfo((int)minDelayMs, (int)maxDelayMs);
-        var error = await loop.UpdateSettingsAsync(
+        var error = await admin.UpdateSettingsAsync(
             settings => settings with { MinDelayMs = lag.MinDelayMs, MaxDelayMs = lag.MaxDelayMs });
         return error is null ? JsonResponse.Create(lag) : ApiProblem.Unavailable(error);
     }

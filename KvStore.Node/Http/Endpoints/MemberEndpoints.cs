@@ -34,25 +34,29 @@ internal static class MemberEndpoints
             member => new MemberInfo(member.NodeId, member.Url, ReplicaStatus.GetRoleName(member.Role))),
     ];
 
-    private static async Task<IResult> ListAsync(ReplicationLoop loop) =>
-        JsonResponse.Create(Describe(await loop.ReadStatusAsync()));
+    private static async Task<IResult> ListAsync(NodeStatus nodeStatus) =>
+        JsonResponse.Create(Describe(await nodeStatus.RefreshAsync()));
 
-    private static async Task<IResult> AddAsync(HttpContext context, ReplicationLoop loop, NodeOptions options)
+    private static async Task<IResult> AddAsync(
+        HttpContext context, ClusterAdmin admin, NodeStatus nodeStatus, PeerDirectory peers, NodeOptions options)
     {
         var (id, url) = await JsonBodyReader.ReadAsync(context, body => (ReadId(body), ReadUrl(body, options)));
-        return await loop.AddMemberAsync(id, url) is { } refusal ? ToProblem(refusal, loop) : await ListAsync(loop);
+        return await admin.AddMemberAsync(id, url) is { } refusal
+            ? ToProblem(refusal, nodeStatus.Current.LeaderId, peers)
+            : await ListAsync(nodeStatus);
     }
 
-    private static async Task<IResult> RemoveAsync(string id, ReplicationLoop loop)
+    private static async Task<IResult> RemoveAsync(
+        string id, ClusterAdmin admin, NodeStatus nodeStatus, PeerDirectory peers)
     {
         id = NodeAddress.IsValidId(id) ? id : ApiProblem.Truncate(id); // An error repeats it.
-        if (await loop.RemoveMemberAsync(id) is { } refusal)
+        if (await admin.RemoveMemberAsync(id) is { } refusal)
         {
-            return ToProblem(refusal, loop);
+            return ToProblem(refusal, nodeStatus.Current.LeaderId, peers);
         }
 
         // A leader that has removed itself may never receive the entry that completes the change.
-        var info = Describe(await loop.ReadStatusAsync());
+        var info = Describe(await nodeStatus.RefreshAsync());
         var remaining = info.Members.Where(member => member.Id != id).ToList();
         return JsonResponse.Create(
             remaining.Count < info.Members.Count ? info with { Members = remaining, Changing = false } : info);
@@ -91,13 +95,14 @@ internal static class MemberEndpoints
         return url.GetLeftPart(UriPartial.Authority);
     }
 
-    private static ApiProblem ToProblem(MemberChangeRefusal refusal, ReplicationLoop loop) => refusal.Kind switch
+    private static ApiProblem ToProblem(
+        MemberChangeRefusal refusal, string? leaderId, PeerDirectory peers) => refusal.Kind switch
     {
-        RefusalKind.NotLeader when loop.Status.LeaderId is null => ApiProblem.Unavailable(
+        RefusalKind.NotLeader when leaderId is null => ApiProblem.Unavailable(
             "The cluster has no leader, and a change of members needs one. Try again. If this persists, GET /health "
             + "says which nodes are missing.").AsNotLeader(),
         RefusalKind.NotLeader =>
-            ApiProblem.Unavailable(refusal.Reason).AsNotLeader(loop.FindPeer(loop.Status.LeaderId)?.Url),
+            ApiProblem.Unavailable(refusal.Reason).AsNotLeader(peers.Find(leaderId)?.Url),
         RefusalKind.Busy => ApiProblem.Unavailable(refusal.Reason),
         RefusalKind.UnknownMember => new ApiProblem(StatusCodes.Status404NotFound, refusal.Reason),
         _ => new ApiProblem(StatusCodes.Status409Conflict, refusal.Reason),

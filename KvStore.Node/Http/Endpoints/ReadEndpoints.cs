@@ -51,7 +51,7 @@ internal static class ReadEndpoints
             .Produces<DigestInfo>();
     }
 
-    private static async ValueTask<IResult> GetKeyAsync(HttpContext context, string? latest, ReplicationLoop loop)
+    private static async ValueTask<IResult> GetKeyAsync(HttpContext context, string? latest, ReadExecutor reads)
     {
         if (latest is not (null or "true" or "false"))
         {
@@ -68,17 +68,17 @@ internal static class ReadEndpoints
 
         var isLinearizable = latest == "true";
         var (outcome, read) =
-            await loop.ReadAsync(txn => ReadKey(txn, database, key, allowLarge: false), session, isLinearizable);
+            await reads.ReadAsync(txn => ReadKey(txn, database, key, allowLarge: false), session, isLinearizable);
         if (outcome == ReadOutcome.Ready && read is null)
         {
             await context.RequestServices.GetRequiredService<LargeReadSlots>().AcquireAsync(context);
             (outcome, read) =
-                await loop.ReadAsync(txn => ReadKey(txn, database, key, allowLarge: true), session, isLinearizable);
+                await reads.ReadAsync(txn => ReadKey(txn, database, key, allowLarge: true), session, isLinearizable);
         }
 
         var (result, elements) = read.GetValueOrDefault();
         var sessionPosition = session ?? default;
-        SessionToken.ThrowIfReadFailed(outcome, sessionPosition, context, loop);
+        SessionToken.ThrowIfReadFailed(outcome, sessionPosition, context);
 
         // The data type is known only now, and a collection needs the permission of its own read command as well.
         caller.Authorize(GetReadCommand(result.Type), key);
@@ -127,6 +127,7 @@ internal static class ReadEndpoints
         [FromQuery(Name = "prefix_base64")] string? prefixBase64,
         string? limit,
         StateStreamer streamer,
+        ReadExecutor reads,
         ReplicationLoop loop)
     {
         if (prefix is null && prefixBase64 is null && limit is null)
@@ -146,14 +147,14 @@ internal static class ReadEndpoints
         var after = KeyEncoding.ParseCursor(context.Request.Query["after"].ToString());
 
         // The cache can answer a local read. Only a view gives the consistent prefix of the log that a session needs.
-        var page = session is null ? (await loop.ReadAsync(ReadKeyspace)).Result : null;
+        var page = session is null ? (await reads.ReadAsync(ReadKeyspace)).Result : null;
 
         // The view is opened second, so that its token covers the keys above. A page is small and buffered, so it does
         // not count against StateStreamer's limit on concurrent streams.
         var (outcome, openedView) =
             await loop.ReadAfterAsync(session ?? default, replica => replica.Views.OpenView(session is not null));
         using var view = openedView;
-        SessionToken.ThrowIfReadFailed(outcome, session ?? default, context, loop);
+        SessionToken.ThrowIfReadFailed(outcome, session ?? default, context);
         await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
         page ??= TakePage(view!.Rows(database, withStrings: false, prefixBytes, after).Select(row => row.Key));
 

@@ -9,7 +9,7 @@ namespace KvStore.Node.Http;
 
 /// <summary>
 /// Accepts connections from peers: it authenticates an HTTP upgrade request and passes the upgraded connection to
-/// <see cref="PeerConnectionManager"/>.
+/// <see cref="PeerAcceptor"/>.
 /// </summary>
 internal static class ReplicateEndpoint
 {
@@ -17,7 +17,7 @@ internal static class ReplicateEndpoint
         app.Map(PeerConnectionManager.Path, AcceptPeerAsync).ExcludeFromDescription();
 
     private static async Task<IResult> AcceptPeerAsync(
-        HttpContext context, PeerConnectionManager peers, NodeOptions options)
+        HttpContext context, PeerConnectionManager peers, PeerAcceptor acceptor, NodeOptions options)
     {
         var isAuthenticated = options.PeerToken is not { } token || ClusterSecret.HasBearerToken(context, token);
         context.Response.Headers.Upgrade = PeerConnectionManager.Protocol;
@@ -39,7 +39,7 @@ internal static class ReplicateEndpoint
         }
 
         // The handshake also rejects an unauthenticated peer, so that the reason appears in this node's status.
-        if (await peers.AcceptAsync(context, isAuthenticated, UpgradeAsync) is { } refusal)
+        if (await acceptor.AcceptAsync(context, isAuthenticated, UpgradeAsync) is { } refusal)
         {
             return new ApiProblem((int)refusal.Status, refusal.Reason);
         }

@@ -25,9 +25,9 @@ internal static class ScrubEndpoints
         return JsonResponse.Create(new AdminInfo("scrubbing", options.NodeId), StatusCodes.Status202Accepted);
     }
 
-    private static IResult GetStatus(ReplicationLoop loop, FileScrubber scrubber)
+    private static IResult GetStatus(StateComparison stateComparison, FileScrubber scrubber)
     {
-        var comparison = loop.Comparison.Progress;
+        var comparison = stateComparison.Progress;
         DateTime? comparedAt = comparison.CompletedPassMs > 0
             ? DateTimeOffset.FromUnixTimeMilliseconds(comparison.CompletedPassMs).UtcDateTime
             : null;

@@ -9,7 +9,7 @@ namespace KvStore.Node.Http;
 /// Serves the requests that scan the whole store. Each response is streamed from one consistent view without copying
 /// the store into memory, and only a few run at a time (the Bounded Resources invariant).
 /// </summary>
-internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : IDisposable
+internal sealed class StateStreamer(ReplicationLoop loop, NodeStatus nodeStatus, TimeProvider time) : IDisposable
 {
     private const int MaxConcurrentStreams = 2;
 
@@ -53,7 +53,7 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
             var (outcome, openedView) =
                 await loop.ReadAfterAsync(session ?? default, replica => openView(replica, session is not null));
             using var view = openedView;
-            SessionToken.ThrowIfReadFailed(outcome, session ?? default, context, loop);
+            SessionToken.ThrowIfReadFailed(outcome, session ?? default, context);
             await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
             await writeResponse(view!, context);
         }
@@ -144,7 +144,7 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
         }
 
         json.WriteNumber("keys_count"u8, keyCount);
-        if (loop.Status is { IsLeader: false } status)
+        if (nodeStatus.Current is { IsLeader: false } status)
         {
             json.WriteString("follower_id"u8, status.NodeId);
         }

@@ -10,7 +10,8 @@ namespace KvStore.Node.Http;
 /// The events are formatted here because the framework's SSE result cannot send comments or an ID without an event, and
 /// waits indefinitely for a client that stops reading.
 /// </remarks>
-internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifetime lifetime, TimeProvider time)
+internal sealed class WatchEndpoint(
+    ReplicationLoop loop, NodeStatus nodeStatus, NodeStore store, IHostApplicationLifetime lifetime, TimeProvider time)
     : IDisposable
 {
     public const string EventStreamMediaType = "text/event-stream";
@@ -33,7 +34,8 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
     private int _watcherCount;
 
     // A node that has been removed receives no more changes. Its watchers must resume on another, as after a shutdown.
-    private bool MustEnd => lifetime.ApplicationStopping.IsCancellationRequested || loop.Unavailability is not null;
+    private bool MustEnd =>
+        lifetime.ApplicationStopping.IsCancellationRequested || nodeStatus.Unavailability is not null;
 
     public static void Map(IEndpointRouteBuilder app) => app
         .MapGet("/watch", HandleAsync)
@@ -76,7 +78,7 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
     private async Task WatchAsync(HttpContext context, byte[] prefix, string? from)
     {
         var database = Caller.Authenticate(context).SelectDatabase();
-        if (loop.HaltReason is { } reason)
+        if (nodeStatus.HaltReason is { } reason)
         {
             throw new ApiException(ApiProblem.Unavailable(reason));
         }
@@ -130,7 +132,7 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
 
             // Like a session token, the ID must still be in the log, and this node must catch up with it first.
             var (outcome, _) = await loop.ReadAfterAsync(lastEvent, static _ => true);
-            SessionToken.ThrowIfReadFailed(outcome, lastEvent, context, loop);
+            SessionToken.ThrowIfReadFailed(outcome, lastEvent, context);
             resumeId = lastEvent;
         }
 
@@ -155,7 +157,7 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
             }
 
             await StreamingResponse.SendOrAbortAsync(context, time);
-            var sentAt = loop.Timestamp;
+            var sentAt = time.GetTimestamp();
             do
             {
                 var entries = await GetSharedRead(cursor.NextIndex).WaitAsync(context.RequestAborted)
@@ -178,7 +180,7 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
                     await WriteEventsAsync(context, entry.Position, events);
                 }
             }
-            while (body.UnflushedBytes == 0 && loop.ElapsedSince(sentAt) < KeepAliveInterval);
+            while (body.UnflushedBytes == 0 && time.GetElapsedTime(sentAt) < KeepAliveInterval);
         }
     }
 
@@ -252,7 +254,7 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
         {
             if (!_largeWrite.TryGetTarget(out var events) || events.Position.Index != entry.Index)
             {
-                events = loop.TryReadFragments(entry) ? WatchedEntry.Create(entry, CreateEvent) : null;
+                events = store.TryReadFragments(entry) ? WatchedEntry.Create(entry, CreateEvent) : null;
                 _largeWrite.SetTarget(events);
             }
 

@@ -9,7 +9,8 @@ namespace KvStore.Node.Http;
 /// The endpoints that write and delete keys. The leader submits each request to the replication loop and responds once
 /// the write quorum has acknowledged it. Other nodes reject the request and name the leader.
 /// </summary>
-internal sealed class WriteEndpoints(ReplicationLoop loop, NodeMetrics metrics)
+internal sealed class WriteEndpoints(
+    CommandExecutor executor, NodeStatus nodeStatus, PeerDirectory peers, NodeMetrics metrics, TimeProvider time)
 {
     // The response echoes the value. For a value below this size, the replication loop sends the response itself.
     private const int ShortValueBytes = 1_000;
@@ -81,12 +82,12 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeMetrics metrics)
     private async Task<IResult> WriteAsync(HttpContext context, Func<HttpContext, ValueTask<WriteRequest>> readRequest)
     {
         // The role is checked first, so a follower names the leader even if the body is invalid.
-        if (loop.Status is { IsLeader: false } status)
+        if (nodeStatus.Current is { IsLeader: false } status)
         {
-            return LeaderRouting.RejectWrite(context, loop, status.LeaderId);
+            return LeaderRouting.RejectWrite(context, status.LeaderId);
         }
 
-        var startedAt = loop.Timestamp;
+        var startedAt = time.GetTimestamp();
         var caller = Caller.Authenticate(context);
         var request = await readRequest(context);
         request.Database = caller.SelectDatabase();
@@ -98,7 +99,7 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeMetrics metrics)
         var idempotencyKey = ReadIdempotencyKey(context.Request.Headers);
         var sessionPosition = SessionToken.Read(context) ?? default;
         var activity = Activity.Current is { IsAllDataRequested: true } sampled ? sampled : null;
-        var command = new PendingCommand(request.Writes[0].Key, loop.Timestamp)
+        var command = new PendingCommand(request.Writes[0].Key, time.GetTimestamp())
         {
             Execute = request.Execute,
             Trace = activity?.Context ?? default,
@@ -108,11 +109,11 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeMetrics metrics)
             RequestBytes = context.Request.ContentLength ?? 0,
             HasShortReply = request.Writes is [{ Value: null or { Length: < ShortValueBytes } }],
         };
-        await loop.SubmitAsync(command);
+        await executor.SubmitAsync(command);
         var result = await command.Completion;
 
         var success = result as WriteResult.Success;
-        metrics.RecordWrite(result.Outcome, loop.ElapsedSince(startedAt), success?.Lag ?? default);
+        metrics.RecordWrite(result.Outcome, time.GetElapsedTime(startedAt), success?.Lag ?? default);
         activity?.SetWriteOutcome(result);
         return success is null
             ? CreateProblem(result, request, sessionPosition)
@@ -143,9 +144,9 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeMetrics metrics)
             ValueBase64: base64,
             Count: request.IsBatch ? request.Writes.Length : null,
             result.ReplicatedTo,
-            Math.Max(loop.Status.FollowerCount, result.ReplicatedTo), // A member may have been removed since.
+            Math.Max(nodeStatus.Current.FollowerCount, result.ReplicatedTo), // A member may have left since.
             result.WriteQuorum,
-            LatencySeconds: Math.Round(loop.ElapsedSince(startedAt).TotalSeconds, 6),
+            LatencySeconds: Math.Round(time.GetElapsedTime(startedAt).TotalSeconds, 6),
             result.Index,
             result.Term,
             result.IsCommitted,
@@ -167,7 +168,7 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeMetrics metrics)
                 return WriteProblems.Unavailable(rejected.Reason) with { IsNotLeader = rejected.IsFinal };
 
             case WriteResult.NotLeader notLeader:
-                var leaderUrl = loop.FindPeer(notLeader.LeaderId)?.Url;
+                var leaderUrl = peers.Find(notLeader.LeaderId)?.Url;
                 return WriteProblems.Unavailable("This node is no longer the leader.").AsNotLeader(leaderUrl);
 
             case WriteResult.Unchanged unchanged:

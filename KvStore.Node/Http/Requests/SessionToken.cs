@@ -35,8 +35,7 @@ internal static class SessionToken
 
     /// <summary>Fails the request unless the read's outcome is <see cref="ReadOutcome.Ready"/>.</summary>
     /// <exception cref="ApiException">410, 307 or 503, depending on the outcome.</exception>
-    public static void ThrowIfReadFailed(
-        ReadOutcome outcome, LogPosition sessionPosition, HttpContext context, ReplicationLoop loop)
+    public static void ThrowIfReadFailed(ReadOutcome outcome, LogPosition sessionPosition, HttpContext context)
     {
         if (outcome == ReadOutcome.Ready)
         {
@@ -46,7 +45,7 @@ internal static class SessionToken
         throw new ApiException(outcome switch
         {
             ReadOutcome.SessionLost => SessionLost(sessionPosition),
-            ReadOutcome.NotLeader => LeaderRouting.RedirectToLeader(context, loop),
+            ReadOutcome.NotLeader => LeaderRouting.RedirectToLeader(context),
             _ when context.Request.Query["latest"] == "true" => ApiProblem.Unavailable(
                 "Too few followers confirmed that this node is still the leader. Retry in a moment."),
             _ => ApiProblem.Unavailable(

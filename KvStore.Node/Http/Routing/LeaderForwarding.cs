@@ -27,18 +27,17 @@ internal static class LeaderForwarding
         endpoint.AddEndpointFilter(async (invocation, next) =>
         {
             var context = invocation.HttpContext;
-            var loop = context.RequestServices.GetRequiredService<ReplicationLoop>();
-            var status = loop.Status;
-            return loop.FindPeer(status.LeaderId) is { Address: { } address } leader
+            var peers = context.RequestServices.GetRequiredService<PeerDirectory>();
+            var status = context.RequestServices.GetRequiredService<NodeStatus>().Current;
+            return peers.Find(status.LeaderId) is { Address: { } address } leader
                 && !context.Request.Headers.ContainsKey(ForwardedHeader)
-                    ? await ForwardAsync(context, loop, leader, address)
+                    ? await ForwardAsync(context, status.NodeId, leader, address)
                     : await next(invocation);
         });
 
-    private static async Task<IResult> ForwardAsync(
-        HttpContext context, ReplicationLoop loop, RemoteNode leader, Uri address)
+    private static async Task<IResult> ForwardAsync(HttpContext context, string nodeId, RemoteNode leader, Uri address)
     {
-        var nodeId = loop.Status.NodeId;
+        var loop = context.RequestServices.GetRequiredService<ReplicationLoop>();
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
         var watchdog = CancelWhenReplacedAsync(loop, leader.Id, timeout);
         try

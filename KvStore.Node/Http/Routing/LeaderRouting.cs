@@ -27,11 +27,11 @@ internal static class LeaderRouting
     public static RouteHandlerBuilder RequireLeader(this RouteHandlerBuilder endpoint) =>
         endpoint.AddEndpointFilter((context, next) =>
         {
-            var loop = context.HttpContext.RequestServices.GetRequiredService<ReplicationLoop>();
-            return loop.Status switch
+            var http = context.HttpContext;
+            return GetStatus(http) switch
             {
                 { IsLeader: true } => next(context),
-                { LeaderId: { } leaderId } => new(NotFound.AsNotLeader(loop.FindPeer(leaderId)?.Url)),
+                { LeaderId: { } leaderId } => new(NotFound.AsNotLeader(FindUrl(http, leaderId))),
                 _ => new(ApiProblem.Unavailable(NoLeader).AsNotLeader()),
             };
         });
@@ -42,7 +42,7 @@ internal static class LeaderRouting
     /// </summary>
     public static ApiProblem RejectMethod(HttpContext context)
     {
-        if (context.RequestServices.GetRequiredService<ReplicationLoop>().Status.IsLeader)
+        if (GetStatus(context).IsLeader)
         {
             return MethodNotAllowed;
         }
@@ -55,7 +55,7 @@ internal static class LeaderRouting
 
     /// <summary>Builds the response to a write that reached a node other than the leader.</summary>
     /// <param name="leaderId">The current leader; null if there is none.</param>
-    public static ApiProblem RejectWrite(HttpContext context, ReplicationLoop loop, string? leaderId)
+    public static ApiProblem RejectWrite(HttpContext context, string? leaderId)
     {
         context.RequestServices.GetRequiredService<ClientConnections>().OnWriteRedirected(context);
         if (leaderId is null)
@@ -66,7 +66,7 @@ internal static class LeaderRouting
         return MethodNotAllowed with
         {
             Allow = GetFollowerMethods(context.Request.Path),
-            Leader = loop.FindPeer(leaderId)?.Url,
+            Leader = FindUrl(context, leaderId),
             IsNotLeader = true,
         };
     }
@@ -76,9 +76,9 @@ internal static class LeaderRouting
     /// Unlike a write, a read is safe for clients to resend automatically. Proxying the read instead would hide from
     /// the client which node is the leader and how to reach it.
     /// </remarks>
-    public static ApiProblem RedirectToLeader(HttpContext context, ReplicationLoop loop)
+    public static ApiProblem RedirectToLeader(HttpContext context)
     {
-        var leaderUrl = loop.FindPeer(loop.Status.LeaderId)?.Url;
+        var leaderUrl = FindUrl(context, GetStatus(context).LeaderId);
         if (leaderUrl is null)
         {
             return ApiProblem.Unavailable(NoLeader).AsNotLeader();
@@ -99,6 +99,12 @@ internal static class LeaderRouting
     /// <param name="leaderUrl">The leader's public URL; null if it is unknown.</param>
     public static ApiProblem AsNotLeader(this ApiProblem problem, string? leaderUrl = null) =>
         problem with { Leader = leaderUrl, IsNotLeader = true };
+
+    private static ReplicaStatus GetStatus(HttpContext context) =>
+        context.RequestServices.GetRequiredService<NodeStatus>().Current;
+
+    private static string? FindUrl(HttpContext context, string? nodeId) =>
+        context.RequestServices.GetRequiredService<PeerDirectory>().Find(nodeId)?.Url;
 
     // Returns a follower's Allow header for a path that accepts writes on the leader, or null for any other path.
     private static string? GetFollowerMethods(PathString path)

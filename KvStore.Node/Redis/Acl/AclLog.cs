@@ -8,7 +8,7 @@ namespace KvStore.Node.Redis.Acl;
 /// The recent denials on this node, for <c>ACL LOG</c>. Repetitions of a denial are grouped into one entry.
 /// Thread-safe.
 /// </summary>
-internal sealed class AclLog(ReplicationLoop loop)
+internal sealed class AclLog(ClusterTime clock)
 {
     /// <summary>The number of entries that the log retains.</summary>
     public const int MaxEntries = 128;
@@ -26,7 +26,7 @@ internal sealed class AclLog(ReplicationLoop loop)
     /// <param name="clientInfo">The client, in the format of <c>CLIENT LIST</c>.</param>
     public void Add(string reason, string context, string subject, string userName, string clientInfo)
     {
-        var nowMs = loop.ClusterTimeMs;
+        var nowMs = clock.NowMs;
 
         // The subject and the user name come from the client, and can be as long as a whole request.
         var key = new GroupKey(reason, context, Command.Truncate(subject), Command.Truncate(userName));
@@ -64,7 +64,7 @@ internal sealed class AclLog(ReplicationLoop loop)
     {
         lock (_lock)
         {
-            var nowMs = loop.ClusterTimeMs;
+            var nowMs = clock.NowMs;
             return _entries.Take(count).Select(entry => Describe(entry, nowMs)).ToArray();
         }
     }

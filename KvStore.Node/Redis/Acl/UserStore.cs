@@ -14,7 +14,7 @@ namespace KvStore.Node.Redis.Acl;
 /// The ACL users of both the Redis and the HTTP listener. Users are rows of the state machine, so they are replicated
 /// and survive a failover. Until the default user is stored, it exists implicitly with all permissions.
 /// </summary>
-internal sealed class UserStore(ReplicationLoop loop, NodeOptions options, CommandTable commands)
+internal sealed class UserStore(NodeStore store, ClusterTime clock, NodeOptions options, CommandTable commands)
 {
     private const int MaxUsers = 1_000;
     private const int MaxNameLength = 256;
@@ -39,7 +39,7 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options, Comma
         Parse(User.DefaultName, new StoredUser { Rules = $"nopass {AllPermissions}" }, commands);
 
     /// <summary>The denials on this node.</summary>
-    public AclLog Log { get; } = new(loop);
+    public AclLog Log { get; } = new(clock);
 
     /// <summary>The users that are visible on this node. Thread-safe, and cheap except right after a change.</summary>
     public UserSnapshot Current => _snapshot is { } snapshot && IsCurrent(snapshot) ? snapshot : Load();
@@ -66,7 +66,7 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options, Comma
 
     /// <summary>Returns whether no user has changed since the snapshot was loaded. Thread-safe.</summary>
     public bool IsCurrent(UserSnapshot snapshot) =>
-        loop.Visible.Changes.IsUnchanged(UsersHash, Volatile.Read(ref snapshot.ValidatedSequence));
+        store.Visible.Changes.IsUnchanged(UsersHash, Volatile.Read(ref snapshot.ValidatedSequence));
 
     /// <summary>Returns the user that the credentials identify, or null if they are wrong.</summary>
     public User? Authenticate(string name, ReadOnlySpan<byte> password)
@@ -178,8 +178,8 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options, Comma
 
     private UserSnapshot Refresh(UserSnapshot? previous)
     {
-        var txn = new Transaction(loop.Visible);
-        txn.Begin(loop.ClusterTimeMs);
+        var txn = new Transaction(store.Visible);
+        txn.Begin(clock.NowMs);
         Row[] rows = [.. OpenRows(txn).Scan(KeyRange.All)];
         if (previous is not null && previous.HasRows(rows))
         {

@@ -35,7 +35,7 @@ internal sealed class CallRecorder(RedisConnection connection)
     public void RestartTimer()
     {
         ReportBatch();
-        StartedAt = _server.Loop.Timestamp;
+        StartedAt = _server.Time.GetTimestamp();
     }
 
     /// <summary>Adds the key lookups of the current command to the batch.</summary>
@@ -69,7 +69,7 @@ internal sealed class CallRecorder(RedisConnection connection)
             return;
         }
 
-        var now = _server.Loop.Timestamp;
+        var now = _server.Time.GetTimestamp();
         var ticks = command.Has(CommandFlags.Blocking) ? 0 : now - StartedAt;
         StartedAt = now;
         if (!ReferenceEquals(_batchCommand, command))
@@ -97,7 +97,7 @@ internal sealed class CallRecorder(RedisConnection connection)
 
         if (_server.PubSub.HasMonitors)
         {
-            var nowMs = _server.Loop.ClusterTimeMs;
+            var nowMs = _server.Clock.NowMs;
             _server.PubSub.FeedMonitors(
                 MonitorLine.Format(request, nowMs, connection.Database, connection.RemoteAddress));
         }

@@ -11,9 +11,9 @@ internal static class ClientInfo
     /// </summary>
     public static string Format(RedisConnection connection)
     {
-        var loop = connection.Server.Loop;
-        var ageSeconds = loop.ElapsedSince(connection.ConnectedAt).TotalSeconds;
-        var idleSeconds = loop.ElapsedSince(connection.Calls.StartedAt).TotalSeconds;
+        var time = connection.Server.Time;
+        var ageSeconds = time.GetElapsedTime(connection.ConnectedAt).TotalSeconds;
+        var idleSeconds = time.GetElapsedTime(connection.Calls.StartedAt).TotalSeconds;
         return $"id={connection.Id} addr={connection.RemoteAddress} laddr={connection.LocalAddress} fd=-1 "
             + $"name={connection.Name} age={ageSeconds:0} idle={idleSeconds:0} flags={FormatFlags(connection)} "
             + $"db={connection.Database} sub={connection.CountSubscriptions(ChannelKind.Plain)} "

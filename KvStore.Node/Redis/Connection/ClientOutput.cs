@@ -123,11 +123,11 @@ internal sealed class ClientOutput(RedisConnection connection, ConnectionContext
 
         if (_readProgress is not { } progress || sentBytes - progress.SentBytes >= LargeRequestBudget.MinProgressBytes)
         {
-            _readProgress = new ReadProgress(sentBytes, connection.Server.Loop.Timestamp);
+            _readProgress = new ReadProgress(sentBytes, connection.Server.Time.GetTimestamp());
             return false;
         }
 
-        return connection.Server.Loop.ElapsedSince(progress.SeenAt) > LargeRequestBudget.StallTimeout;
+        return connection.Server.Time.GetElapsedTime(progress.SeenAt) > LargeRequestBudget.StallTimeout;
     }
 
     private async ValueTask WriteReadyRepliesAsync()

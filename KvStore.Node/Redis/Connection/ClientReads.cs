@@ -25,10 +25,10 @@ internal sealed class ClientReads(RedisConnection connection)
     {
         // After one disk read, a pipeline continues on the thread pool. A permit lets its later reads use the disk
         // right there, without a thread switch and a separate packet for each.
-        using var diskPermit = _server.Loop.TryAcquireDiskReadPermit();
+        using var diskPermit = _server.Reads.TryAcquireDiskReadPermit();
         var txn = _server.InlineReads.Get(isSingleKey);
         txn.IsCacheOnly = !diskPermit.IsAcquired;
-        var ticket = _server.Loop.BeginRead();
+        var ticket = _server.Reads.BeginRead();
         Reply reply;
         try
         {
@@ -70,12 +70,12 @@ internal sealed class ClientReads(RedisConnection connection)
         DataHandler handler, Arguments request, bool tryInline = true, int? database = null, bool allowsStale = false)
     {
         database ??= connection.Database;
-        var ticket = _server.Loop.BeginRead();
+        var ticket = _server.Reads.BeginRead();
         LogPosition? position = null;
         Reply reply;
         try
         {
-            reply = (await _server.Loop.ReadAsync(Read, tryInline: tryInline)).Result;
+            reply = (await _server.Reads.ReadAsync(Read, tryInline: tryInline)).Result;
         }
         catch (OffloadRequiredException)
         {
@@ -115,7 +115,7 @@ internal sealed class ClientReads(RedisConnection connection)
     /// <exception cref="LeadershipLostException">The client's proxy can repeat the read on the next leader.</exception>
     public Reply RefuseRead(ReadOutcome outcome)
     {
-        if (connection.RequiresLeader && (outcome == ReadOutcome.NotLeader || !_server.Loop.Status.IsWritableLeader))
+        if (connection.RequiresLeader && (outcome == ReadOutcome.NotLeader || !_server.Status.IsWritableLeader))
         {
             throw new LeadershipLostException();
         }

@@ -1,4 +1,5 @@
 using KvStore.Node.Replication;
+using KvStore.Storage;
 using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Connection;
@@ -7,10 +8,10 @@ namespace KvStore.Node.Redis.Connection;
 /// The reusable transactions for reads that are served inline. They belong to threads rather than to connections, so
 /// they stay in the processor's cache, and an idle connection does not keep the values of its last read alive.
 /// </summary>
-internal sealed class InlineReadTransactions(ReplicationLoop loop) : IDisposable
+internal sealed class InlineReadTransactions(KeySource visible) : IDisposable
 {
-    private readonly ThreadLocal<Transaction> _singleKey = new(() => Create(loop, isSingleKey: true));
-    private readonly ThreadLocal<Transaction> _multiKey = new(() => Create(loop, isSingleKey: false));
+    private readonly ThreadLocal<Transaction> _singleKey = new(() => Create(visible, isSingleKey: true));
+    private readonly ThreadLocal<Transaction> _multiKey = new(() => Create(visible, isSingleKey: false));
 
     /// <summary>Returns the calling thread's transaction. The caller must not use it across an await.</summary>
     public Transaction Get(bool isSingleKey) => (isSingleKey ? _singleKey : _multiKey).Value!;
@@ -21,6 +22,6 @@ internal sealed class InlineReadTransactions(ReplicationLoop loop) : IDisposable
         _multiKey.Dispose();
     }
 
-    private static Transaction Create(ReplicationLoop loop, bool isSingleKey) =>
-        new(loop.Visible, isSingleKey) { StepBudget = CommandExecutor.MaxSharedThreadSteps };
+    private static Transaction Create(KeySource visible, bool isSingleKey) =>
+        new(visible, isSingleKey) { StepBudget = CommandExecutor.MaxSharedThreadSteps };
 }

@@ -29,11 +29,11 @@ internal sealed class LargeReplyBudget
     {
         var server = connection.Server;
         var bytes = reply.CountTextBytes();
-        var startedAt = server.Loop.Timestamp;
+        var startedAt = server.Time.GetTimestamp();
         while (bytes > Limits.LargeBytes && !TryAdmit(connection, bytes))
         {
             txn.RequireDedicatedThreadIfLarge(bytes);
-            if (server.Loop.ElapsedSince(startedAt) > ReplyWaitTimeout
+            if (server.Time.GetElapsedTime(startedAt) > ReplyWaitTimeout
                 || server.Stopping.WaitHandle.WaitOne(ReplyPollInterval))
             {
                 txn.Begin(txn.NowMs);

@@ -35,8 +35,8 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         _transport = transport;
         Server = server;
         Id = id;
-        ConnectedAt = server.Loop.Timestamp;
-        KnowsNodeIsLeader = server.Loop.Status.IsLeader;
+        ConnectedAt = server.Time.GetTimestamp();
+        KnowsNodeIsLeader = server.Status.IsLeader;
         Replies = new ReplyQueue(pipe.Output, server.PubSub, server.Statistics, pipe.Input.CancelPendingRead);
         Output = new ClientOutput(this, transport);
         Reads = new ClientReads(this);
@@ -177,7 +177,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         Server.Info.Format(txn, sections, this);
 
     /// <inheritdoc/>
-    public int CountAcknowledgements() => RequiresLeader || Server.Loop.Status.IsWritableLeader
+    public int CountAcknowledgements() => RequiresLeader || Server.Status.IsWritableLeader
         ? LastWrite.ReplicatedTo
         : throw new CommandException("ERR WAIT cannot be used with replica instances.");
 
@@ -186,7 +186,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     public string? TryStartSession()
     {
         IsUnauthenticated = true;
-        if (Server.Loop.Unavailability is { } reason)
+        if (Server.Unavailability is { } reason)
         {
             return $"LOADING {reason}";
         }
@@ -218,7 +218,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// Returns the leader's ID if this node is a follower that may run the client's scripts itself, or else null.
     /// </summary>
     public string? FindRemoteLeader() =>
-        !RequiresLeader && Server.Loop.Status is { IsLeader: false, LeaderId: { } leaderId } ? leaderId : null;
+        !RequiresLeader && Server.Status is { IsLeader: false, LeaderId: { } leaderId } ? leaderId : null;
 
     /// <summary>Returns the client's pub/sub state, creating it on first use.</summary>
     public Subscriber GetOrCreateSubscriber() => Subscriber ??= new Subscriber(ScheduleWake, Abort)

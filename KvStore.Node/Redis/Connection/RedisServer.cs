@@ -15,7 +15,14 @@ namespace KvStore.Node.Redis.Connection;
 internal sealed class RedisServer(
     NodeOptions options,
     ReplicationLoop loop,
-    PeerConnectionManager peers,
+    NodeStatus status,
+    NodeStore store,
+    CommandExecutor executor,
+    ReadExecutor reads,
+    PeerDirectory peers,
+    AdvertisedAddresses addresses,
+    ClusterTime clock,
+    TimeProvider time,
     NodeMetrics metrics,
     CommandTable commands,
     UserStore users,
@@ -28,10 +35,29 @@ internal sealed class RedisServer(
 
     public ReplicationLoop Loop => loop;
 
+    /// <inheritdoc cref="NodeStatus.Current"/>
+    public ReplicaStatus Status => status.Current;
+
+    /// <inheritdoc cref="NodeStatus.Unavailability"/>
+    public string? Unavailability => status.Unavailability;
+
+    /// <inheritdoc cref="NodeStore.Visible"/>
+    public KeySource Visible => store.Visible;
+
+    public CommandExecutor Executor => executor;
+
+    public ReadExecutor Reads => reads;
+
+    public PeerDirectory Peers => peers;
+
+    public ClusterTime Clock => clock;
+
+    public TimeProvider Time => time;
+
     public NodeMetrics Metrics => metrics;
 
     /// <summary>The address at which Redis clients reach this node.</summary>
-    public Uri Url => new(peers.RedisUrl);
+    public Uri Url => new(addresses.RedisUrl);
 
     public CommandTable Commands => commands;
 
@@ -41,11 +67,11 @@ internal sealed class RedisServer(
 
     public ServerStatistics Statistics => statistics;
 
-    public SlowLog SlowLog { get; } = new(loop);
+    public SlowLog SlowLog { get; } = new(clock, time);
 
     public LocalScriptCache LocalScripts { get; } = new();
 
-    public InlineReadTransactions InlineReads { get; } = new(loop);
+    public InlineReadTransactions InlineReads { get; } = new(store.Visible);
 
     /// <summary>The memory for large requests. Unread large replies can take as much again.</summary>
     public LargeRequestBudget RequestBudget { get; } =
@@ -58,7 +84,7 @@ internal sealed class RedisServer(
 
     public IInfoReport Info => info;
 
-    public TrackingTable Tracking { get; } = new(loop);
+    public TrackingTable Tracking { get; } = new(store);
 
     /// <summary>Each open connection, with the task that serves it. Only the listener modifies it.</summary>
     public ConcurrentDictionary<RedisConnection, Task> ServingTasks { get; } = [];
@@ -72,7 +98,7 @@ internal sealed class RedisServer(
     /// <summary>Returns the error for a write on a follower.</summary>
     public string FormatReadOnlyError(string leaderId)
     {
-        var leader = loop.FindPeer(leaderId)?.RedisUrl?.Authority ?? leaderId;
+        var leader = peers.Find(leaderId)?.RedisUrl?.Authority ?? leaderId;
         return $"READONLY You can't write against a read only replica. The leader is {leader}.";
     }
 

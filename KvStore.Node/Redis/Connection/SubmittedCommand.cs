@@ -46,7 +46,7 @@ internal sealed class SubmittedCommand : IPendingReply
         _database = connection.Database;
         _isWrite = isWrite;
         _span = isWrite ? NodeTracing.StartRequest(name) : null;
-        _pending = new PendingCommand(key.ToArray(), connection.Server.Loop.Timestamp)
+        _pending = new PendingCommand(key.ToArray(), connection.Server.Time.GetTimestamp())
         {
             Execute = Execute,
             IsReadOnly = !isWrite,
@@ -95,7 +95,7 @@ internal sealed class SubmittedCommand : IPendingReply
 
     /// <summary>Submits the command to the replication loop.</summary>
     /// <returns>A task that completes when the client's next command may execute.</returns>
-    public Task SubmitAsync() => _connection.Server.Loop.SubmitAsync(_pending);
+    public Task SubmitAsync() => _connection.Server.Executor.SubmitAsync(_pending);
 
     /// <summary>Submits the command and waits for its reply, for a caller that has no other in flight.</summary>
     public async Task<Reply> RunAsync()
@@ -188,7 +188,7 @@ internal sealed class SubmittedCommand : IPendingReply
             result is WriteResult.Success && _pending is { HasEmptyResult: true, BlockingKeys: not null };
         relay.HasUnansweredWrite |= IsLogged && !isStillWaiting;
         if (result is WriteResult.NotLeader or WriteResult.Rejected { IsLeadershipInDoubt: true }
-            || (result is WriteResult.Unknown && !_connection.Server.Loop.Status.IsWritableLeader))
+            || (result is WriteResult.Unknown && !_connection.Server.Status.IsWritableLeader))
         {
             throw new LeadershipLostException();
         }
@@ -198,7 +198,7 @@ internal sealed class SubmittedCommand : IPendingReply
     {
         var server = _connection.Server;
         var success = result as WriteResult.Success;
-        var duration = server.Loop.ElapsedSince(_pending.ArrivedAt);
+        var duration = server.Time.GetElapsedTime(_pending.ArrivedAt);
         server.Metrics.RecordWrite(result.Outcome, duration, success?.Lag ?? default);
         _span?.SetWriteOutcome(result);
         _span?.Dispose();

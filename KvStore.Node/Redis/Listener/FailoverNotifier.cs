@@ -65,7 +65,7 @@ internal sealed class FailoverNotifier(RedisServer server)
         // nodes, however, and waits for seconds on one that is down. So if the previous leader is down, the new leader
         // closes those connections too, because reconnecting is faster.
         var isPreviousLeaderUp =
-            server.Loop.Status.Peers.Any(peer => peer.NodeId == previousLeaderId && peer.IsConnected);
+            server.Status.Peers.Any(peer => peer.NodeId == previousLeaderId && peer.IsConnected);
         var subscribers = server.PubSub.GetSubscribers(StackExchangeChannel).ToHashSet();
         var exemptApplications = connections
             .Where(_ => !isLeader || isPreviousLeaderUp)
@@ -108,7 +108,7 @@ internal sealed class FailoverNotifier(RedisServer server)
     {
         server.PubSub.DeliverLocally(new Publication(PublicationKind.Plain, StackExchangeChannel, "*"u8.ToArray()));
 
-        var to = _leaderId == _nodeId ? server.Url : server.Loop.FindPeer(_leaderId)?.RedisUrl;
+        var to = _leaderId == _nodeId ? server.Url : server.Peers.Find(_leaderId)?.RedisUrl;
         if (to is null)
         {
             return;

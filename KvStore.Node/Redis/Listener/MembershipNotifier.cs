@@ -49,8 +49,8 @@ internal sealed class MembershipNotifier(RedisServer server)
 
         while (true)
         {
-            var status = server.Loop.Status;
-            var leaderUrl = status.IsLeader ? server.Url : ReplicationView.FindLeaderUrl(server.Loop, status);
+            var status = server.Status;
+            var leaderUrl = status.IsLeader ? server.Url : ReplicationView.FindLeaderUrl(server.Peers, status);
             if (leaderUrl is not null && status.HasRejoined)
             {
                 AnnounceChanges(status, leaderUrl);
@@ -62,7 +62,7 @@ internal sealed class MembershipNotifier(RedisServer server)
 
     private void AnnounceChanges(ReplicaStatus status, Uri leaderUrl)
     {
-        foreach (var (url, peer) in ReplicationView.GetConnectedVoters(server.Loop, status))
+        foreach (var (url, peer) in ReplicationView.GetConnectedVoters(server.Peers, status))
         {
             if (!_announced.ContainsKey(peer.NodeId))
             {

@@ -1,6 +1,7 @@
 using System.Net;
 using KvStore.Node.Configuration;
 using KvStore.Node.Listeners;
+using KvStore.Node.Peers;
 using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Redis.PubSub;
 using KvStore.Node.Replication;
@@ -8,6 +9,7 @@ using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
 using KvStore.Node.Transport.Tunnels;
 using KvStore.Resp;
+using KvStore.Storage;
 using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Redis.Connection;
@@ -20,6 +22,8 @@ internal sealed class RedisListener(
     RedisServer server,
     NodeOptions options,
     ReplicationLoop loop,
+    NodeStore store,
+    AdvertisedAddresses addresses,
     RedisBinding binding,
     ClientConnections clients,
     ILogger<RedisListener> logger) : IHostedService
@@ -45,7 +49,7 @@ internal sealed class RedisListener(
         var socketBytes = options.Certificates?.LocalCertificate is null ? MaxUnsentBytes : TlsConnection.SocketBytes;
         var listener = await binding.BindAsync(port, options.UsesRuntimeSockets, socketBytes, cancellationToken);
         logger.ListeningForRedis($"{listener.EndPoint}");
-        loop.RedisPort = ((IPEndPoint)listener.EndPoint).Port;
+        addresses.RedisPort = ((IPEndPoint)listener.EndPoint).Port;
         _runTask = RunAsync(listener);
     }
 
@@ -64,7 +68,7 @@ internal sealed class RedisListener(
                 new MembershipNotifier(server).RunAsync(stopping),
                 CloseUnauthorizedClientsAsync(stopping),
                 server.PubSub.RunAsync(stopping),
-                KeyspaceNotifications.RunAsync(loop, server.PubSub, stopping),
+                KeyspaceNotifications.RunAsync(loop, store, server.PubSub, stopping),
                 server.Tracking.RunAsync(stopping));
             await backgroundTasks.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await listener.UnbindAsync();

@@ -17,7 +17,7 @@ internal sealed class RelayAttachment(RedisConnection connection, RelayedSession
     private SessionSettings _settings = CaptureSettings(connection);
 
     /// <summary>Whether this node cannot serve the client's next request.</summary>
-    public bool MustDetach => session.HasRestoreFailed || !connection.Server.Loop.Status.IsWritableLeader;
+    public bool MustDetach => session.HasRestoreFailed || !connection.Server.Status.IsWritableLeader;
 
     /// <summary>Handles a <see cref="RelayHandshake"/>.</summary>
     /// <returns>Null if the handshake is refused, in which case the connection closes after an error reply.</returns>

@@ -234,13 +234,13 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         Span<Range> keys = stackalloc Range[CacheTable.MaxPrefetchCount];
         Span<int> hashes = stackalloc int[CacheTable.MaxPrefetchCount];
         var count = RequestReader.PeekFirstArguments(pipelined, keys);
-        var ns = _server.Loop.Visible.Catalog.GetNamespace(connection.Database);
+        var ns = _server.Visible.Catalog.GetNamespace(connection.Database);
         for (var i = 0; i < count; i++)
         {
             hashes[i] = StoredKey.Hash(ns, pipelined[keys[i]]);
         }
 
-        _server.Loop.Visible.Cache.Prefetch(hashes[..count]);
+        _server.Visible.Cache.Prefetch(hashes[..count]);
     }
 
     // On the thread pool every request may read from disk, while other work is waiting for the thread.

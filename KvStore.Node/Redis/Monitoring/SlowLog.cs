@@ -7,7 +7,7 @@ namespace KvStore.Node.Redis.Monitoring;
 /// The most recent slow commands, for <c>SLOWLOG</c>. A duration excludes the time that a command spends blocked, and
 /// the time that a write spends being persisted and replicated. Thread-safe.
 /// </summary>
-internal sealed class SlowLog(ReplicationLoop loop)
+internal sealed class SlowLog(ClusterTime clock, TimeProvider time)
 {
     /// <summary>The name of the <c>CONFIG</c> parameter that holds the threshold.</summary>
     public const string ThresholdParameter = "slowlog-log-slower-than";
@@ -40,8 +40,8 @@ internal sealed class SlowLog(ReplicationLoop loop)
         }
 
         var id = Interlocked.Increment(ref _lastId);
-        var unixSeconds = loop.ClusterTimeMs / 1_000;
-        var microseconds = (long)loop.ToTimeSpan(ticks).TotalMicroseconds;
+        var unixSeconds = clock.NowMs / 1_000;
+        var microseconds = (long)time.GetElapsedTime(0, ticks).TotalMicroseconds;
         _entries.Enqueue(new Reply[] { id, unixSeconds, microseconds, arguments, clientAddress, clientName });
         while (_entries.Count > MaxEntries)
         {

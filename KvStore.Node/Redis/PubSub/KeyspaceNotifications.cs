@@ -11,7 +11,8 @@ namespace KvStore.Node.Redis.PubSub;
 internal static class KeyspaceNotifications
 {
     /// <summary>Publishes notifications until the node stops.</summary>
-    public static async Task RunAsync(ReplicationLoop loop, PubSubBroker broker, CancellationToken stopping)
+    public static async Task RunAsync(
+        ReplicationLoop loop, NodeStore store, PubSubBroker broker, CancellationToken stopping)
     {
         var nextIndex = long.MaxValue; // HasNewEvents replaces this sentinel with the next index to be published.
         while (true)
@@ -29,13 +30,13 @@ internal static class KeyspaceNotifications
         }
 
         // The fragments of a large write are worth reading only if its events are among them.
-        bool TryReadEvents(Entry entry) => entry.Fragment is not { EventsBytes: > 0 } || loop.TryReadFragments(entry);
+        bool TryReadEvents(Entry entry) => entry.Fragment is not { EventsBytes: > 0 } || store.TryReadFragments(entry);
 
         // Without subscribers, nextIndex skips every entry, so a later subscriber does not receive old events.
         bool HasNewEvents(RaftNode raft)
         {
             var upcomingIndex = raft.ApplicableIndex + 1;
-            var isWanted = broker.MayHaveKeyspaceSubscribers && loop.Visible.Cache.LastEventIndex >= nextIndex;
+            var isWanted = broker.MayHaveKeyspaceSubscribers && store.Visible.Cache.LastEventIndex >= nextIndex;
             nextIndex = isWanted ? Math.Min(nextIndex, upcomingIndex) : upcomingIndex;
             return nextIndex <= raft.ApplicableIndex;
         }

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using KvStore.Node.Listeners;
+using KvStore.Node.Peers;
 using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Redis.PubSub;
 using KvStore.Node.Replication;
@@ -11,9 +12,22 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Node.Redis.Connection;
 
 /// <summary>Builds the reply to <c>INFO</c>, with the field names of Redis that dashboards and tools expect.</summary>
-internal sealed class InfoReport(ReplicationLoop loop, PubSubBroker pubSub, ServerStatistics statistics) : IInfoReport
+internal sealed class InfoReport(
+    NodeStatus nodeStatus,
+    NodeStore store,
+    CommandQueue commands,
+    CommandExecutor executor,
+    DiskQuota diskQuota,
+    DirectorySize directorySize,
+    Volume dataVolume,
+    Alarms alarms,
+    AdvertisedAddresses addresses,
+    PubSubBroker pubSub,
+    ServerStatistics statistics,
+    ClusterTime clock,
+    TimeProvider time) : IInfoReport
 {
-    private readonly long _startedAt = loop.Timestamp;
+    private readonly long _startedAt = time.GetTimestamp();
 
     public string Format(Transaction txn, IReadOnlySet<string> requested, RedisConnection connection)
     {
@@ -118,7 +132,7 @@ internal sealed class InfoReport(ReplicationLoop loop, PubSubBroker pubSub, Serv
 
     private IEnumerable<string> GetServerSection(bool isSentinelClient)
     {
-        var uptime = loop.ElapsedSince(_startedAt);
+        var uptime = time.GetElapsedTime(_startedAt);
         return
         [
             $"redis_version:{Reply.RedisVersion}",
@@ -126,8 +140,8 @@ internal sealed class InfoReport(ReplicationLoop loop, PubSubBroker pubSub, Serv
             $"os:{RuntimeInformation.OSDescription}",
             "arch_bits:64",
             $"process_id:{Environment.ProcessId}",
-            $"run_id:{loop.Status.StoreId}",
-            $"tcp_port:{loop.RedisPort}",
+            $"run_id:{nodeStatus.Current.StoreId}",
+            $"tcp_port:{addresses.RedisPort}",
             $"uptime_in_seconds:{uptime.TotalSeconds:0}",
             $"uptime_in_days:{uptime.Days}",
         ];
@@ -139,7 +153,7 @@ internal sealed class InfoReport(ReplicationLoop loop, PubSubBroker pubSub, Serv
         [
             $"connected_clients:{connections.Count}",
             $"maxclients:{ClientConnections.MaxClients}",
-            $"blocked_clients:{loop.BlockedCommandCount}",
+            $"blocked_clients:{commands.Blocked.Count}",
             $"tracking_clients:{connections.Count(connection => connection.Tracking is not null)}",
             $"pubsub_clients:{connections.Count(connection => connection.HasSubscriptions)}",
         ];
@@ -148,7 +162,7 @@ internal sealed class InfoReport(ReplicationLoop loop, PubSubBroker pubSub, Serv
     // Redis has no such section. An eviction only drops a copy of what is on disk, so evicted_keys stays 0.
     private IEnumerable<string> GetCacheSection()
     {
-        var cache = loop.CacheUsage;
+        var cache = store.CacheUsage;
         return
         [
             .. FormatSize("cache_budget", cache.BudgetBytes),
@@ -162,17 +176,17 @@ internal sealed class InfoReport(ReplicationLoop loop, PubSubBroker pubSub, Serv
     // Redis has no such section. Its maxmemory stays 0, because tools compare that with used_memory.
     private IEnumerable<string> GetDiskSection()
     {
-        var quota = loop.Quota;
-        var volume = loop.Volume.Measure();
+        var quota = diskQuota.Status;
+        var volume = dataVolume.Measure();
         return
         [
             .. FormatSize("quota_used", quota.UsedBytes),
             .. FormatSize("quota_limit", quota.LimitBytes),
-            .. FormatSize("disk_used", loop.DirectorySize.GetBytes()),
+            .. FormatSize("disk_used", directorySize.GetBytes()),
             .. FormatSize("disk_capacity", volume.CapacityBytes),
             .. FormatSize("disk_available", volume.AvailableBytes),
-            $"quota_exceeded:{(loop.Alarms.IsActive(AlarmKind.Quota) ? 1 : 0)}",
-            $"quota_rejections:{loop.QuotaRejections}",
+            $"quota_exceeded:{(alarms.IsActive(AlarmKind.Quota) ? 1 : 0)}",
+            $"quota_rejections:{diskQuota.RejectionCount}",
         ];
     }
 
@@ -182,7 +196,7 @@ internal sealed class InfoReport(ReplicationLoop loop, PubSubBroker pubSub, Serv
         "loading:0",
         "rdb_changes_since_last_save:0",
         "rdb_bgsave_in_progress:0",
-        $"rdb_last_save_time:{loop.ClusterTimeMs / 1000}",
+        $"rdb_last_save_time:{clock.NowMs / 1000}",
         "rdb_last_bgsave_status:ok",
         "aof_enabled:1",
         "aof_rewrite_in_progress:0",
@@ -203,7 +217,7 @@ internal sealed class InfoReport(ReplicationLoop loop, PubSubBroker pubSub, Serv
             $"instantaneous_input_kbps:{rates.BytesIn / 1024.0:0.00}",
             $"instantaneous_output_kbps:{rates.BytesOut / 1024.0:0.00}",
             $"rejected_connections:{statistics[Counter.RejectedConnections]}",
-            $"expired_keys:{loop.ExpiredKeyCount}",
+            $"expired_keys:{store.ExpiredKeyCount}",
             "evicted_keys:0",
             $"keyspace_hits:{statistics[Counter.KeyspaceHits]}",
             $"keyspace_misses:{statistics[Counter.KeyspaceMisses]}",
@@ -212,8 +226,8 @@ internal sealed class InfoReport(ReplicationLoop loop, PubSubBroker pubSub, Serv
             $"pubsubshard_channels:{pubSub.GetActiveNames(ChannelKind.Sharded).Count}",
             "latest_fork_usec:0",
             $"total_error_replies:{statistics.Errors.Sum(error => error.Value)}",
-            $"total_write_executions:{loop.WriteExecutions}",
-            $"total_write_reexecutions:{loop.WriteReexecutions}",
+            $"total_write_executions:{executor.WriteExecutions}",
+            $"total_write_reexecutions:{executor.WriteReexecutions}",
         ];
     }
 
@@ -221,7 +235,7 @@ internal sealed class InfoReport(ReplicationLoop loop, PubSubBroker pubSub, Serv
     {
         foreach (var (command, calls, ticks) in statistics.GetCommandCalls())
         {
-            var microseconds = loop.ToTimeSpan(ticks).TotalMicroseconds;
+            var microseconds = time.GetElapsedTime(0, ticks).TotalMicroseconds;
             yield return $"cmdstat_{command.Name}:calls={calls},usec={microseconds:0},"
                 + $"usec_per_call={microseconds / calls:0.00}";
         }

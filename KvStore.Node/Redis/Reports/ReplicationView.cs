@@ -16,7 +16,7 @@ internal static class ReplicationView
     /// </summary>
     public static ReplicaStatus GetStatusForClient(RedisConnection connection)
     {
-        var status = connection.Server.Loop.Status;
+        var status = connection.Server.Status;
         if (connection.RequiresLeader)
         {
             // The primary endpoint looks like a master without replicas, so that its clients never try another address.
@@ -28,17 +28,17 @@ internal static class ReplicationView
     }
 
     /// <summary>Returns the Redis address of the leader, or null if the leader is unknown or is this node.</summary>
-    public static Uri? FindLeaderUrl(ReplicationLoop loop, ReplicaStatus status) =>
-        loop.FindPeer(status.LeaderId)?.RedisUrl;
+    public static Uri? FindLeaderUrl(PeerDirectory peers, ReplicaStatus status) =>
+        peers.Find(status.LeaderId)?.RedisUrl;
 
     /// <summary>
     /// Returns the peers that can be offered to clients: the voters that are connected to this node and serve Redis
     /// clients. A learner refuses requests, and a member that is leaving is about to, unless it still leads.
     /// </summary>
-    public static List<(Uri Url, PeerStatus Status)> GetConnectedVoters(ReplicationLoop loop, ReplicaStatus status) =>
+    public static List<(Uri Url, PeerStatus Status)> GetConnectedVoters(PeerDirectory peers, ReplicaStatus status) =>
     [
         .. from peer in status.Peers
-           let url = loop.FindPeer(peer.NodeId)?.RedisUrl
+           let url = peers.Find(peer.NodeId)?.RedisUrl
            where peer.IsConnected && url is not null && IsOffered(status, peer.NodeId)
            select (url, peer),
     ];
@@ -51,11 +51,11 @@ internal static class ReplicationView
     /// <summary>Returns the lines of the Replication section of <c>INFO</c>.</summary>
     public static IEnumerable<string> GetInfoSection(RedisConnection connection)
     {
-        var loop = connection.Server.Loop;
+        var peers = connection.Server.Peers;
         var status = GetStatusForClient(connection);
         var roleLines = status.IsWritableLeader
-            ? DescribeAsMaster(GetConnectedVoters(loop, status))
-            : DescribeAsReplica(FindLeaderUrl(loop, status), status);
+            ? DescribeAsMaster(GetConnectedVoters(peers, status))
+            : DescribeAsReplica(FindLeaderUrl(peers, status), status);
         return [.. roleLines, $"master_replid:{status.ClusterId}", $"master_repl_offset:{status.LastIndex}"];
     }
 

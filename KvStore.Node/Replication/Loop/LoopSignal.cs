@@ -12,6 +12,9 @@ internal sealed class LoopSignal(Poller? poller = null)
     private bool _isSignaled;
     private Thread? _loopThread;
 
+    /// <summary>The poller on which the loop reads peer sockets; null when the runtime's sockets are used.</summary>
+    public Poller? Poller => poller;
+
     /// <summary>Wakes the loop. If the loop is awake, its next wait returns immediately. Thread-safe.</summary>
     public void Wake()
     {

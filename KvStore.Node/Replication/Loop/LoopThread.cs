@@ -41,6 +41,9 @@ internal sealed partial class LoopThread : IDisposable
         _signal = signal;
         _checkKeepAlives = checkKeepAlives;
         _time = time;
+
+        // The loop outlives whatever started it, and must not keep that caller's activity current.
+        using var detached = ExecutionContext.SuppressFlow();
         _watchdog = time.CreateTimer(_ => OnWatchdogTick(), null, WatchdogInterval, WatchdogInterval);
         _thread = new Thread(Run) { Name = "replica", IsBackground = true };
         _thread.Start();
@@ -70,8 +73,14 @@ internal sealed partial class LoopThread : IDisposable
     public void FailFast(StorageException e) => FailFast(
         $"its disk failed. {e.Message} Restart the node once the disk is repaired; no acknowledged write is lost.");
 
+    /// <summary>Waits for the current iteration, and starts no other. It can be called repeatedly.</summary>
     public void Dispose()
     {
+        if (_isStopping)
+        {
+            return;
+        }
+
         _isStopping = true;
         _signal.Wake();
         _thread.Join();

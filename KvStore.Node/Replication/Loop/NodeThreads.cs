@@ -57,10 +57,14 @@ internal sealed class NodeThreads(LoopSignal signal, SocketThreads threads) : IN
     }
 
     /// <summary>Waits for running work, which might be reading the store, and prevents new work.</summary>
-    public void Dispose()
+    public void Stop()
     {
         AcquireAll(_dedicatedThreads, MaxDedicatedThreads);
         AcquireAll(_diskReads, MaxConcurrentDiskReads);
+    }
+
+    public void Dispose()
+    {
         _dedicatedThreads.Dispose();
         _diskReads.Dispose();
     }

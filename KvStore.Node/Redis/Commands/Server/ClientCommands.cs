@@ -208,7 +208,7 @@ internal static class ClientCommands
             && (userName is null || client.Session.User?.Name == userName)
             && (address is null || client.RemoteAddress == address)
             && (!skipsSelf || client != connection)
-            && (minAgeSeconds is null || server.Loop.ElapsedSince(client.ConnectedAt).TotalSeconds >= minAgeSeconds));
+            && (minAgeSeconds is null || server.Time.GetElapsedTime(client.ConnectedAt).TotalSeconds >= minAgeSeconds));
     }
 
     private static string GetClientType(RedisConnection client) => client.HasSubscriptions ? "pubsub" : "normal";

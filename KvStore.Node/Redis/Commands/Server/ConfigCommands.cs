@@ -144,7 +144,7 @@ internal static class ConfigCommands
     }
 
     private static KeyspaceEventFlags GetKeyspaceEvents(RedisConnection connection) =>
-        connection.Server.Loop.Visible.Catalog.KeyspaceEvents ?? connection.Server.Options.KeyspaceEvents;
+        connection.Server.Visible.Catalog.KeyspaceEvents ?? connection.Server.Options.KeyspaceEvents;
 
     // The setting is replicated, because applications set it once and rely on it after a failover.
     private static async Task<Reply> SetKeyspaceEventsAsync(RedisConnection connection, KeyspaceEventFlags flags)

@@ -53,7 +53,7 @@ internal static class ConnectionCommands
             + "<user> <pass> option can be used to authenticate the client and select the RESP protocol version at "
             + "the same time");
         connection.Replies.IsResp3 = protocol == 3;
-        var isMaster = connection.RequiresLeader || connection.Server.Loop.Status.IsWritableLeader;
+        var isMaster = connection.RequiresLeader || connection.Server.Status.IsWritableLeader;
         return Reply.Map(
             "server", "redis",
             "version", Reply.RedisVersion,

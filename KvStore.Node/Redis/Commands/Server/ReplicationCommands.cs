@@ -26,16 +26,16 @@ internal static class ReplicationCommands
 
     private static Reply Role(RedisConnection connection, Arguments request)
     {
-        var loop = connection.Server.Loop;
+        var peers = connection.Server.Peers;
         var status = ReplicationView.GetStatusForClient(connection);
         if (status.IsWritableLeader)
         {
-            var followers = ReplicationView.GetConnectedVoters(loop, status).Select(follower =>
+            var followers = ReplicationView.GetConnectedVoters(peers, status).Select(follower =>
                 (Reply)new Reply[] { follower.Url.IdnHost, $"{follower.Url.Port}", $"{follower.Status.MatchIndex}" });
             return new Reply[] { "master", status.LastIndex, followers.ToArray() };
         }
 
-        var leaderUrl = ReplicationView.FindLeaderUrl(loop, status);
+        var leaderUrl = ReplicationView.FindLeaderUrl(peers, status);
         var linkState = leaderUrl is null ? "connect" : "connected";
         return new Reply[] { "slave", leaderUrl?.IdnHost ?? "", leaderUrl?.Port ?? 0, linkState, status.LastIndex };
     }

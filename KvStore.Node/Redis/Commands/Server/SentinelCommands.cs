@@ -25,11 +25,11 @@ internal static class SentinelCommands
             "ERR unknown command 'SENTINEL': the primary endpoint follows the leader, and needs no Sentinel");
         connection.Calls.IsSentinelClient ??= true;
         var server = connection.Server;
-        var status = server.Loop.Status;
+        var status = server.Status;
         var self = new Instance(server.Url, status.StoreId, status.LastIndex, SinceContact: TimeSpan.Zero);
-        var peers = ReplicationView.GetConnectedVoters(server.Loop, status).ConvertAll(peer => new Instance(
+        var peers = ReplicationView.GetConnectedVoters(server.Peers, status).ConvertAll(peer => new Instance(
             peer.Url, peer.Status.StoreId, peer.Status.MatchIndex, peer.Status.SinceContact ?? TimeSpan.Zero));
-        var leaderUrl = ReplicationView.FindLeaderUrl(server.Loop, status);
+        var leaderUrl = ReplicationView.FindLeaderUrl(server.Peers, status);
         var leader = status.IsWritableLeader ? self : peers.Find(peer => peer.Url == leaderUrl);
 
         // The master that the request names, or null if the name is wrong or there is no leader.

@@ -3,13 +3,16 @@ using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Replication;
 
-/// <content>Local, session and linearizable reads (Rule 14 in docs/replication.md).</content>
-internal sealed partial class ReplicationLoop
+/// <summary>
+/// Runs the handlers of local, session and linearizable reads (Rule 14 in docs/replication.md). Thread-safe.
+/// </summary>
+internal sealed class ReadExecutor(
+    NodeStore store, ReadCoordinator coordinator, ReplicationLoop loop, NodeThreads threads, ClusterTime clock)
 {
     private const int MaxReadRetries = 10;
 
     /// <inheritdoc cref="ReadCoordinator.BeginRead"/>
-    public ReadTicket BeginRead() => _replica.Reads.BeginRead();
+    public ReadTicket BeginRead() => coordinator.BeginRead();
 
     /// <summary>Runs a read-only handler against a consistent view of the keys.</summary>
     /// <remarks>
@@ -28,7 +31,7 @@ internal sealed partial class ReplicationLoop
     public async Task<(ReadOutcome Outcome, T? Result)> ReadAsync<T>(
         Func<Transaction, T> read, LogPosition? after = null, bool isLinearizable = false, bool tryInline = true)
     {
-        var txn = new Transaction(isLinearizable ? _store.LogTail : Visible);
+        var txn = new Transaction(isLinearizable ? store.LogTail : store.Visible);
         T? result = default;
         for (var attempt = tryInline ? 0 : 1; ; attempt++)
         {
@@ -47,12 +50,12 @@ internal sealed partial class ReplicationLoop
                 }
                 else
                 {
-                    await _threads.RunOnWorkerAsync(Execute, isLongRunning: thread == ExecutionThread.Dedicated);
+                    await threads.RunOnWorkerAsync(Execute, isLongRunning: thread == ExecutionThread.Dedicated);
                 }
 
                 if (isLinearizable)
                 {
-                    return await RunOnLoopAsync<(ReadOutcome, T?)>(ConfirmRead);
+                    return await loop.RunOnLoopAsync<(ReadOutcome, T?)>(ConfirmRead);
                 }
 
                 if (after is null && (txn.IsSnapshot || ValidateRead(txn)))
@@ -60,7 +63,7 @@ internal sealed partial class ReplicationLoop
                     return (ReadOutcome.Ready, result);
                 }
 
-                return await ReadAfterAsync(after ?? default, _ => ReexecuteIfStale()!);
+                return await loop.ReadAfterAsync(after ?? default, _ => ReexecuteIfStale()!);
             }
             catch (OffloadRequiredException) when (attempt < MaxReadRetries)
             {
@@ -70,7 +73,7 @@ internal sealed partial class ReplicationLoop
 
         void Execute()
         {
-            txn.Begin(ClusterTimeMs);
+            txn.Begin(clock.NowMs);
             result = read(txn);
         }
 
@@ -87,7 +90,7 @@ internal sealed partial class ReplicationLoop
             if (!ValidateRead(txn))
             {
                 CommandExecutor.ApplyLimits(txn, ExecutionThread.Inline);
-                txn.Begin(ClusterTimeMs);
+                txn.Begin(clock.NowMs);
                 result = read(txn);
             }
 
@@ -95,32 +98,9 @@ internal sealed partial class ReplicationLoop
         }
     }
 
-    /// <summary>Waits until a session's position is visible here, then evaluates a function on the loop.</summary>
-    /// <param name="after">The latest position that the session has seen; <c>default</c> if it has seen none.</param>
-    /// <returns>The outcome, and the function's result if the outcome is <see cref="ReadOutcome.Ready"/>.</returns>
-    public Task<(ReadOutcome Outcome, T? Result)> ReadAfterAsync<T>(LogPosition after, Func<Replica, T> read)
-    {
-        return RunOnLoopAsync<(ReadOutcome, T?)>(Start);
-
-        void Start(Replica replica, Action<Func<(ReadOutcome, T?)>> complete) =>
-            replica.Reads.ReadAfter(after, outcome => complete(() => GetResult(replica, outcome)));
-
-        (ReadOutcome, T?) GetResult(Replica replica, ReadOutcome outcome) =>
-            (outcome, outcome == ReadOutcome.Ready ? read(replica) : default);
-    }
-
-    /// <summary>Waits until a condition is true or a timeout elapses, then evaluates a function on the loop.</summary>
-    /// <param name="condition">Evaluated on the loop after each iteration.</param>
-    public Task<T> ReadWhenAsync<T>(Func<RaftNode, bool> condition, TimeSpan timeout, Func<Replica, T> read) =>
-        RunOnLoopAsync<T>(
-            (replica, complete) => replica.Reads.WaitUntil(condition, timeout, () => complete(() => read(replica))));
-
-    /// <inheritdoc cref="NodeStore.TryReadFragments"/>
-    public bool TryReadFragments(Entry entry) => _store.TryReadFragments(entry);
-
     /// <inheritdoc cref="NodeThreads.TryAcquireDiskReadPermit"/>
-    public DiskReadPermit TryAcquireDiskReadPermit() => _threads.TryAcquireDiskReadPermit();
+    public DiskReadPermit TryAcquireDiskReadPermit() => threads.TryAcquireDiskReadPermit();
 
     // A read stores no expiry time, so the clock value that it used never becomes too old.
-    private bool ValidateRead(Transaction txn) => txn.Validate(ClusterTimeMs, toleranceMs: long.MaxValue);
+    private bool ValidateRead(Transaction txn) => txn.Validate(clock.NowMs, toleranceMs: long.MaxValue);
 }

@@ -3,14 +3,24 @@ using System.Net.Http.Headers;
 using System.Net.Sockets;
 using System.Security.Authentication;
 using KvStore.Client;
+using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
 
 namespace KvStore.Node.Peers;
 
-/// <content>Dials every member to which there is no connection.</content>
-internal sealed partial class PeerConnectionManager
+/// <summary>Dials every member to which there is no connection.</summary>
+internal sealed class PeerDialer(
+    NodeOptions options,
+    NodeStatus nodeStatus,
+    PeerDirectory peers,
+    PeerConnectionManager connections,
+    Handshaker handshaker,
+    NodeHttpClient http,
+    PeerIpCache ips,
+    TimeProvider time,
+    ILogger<PeerConnectionManager> logger)
 {
     private static readonly TimeSpan ReconnectInterval = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan HintConnectTimeout = TimeSpan.FromSeconds(1);
@@ -18,14 +28,15 @@ internal sealed partial class PeerConnectionManager
     // A node that is starting on a busy machine can take several seconds to respond.
     private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(10);
 
-    private async Task KeepConnectedAsync()
+    /// <summary>Dials until the connections are closed for good, and then waits for those that it has opened.</summary>
+    public async Task KeepConnectedAsync()
     {
         List<Task> dials = [];
-        while (!_stopping.IsCancellationRequested)
+        while (!connections.Closing.IsCancellationRequested)
         {
-            var changed = loop.PeerDirectory.Changed;
+            var changed = peers.Changed;
             dials.RemoveAll(static dial => dial.IsCompleted);
-            foreach (var peer in loop.Peers)
+            foreach (var peer in peers.Members)
             {
                 if (peer.Slot.TryBeginDial() is { } claim)
                 {
@@ -34,7 +45,7 @@ internal sealed partial class PeerConnectionManager
             }
 
             ips.SaveIfChanged();
-            await changed.WaitAsync(ReconnectInterval, time, _stopping.Token)
+            await changed.WaitAsync(ReconnectInterval, time, connections.Closing)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
         }
 
@@ -44,11 +55,11 @@ internal sealed partial class PeerConnectionManager
     // Connects to a peer, and runs the connection until it closes.
     private async Task DialAsync(RemoteNode peer, ConnectionSlot.Claim claim)
     {
-        using var abandoned = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token, claim.Replaced);
+        using var abandoned = CancellationTokenSource.CreateLinkedTokenSource(connections.Closing, claim.Replaced);
         try
         {
             await using var stream = await ConnectAsync(peer, claim, abandoned.Token);
-            await RunConnectionAsync(peer, claim, new StreamPipe(stream));
+            await connections.RunAsync(peer, claim, new StreamPipe(stream));
         }
         catch (Exception e)
         {
@@ -68,7 +79,7 @@ internal sealed partial class PeerConnectionManager
     /// <exception cref="HandshakeRefusedException">The two nodes are misconfigured or incompatible.</exception>
     private async Task<Stream> ConnectAsync(RemoteNode peer, ConnectionSlot.Claim claim, CancellationToken abandoned)
     {
-        if (IsolationReason is { } reason)
+        if (connections.IsolationReason is { } reason)
         {
             throw new IOException(reason);
         }
@@ -97,11 +108,12 @@ internal sealed partial class PeerConnectionManager
             using var timeout = CancellationTokenSource.CreateLinkedTokenSource(abandoned);
             timeout.CancelAfter(HandshakeTimeout);
             var connectTimeout = isHint ? HintConnectTimeout : NodeHttpClient.ConnectTimeout;
-            var stream = await NodeHttpClient.ConnectAsync(endpoint, loop.Poller, connectTimeout, timeout.Token);
+            var stream = await NodeHttpClient.ConnectAsync(endpoint, connections.Poller, connectTimeout, timeout.Token);
             var ip = ConnectionStream.GetRemoteIp(stream);
             if (resolved.Scheme == Uri.UriSchemeHttps && options.Certificates is { } certificates)
             {
-                stream = await certificates.ConnectAsync(stream, peer.Id, address.Host, Protocol, timeout.Token);
+                stream = await certificates.ConnectAsync(
+                    stream, peer.Id, address.Host, PeerConnectionManager.Protocol, timeout.Token);
             }
 
             using var request = CreateUpgradeRequest(peer, resolved);
@@ -115,13 +127,13 @@ internal sealed partial class PeerConnectionManager
             try
             {
                 var handshake = await ReadResponseAsync(peer, response, timeout.Token);
-                if (isHint && handshake.ClusterId != loop.Status.ClusterId)
+                if (isHint && handshake.ClusterId != nodeStatus.Current.ClusterId)
                 {
                     throw new IOException($"{endpoint} belongs to another cluster now.");
                 }
 
                 peer.Slot.CompleteDial(claim, handshake.ProcessId, handshake.Sequence);
-                ApplyHandshake(peer, handshake, ip);
+                handshaker.Apply(peer, handshake, ip);
                 return await response.Content.ReadAsStreamAsync(timeout.Token);
             }
             catch
@@ -134,15 +146,15 @@ internal sealed partial class PeerConnectionManager
 
     private HttpRequestMessage CreateUpgradeRequest(RemoteNode peer, Uri address)
     {
-        var request = new HttpRequestMessage(HttpMethod.Get, new Uri(address, Path));
+        var request = new HttpRequestMessage(HttpMethod.Get, new Uri(address, PeerConnectionManager.Path));
         if (options.PeerToken is { } token)
         {
             request.Headers.Authorization = new AuthenticationHeaderValue("Bearer", token);
         }
 
         request.Headers.Connection.Add("Upgrade");
-        request.Headers.Upgrade.Add(ProductHeaderValue.Parse(Protocol));
-        foreach (var (name, value) in CreateHandshake(peer).ToHeaders())
+        request.Headers.Upgrade.Add(ProductHeaderValue.Parse(PeerConnectionManager.Protocol));
+        foreach (var (name, value) in handshaker.Create(peer).ToHeaders())
         {
             request.Headers.Add(name, value);
         }
@@ -158,7 +170,7 @@ internal sealed partial class PeerConnectionManager
             var detail = (await NodeException.ReadAsync(response, cancellationToken)).Message;
             if (response.StatusCode == HttpStatusCode.Gone)
             {
-                loop.Replacement = detail;
+                nodeStatus.Replacement = detail;
             }
 
             var error = $"{peer.ResolvedAddress} refused the connection: {detail}";
@@ -167,7 +179,7 @@ internal sealed partial class PeerConnectionManager
         }
 
         var handshake = Handshake.Read(name => response.Headers.TryGetValues(name, out var all) ? all.First() : null);
-        return ValidateFormat(handshake, peer.Id) is { } reason
+        return handshaker.ValidateFormat(handshake, peer.Id) is { } reason
             ? throw new HandshakeRefusedException(reason)
             : handshake;
     }

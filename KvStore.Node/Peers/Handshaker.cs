@@ -1,0 +1,96 @@
+using System.Net;
+using KvStore.Node.Configuration;
+using KvStore.Node.Replication;
+using KvStore.Storage;
+
+namespace KvStore.Node.Peers;
+
+/// <summary>
+/// The part of the <see cref="Handshake"/> that both ends of a connection play: what this node tells the other, and
+/// what it learns from it. Thread-safe.
+/// </summary>
+internal sealed class Handshaker(
+    NodeOptions options, NodeStatus nodeStatus, NodeStore store, AdvertisedAddresses addresses, PeerIpCache ips)
+{
+    private readonly string _nodeIds = string.Join(',', options.Nodes);
+    private readonly string _processId = Guid.NewGuid().ToString();
+    private long _sequence;
+
+    /// <summary>Creates the handshake that this node sends to a peer, in a request or a response.</summary>
+    public Handshake Create(RemoteNode peer)
+    {
+        var status = nodeStatus.Current;
+        return new Handshake
+        {
+            From = options.NodeId,
+            To = peer.Id,
+            Nodes = _nodeIds,
+            ProcessId = _processId,
+            Sequence = Interlocked.Increment(ref _sequence),
+            ClusterId = status.ClusterId,
+            CommitIndex = status.CommitIndex,
+            PublicUrl = addresses.GetPublicUrl(),
+            RedisUrl = addresses.RedisUrl,
+            PeerUrl = addresses.GetPeerUrl(),
+            ConfiguredUrl = options.Url is { } url ? new Uri(url) : null,
+            Format = options.Format,
+            WrittenFormat = store.Visible.Format,
+            KnownIps = ips.DescribeConnected(),
+        };
+    }
+
+    /// <summary>Records what a peer has said in a successful handshake.</summary>
+    public void Apply(RemoteNode peer, Handshake handshake, IPAddress? ip)
+    {
+        var configuredUrl = handshake.ConfiguredUrl?.GetLeftPart(UriPartial.Authority);
+        peer.ApplyHandshake(handshake.PublicUrl, handshake.RedisUrl, configuredUrl, handshake.Format);
+        if (handshake.ClusterId == nodeStatus.Current.ClusterId)
+        {
+            ips.Learn(handshake.KnownIps);
+        }
+
+        nodeStatus.Replacement = null;
+        peer.LastKnownIp = ip is { IsIPv4MappedToIPv6: true } ? ip.MapToIPv4() : ip;
+    }
+
+    /// <summary>Returns why the two nodes' formats are incompatible (Rule 16); null if they are not.</summary>
+    /// <remarks>Both ends of a connection check, because the older one may not know that it is too old.</remarks>
+    public string? ValidateFormat(Handshake peer, string peerId)
+    {
+        // A node that replays the log of an upgraded cluster passes through older formats, and one that has no
+        // configuration yet reports 0. So only an empty node refuses a peer for the format of its data.
+        var wouldJoinOlderCluster = nodeStatus.Current.ClusterId is null
+            && peer is { ClusterId: not null, WrittenFormat: > 0 and < FormatVersions.Oldest };
+        if (peer.Format < FormatVersions.Oldest || wouldJoinOlderCluster)
+        {
+            return $"{peerId} has format {peer.WrittenFormat}, and {options.NodeId} needs format "
+                + $"{FormatVersions.Oldest}: run {FormatVersions.UpgradeBuild} on all nodes first.";
+        }
+
+        if (peer.Format < store.Visible.Format)
+        {
+            return DescribeOutdatedNode(peerId);
+        }
+
+        return peer.WrittenFormat > options.Format ? DescribeOutdatedNode(options.NodeId) : null;
+    }
+
+    /// <summary>Returns why the two nodes cannot bootstrap a cluster together; null if they can or need not.</summary>
+    /// <remarks>Once a cluster exists, Raft decides what a non-member may do: either list can be outdated.</remarks>
+    public string? ValidateNodeList(Handshake request)
+    {
+        var self = options.NodeId;
+        var isBootstrap = request.ClusterId is null && nodeStatus.Current.ClusterId is null;
+        if (request.Nodes == _nodeIds || !isBootstrap)
+        {
+            return null;
+        }
+
+        return _nodeIds.Length == 0
+            ? $"{self} uses JOIN, but {request.From} expects it to have the same NODES: give it that list."
+            : $"NODES names {_nodeIds} on {self} and {request.Nodes} on {request.From}: give every node the same list.";
+    }
+
+    private static string DescribeOutdatedNode(string nodeId) =>
+        $"{nodeId} runs an older version than the others and cannot read their data format: upgrade it.";
+}

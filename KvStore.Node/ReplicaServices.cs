@@ -1,0 +1,115 @@
+using KvStore.Node.Configuration;
+using KvStore.Node.Replication;
+using KvStore.Node.Telemetry;
+using KvStore.Node.Transport;
+using KvStore.Storage;
+
+namespace KvStore.Node;
+
+/// <summary>The part of the composition root that opens the store and runs a <see cref="Replica"/> on it.</summary>
+/// <remarks>
+/// The container disposes services in the reverse order of their creation. <see cref="StartReplica"/> creates the store
+/// first and the loop next, so that the store outlives the loop, and the loop outlives all that use it.
+/// </remarks>
+internal static class ReplicaServices
+{
+    /// <summary>Registers the replica, its loop, and those of its parts that other threads may use.</summary>
+    public static void AddReplica(this IServiceCollection services, NodeOptions options)
+    {
+        services.AddSingleton<IDataDirectory>(
+            new DataDirectory(
+                options.DataDirectory,
+                options.NodeId,
+                options.CacheBytes,
+                reservedBytes: options.MinFreeDiskBytes ?? DiskQuota.MaxReserveBytes,
+                options.QuotaBytes));
+        services.AddSingleton<StoreSupervisor>();
+        services.AddSingleton(provider => new Alarms(GetTime(provider), GetLogger(provider)));
+        services.AddSingleton(provider => new DirectorySize(options.DataDirectory, GetTime(provider)));
+        services.AddSingleton(_ => new Volume(options.DataDirectory));
+        services.AddSingleton<NodeMetrics>();
+
+        services.AddSingleton(provider => new PeerDirectory(options.NodeId, options.Addresses, GetTime(provider)));
+        services.AddSingleton<PeerNetwork>();
+        services.AddSingleton(_ => new LoopSignal(options.UsesRuntimeSockets ? null : new Poller()));
+        services.AddSingleton<NodeThreads>();
+        services.AddSingleton(provider => OpenReplica(provider, options));
+        AddPart(replica => replica.Store);
+        AddPart(replica => replica.Clock);
+        AddPart(replica => replica.Commands);
+        AddPart(replica => replica.Executor);
+        AddPart(replica => replica.Reads);
+        AddPart(replica => replica.StatusPublisher);
+        AddPart(replica => replica.Quota);
+        AddPart(replica => replica.Comparison);
+
+        services.AddSingleton(provider => new LoopThread(
+            options.NodeId,
+            provider.GetRequiredService<Replica>(),
+            provider.GetRequiredService<LoopSignal>(),
+            provider.GetRequiredService<PeerNetwork>().CheckKeepAlives,
+            GetTime(provider)));
+        services.AddSingleton<ReplicationLoop>();
+        services.AddSingleton<LoopMaintenance>();
+        services.AddSingleton<NodeStatus>();
+        services.AddSingleton<ReadExecutor>();
+        services.AddSingleton<ClusterAdmin>();
+
+        void AddPart<T>(Func<Replica, T> select)
+            where T : class => services.AddSingleton(provider => select(provider.GetRequiredService<Replica>()));
+    }
+
+    /// <summary>Opens the store and starts the loop. Call it before any other service is resolved.</summary>
+    /// <exception cref="StorageException">The store is locked or too new, or belongs to another node.</exception>
+    public static void StartReplica(this IServiceProvider provider)
+    {
+        _ = provider.GetRequiredService<NodeStore>();
+        _ = provider.GetRequiredService<ReplicationLoop>();
+        ObserveMetrics(provider, provider.GetRequiredService<LoopMaintenance>());
+    }
+
+    private static Replica OpenReplica(IServiceProvider provider, NodeOptions options)
+    {
+        var logger = GetLogger(provider);
+        var network = provider.GetRequiredService<PeerNetwork>();
+        var threads = provider.GetRequiredService<NodeThreads>();
+        var alarms = provider.GetRequiredService<Alarms>();
+        var supervisor = provider.GetRequiredService<StoreSupervisor>();
+        var (_, replica) = supervisor.Open(options, Random.Shared, logger, CreateReplica);
+        replica.LogWriter.OnFsync = provider.GetRequiredService<NodeMetrics>().RecordFsync;
+        return replica;
+
+        Replica CreateReplica(ReplicaOptions replicaOptions, NodeStore store)
+        {
+            store.DefaultKeyspaceEvents = options.KeyspaceEvents;
+            return new Replica(
+                replicaOptions, store, network, threads, GetTime(provider), Random.Shared, logger, alarms);
+        }
+    }
+
+    private static void ObserveMetrics(IServiceProvider provider, LoopMaintenance maintenance)
+    {
+        var metrics = provider.GetRequiredService<NodeMetrics>();
+        var replica = provider.GetRequiredService<Replica>();
+        var supervisor = provider.GetRequiredService<StoreSupervisor>();
+        var quota = replica.Quota;
+        var executor = replica.Executor;
+        metrics.CreateInstruments(() => (replica.Status.Term, replica.Status.IsLeader), maintenance.GetFollowerLags);
+        metrics.ObserveAvailability(
+            () => replica.Status.HasLeader,
+            () => replica.Status.GetFollowerHealth(),
+            () => replica.Status.GetQuorums());
+        metrics.ObserveMembers(
+            () => replica.Status.CountMembers(), () => replica.Membership.Status == MemberStatus.Removed);
+        metrics.ObserveAlarms(replica.Alarms);
+        metrics.ObserveDisk(provider.GetRequiredService<DirectorySize>(), provider.GetRequiredService<Volume>());
+        metrics.ObserveQuota(() => (quota.Status.UsedBytes, quota.Status.LimitBytes), () => quota.RejectionCount);
+        metrics.ObserveCache(() => replica.Store.CacheUsage);
+        metrics.CreateExecutionCounters(() => executor.WriteExecutions, () => executor.WriteReexecutions);
+        metrics.ObserveRebuilds(() => supervisor.RebuildCount);
+    }
+
+    private static TimeProvider GetTime(IServiceProvider provider) => provider.GetRequiredService<TimeProvider>();
+
+    private static ILogger GetLogger(IServiceProvider provider) => provider.GetRequiredService<ILogger<Replica>>();
+}

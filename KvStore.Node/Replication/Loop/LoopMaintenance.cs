@@ -1,0 +1,65 @@
+using KvStore.Storage;
+
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// The periodic work beside the replication loop. It sweeps expired keys, which reads the disk and therefore runs on
+/// the thread pool, and samples the followers' lag for the metrics.
+/// </summary>
+internal sealed class LoopMaintenance : IDisposable
+{
+    private static readonly TimeSpan SweepInterval = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan BacklogSweepInterval = TimeSpan.FromMilliseconds(10);
+
+    private readonly Replica _replica;
+    private readonly LoopThread _thread;
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly Task _running;
+    private volatile IReadOnlyList<(string Id, long Entries, Func<TimeSpan> Age)> _followerLags = [];
+
+    /// <summary>Starts the work.</summary>
+    public LoopMaintenance(Replica replica, LoopThread thread)
+    {
+        _replica = replica;
+        _thread = thread;
+        using var detached = ExecutionContext.SuppressFlow();
+        _running = Task.Run(RunAsync);
+    }
+
+    /// <summary>Returns each follower's lag; nothing unless this node leads. It can read the disk.</summary>
+    public IEnumerable<(string Follower, long Entries, TimeSpan Age)> GetFollowerLags() =>
+        _followerLags.Select(lag => (lag.Id, lag.Entries, lag.Age()));
+
+    /// <summary>Stops the work, and waits for a sweep that is reading the store.</summary>
+    public void Dispose()
+    {
+        _stopping.Cancel();
+        _running.Wait();
+        _stopping.Dispose();
+    }
+
+    private void SampleFollowerLags(Replica replica)
+    {
+        var followers = replica.Status is { IsLeader: true } status ? status.Peers : [];
+        _followerLags =
+            [.. followers.Select(peer => (peer.NodeId, peer.LagEntries, replica.Views.CreateLagReader(peer)))];
+    }
+
+    private async Task RunAsync()
+    {
+        while (!_stopping.IsCancellationRequested)
+        {
+            try
+            {
+                var hasMoreExpired = _replica.Expiration.Sweep(_replica.Status.IsLeader);
+                _replica.Post(SampleFollowerLags);
+                await Task.Delay(hasMoreExpired ? BacklogSweepInterval : SweepInterval, _stopping.Token)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+            catch (StorageException e)
+            {
+                _thread.FailFast(e);
+            }
+        }
+    }
+}

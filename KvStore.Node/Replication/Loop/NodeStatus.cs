@@ -1,0 +1,31 @@
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// The node's status as clients and operators see it: what the replica has published, and the problems that the replica
+/// cannot know of itself. Thread-safe.
+/// </summary>
+internal sealed class NodeStatus(Replica replica, ReplicationLoop loop, LoopThread thread)
+{
+    private volatile string? _replacement;
+
+    /// <summary>The most recently published status, which can be some milliseconds old.</summary>
+    public ReplicaStatus Current => thread.Problem is { } problem
+        ? replica.Status with { IsExcluded = true, Problem = problem }
+        : replica.Status;
+
+    /// <inheritdoc cref="Replica.Unavailability"/>
+    public string? Unavailability =>
+        replica.Unavailability ?? (_replacement is { } reason && replica.Status.LeaderId is null ? reason : null);
+
+    /// <summary>
+    /// A member's message that another node has this node's ID now; null if there is none. Raft cannot tell this node
+    /// of its removal then, so this stops it from serving for as long as it has no leader.
+    /// </summary>
+    public string? Replacement { set => _replacement = value; }
+
+    /// <summary>Why the replica is halted (see <see cref="Replica.Failure"/>); null while it runs.</summary>
+    public string? HaltReason => replica.Failure is null ? null : replica.Status.Problem;
+
+    /// <summary>Gets an up-to-date status from the loop, for a caller that must observe its own change.</summary>
+    public Task<ReplicaStatus> RefreshAsync() => loop.QueryAsync(static replica => replica.StatusPublisher.Refresh());
+}

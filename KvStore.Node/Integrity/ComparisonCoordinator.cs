@@ -1,9 +1,18 @@
-using KvStore.Storage;
+using KvStore.Node.Configuration;
 
 namespace KvStore.Node.Replication;
 
-/// <content>The leader's part: it schedules the passes, paces their rounds and counts the hashes.</content>
-internal sealed partial class StateComparison
+/// <summary>
+/// The leader's part in the state comparison, for one term: it schedules the passes, paces their rounds, and sends the
+/// verdicts of <see cref="HashTally"/>. Members must be used on the replication loop.
+/// </summary>
+internal sealed partial class ComparisonCoordinator(
+    ReplicaOptions options,
+    RaftNode raft,
+    ClusterTime clock,
+    ComparisonProgressStore progress,
+    ScrubSender sender,
+    ILogger log)
 {
     // A range is what the rate allows in a second, up to this size. A node's view is open while it hashes one range.
     private const long MaxRangeBytes = 32 << 20;
@@ -21,26 +30,42 @@ internal sealed partial class StateComparison
 
     /// <summary>When the next round is due. The other deadlines can wait for the next heartbeat.</summary>
     public TimeSpan NextTimer =>
-        _round is null && _progress.IsRunning && _nextRoundAt > _clock.Elapsed ? _nextRoundAt : TimeSpan.MaxValue;
+        _round is null && Known.IsRunning && _nextRoundAt > clock.Elapsed ? _nextRoundAt : TimeSpan.MaxValue;
+
+    private ComparisonProgress Known => progress.Current;
 
     private bool IsPassDue
     {
         get
         {
-            var interval = _progress.IsDisputed && _options.ScrubInterval > MaxDisputedInterval
+            var interval = Known.IsDisputed && options.ScrubInterval > MaxDisputedInterval
                 ? MaxDisputedInterval
-                : _options.ScrubInterval;
+                : options.ScrubInterval;
             return interval > TimeSpan.Zero
-                && !_progress.IsRunning
-                && _clock.NowMs - _progress.BaselineMs >= interval.TotalMilliseconds;
+                && !Known.IsRunning
+                && clock.NowMs - Known.BaselineMs >= interval.TotalMilliseconds;
         }
     }
 
-    private void Conduct()
+    /// <summary>Has the next <see cref="Tick"/> abandon the current pass for a new one.</summary>
+    public void RequestPass() => _isPassRequested = true;
+
+    /// <summary>Handles a response from the current term.</summary>
+    public void HandleResponse(string from, HashResponse response)
     {
+        if (response.Round == _round?.Request.Round)
+        {
+            _round.Responses[from] = response;
+        }
+    }
+
+    /// <summary>Finishes the current round if it is complete, and starts the next one if it is due.</summary>
+    public void Tick()
+    {
+        Invariant.Check(raft.Role == Role.Leader, $"{options.NodeId} coordinates a comparison without leading.");
         if (_round is { } round)
         {
-            if (_clock.Elapsed < round.StartedAt + ResponseTimeout && IsAwaitingResponse(round))
+            if (clock.Elapsed < round.StartedAt + ResponseTimeout && IsAwaitingResponse(round))
             {
                 return;
             }
@@ -49,20 +74,20 @@ internal sealed partial class StateComparison
             FinishRound(round);
         }
 
-        if (_progress.BaselineMs == 0 && _options.ScrubInterval > TimeSpan.Zero)
+        if (Known.BaselineMs == 0 && options.ScrubInterval > TimeSpan.Zero)
         {
-            Publish(_progress with { ScheduledAtMs = _clock.NowMs });
+            Publish(Known with { ScheduledAtMs = clock.NowMs });
         }
 
         if (_isPassRequested || IsPassDue)
         {
             _isPassRequested = false;
             _nextRoundAt = TimeSpan.Zero;
-            var passMs = Math.Max(_clock.NowMs, _progress.StartedPassMs + 1);
-            Publish(_progress with { StartedPassMs = passMs, NextKey = null });
+            var passMs = Math.Max(clock.NowMs, Known.StartedPassMs + 1);
+            Publish(Known with { StartedPassMs = passMs, NextKey = null });
         }
 
-        if (_progress.IsRunning && _clock.Elapsed >= _nextRoundAt && _raft.CanCommit)
+        if (Known.IsRunning && clock.Elapsed >= _nextRoundAt && raft.CanCommit)
         {
             StartRound();
         }
@@ -74,45 +99,47 @@ internal sealed partial class StateComparison
         foreach (var follower in round.Participants)
         {
             if (follower is { IsDamaged: false, IsPaused: false, Peer.SnapshotIndex: 0 }
-                && _raft.IsActive(follower.Peer)
+                && raft.IsActive(follower.Peer)
                 && !round.Responses.ContainsKey(follower.Peer.Id))
             {
                 return true;
             }
         }
 
-        return !_raft.IsDamaged && !round.Responses.ContainsKey(_options.NodeId);
+        return !raft.IsDamaged && !round.Responses.ContainsKey(options.NodeId);
     }
 
     // The request precedes all later entries on each connection, so no node has applied more than the last index when
     // it arrives. The entry at that index need not survive: nodes apply only what is committed.
     private void StartRound()
     {
-        var rangeBytes = Math.Min(_options.ScrubBytesPerSecond, MaxRangeBytes);
-        var request = new HashRequest(++_roundCount, _raft.LastIndex, _progress.NextKey ?? [], rangeBytes);
-        Progress[] participants = [.. _raft.Followers!.Where(follower => _raft.IsActive(follower.Peer))];
-        _round = new Round(request, _progress.StartedPassMs, _clock.Elapsed, participants);
-        var pause = TimeSpan.FromSeconds((double)rangeBytes / _options.ScrubBytesPerSecond);
-        var isBusy = _load.IsBusy(_clock.Elapsed, _raft.CommitIndex);
-        _nextRoundAt = _clock.Elapsed + (isBusy ? pause * WriteLoad.ScrubSlowdown : pause);
-        Broadcast(request);
-        HashIfDue();
+        var rangeBytes = Math.Min(options.ScrubBytesPerSecond, MaxRangeBytes);
+        var request = new HashRequest(++_roundCount, raft.LastIndex, Known.NextKey ?? [], rangeBytes);
+        Progress[] participants = [.. raft.Followers!.Where(follower => raft.IsActive(follower.Peer))];
+        _round = new Round(request, Known.StartedPassMs, clock.Elapsed, participants);
+        var pause = TimeSpan.FromSeconds((double)rangeBytes / options.ScrubBytesPerSecond);
+        var isBusy = _load.IsBusy(clock.Elapsed, raft.CommitIndex);
+        _nextRoundAt = clock.Elapsed + (isBusy ? pause * WriteLoad.ScrubSlowdown : pause);
+        sender.Broadcast(request);
     }
 
     private void FinishRound(Round round)
     {
-        var voters = _raft.CommittedMembers
+        var voters = raft.CommittedMembers
             .Where(member => member.Role != MemberRole.Learner)
             .Select(member => (member.NodeId, member.StoreId))
             .ToList();
         List<HashVote> votes = [.. round.Responses
-            .Where(pair => pair.Key == _options.NodeId || _raft.Peers.Any(peer => peer.Id == pair.Key))
+            .Where(pair => pair.Key == options.NodeId || raft.Peers.Any(peer => peer.Id == pair.Key))
             .Select(pair => new HashVote(
                 pair.Key, voters.Contains((pair.Key, pair.Value.StoreId)), pair.Value.Hash, pair.Value.Lineage ?? []))];
-        var tally = HashTally.Count(votes, voters.Count, memberCount: _raft.Peers.Count + 1);
+        var tally = HashTally.Count(votes, voters.Count, memberCount: raft.Peers.Count + 1);
         foreach (var nodeId in tally.Outvoted)
         {
-            Send(nodeId, new HashVerdict(round.Request.Round, tally.MostFrequent!, tally.WitnessCount));
+            Invariant.Check(
+                tally.WitnessCount > tally.Outvoted.Count,
+                $"Durability: {tally.WitnessCount} witnesses cannot outvote {tally.Outvoted.Count} nodes.");
+            sender.Send(nodeId, new HashVerdict(round.Request.Round, tally.MostFrequent!, tally.WitnessCount));
         }
 
         var reached = new ComparisonProgress { StartedPassMs = round.PassMs };
@@ -120,12 +147,12 @@ internal sealed partial class StateComparison
         {
             reached = reached with { DisputedPassMs = round.PassMs };
             var hashes = votes.Select(vote => $"{vote.NodeId} has {vote.Hash.Hash} at index {vote.Hash.Index}");
-            LogDisputed(_log, string.Join(", ", hashes.Order(StringComparer.Ordinal)), tally.WitnessCount);
+            LogDisputed(log, string.Join(", ", hashes.Order(StringComparer.Ordinal)), tally.WitnessCount);
         }
 
         if (!tally.IsFinal)
         {
-            _nextRoundAt = _clock.Elapsed + RetryInterval;
+            _nextRoundAt = clock.Elapsed + RetryInterval;
         }
         else if (tally.MostFrequent!.NextKey is { } nextKey)
         {
@@ -134,13 +161,13 @@ internal sealed partial class StateComparison
         else
         {
             reached = reached with { CompletedPassMs = round.PassMs };
-            LogPassCompleted(_log, tally.MostFrequent.Index);
+            LogPassCompleted(log, tally.MostFrequent.Index);
         }
 
-        Publish(_progress.Merge(reached));
+        Publish(Known.Merge(reached));
     }
 
-    private void Publish(ComparisonProgress progress) => Broadcast(new ProgressReport(progress));
+    private void Publish(ComparisonProgress reached) => sender.Broadcast(new ProgressReport(reached));
 
     [LoggerMessage(
         4301,

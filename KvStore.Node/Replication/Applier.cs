@@ -12,7 +12,7 @@ internal sealed class Applier(
     ReplicaOptions options,
     NodeStore store,
     RaftNode raft,
-    StateComparison comparison,
+    RangeHasher hasher,
     ClusterTime clock,
     Random random,
     Action<Action, Action> runOnWorker)
@@ -33,7 +33,7 @@ internal sealed class Applier(
     /// <returns>The time until the next apply is due; <see cref="TimeSpan.MaxValue"/> if none is scheduled.</returns>
     public TimeSpan ApplyIfDue()
     {
-        var targetIndex = Math.Min(store.GetApplyTarget(raft.ApplicableIndex), comparison.ApplyLimit);
+        var targetIndex = Math.Min(store.GetApplyTarget(raft.ApplicableIndex), hasher.ApplyLimit);
         var backlog = targetIndex - store.AppliedIndex;
 
         // Applying bulk writes takes fsyncs, during which the target of a leadership transfer could not catch up.
@@ -76,6 +76,6 @@ internal sealed class Applier(
         store.EndApply();
         raft.AppliedTo(store.AppliedIndex);
         _isApplyingOnWorker = false;
-        comparison.HashIfDue();
+        hasher.HashIfDue();
     }
 }

@@ -10,7 +10,7 @@ internal sealed class LogWriter(
     NodeStore store,
     PendingWrites writes,
     WriteStatistics statistics,
-    StateComparison comparison,
+    RangeHasher hasher,
     ClusterTime clock,
     TimeProvider time)
 {
@@ -37,7 +37,7 @@ internal sealed class LogWriter(
                 break;
             case LogChange.InstallChunk install:
                 store.InstallSnapshot((SnapshotChunk)install.Chunk.Payload!);
-                comparison.DiscardHash();
+                hasher.LeavePass();
                 break;
         }
     }

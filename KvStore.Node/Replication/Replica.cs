@@ -74,9 +74,9 @@ internal sealed partial class Replica
         StatusPublisher = new StatusPublisher(options.NodeId, store, _raft, Membership, output, _clock, time, log);
         Reads = new ReadCoordinator(store, _raft, _reads, StatusPublisher, _clock, threads);
         Views = new StoreViews(options.NodeId, store, _raft, _clock, ThrowIfHalted, () => Damage);
-        LogWriter = new LogWriter(store, _writes, Statistics, Comparison, _clock, time);
+        LogWriter = new LogWriter(store, _writes, Statistics, Comparison.Hasher, _clock, time);
         Sender = new MessageSender(options.Limits, store, _raft, Statistics, output, RunOnWorker);
-        _applier = new Applier(options, store, _raft, Comparison, _clock, random, RunOnWorker);
+        _applier = new Applier(options, store, _raft, Comparison.Hasher, _clock, random, RunOnWorker);
         Tick();
         PublishMembers();
         store.OnCorruption = e => ReportDamage(e.Message);

@@ -35,6 +35,7 @@ internal static class ReplicaServices
         services.AddSingleton<NodeThreads>();
         services.AddSingleton(provider => OpenReplica(provider, options));
         AddPart(replica => replica.Store);
+        AddPart(replica => replica.Health);
         AddPart(replica => replica.Clock);
         AddPart(replica => replica.Commands);
         AddPart(replica => replica.Executor);
@@ -75,15 +76,15 @@ internal static class ReplicaServices
         var threads = provider.GetRequiredService<NodeThreads>();
         var alarms = provider.GetRequiredService<Alarms>();
         var supervisor = provider.GetRequiredService<StoreSupervisor>();
-        var (_, replica) = supervisor.Open(options, Random.Shared, logger, CreateReplica);
+        var replica = supervisor.Open(options, Random.Shared, logger, CreateReplica);
         replica.LogWriter.OnFsync = provider.GetRequiredService<NodeMetrics>().RecordFsync;
         return replica;
 
-        Replica CreateReplica(ReplicaOptions replicaOptions, NodeStore store)
+        Replica CreateReplica(ReplicaOptions replicaOptions, NodeStore store, StoreHealth health)
         {
             store.DefaultKeyspaceEvents = options.KeyspaceEvents;
             return new Replica(
-                replicaOptions, store, network, threads, GetTime(provider), Random.Shared, logger, alarms);
+                replicaOptions, store, health, network, threads, GetTime(provider), Random.Shared, logger, alarms);
         }
     }
 

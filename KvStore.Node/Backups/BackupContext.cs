@@ -77,7 +77,7 @@ internal sealed class BackupContext(
         onFailure();
         if (exception is CorruptionException)
         {
-            replica.ReportDamage(exception.Message);
+            replica.Health.ReportDamage(exception.Message);
         }
     }
 }

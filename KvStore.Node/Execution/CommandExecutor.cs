@@ -64,7 +64,7 @@ internal sealed class CommandExecutor(
 
     /// <summary>Returns the reason to give a client whose command could not be executed.</summary>
     public static string DescribeFailure(PendingCommand command) => command.Outcome == ExecutionOutcome.DataDamaged
-        ? Replica.DamagedDataMessage
+        ? StoreHealth.DamagedDataMessage
         : "The command failed unexpectedly; see the leader's log for details.";
 
     /// <summary>Sets the step budget and the disk access that a transaction is allowed on a kind of thread.</summary>

@@ -14,7 +14,7 @@ internal sealed partial class FileScrubber(
     NodeStore store,
     StateComparison comparison,
     StatusPublisher status,
-    Replica replica,
+    StoreHealth health,
     ClusterTime clock,
     Alarms alarms,
     NodeMetrics metrics,
@@ -72,7 +72,7 @@ internal sealed partial class FileScrubber(
             var pause = PollInterval;
             try
             {
-                // A pass starts with a flush, which needs a store that can be written.
+                // A pass starts by persisting the memtables, which needs a store that can be written.
                 var isWritable = !alarms.IsActive(AlarmKind.DiskFull) && !alarms.IsActive(AlarmKind.Corruption);
                 if (isWritable && (IsRunning || IsDue))
                 {
@@ -82,7 +82,7 @@ internal sealed partial class FileScrubber(
             catch (CorruptionException e)
             {
                 LogDamageFound(logger, e.Message);
-                replica.ReportDamage(e.Message);
+                health.ReportDamage(e.Message);
                 return;
             }
             catch (Exception e) when (e is StorageException or IOException or UnauthorizedAccessException)
@@ -108,7 +108,7 @@ internal sealed partial class FileScrubber(
             _isRequested = false;
         }
 
-        // The write-ahead log is rewritten in place and cannot be checked while in use. The flush makes it obsolete.
+        // The write-ahead log cannot be checked while it is in use. Persisting the memtables makes it obsolete.
         var files = store.ListFiles(persistMemtables: true)
             .Where(file => file.Number > _progress.VerifiedFileNumber)
             .ToList();

@@ -7,14 +7,13 @@ namespace KvStore.Node.Replication;
 /// acts on the verdict. Members must be used on the replication loop.
 /// </summary>
 /// <param name="runOnWorker">Runs its first argument on a worker thread, and then its second on the loop.</param>
-/// <param name="reportDamage">Called with the reason if this node's data is found wrong. Thread-safe.</param>
 internal sealed partial class RangeHasher(
     NodeStore store,
     RaftNode raft,
     ComparisonProgressStore progress,
     ScrubSender sender,
     Action<Action, Action> runOnWorker,
-    Action<string> reportDamage,
+    StoreHealth health,
     ILogger log)
 {
     private readonly BaselineRecorder _baselines = new(store);
@@ -53,7 +52,8 @@ internal sealed partial class RangeHasher(
         if (verdict.WitnessCount > 0)
         {
             LogDiverged(log, own.Index, own.Hash, majority.Hash);
-            reportDamage($"The state machine at index {own.Index} differs from that of a majority of the nodes.");
+            health.ReportDamage(
+                $"The state machine at index {own.Index} differs from that of a majority of the nodes.");
         }
         else
         {
@@ -111,7 +111,7 @@ internal sealed partial class RangeHasher(
             }
             catch (CorruptionException e)
             {
-                reportDamage(e.Message); // On the loop, the exception would halt a node that can still vote.
+                health.ReportDamage(e.Message); // On the loop, it would halt a node that can still vote.
             }
         }
 

@@ -24,7 +24,6 @@ internal sealed class StateComparison
     private ComparisonCoordinator? _coordinator; // Null unless this node leads.
 
     /// <param name="runOnWorker">Runs its first argument on a worker thread, and then its second on the loop.</param>
-    /// <param name="reportDamage">Called with the reason if this node's data is found wrong. Thread-safe.</param>
     public StateComparison(
         ReplicaOptions options,
         NodeStore store,
@@ -32,7 +31,7 @@ internal sealed class StateComparison
         ClusterTime clock,
         IReplicaOutput output,
         Action<Action, Action> runOnWorker,
-        Action<string> reportDamage,
+        StoreHealth health,
         Alarms alarms,
         ILogger log)
     {
@@ -42,7 +41,7 @@ internal sealed class StateComparison
         _log = log;
         _progress = new ComparisonProgressStore(store, alarms);
         _sender = new ScrubSender(options.NodeId, store, raft, output, Receive);
-        Hasher = new RangeHasher(store, raft, _progress, _sender, runOnWorker, reportDamage, log);
+        Hasher = new RangeHasher(store, raft, _progress, _sender, runOnWorker, health, log);
     }
 
     /// <summary>Raised on the loop when an operator has requested a scrub, from this node or another.</summary>

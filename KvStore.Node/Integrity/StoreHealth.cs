@@ -1,25 +1,29 @@
+using KvStore.Node.Configuration;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 
 namespace KvStore.Node.Replication;
 
-/// <content>
-/// The reactions to a damaged store (Rule 20 in docs/replication.md) and to a full disk. <see cref="StoreSupervisor"/>
-/// watches the state that they publish, and replaces the replica when that can help.
-/// </content>
-internal sealed partial class Replica
+/// <summary>
+/// What is wrong with an open store: damage (Rule 20 in docs/replication.md), a failed write, or data that has yet to
+/// be rebuilt. Any thread reports damage here, the replication loop acts on it, and <see cref="StoreSupervisor"/>
+/// reopens or replaces the store when that can help. Problems last until then.
+/// </summary>
+/// <param name="damage">The damage that was found before the store was opened, if any.</param>
+/// <param name="diskFull">The error that has kept the real store from being opened, if its disk is full.</param>
+internal sealed class StoreHealth(ReplicaOptions options, string? damage = null, DiskFullException? diskFull = null)
 {
     /// <summary>The message for a client whose command has met damaged data.</summary>
     public const string DamagedDataMessage =
         "The data that the command needs is damaged on this node. Try again in a few seconds, or on another node.";
 
-    // A halted replica has no timers. This bounds the delay of a wait that times out.
-    private static readonly TimeSpan HaltedIterationInterval = TimeSpan.FromMilliseconds(250);
-
-    private string? _damage;
-    private volatile StorageException? _failure;
-    private volatile StoreState _storeState;
+    private string? _damage = damage;
+    private volatile StorageException? _failure = diskFull;
+    private volatile StoreState _storeState = options.StoreState;
     private volatile bool _mayRebuild;
+
+    /// <summary>Raised at the first <see cref="ReportDamage"/>, on the reporting thread.</summary>
+    public event Action? Damaged;
 
     /// <summary>What was first found to be wrong with the store; null if nothing was. Thread-safe.</summary>
     public string? Damage => Volatile.Read(ref _damage);
@@ -36,19 +40,18 @@ internal sealed partial class Replica
     /// <summary>Whether the leader has allowed this node to replace its damaged store. Thread-safe.</summary>
     public bool MayRebuild => _mayRebuild;
 
-    /// <summary>
-    /// Why the store lacks the cluster's data, as a message for clients; null if it has it. While there is a reason,
-    /// the node can neither answer a read nor authenticate a user. Once gone, a reason returns only if the node is
-    /// removed from the cluster. Thread-safe.
-    /// </summary>
+    /// <summary>The worst problem at the last <see cref="Update"/>, for the operator; null for none.</summary>
+    public string? Problem { get; private set; }
+
+    /// <summary>Why the store lacks the cluster's data, for clients; null if it has it. Thread-safe.</summary>
     public string? Unavailability => _storeState switch
     {
         StoreState.Placeholder when _failure is DiskFullException =>
-            $"{_options.NodeId} cannot open its data, because its disk is full. Try another node.",
-        StoreState.Placeholder => $"{_options.NodeId} cannot open its data, which is damaged. Try another node.",
+            $"{options.NodeId} cannot open its data, because its disk is full. Try another node.",
+        StoreState.Placeholder => $"{options.NodeId} cannot open its data, which is damaged. Try another node.",
         StoreState.Rebuilding =>
-            $"{_options.NodeId} is rebuilding its data from the other nodes. Try again later, or on another node.",
-        _ => Membership.Problem,
+            $"{options.NodeId} is rebuilding its data from the other nodes. Try again later, or on another node.",
+        _ => null,
     };
 
     /// <summary>
@@ -60,130 +63,97 @@ internal sealed partial class Replica
     {
         if (Interlocked.CompareExchange(ref _damage, reason, null) is null)
         {
-            _threads.Wake();
+            Damaged?.Invoke();
         }
     }
 
-    /// <summary>Takes over the problems that were found before this replica existed. Call it before the loop.</summary>
-    public void Resume(string? damage, DiskFullException? diskFull)
+    /// <summary>Records the error that halts the replica. Call it on the loop, at most once.</summary>
+    public void Fail(StorageException failure)
     {
-        _damage ??= damage;
-        if (diskFull is not null)
-        {
-            Halt(diskFull);
-        }
-
-        PublishStoreState();
-    }
-
-    // The step that failed is half done, so neither the Raft core nor the store can take another. To the peers this is
-    // a crash, and the writes in flight have the unknown outcome that a crash gives them.
-    private void Halt(StorageException failure)
-    {
-        if (_failure is not null)
-        {
-            return;
-        }
-
-        var reason = failure is DiskFullException
-            ? $"The disk of {_options.NodeId} is full."
-            : $"The data of {_options.NodeId} is damaged.";
+        Invariant.Check(_failure is null, $"{options.NodeId} has already halted: {_failure?.Message}");
         if (failure is CorruptionException)
         {
             ReportDamage(failure.Message);
         }
 
         _failure = failure;
-        _raft.Halt();
-        PublishStoreState();
-        StatusPublisher.Refresh();
-        Reads.Depose();
-        _proposer.Stop(WriteResult.Rejected.Stopping with { Reason = reason });
-        _writes.CompleteAllAsUnknown(reason);
-        Sender.CloseSnapshots();
-        _output.DisconnectPeers();
     }
 
-    private TimeSpan RunHaltedIteration()
-    {
-        RunPostedActions();
-        _raftInputs.Clear();
-        _proposer.CheckExclusiveExecution();
-        _proposer.ProposePending(); // Rejects the commands.
-        _reads.CompleteReady(Now);
-        Commands.DispatchResults();
-        return _posted.IsEmpty && !_proposer.HasPending ? HaltedIterationInterval : TimeSpan.Zero;
-    }
-
-    // For the reads that rely on the Raft core to know which entries the store has.
-    private void ThrowIfHalted()
+    /// <summary>Guards a read that relies on the Raft core to know which entries the store has.</summary>
+    /// <exception cref="StorageException">The replica has halted.</exception>
+    public void ThrowIfHalted()
     {
         if (_failure is not null)
         {
-            throw new StorageException(StatusPublisher.StoreProblem!, _failure);
+            throw new StorageException(Problem!, _failure);
         }
     }
 
-    private void PublishStoreState()
+    /// <summary>Tells the Raft core of damage, and publishes the state and the alarms. Call it on the loop.</summary>
+    /// <returns>Whether <see cref="Problem"/> has changed.</returns>
+    public bool Update(RaftNode raft, Alarms alarms)
     {
         if (Damage is not null)
         {
-            _raft.MarkDamaged();
+            raft.MarkDamaged();
         }
 
-        _storeState = _raft.StoreState;
-        _mayRebuild = _raft.MayRebuild;
-        var corruption = DescribeCorruption();
+        Invariant.Check(
+            !raft.MayRebuild || Damage is not null || options.StoreState == StoreState.Placeholder,
+            $"Durability: {options.NodeId} may discard a store that is not damaged.");
+        _storeState = raft.StoreState;
+        _mayRebuild = raft.MayRebuild;
+        var corruption = DescribeCorruption(raft.Members);
         var problem = DescribeFullDisk() ?? corruption;
-        if (problem == StatusPublisher.StoreProblem)
+        if (problem == Problem)
         {
-            return;
+            return false;
         }
 
-        StatusPublisher.StoreProblem = problem;
+        Problem = problem;
         if (_failure is DiskFullException)
         {
-            Alarms.Raise(AlarmKind.DiskFull, problem!);
+            alarms.Raise(AlarmKind.DiskFull, problem!);
         }
 
         if (corruption is null)
         {
-            Alarms.Clear(AlarmKind.Corruption);
+            alarms.Clear(AlarmKind.Corruption);
         }
         else
         {
-            Alarms.Raise(AlarmKind.Corruption, corruption);
+            alarms.Raise(AlarmKind.Corruption, corruption);
         }
 
-        StatusPublisher.Refresh();
+        return true;
     }
 
     private string? DescribeFullDisk() => _failure is DiskFullException
-        ? $"The disk of {_options.NodeId} is full, so the node has stopped replicating. Free some space; the node then "
+        ? $"The disk of {options.NodeId} is full, so the node has stopped replicating. Free some space; the node then "
             + $"resumes by itself. The error was: {_failure.Message}"
         : null;
 
-    private string? DescribeCorruption()
+    private string? DescribeCorruption(IReadOnlyList<Member> members)
     {
-        var nodeId = _options.NodeId;
-        if (Damage is not { } damage)
+        var nodeId = options.NodeId;
+        if (Damage is not { } reason)
         {
             return _storeState == StoreState.Rebuilding
                 ? $"{nodeId} has set its damaged data aside, and serves no reads until it has copied the leader's."
                 : null;
         }
 
-        if (_raft.Members is [var only] && only.NodeId == nodeId)
+        if (members is [var only] && only.NodeId == nodeId)
         {
             return $"The data of {nodeId} is damaged, and it knows no other node to rebuild it from. Restore a backup; "
-                + $"see Corruption in the operations guide. The error was: {damage}";
+                + $"see Corruption in the operations guide. The error was: {reason}";
         }
 
-        var remedy = _options.CanRebuild
+        var remedy = options.CanRebuild
             ? "The node rebuilds it as soon as a majority of the voters is healthy and active without it. If this "
                 + "persists, start the nodes that are down, and see Corruption in the operations guide."
             : $"The node has rebuilt it {StoreSupervisor.MaxRebuilds} times within an hour and will not try again. "
                 + "Replace its disk, then restart it.";
-        return $"The data of {nodeId} is damaged. {remedy} The error was: {damage}";
+        return $"The data of {nodeId} is damaged. {remedy} The error was: {reason}";
     }
 }

@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// Opens a node's store, and decides when to close it and start a new <see cref="Replica"/> in the same process: when a
+/// Opens a node's store, and decides when to close it and start a new replica in the same process: when a
 /// full disk has room again, and to replace a damaged store (Rule 20 in docs/replication.md).
 /// </summary>
 /// <remarks>
@@ -29,7 +29,7 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
 
     private readonly Queue<long> _recentRebuilds = new(); // Timestamps.
     private ILogger _log = NullLogger.Instance;
-    private Replica? _replica;
+    private StoreHealth? _health; // Of the store that was opened last.
     private StoreState _state;
     private bool _wasDamagedAtOpen;
     private long _openedAt;
@@ -43,13 +43,16 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
     /// Opens the store and creates a replica on it. If the store is too damaged or the disk too full for that, the
     /// replica gets a placeholder. The previous replica must have been stopped, and its store disposed.
     /// </summary>
-    /// <param name="createReplica">Calls the replica's constructor with the options and the store given to it.</param>
+    /// <param name="createReplica">Calls the replica's constructor with the arguments given to it.</param>
     /// <exception cref="StorageException">The store cannot be used, and only the operator can change that.</exception>
-    public (NodeStore Store, Replica Replica) Open(
-        ReplicaOptions options, Random random, ILogger log, Func<ReplicaOptions, NodeStore, Replica> createReplica)
+    public TReplica Open<TReplica>(
+        ReplicaOptions options,
+        Random random,
+        ILogger log,
+        Func<ReplicaOptions, NodeStore, StoreHealth, TReplica> createReplica)
     {
         _log = log;
-        var previous = _replica;
+        var previous = _health;
         var damage = previous?.Damage;
         DiskFullException? diskFull = null;
         NodeStore? store = null;
@@ -81,30 +84,29 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
             : directory.IsRebuilding ? StoreState.Rebuilding
             : StoreState.Normal;
         store ??= NodeStore.Open(new PlaceholderEngine(), options.NodeId, random);
+        var isStable = previous is null || time.GetElapsedTime(_openedAt) >= StablePeriod;
+        _reopenDelay = isStable ? MinReopenDelay : Min(2 * _reopenDelay, MaxReopenDelay);
+        _openedAt = time.GetTimestamp();
+        _wasDamagedAtOpen = damage is not null;
+        options = options with { StoreState = _state, CanRebuild = CanRebuild() };
+        _health = new StoreHealth(options, damage, diskFull);
         try
         {
-            _replica = createReplica(options with { StoreState = _state, CanRebuild = CanRebuild() }, store);
+            return createReplica(options, store, _health);
         }
         catch
         {
             store.Dispose();
             throw;
         }
-
-        var isStable = previous is null || time.GetElapsedTime(_openedAt) >= StablePeriod;
-        _reopenDelay = isStable ? MinReopenDelay : Min(2 * _reopenDelay, MaxReopenDelay);
-        _openedAt = time.GetTimestamp();
-        _wasDamagedAtOpen = damage is not null;
-        _replica.Resume(damage, diskFull);
-        return (store, _replica);
     }
 
-    /// <summary>Maintains the data directory, and checks on the replica. Call it several times a second.</summary>
+    /// <summary>Maintains the data directory, and checks on the store. Call it several times a second.</summary>
     /// <returns>Whether the caller must stop the replica, dispose its store and call <see cref="Open"/>.</returns>
     public bool Poll()
     {
-        var replica = _replica!;
-        if (_state == StoreState.Rebuilding && replica.StoreState == StoreState.Normal)
+        var health = _health!;
+        if (_state == StoreState.Rebuilding && health.StoreState == StoreState.Normal)
         {
             directory.EndRebuild();
             _state = StoreState.Normal;
@@ -116,9 +118,9 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
         }
 
         var uptime = time.GetElapsedTime(_openedAt);
-        return replica.Failure switch
+        return health.Failure switch
         {
-            _ when replica.MayRebuild => true,
+            _ when health.MayRebuild => true,
             DiskFullException => uptime >= _reopenDelay && directory.HasRoom(),
             CorruptionException => uptime >= _reopenDelay,
             _ => _state == StoreState.Placeholder && uptime >= PlaceholderPeriod,

@@ -37,7 +37,7 @@ internal sealed partial class JoinService(
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         // A store that is being rebuilt is empty too, but its node is a member already, or has been removed.
-        if (options.JoinUrls.Count == 0 || replica.StoreState != StoreState.Normal)
+        if (options.JoinUrls.Count == 0 || replica.Health.StoreState != StoreState.Normal)
         {
             return;
         }

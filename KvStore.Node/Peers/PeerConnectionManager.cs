@@ -105,7 +105,7 @@ internal sealed class PeerConnectionManager(
             return;
         }
 
-        if (replica.Failure is not null)
+        if (replica.Health.Failure is not null)
         {
             connection.Abort(); // The handshake began before the replica halted.
         }

@@ -14,10 +14,13 @@ namespace KvStore.Node.Replication;
 /// The class has no thread and never waits for an event, and its clock and randomness are injected, so the simulation
 /// runs the same code as a real node. Members must be used on the loop unless they are documented as thread-safe.
 /// </remarks>
-internal sealed partial class Replica
+internal sealed class Replica
 {
     // A backlog of posted actions must not keep the leader from sending heartbeats.
     private static readonly TimeSpan MaxPostedActionTime = TimeSpan.FromMilliseconds(100);
+
+    // A halted replica has no timers. This bounds the delay of a wait that times out.
+    private static readonly TimeSpan HaltedIterationInterval = TimeSpan.FromMilliseconds(250);
 
     private readonly ReplicaOptions _options;
     private readonly NodeStore _store;
@@ -41,6 +44,7 @@ internal sealed partial class Replica
     public Replica(
         ReplicaOptions options,
         NodeStore store,
+        StoreHealth health,
         IReplicaOutput output,
         INodeThreads threads,
         TimeProvider time,
@@ -50,6 +54,7 @@ internal sealed partial class Replica
     {
         _options = options;
         _store = store;
+        Health = health;
         _output = output;
         _threads = threads;
         _time = time;
@@ -68,18 +73,24 @@ internal sealed partial class Replica
         var appender = new LogAppender(options, store, _raft, Commands.Blocked, _writes, _clock);
         _proposer = new Proposer(
             options, store, _raft, Commands, _scheduler, Executor, appender, _reads, Quota, _clock);
-        _storeState = options.StoreState;
-        Comparison = new StateComparison(options, store, _raft, _clock, output, RunOnWorker, ReportDamage, Alarms, log);
+        Comparison = new StateComparison(options, store, _raft, _clock, output, RunOnWorker, health, Alarms, log);
         Membership = new MembershipPublisher(options.NodeId, _raft, output);
         StatusPublisher = new StatusPublisher(options.NodeId, store, _raft, Membership, output, _clock, time, log);
         Reads = new ReadCoordinator(store, _raft, _reads, StatusPublisher, _clock, threads);
-        Views = new StoreViews(options.NodeId, store, _raft, _clock, ThrowIfHalted, () => Damage);
+        Views = new StoreViews(options.NodeId, store, _raft, _clock, health);
         LogWriter = new LogWriter(store, _writes, Statistics, Comparison.Hasher, _clock, time);
         Sender = new MessageSender(options.Limits, store, _raft, Statistics, output, RunOnWorker);
         _applier = new Applier(options, store, _raft, Comparison.Hasher, _clock, random, RunOnWorker);
         Tick();
         PublishMembers();
-        store.OnCorruption = e => ReportDamage(e.Message);
+        health.Damaged += threads.Wake;
+        store.OnCorruption = e => health.ReportDamage(e.Message);
+        if (health.Failure is not null)
+        {
+            Halt();
+        }
+
+        PublishHealth();
     }
 
     /// <summary>The Raft core, for inspection and for operator requests such as a leadership transfer.</summary>
@@ -88,6 +99,15 @@ internal sealed partial class Replica
     public NodeStore Store => _store;
 
     public ClusterTime Clock => _clock;
+
+    public StoreHealth Health { get; }
+
+    /// <summary>
+    /// Why the node lacks the cluster's data, as a message for clients; null if it has it. While there is a reason, the
+    /// node can neither answer a read nor authenticate a user. Once gone, a reason returns only if the node is removed
+    /// from the cluster. Thread-safe.
+    /// </summary>
+    public string? Unavailability => Health.Unavailability ?? Membership.Problem;
 
     public MembershipPublisher Membership { get; }
 
@@ -152,7 +172,7 @@ internal sealed partial class Replica
     /// The time until the next call is due, unless <see cref="INodeThreads.Wake"/> requests an earlier one.
     /// </returns>
     /// <exception cref="StorageException">
-    /// The disk failed, and the process must exit. A full disk or damaged data sets <see cref="Failure"/> instead.
+    /// The disk failed, and the process must exit. A full disk or damaged data halts the replica instead.
     /// </exception>
     public TimeSpan RunIteration()
     {
@@ -160,15 +180,15 @@ internal sealed partial class Replica
         _iteratingThread = Thread.CurrentThread;
         try
         {
-            return _failure is null ? RunStep() : RunHaltedIteration();
+            return Health.Failure is null ? RunStep() : RunHaltedIteration();
         }
         catch (StorageException e) when (e is CorruptionException or DiskFullException)
         {
-            Halt(e);
+            Fail(e);
         }
         catch (IOException e) when (DiskFullException.IsCauseOf(e))
         {
-            Halt(new DiskFullException(e.Message, e));
+            Fail(new DiskFullException(e.Message, e));
         }
         finally
         {
@@ -199,7 +219,7 @@ internal sealed partial class Replica
     private TimeSpan RunStep()
     {
         RunPostedActions();
-        PublishStoreState();
+        PublishHealth();
         Tick();
         Reads.StartConfirmation();
 
@@ -217,7 +237,7 @@ internal sealed partial class Replica
 
         DeliverRaftInputs();
         ProcessReady(_raft.Ready());
-        PublishStoreState();
+        PublishHealth();
 
         _proposer.CheckExclusiveExecution();
         _writes.CompleteReady(Now);
@@ -241,6 +261,52 @@ internal sealed partial class Replica
         }
 
         return wait > TimeSpan.Zero ? wait : TimeSpan.Zero;
+    }
+
+    private TimeSpan RunHaltedIteration()
+    {
+        RunPostedActions();
+        _raftInputs.Clear();
+        _proposer.CheckExclusiveExecution();
+        _proposer.ProposePending(); // Rejects the commands.
+        _reads.CompleteReady(Now);
+        Commands.DispatchResults();
+        return _posted.IsEmpty && !_proposer.HasPending ? HaltedIterationInterval : TimeSpan.Zero;
+    }
+
+    private void Fail(StorageException failure)
+    {
+        if (Health.Failure is null)
+        {
+            Health.Fail(failure);
+            Halt();
+        }
+    }
+
+    // The step that failed is half done, so neither the Raft core nor the store can take another. To the peers this is
+    // a crash, and the writes in flight have the unknown outcome that a crash gives them.
+    private void Halt()
+    {
+        var reason = Health.Failure is DiskFullException
+            ? $"The disk of {_options.NodeId} is full."
+            : $"The data of {_options.NodeId} is damaged.";
+        _raft.Halt();
+        PublishHealth();
+        StatusPublisher.Refresh();
+        Reads.Depose();
+        _proposer.Stop(WriteResult.Rejected.Stopping with { Reason = reason });
+        _writes.CompleteAllAsUnknown(reason);
+        Sender.CloseSnapshots();
+        _output.DisconnectPeers();
+    }
+
+    private void PublishHealth()
+    {
+        if (Health.Update(_raft, Alarms))
+        {
+            StatusPublisher.StoreProblem = Health.Problem;
+            StatusPublisher.Refresh();
+        }
     }
 
     // The order is the protocol. Entries are sent before the fsync, so that followers write them in parallel with the
@@ -403,7 +469,7 @@ internal sealed partial class Replica
 
         void Continue(Replica replica)
         {
-            if (_failure is null)
+            if (Health.Failure is null)
             {
                 continuation();
             }

@@ -288,7 +288,7 @@ public sealed class MemberChangeTests
     {
         await using var cluster = await StartAsync(size: 1);
 
-        cluster.Leader.Services.GetRequiredService<Replica>().ReportDamage("A bit has flipped.");
+        cluster.Leader.Services.GetRequiredService<StoreHealth>().ReportDamage("A bit has flipped.");
 
         await cluster.Leader.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, "Restore a backup");
     }

@@ -51,7 +51,10 @@ public sealed class ScrubEndpointTests : IAsyncLifetime
 
         var loop = _cluster.Followers[0].Services.GetRequiredService<ReplicationLoop>();
         var damage = await Eventually.WaitForAsync(
-            () => loop.QueryAsync(replica => replica.Damage), damage => damage is not null, _ => "none", "damage");
+            () => loop.QueryAsync(replica => replica.Health.Damage),
+            damage => damage is not null,
+            _ => "none",
+            "damage");
         Assert.Contains(manifest.Single(), damage);
     }
 

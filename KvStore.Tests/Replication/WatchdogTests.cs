@@ -24,7 +24,8 @@ public sealed class WatchdogTests
         var network = new PeerNetwork(new PeerDirectory("leader", [], time));
         using var workers = new NodeThreads(signal, threads);
         var options = new ReplicaOptions { NodeId = "leader", Nodes = ["leader"] };
-        var replica = new Replica(options, store, network, workers, time, new Random(1), NullLogger.Instance);
+        var health = new StoreHealth(options);
+        var replica = new Replica(options, store, health, network, workers, time, new Random(1), NullLogger.Instance);
         using var diskRecovered = new ManualResetEventSlim();
         using var loop = new LoopThread("leader", replica, signal, network.CheckKeepAlives, time);
 

@@ -15,11 +15,11 @@ internal sealed partial class Machine : IDataDirectory
     public long RebuildCount => _supervisor?.RebuildCount ?? 0;
 
     /// <summary>Whether the process runs and accepts connections from its peers.</summary>
-    public bool IsReachable => Replica is { Failure: null };
+    public bool IsReachable => Replica is { Health.Failure: null };
 
     /// <summary>What keeps the store from serving normally; null if nothing does.</summary>
-    public string? StoreProblem => Replica?.Failure?.Message
-        ?? Replica?.Damage
+    public string? StoreProblem => Replica?.Health.Failure?.Message
+        ?? Replica?.Health.Damage
         ?? Replica?.Unavailability
         ?? (Disk.Defects.HasDamage ? "Its disk is damaged." : null);
 
@@ -93,7 +93,7 @@ internal sealed partial class Machine : IDataDirectory
     public void DisconnectPeers()
     {
         world.Network.Disconnect(this);
-        if (Replica is { Raft.IsRemoved: true, Failure: null })
+        if (Replica is { Raft.IsRemoved: true, Health.Failure: null })
         {
             world.Time.Schedule(RedialInterval, () => world.Network.Connect(this));
         }
@@ -103,16 +103,16 @@ internal sealed partial class Machine : IDataDirectory
         }
     }
 
-    private Replica CreateReplica(ReplicaOptions options, NodeStore store)
+    private Replica CreateReplica(ReplicaOptions options, NodeStore store, StoreHealth health)
     {
         store.MinIngestRows = 3;
-        return new Replica(options, store, this, this, _time, new Random(world.Random.Next()), this);
+        return new Replica(options, store, health, this, this, _time, new Random(world.Random.Next()), this);
     }
 
     // A real node polls on a timer, which would slow down the simulation of all healthy nodes.
     private void Supervise(Replica replica)
     {
-        if (replica is { Failure: null, Damage: null } && !Disk.IsRebuilding)
+        if (replica is { Health: { Failure: null, Damage: null } } && !Disk.IsRebuilding)
         {
             return;
         }

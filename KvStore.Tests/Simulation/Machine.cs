@@ -60,7 +60,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
     public bool IsStoreDamaged { get; set; }
 
     /// <summary>Whether the store or its disk has any damage, noticed or not.</summary>
-    public bool IsDamaged => IsStoreDamaged || Disk.Defects.HasDamage || Replica?.Damage is not null;
+    public bool IsDamaged => IsStoreDamaged || Disk.Defects.HasDamage || Replica?.Health.Damage is not null;
 
     /// <summary>Whether the store is an undamaged voter. See <see cref="World.CanLoseStore"/>.</summary>
     public bool HasIntactStore => !IsAwaitingPromotion && !IsDamaged;
@@ -125,7 +125,8 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
             var nodes = Joins ? [] : world.Options.Nodes;
             var options = world.Options with { NodeId = Name, Url = Url, Nodes = nodes, Format = Format };
             _supervisor ??= new StoreSupervisor(this, _time);
-            (Store, Replica) = _supervisor.Open(options, _placeholderIds, this, CreateReplica);
+            Replica = _supervisor.Open(options, _placeholderIds, this, CreateReplica);
+            Store = Replica.Store;
         }
         catch (Exception e) when (IsInjectedFault(e))
         {

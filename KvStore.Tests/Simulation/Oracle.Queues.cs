@@ -39,7 +39,7 @@ internal sealed partial class Oracle
     {
         var replica = machine.Replica!;
         var raft = replica.Raft;
-        if (pop.Pending.BlockSequence == 0 || replica.Failure is not null)
+        if (pop.Pending.BlockSequence == 0 || replica.Health.Failure is not null)
         {
             return;
         }

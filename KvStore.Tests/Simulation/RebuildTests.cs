@@ -61,7 +61,7 @@ public sealed class RebuildTests
         _cluster.Wait(60);
 
         Assert.Equal(0, SetAsideCount);
-        Assert.Null(_cluster.World.Leader!.Replica!.Damage);
+        Assert.Null(_cluster.World.Leader!.Replica!.Health.Damage);
         Assert.Equal(term, _cluster.GetRaft("follower3").Term);
         Assert.True(Machines[0].Replica!.Alarms.IsActive(AlarmKind.Corruption));
         _cluster.AssertWritesResume();
@@ -132,7 +132,7 @@ public sealed class RebuildTests
     [Fact]
     public void A_node_that_is_rebuilding_prevents_a_new_cluster_even_after_a_restart()
     {
-        Machines[0].Replica!.ReportDamage("Damaged.");
+        Machines[0].Replica!.Health.ReportDamage("Damaged.");
         for (var i = 0; SetAsideCount == 0; i++)
         {
             Assert.True(i < 10_000, "The store was not set aside.");
@@ -157,7 +157,7 @@ public sealed class RebuildTests
         _cluster.Write("leader");
 
         _cluster.AssertWritesResume();
-        Assert.NotNull(Machines[0].Replica!.Damage);
+        Assert.NotNull(Machines[0].Replica!.Health.Damage);
         Assert.Equal(0, SetAsideCount);
     }
 
@@ -192,7 +192,7 @@ public sealed class RebuildTests
     {
         cluster.Write(cluster.Leader, count: 3);
         cluster.Wait(2);
-        Array.ForEach(names, name => cluster.World.GetMachine(name).Replica!.ReportDamage("Damaged."));
+        Array.ForEach(names, name => cluster.World.GetMachine(name).Replica!.Health.ReportDamage("Damaged."));
         cluster.Wait(10);
     }
 

@@ -91,7 +91,8 @@ internal static class Simulation
 
             // The alarm of a node that has given up rebuilding tells the operator to restart it.
             world.Machines
-                .FindAll(machine => machine is { RebuildCount: >= StoreSupervisor.MaxRebuilds, Replica.Damage: { } })
+                .FindAll(machine => machine.RebuildCount >= StoreSupervisor.MaxRebuilds
+                    && machine.Replica?.Health.Damage is not null)
                 .ForEach(machine => machine.Restart());
             world.Time.RunUntil(world.Time.Now + ConvergencePollInterval);
         }

@@ -89,7 +89,7 @@ internal static class StorageFaults
     private static void RepairByHand(Machine machine)
     {
         machine.Disk.Defects.RepairDamage();
-        if (machine.Replica?.Damage is not null)
+        if (machine.Replica?.Health.Damage is not null)
         {
             Restart(machine);
         }
@@ -98,16 +98,16 @@ internal static class StorageFaults
     // Damage that no client meets is found by the scrub, or by the next restart. A crash makes the node forget it.
     private static void Discover(Machine machine, MemoryDisk disk, World world)
     {
-        if (machine.Disk != disk || (!disk.Defects.HasDamage && machine.Replica?.Damage is null))
+        if (machine.Disk != disk || (!disk.Defects.HasDamage && machine.Replica?.Health.Damage is null))
         {
             return;
         }
 
-        if (machine.Replica is { Damage: null } replica)
+        if (machine.Replica is { Health.Damage: null } replica)
         {
             if (disk.Defects.CorruptRow is not null)
             {
-                replica.ReportDamage("The scrub has met a simulated checksum mismatch.");
+                replica.Health.ReportDamage("The scrub has met a simulated checksum mismatch.");
             }
             else if (disk.Defects.IsUnopenable)
             {

@@ -53,7 +53,7 @@ internal static class ErrorHandling
             $"The request is not valid HTTP ({badRequest.Message.TrimEnd('.')}). Correct it before you retry."),
         ConnectionResetException =>
             new ApiProblem(StatusCodes.Status499ClientClosedRequest, "The client closed the connection."),
-        CorruptionException => ApiProblem.Unavailable(Replica.DamagedDataMessage),
+        CorruptionException => ApiProblem.Unavailable(StoreHealth.DamagedDataMessage),
         StorageException => ApiProblem.Unavailable(exception.Message),
         _ => new ApiProblem(
             StatusCodes.Status500InternalServerError, "An internal error occurred. See the node's log for details."),

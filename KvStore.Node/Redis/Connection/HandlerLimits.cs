@@ -10,7 +10,7 @@ namespace KvStore.Node.Redis.Connection;
 internal static class HandlerLimits
 {
     /// <summary>The reply to a command that has met damaged data.</summary>
-    public const string DamagedDataError = $"TRYAGAIN {Replica.DamagedDataMessage}";
+    public const string DamagedDataError = $"TRYAGAIN {StoreHealth.DamagedDataMessage}";
 
     private const long MaxReadBytes = Transaction.MaxWrittenBytes;
 

@@ -23,8 +23,8 @@ internal sealed class NodeStatus(Replica replica, ReplicationLoop loop, LoopThre
     /// </summary>
     public string? Replacement { set => _replacement = value; }
 
-    /// <summary>Why the replica is halted (see <see cref="Replica.Failure"/>); null while it runs.</summary>
-    public string? HaltReason => replica.Failure is null ? null : replica.Status.Problem;
+    /// <summary>Why the replica is halted (see <see cref="StoreHealth.Failure"/>); null while it runs.</summary>
+    public string? HaltReason => replica.Health.Failure is null ? null : replica.Status.Problem;
 
     /// <summary>Gets an up-to-date status from the loop, for a caller that must observe its own change.</summary>
     public Task<ReplicaStatus> RefreshAsync() => loop.QueryAsync(static replica => replica.StatusPublisher.Refresh());

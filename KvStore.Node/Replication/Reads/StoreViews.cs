@@ -6,10 +6,7 @@ namespace KvStore.Node.Replication;
 /// Opens the views of the store that depend on how far the log is committed or visible, for scans, watchers and
 /// backups. Members must be called on the replication loop; what they return is read off the loop.
 /// </summary>
-/// <param name="throwIfHalted">Throws if the Raft core no longer knows which entries the store has.</param>
-/// <param name="getDamage">Returns what is known to be wrong with the store; null if nothing is.</param>
-internal sealed class StoreViews(
-    string nodeId, NodeStore store, RaftNode raft, ClusterTime clock, Action throwIfHalted, Func<string?> getDamage)
+internal sealed class StoreViews(string nodeId, NodeStore store, RaftNode raft, ClusterTime clock, StoreHealth health)
 {
     /// <summary>
     /// Prepares to read a batch of committed, visible log entries that starts at <paramref name="from"/>.
@@ -20,7 +17,7 @@ internal sealed class StoreViews(
     /// </returns>
     public Func<IReadOnlyList<Entry>?> CreateChangeReader(long from)
     {
-        throwIfHalted();
+        health.ThrowIfHalted();
         var lastIndex = raft.ApplicableIndex;
         if (from > lastIndex)
         {
@@ -42,7 +39,7 @@ internal sealed class StoreViews(
     /// </param>
     public StateView OpenView(bool prefixOnly)
     {
-        throwIfHalted();
+        health.ThrowIfHalted();
         return store.OpenView(raft.VisibleIndex, prefixOnly, clock.NowMs);
     }
 
@@ -59,7 +56,7 @@ internal sealed class StoreViews(
     /// <exception cref="StorageException">The replica is halted.</exception>
     public LogReader? OpenCommittedLog(long firstIndex, long lastIndex = long.MaxValue)
     {
-        throwIfHalted();
+        health.ThrowIfHalted();
         var committedIndex = Math.Min(raft.CommitIndex, raft.PersistedIndex);
         return firstIndex < raft.FirstIndex ? null : store.OpenLog(firstIndex, Math.Min(lastIndex, committedIndex));
     }
@@ -68,8 +65,8 @@ internal sealed class StoreViews(
     /// <exception cref="StorageException">The replica is halted, or its data is known to be wrong.</exception>
     public SnapshotReader OpenAppliedBackup(int chunkBytes)
     {
-        throwIfHalted();
-        return getDamage() is null
+        health.ThrowIfHalted();
+        return health.Damage is null
             ? store.OpenAppliedBackup(clock.NowMs, chunkBytes)
             : throw new StorageException($"The data of {nodeId} is damaged, so it is not backed up.");
     }

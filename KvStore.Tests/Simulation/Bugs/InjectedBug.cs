@@ -198,7 +198,7 @@ public enum InjectedBug
 
     /// <summary>A node that is rebuilding its store serves reads from it.</summary>
     [Mutation("""
-        StoreState.Rebuilding [[when !BUG ]]=> $"{_options.NodeId} is rebuilding
+        StoreState.Rebuilding [[when !BUG ]]=> $"{options.NodeId} is rebuilding
         """)]
     RebuildingStoreServesReads,
 

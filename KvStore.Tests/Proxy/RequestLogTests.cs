@@ -29,7 +29,7 @@ public sealed class RequestLogTests
     public void A_large_write_is_not_repeated()
     {
         using var log = new RequestLog();
-        log.Append(Redis.RedisClient.Encode($"APPEND key {new string('x', 4 << 20)}"));
+        log.Append(RedisClient.Encode($"APPEND key {new string('x', 4 << 20)}"));
 
         Assert.False(RequestInspector.CanRepeat(log));
     }

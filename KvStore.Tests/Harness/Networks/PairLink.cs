@@ -1,4 +1,4 @@
-namespace KvStore.Tests.Integration;
+namespace KvStore.Tests.Harness;
 
 /// <summary>
 /// The network between two nodes. Either can dial the other, so it consists of one <see cref="TcpLink"/> for each, and

@@ -1,6 +1,6 @@
 using System.Net.Sockets;
 
-namespace KvStore.Tests.Integration;
+namespace KvStore.Tests.Harness;
 
 /// <summary>
 /// One connection through a <see cref="TcpLink"/>. A closed gate holds back end-of-stream and resets as well as bytes.

@@ -2,7 +2,7 @@ using System.Net;
 using System.Net.Http.Headers;
 using System.Text.Json;
 
-namespace KvStore.Tests.Api;
+namespace KvStore.Tests.Harness;
 
 /// <summary>A buffered HTTP response from a node. The assertions return the parsed body for further checks.</summary>
 internal sealed record ApiResponse(

@@ -1,4 +1,4 @@
-namespace KvStore.Tests.Api;
+namespace KvStore.Tests.Harness;
 
 /// <summary>
 /// A cluster with a cluster secret, shared by the tests that change the write quorum or pause followers. Each of

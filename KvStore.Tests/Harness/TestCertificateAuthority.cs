@@ -2,7 +2,7 @@ using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 
-namespace KvStore.Tests.Api;
+namespace KvStore.Tests.Harness;
 
 /// <summary>A certificate authority that issues node certificates as PEM files in a temporary directory.</summary>
 internal sealed class TestCertificateAuthority : IDisposable

@@ -1,6 +1,4 @@
-using KvStore.Tests.Api;
-
-namespace KvStore.Tests.Redis;
+namespace KvStore.Tests.Harness;
 
 /// <summary>A shared cluster with <c>FLUSHALL</c> enabled, for tests that need an empty keyspace.</summary>
 [CollectionDefinition(Name)]

@@ -1,4 +1,4 @@
-namespace KvStore.Tests.Integration;
+namespace KvStore.Tests.Harness;
 
 /// <summary>Controls the wall clock of one process through libfaketime. The monotonic clock is unaffected.</summary>
 /// <param name="path">The file from which libfaketime reads the offset.</param>

@@ -1,4 +1,4 @@
-namespace KvStore.Tests.Storage;
+namespace KvStore.Tests.Harness;
 
 /// <summary>A new temporary directory that is deleted with its contents on disposal.</summary>
 public sealed class TemporaryFolder : IDisposable

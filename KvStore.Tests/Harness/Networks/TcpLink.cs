@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 
-namespace KvStore.Tests.Integration;
+namespace KvStore.Tests.Harness;
 
 /// <summary>
 /// A TCP proxy between two nodes that a test can break and heal. Bytes that a broken link holds back are delivered when

@@ -1,10 +1,9 @@
 using System.Text.RegularExpressions;
 using KvStore.Node.Proxy;
-using KvStore.Tests.Api;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 
-namespace KvStore.Tests.Proxy;
+namespace KvStore.Tests.Harness;
 
 /// <summary>A real proxy that runs inside the test process, in front of a <see cref="TestCluster"/>.</summary>
 public sealed class TestProxy : IAsyncDisposable

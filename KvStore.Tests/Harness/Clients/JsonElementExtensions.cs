@@ -1,6 +1,6 @@
 using System.Text.Json;
 
-namespace KvStore.Tests.Api;
+namespace KvStore.Tests.Harness;
 
 /// <summary>Property accessors that fail the test if the property is missing or has the wrong type.</summary>
 internal static class JsonElementExtensions

@@ -1,4 +1,4 @@
-namespace KvStore.Tests.Integration;
+namespace KvStore.Tests.Harness;
 
 /// <summary>Blocks or allows one direction of a <see cref="TcpLink"/>. It is initially open.</summary>
 internal sealed class AsyncGate

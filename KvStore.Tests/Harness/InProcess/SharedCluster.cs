@@ -1,4 +1,4 @@
-namespace KvStore.Tests.Api;
+namespace KvStore.Tests.Harness;
 
 /// <summary>
 /// The tests that share one default <see cref="TestCluster"/>, because starting a cluster takes longer than most of

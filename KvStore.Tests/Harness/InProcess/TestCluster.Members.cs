@@ -1,7 +1,7 @@
 using System.Net;
 using System.Text.Json;
 
-namespace KvStore.Tests.Api;
+namespace KvStore.Tests.Harness;
 
 /// <content>Adds and removes members.</content>
 public sealed partial class TestCluster

@@ -1,4 +1,4 @@
-namespace KvStore.Tests.Integration;
+namespace KvStore.Tests.Harness;
 
 /// <summary>The ways in which a <see cref="TcpLink"/> can be broken.</summary>
 internal enum LinkFault

@@ -1,4 +1,4 @@
-namespace KvStore.SystemTests.Namespaces;
+namespace KvStore.Tests.Harness;
 
 /// <summary>How a <see cref="PrivateNetwork"/> treats packets that would cross a partition.</summary>
 public enum PartitionMode

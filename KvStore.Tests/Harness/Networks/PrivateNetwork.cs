@@ -1,4 +1,4 @@
-namespace KvStore.SystemTests.Namespaces;
+namespace KvStore.Tests.Harness;
 
 /// <summary>
 /// A bridged network of virtual hosts. Each host is a Linux network namespace with its own address and firewall. The

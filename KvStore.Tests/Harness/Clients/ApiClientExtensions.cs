@@ -2,7 +2,7 @@ using System.Net.Http.Headers;
 using System.Net.Http.Json;
 using System.Text.Json;
 
-namespace KvStore.Tests.Api;
+namespace KvStore.Tests.Harness;
 
 /// <summary>Shorthands for calling a node's HTTP API and buffering the response.</summary>
 internal static class ApiClientExtensions
@@ -35,7 +35,7 @@ internal static class ApiClientExtensions
         status => $"{status}",
         "a complete scrub");
 
-    /// <summary>Reads any key but "." and "..", which <see cref="Uri"/> removes; see <see cref="RawHttp"/>.</summary>
+    /// <summary>Reads any key but "." and "..", which <see cref="Uri"/> removes; see <c>RawHttp</c>.</summary>
     public static Task<ApiResponse> GetKeyAsync(this HttpClient client, string key) =>
         client.FetchAsync(GetKeyPath(key));
 

@@ -2,7 +2,7 @@ using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
 
-namespace KvStore.Tests.Redis;
+namespace KvStore.Tests.Harness;
 
 /// <summary>
 /// A minimal Redis client for tests. It returns each reply as raw RESP with a space in place of every CRLF, for example

@@ -3,7 +3,7 @@ using System.Net.Http.Json;
 using System.Text.Json;
 using Microsoft.Extensions.DependencyInjection;
 
-namespace KvStore.Tests.Api;
+namespace KvStore.Tests.Harness;
 
 /// <summary>
 /// A cluster of <see cref="TestNode"/>s inside the test process, on free ports and with temporary data directories. The

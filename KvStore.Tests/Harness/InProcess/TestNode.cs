@@ -5,7 +5,7 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
-namespace KvStore.Tests.Api;
+namespace KvStore.Tests.Harness;
 
 /// <summary>
 /// A real node that runs inside the test process and listens on a real socket. Every setting is passed as a

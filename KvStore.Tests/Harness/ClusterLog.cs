@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Logging;
 
-namespace KvStore.Tests.Integration;
+namespace KvStore.Tests.Harness;
 
 /// <summary>
 /// Collects the nodes' console output, which the Aspire testing harness sends to loggers named after the resources.

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 
-namespace KvStore.SystemTests.Namespaces;
+namespace KvStore.Tests.Harness;
 
 /// <summary>
 /// Adds latency, packet loss and bandwidth limits between the hosts of a <see cref="PrivateNetwork"/>, like

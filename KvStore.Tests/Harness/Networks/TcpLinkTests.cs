@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 
-namespace KvStore.Tests.Integration;
+namespace KvStore.Tests.Harness;
 
 /// <summary>Checks that each <see cref="LinkFault"/> has the effect that the crash tests rely on.</summary>
 public sealed class TcpLinkTests : IAsyncLifetime, IDisposable

@@ -1,4 +1,4 @@
-namespace KvStore.SystemTests.Namespaces;
+namespace KvStore.Tests.Harness;
 
 /// <summary>The emulated network conditions between two hosts.</summary>
 /// <param name="Loss">The fraction of packets that are dropped, from 0 to 1.</param>

@@ -1,13 +1,10 @@
-using KvStore.Tests.Integration;
-using KvStore.Tests.Redis;
-
 namespace KvStore.SystemTests;
 
 // xunit looks for collection definitions only in the assembly of the tests that use them.
 
 /// <summary>Tests that share the AppHost's cluster.</summary>
-[CollectionDefinition(IntegrationTests.Name, DisableParallelization = true)]
-public sealed class AppHostClusterTests : ICollectionFixture<ClusterFixture>;
+[CollectionDefinition(AppHostFixture.Name, DisableParallelization = true)]
+public sealed class AppHostClusterTests : ICollectionFixture<AppHostFixture>;
 
 /// <summary>Tests that share an in-process cluster.</summary>
 [CollectionDefinition(FlushableCluster.Name)]

@@ -56,6 +56,10 @@ internal static class ChildProcess
         return new ProcessResult(process.ExitCode, output.ToString(), error.ToString());
     }
 
+    /// <summary>Runs a short command, and fails the test unless it succeeds.</summary>
+    public static async Task RunCheckedAsync(string program, params string[] arguments) =>
+        (await RunAsync(program, arguments, Eventually.Deadline)).EnsureSuccess();
+
     private static void AppendLine(StringBuilder text, string? line)
     {
         if (line is not null)

@@ -5,7 +5,9 @@ namespace KvStore.Tests;
 /// <summary>Polls for a condition, with a deadline that is generous even on a slow, busy machine.</summary>
 internal static class Eventually
 {
-    private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(90);
+    /// <summary>How long a wait may take, or an operation such as starting or stopping a node.</summary>
+    public static readonly TimeSpan Deadline = TimeSpan.FromSeconds(90);
+
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
 
     /// <summary>Polls until a condition is true.</summary>

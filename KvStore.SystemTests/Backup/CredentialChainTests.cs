@@ -121,7 +121,7 @@ public sealed class CredentialChainTests(RcloneServer server) : IClassFixture<Rc
             }
         }
 
-        var result = await BackupCluster.RunToolAsync(variables, "backup", "list", "--url", S3Server.CreateUrl());
+        var result = await PublishedTool.RunAsync(variables, "backup", "list", "--url", S3Server.CreateUrl());
 
         Assert.True(result.Error.Contains(expected, StringComparison.Ordinal), $"{result}");
     }

@@ -1,5 +1,7 @@
+using System.Text.Json;
 using KvStore.Backup.Targets;
-using KvStore.Tests.Api;
+using KvStore.Tests.Cli;
+using KvStore.Tests.Redis;
 using KvStore.Tests.Storage;
 using Xunit.Abstractions;
 
@@ -56,9 +58,15 @@ public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLi
 
     public static TheoryData<string> Targets => ["directory", "rclone", "SeaweedFS"];
 
+    private ProcessCluster Cluster => field ??= new(output) { Size = 3 };
+
     public Task InitializeAsync() => Task.CompletedTask;
 
-    public Task DisposeAsync() => _server?.DisposeAsync() ?? Task.CompletedTask;
+    public async Task DisposeAsync()
+    {
+        await Cluster.DisposeAsync();
+        await (_server?.DisposeAsync() ?? Task.CompletedTask);
+    }
 
     public void Dispose() => _folder.Dispose();
 
@@ -66,38 +74,37 @@ public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLi
     [MemberData(nameof(Targets))]
     public async Task After_a_mistaken_FLUSHALL_the_second_before_it_has_all_types_TTLs_users_and_functions(string kind)
     {
-        await using var cluster = new BackupCluster(await CreateTargetAsync(kind), output);
-        await cluster.StartAsync();
-        await WriteAsync(cluster, "snapshot_");
-        var snapshot = (await cluster.RunBackupAsync("create", "--json")).AssertSuccess().Json;
-        await WriteAsync(cluster, "old_leader_");
-        await cluster.FailOverAsync();
-        await WriteAsync(cluster, "new_leader_");
-        await WaitForOneSecondOfClusterTimeAsync(cluster);
+        await StartAsync(kind);
+        await WriteAsync("snapshot_");
+        var snapshot = (await RunBackupAsync("create", "--json")).AssertSuccess().Json;
+        await WriteAsync("old_leader_");
+        await FailOverAsync();
+        await WriteAsync("new_leader_");
+        await WaitForOneSecondOfClusterTimeAsync();
 
-        await cluster.AssertRepliesAsync("""
+        await AssertRepliesAsync("""
             FLUSHALL → +OK
             FUNCTION FLUSH → +OK
             ACL DELUSER snapshot_user old_leader_user new_leader_user → :3
             SET after v → +OK
             """);
-        await cluster.WaitUntilArchivedAsync();
-        (await cluster.RunBackupAsync("verify")).AssertSuccess();
-        var flush = (await cluster.RunBackupAsync("log", "--flushes", "--json")).Json.GetArray("writes").Single();
+        await WaitUntilArchivedAsync();
+        (await RunBackupAsync("verify")).AssertSuccess();
+        var flush = (await RunBackupAsync("log", "--flushes", "--json")).Json.GetArray("writes").Single();
         var secondBefore = flush.GetProperty("time").GetDateTimeOffset().AddSeconds(-1).ToOffset(TimeSpan.FromHours(2));
-        var restored = await cluster.RestoreAsync("--time", $"{secondBefore:O}");
+        var restored = await RestoreAsync("--time", $"{secondBefore:O}");
 
         Assert.Equal(snapshot.GetInt64("index"), restored.GetInt64("snapshot_index"));
         Assert.Equal(3 * KeysPerPrefix, restored.GetInt64("key_count"));
-        await CheckAsync(cluster, "snapshot_", "old_leader_", "new_leader_");
-        await cluster.AssertRepliesAsync("EXISTS after → :0");
+        await CheckAsync("snapshot_", "old_leader_", "new_leader_");
+        await AssertRepliesAsync("EXISTS after → :0");
 
         // The restored cluster backs up to the same place, and its followers have the data too.
-        await cluster.FailOverAsync();
-        await WriteAsync(cluster, "restored_");
-        await cluster.WaitUntilArchivedAsync();
-        await cluster.RestoreAsync();
-        await CheckAsync(cluster, "snapshot_", "old_leader_", "new_leader_", "restored_");
+        await FailOverAsync();
+        await WriteAsync("restored_");
+        await WaitUntilArchivedAsync();
+        await RestoreAsync();
+        await CheckAsync("snapshot_", "old_leader_", "new_leader_", "restored_");
     }
 
     [Theory]
@@ -105,69 +112,66 @@ public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLi
     [InlineData("hanging")]
     public async Task Writes_and_a_failover_succeed_while_the_target_is_down_and_the_archive_has_no_gap(string fault)
     {
-        await using var cluster = new BackupCluster(await CreateTargetAsync("rclone"), output);
-        await cluster.StartAsync();
-        await cluster.WaitUntilArchivedAsync();
+        await StartAsync("rclone");
+        await WaitUntilArchivedAsync();
 
         await (fault == "dead" ? _server!.KillAsync() : _server!.PauseAsync());
-        await WriteAsync(cluster, "old_leader_");
-        await cluster.FailOverAsync();
-        await WriteAsync(cluster, "new_leader_");
-        await cluster.WaitForAlarmAsync(isRaised: true);
+        await WriteAsync("old_leader_");
+        var leader = await FailOverAsync();
+        await WriteAsync("new_leader_");
+        await leader.WaitForAlarmAsync("backup", isRaised: true);
         await (fault == "dead" ? _server.StartAsync() : _server.ResumeAsync());
 
-        await cluster.WaitUntilArchivedAsync();
-        await cluster.WaitForAlarmAsync(isRaised: false);
-        (await cluster.RunBackupAsync("verify")).AssertSuccess();
-        await cluster.RestoreAsync();
-        await CheckAsync(cluster, "old_leader_", "new_leader_");
-        Assert.DoesNotContain(S3Server.SecretAccessKey, cluster.Log, StringComparison.Ordinal);
+        await WaitUntilArchivedAsync();
+        await leader.WaitForAlarmAsync("backup", isRaised: false);
+        (await RunBackupAsync("verify")).AssertSuccess();
+        await RestoreAsync();
+        await CheckAsync("old_leader_", "new_leader_");
+        Assert.Empty(Cluster.Log.Find(S3Server.SecretAccessKey));
     }
 
     [Theory]
     [MemberData(nameof(Targets))]
     public async Task Verify_finds_a_flipped_bit_and_a_restore_uses_the_previous_snapshot(string kind)
     {
-        var settings = await CreateTargetAsync(kind);
-        using var target = BackupTarget.Create(settings["BACKUP_URL"], settings.GetValueOrDefault);
-        await using var cluster = new BackupCluster(settings, output);
-        await cluster.StartAsync();
-        await cluster.WaitUntilArchivedAsync();
-        await WriteAsync(cluster, "data_");
-        await cluster.WaitUntilArchivedAsync();
-        (await cluster.RunBackupAsync("create")).AssertSuccess();
+        await StartAsync(kind);
+        using var target = BackupTarget.Create(Cluster.Settings["BACKUP_URL"], Cluster.Settings.GetValueOrDefault);
+        await WaitUntilArchivedAsync();
+        await WriteAsync("data_");
+        await WaitUntilArchivedAsync();
+        (await RunBackupAsync("create")).AssertSuccess();
 
         var part = (await target.ListAsync("", default)).Last(item => item.Name.Contains("/part-")).Name;
         var content = (await target.GetAsync(part, default))!;
         content[content.Length / 2] ^= 1;
         await target.PutAsync(part, content, default);
 
-        var verified = (await cluster.RunBackupAsync("verify")).AssertExitCode(3);
+        var verified = (await RunBackupAsync("verify")).AssertExitCode(3);
         Assert.Contains($"{part} does not match its SHA-256", verified.Output, StringComparison.Ordinal);
-        Assert.Single((await cluster.RestoreAsync()).GetArray("warnings"));
-        await CheckAsync(cluster, "data_");
+        Assert.Single((await RestoreAsync()).GetArray("warnings"));
+        await CheckAsync("data_");
     }
 
-    private static async Task WriteAsync(BackupCluster cluster, string prefix)
+    private async Task WriteAsync(string prefix)
     {
-        await cluster.AssertRepliesAsync(Write.Replace("@", prefix, StringComparison.Ordinal));
-        using var client = await cluster.ConnectAsync();
+        await AssertRepliesAsync(Write.Replace("@", prefix, StringComparison.Ordinal));
+        using var client = await ConnectToLeaderAsync();
         var library = $"#!lua name={prefix}\nredis.register_function('{prefix}answer', function() return 42 end)";
         Assert.EndsWith(prefix, await client.ExecuteAsync($"FUNCTION LOAD \"{library}\""), StringComparison.Ordinal);
     }
 
-    private static async Task CheckAsync(BackupCluster cluster, params string[] prefixes)
+    private async Task CheckAsync(params string[] prefixes)
     {
         foreach (var prefix in prefixes)
         {
-            await cluster.AssertRepliesAsync(Check.Replace("@", prefix, StringComparison.Ordinal));
+            await AssertRepliesAsync(Check.Replace("@", prefix, StringComparison.Ordinal));
         }
     }
 
     // TTLs run on cluster time, as the times of log entries do.
-    private static async Task WaitForOneSecondOfClusterTimeAsync(BackupCluster cluster)
+    private async Task WaitForOneSecondOfClusterTimeAsync()
     {
-        using var client = await cluster.ConnectAsync();
+        using var client = await ConnectToLeaderAsync();
         var startMs = await GetTtlMsAsync();
         await Eventually.IsTrueAsync("a second to pass", async () => await GetTtlMsAsync() < startMs - 1000);
 
@@ -175,15 +179,70 @@ public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLi
             long.Parse((await client.ExecuteAsync("PTTL snapshot_expiring"))[1..], CultureInfo.InvariantCulture);
     }
 
-    private async Task<Dictionary<string, string>> CreateTargetAsync(string kind)
+    // Starts the nodes with a target of some kind, whose settings the tool gets too.
+    private async Task StartAsync(string kind)
     {
-        if (kind == "directory")
+        Cluster.Settings["BACKUP_URL"] = kind == "directory" ? _folder.Path : S3Server.CreateUrl();
+        if (kind != "directory")
         {
-            return new() { ["BACKUP_URL"] = _folder.Path };
+            _server = kind == "rclone" ? new RcloneServer() : new SeaweedServer();
+            await _server.StartAsync();
+            _server.Variables.ToList().ForEach(variable => Cluster.Settings[variable.Key] = variable.Value);
         }
 
-        _server = kind == "rclone" ? new RcloneServer() : new SeaweedServer();
-        await _server.StartAsync();
-        return new(_server.Variables) { ["BACKUP_URL"] = S3Server.CreateUrl() };
+        await Cluster.StartAsync();
+    }
+
+    private Task<CliResult> RunBackupAsync(params string[] arguments) =>
+        PublishedTool.RunAsync(Cluster.ToolVariables, ["backup", .. arguments]);
+
+    private async Task<RedisClient> ConnectToLeaderAsync() =>
+        await (await Cluster.WaitForLeaderAsync()).ConnectRedisAsync();
+
+    // Kills the leader, and returns its successor.
+    private async Task<ProcessNode> FailOverAsync()
+    {
+        await (await Cluster.WaitForLeaderAsync()).KillAsync();
+        return await Cluster.WaitForLeaderAsync();
+    }
+
+    // Follows the operations guide: kills all nodes, discards their data, restores and starts them. The arguments
+    // select the point, and the result is the tool's output.
+    private async Task<JsonElement> RestoreAsync(params string[] point)
+    {
+        await Task.WhenAll(Cluster.Nodes.Select(node => node.KillAsync()));
+        Cluster.Nodes.ToList().ForEach(node => node.DeleteData());
+        var result = await RunBackupAsync(["restore", "--data", Cluster.Leader.DataDirectory, "--json", .. point]);
+        result.AssertSuccess();
+        await Cluster.StartAsync();
+        return result.Json;
+    }
+
+    // Runs a reply table on the leader. The reply … stands for any success.
+    private async Task AssertRepliesAsync(string table)
+    {
+        using var client = await ConnectToLeaderAsync();
+        foreach (var (command, expected) in ReplyTable.Parse(table))
+        {
+            var reply = await client.ExecuteAsync(command);
+            var actual = expected == "…" && reply[0] != '-' ? "…" : reply;
+            Assert.Equal($"{command} → {expected}", $"{command} → {actual}");
+        }
+    }
+
+    // Waits until the leader's whole log can be restored.
+    private async Task WaitUntilArchivedAsync()
+    {
+        var status = await (await Cluster.WaitForLeaderAsync()).GetStatusAsync();
+        var index = status.GetInt64("last_index");
+        var variables = Cluster.Settings.ToDictionary(setting => setting.Key, string? (setting) => setting.Value);
+        string[] list = ["backup", "list", "--json", "--cluster", status.GetString("cluster_id")];
+        await Eventually.WaitForAsync(
+            () => KvStoreCli.RunAsync(list, variables),
+            result => result.ExitCode == 0
+                && result.Json.GetArray("clusters").Single().GetArray("ranges")
+                    .Any(range => range.GetInt64("last_index") >= index),
+            result => $"{result}",
+            $"index {index} to be archived");
     }
 }

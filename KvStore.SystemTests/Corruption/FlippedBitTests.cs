@@ -69,7 +69,7 @@ public sealed class FlippedBitTests(ITestOutputHelper output)
             await node.KillAsync();
             BitRot.FlipInState(node.DataDirectory);
             cluster.Start(node);
-            await node.WaitForStatusAsync("to start", _ => true);
+            await node.GetStatusAsync();
             await ReadUntilErrorAsync(cluster, node);
         }
 
@@ -77,20 +77,19 @@ public sealed class FlippedBitTests(ITestOutputHelper output)
             "to lead three damaged followers",
             status => status.GetString("role") == "leader"
                 && status.GetArray("followers").Count(follower => follower.GetString("state") == "damaged") == 3);
-        cluster.Start(cluster.Nodes[4]);
-        cluster.Start(bystander);
+        cluster.Start(cluster.Nodes[4], bystander);
         await cluster.Nodes[3].WaitForStatusAsync(
             "to lead two healthy followers",
             status => status.GetArray("followers").Count(follower => follower.GetString("state") == "healthy") == 2);
         await cluster.WriteAsync(keyCount: 20);
         foreach (var node in damaged)
         {
-            (await node.Http.FetchAsync("/health")).AssertJson(HttpStatusCode.ServiceUnavailable);
+            (await node.Client.FetchAsync("/health")).AssertJson(HttpStatusCode.ServiceUnavailable);
             Assert.False(Directory.Exists(GetSetAsidePath(node)));
         }
 
         await damaged[1].KillAsync();
-        Directory.Delete(damaged[1].DataDirectory, recursive: true);
+        damaged[1].DeleteData();
         await cluster.StartAsync();
         foreach (var node in damaged)
         {
@@ -105,7 +104,7 @@ public sealed class FlippedBitTests(ITestOutputHelper output)
         Path.Combine(node.DataDirectory, DataDirectory.SetAsideName);
 
     private static async Task<string> GetStoreIdAsync(ProcessNode node) =>
-        (await node.Http.GetJsonAsync("/replication")).GetString("store_id");
+        (await node.Client.GetJsonAsync("/replication")).GetString("store_id");
 
     // No reply may be a wrong value or a missing key.
     private static async Task ReadUntilErrorAsync(ProcessCluster cluster, ProcessNode node)
@@ -138,7 +137,7 @@ public sealed class FlippedBitTests(ITestOutputHelper output)
 
     private async Task<ProcessCluster> StartAsync(int keyCount)
     {
-        var cluster = new ProcessCluster(size: 6, output);
+        var cluster = new ProcessCluster(output);
         try
         {
             await cluster.StartAsync();

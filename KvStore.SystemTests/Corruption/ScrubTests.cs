@@ -11,14 +11,13 @@ public sealed class ScrubTests(ITestOutputHelper output) : IAsyncLifetime, IAsyn
 {
     private const string AlteredKey = "short";
 
-    private readonly ProcessCluster _cluster = new(size: 6, output);
+    private readonly ProcessCluster _cluster = new(output);
 
     public async Task InitializeAsync()
     {
         await _cluster.StartAsync();
         await _cluster.WriteAsync(keyCount: 120); // Enough for the comparison to need three ranges.
-        await Eventually.IsTrueAsync("a write", () => _cluster.TryWriteAsync(AlteredKey, "original"));
-        _cluster.Written[AlteredKey] = "original";
+        await _cluster.WriteAsync(AlteredKey, "original");
         await _cluster.WaitUntilHealthyAsync();
     }
 
@@ -54,7 +53,7 @@ public sealed class ScrubTests(ITestOutputHelper output) : IAsyncLifetime, IAsyn
     {
         var node = _cluster.Nodes[nodeIndex];
         await AlterAsync(node);
-        Assert.Equal("altered", await node.Http.GetValueAsync(AlteredKey));
+        Assert.Equal("altered", await node.Client.GetValueAsync(AlteredKey));
 
         _cluster.Settings["SCRUB_INTERVAL_SECONDS"] = "5";
         await _cluster.Nodes[0].KillAsync();
@@ -73,11 +72,11 @@ public sealed class ScrubTests(ITestOutputHelper output) : IAsyncLifetime, IAsyn
 
         await Task.WhenAll(_cluster.Nodes.Select(node => node.WaitForAlarmAsync("divergence")));
         Assert.DoesNotContain(_cluster.Nodes, HasSetAside);
-        Assert.Equal("altered", await altered[0].Http.GetValueAsync(AlteredKey));
+        Assert.Equal("altered", await altered[0].Client.GetValueAsync(AlteredKey));
         await _cluster.WriteAsync(keyCount: 1);
 
         await altered[0].KillAsync();
-        Directory.Delete(altered[0].DataDirectory, recursive: true);
+        altered[0].DeleteData();
         await _cluster.StartAsync();
         await RequestScrubAsync();
 
@@ -100,13 +99,13 @@ public sealed class ScrubTests(ITestOutputHelper output) : IAsyncLifetime, IAsyn
         await _cluster.StartAsync();
     }
 
-    private async Task RequestScrubAsync() => await _cluster.Nodes[0].Http.PostAdminAsync("/admin/scrub");
+    private async Task RequestScrubAsync() => await _cluster.PostAdminAsync("/admin/scrub");
 
     // Only for the cluster's first scrub.
     private async Task ScrubAsync()
     {
         await RequestScrubAsync();
-        await Task.WhenAll(_cluster.Nodes.Select(node => node.Http.WaitUntilScrubbedAsync()));
+        await Task.WhenAll(_cluster.Nodes.Select(node => node.Client.WaitUntilScrubbedAsync(_cluster.Secret)));
     }
 
     private async Task AssertOnlyRebuiltAsync(params ProcessNode[] nodes)

@@ -1,4 +1,5 @@
-using KvStore.Tests.Integration;
+using System.Net;
+using KvStore.Tests.Storage;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Crash;
@@ -9,8 +10,8 @@ namespace KvStore.SystemTests.Crash;
 /// their timing.
 /// </summary>
 [Collection(ExclusiveTests.Name)]
-public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelper output)
-    : ClusterTest(fixture, output), IClassFixture<CrashClusterFixture>
+public sealed class CrashRoundTests(CrashFixture fixture, ITestOutputHelper output)
+    : IClassFixture<CrashFixture>, IDisposable
 {
     private const string RoundsVariable = "KVSTORE_CRASH_ROUNDS";
     private const string MinutesVariable = "KVSTORE_CRASH_MINUTES";
@@ -22,9 +23,9 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
     private static readonly int? Minutes = ReadVariable(MinutesVariable);
     private static readonly int MaxRounds = ReadVariable(RoundsVariable) ?? (Minutes is null ? 3 : int.MaxValue);
     private static readonly string[] CorruptibleFiles = ["*.sst", "*.sst", "*.log", "MANIFEST-*"];
+    private static readonly int[] ClockJumpSeconds = [-7200, -60, -3, 3, 60, 7200];
 
-    private readonly CrashClusterFixture _fixture = fixture;
-    private readonly HashSet<string> _harmedNodes = []; // Those whose data this round has corrupted or replaced.
+    private readonly HashSet<ProcessNode> _harmedNodes = []; // This round has corrupted or replaced their data.
     private MembershipChurn? _churn; // Null in a round without membership changes.
 
     private enum Fault
@@ -48,6 +49,12 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
     /// </summary>
     public static TheoryData<int> Rounds => [.. Enumerable.Range(0, Minutes is null ? MaxRounds : 1)];
 
+    private ProcessCluster Cluster => fixture.Cluster!;
+
+    private LinkedNetwork Network => (LinkedNetwork)Cluster.Network;
+
+    public void Dispose() => fixture.Cluster?.Log.MoveTo(output);
+
     [Theory]
     [MemberData(nameof(Rounds))]
     public async Task No_committed_write_is_lost_and_all_nodes_converge(int round)
@@ -56,26 +63,23 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
         await RunRoundAsync(FirstSeed + round);
         while (stopwatch.Elapsed.TotalMinutes < Minutes && ++round < MaxRounds)
         {
-            await _fixture.ResetAsync();
             await RunRoundAsync(FirstSeed + round);
         }
     }
 
     private async Task RunRoundAsync(int seed)
     {
-        Output.WriteLine($"To replay: {SeedVariable}={seed} {RoundsVariable}=1 .ci/nightly crash");
+        await fixture.BeginRoundAsync();
+        Cluster.Log.MoveTo(output); // The checks below must see only this round's lines.
+        output.WriteLine($"To replay: {SeedVariable}={seed} {RoundsVariable}=1 .ci/nightly crash");
         var random = new Random(seed);
-        var keyPrefix = $"round-{seed}-";
-        Cluster.NeedsReplacement = true;
-        await Cluster.EnableFakeClocksAsync();
         var changesMembers = seed % 3 == 0;
         await Cluster.SetQuorumAsync(random.Next(1, changesMembers ? 4 : 6)); // A high W would refuse every removal.
         await Cluster.SetLagAsync(0, random.Next(3) * 100);
-        var linesBefore = Cluster.Log.Count;
-        var nodesBefore = await Task.WhenAll(Cluster.Nodes.Select(Cluster.GetInfoAsync));
+        var storeIds = await Task.WhenAll(Cluster.Nodes.Select(GetStoreIdAsync));
         _harmedNodes.Clear();
 
-        var writers = WriteWorkload.Start(Cluster, keyPrefix, seed);
+        var writers = WriteWorkload.Start(Cluster, $"round-{seed}-", seed);
         var history = new LinearizabilityWorkload(Cluster, $"history-{seed}-", seed);
         await using (writers)
         await using (history)
@@ -83,7 +87,7 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
             history.Start();
             await using var heavyClient = random.Next(3) == 0 ? HeavyClient.Start(Cluster) : null;
             await writers.WaitForCommittedAsync(100);
-            await using var churn = changesMembers ? new MembershipChurn(Cluster, seed, Output) : null;
+            await using var churn = changesMembers ? new MembershipChurn(Cluster, seed) : null;
             _churn = churn;
             churn?.Start();
             for (var i = 0; i < FaultsPerRound; i++)
@@ -100,15 +104,15 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
             await writers.WaitForCommittedAsync(50);
         }
 
-        await Cluster.WaitForCleanScrubAsync();
+        await WaitForCleanScrubAsync();
         await Cluster.WaitForStableLeaderAsync();
-        await AssertHealthyNodesKeptTheirDataAsync(nodesBefore, Cluster.Log.Since(linesBefore));
-        Output.WriteLine(string.Join(", ", writers.Writes.CountBy(write => write.Outcome)));
-        Output.WriteLine(history.Summary);
+        await AssertHealthyNodesKeptTheirDataAsync(storeIds);
+        output.WriteLine(string.Join(", ", writers.Writes.CountBy(write => write.Outcome)));
+        output.WriteLine(history.Summary);
         Assert.Empty(history.FindViolations());
-        await AssertDurableAsync(writers.Writes, keyPrefix);
+        await writers.AssertDurableAsync(Cluster.Nodes);
         await AssertExpiredAsync([.. writers.Writes.Where(write => write.ExpiresSoon).Select(write => write.Key)]);
-        Cluster.NeedsReplacement = false;
+        fixture.CompleteRound();
     }
 
     private async Task HealAndRestoreMembersAsync()
@@ -120,73 +124,96 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
         }
     }
 
-    private async Task AssertHealthyNodesKeptTheirDataAsync(NodeInfo[] nodesBefore, IReadOnlyList<string> log)
+    // Waits until every node has verified its files and taken part in a comparison, both begun after this call, and no
+    // node has an alarm. The clocks must be right.
+    private async Task WaitForCleanScrubAsync()
     {
-        Assert.DoesNotContain(log, line => line.Contains("Raised the divergence alarm", StringComparison.Ordinal));
-        foreach (var before in nodesBefore.Where(node => !_harmedNodes.Contains(node.Id)))
+        // A pass may have started before the call, so each node must complete two. Cluster time is not comparable
+        // with the test's clock.
+        for (var pass = 0; pass < 2; pass++)
         {
-            Assert.Equal(before.StoreId, (await Cluster.GetInfoAsync(before.Id)).StoreId);
-            Assert.DoesNotContain(
-                log, line => line.Contains($"The data of {before.Id} is damaged", StringComparison.Ordinal));
+            await Task.WhenAll(Cluster.Nodes.Select(async node =>
+            {
+                var before = await GetScrubTimesAsync(node);
+                await Eventually.WaitForAsync(
+                    () => GetScrubTimesAsync(node),
+                    now => now is (not null, not null) && now.Files != before.Files && now.Compared != before.Compared,
+                    now => $"{now}",
+                    $"a scrub on {node}");
+            }));
+        }
+
+        await Eventually.WaitForAsync(
+            GetAlarmsAsync, alarms => alarms.Count == 0, alarms => string.Join(", ", alarms), "all alarms to clear");
+    }
+
+    // There are no times while the node is rebuilding its store.
+    private async Task<(string? Files, string? Compared)> GetScrubTimesAsync(ProcessNode node)
+    {
+        var reply = await Eventually.SucceedsAsync(() => Cluster.SendAdminAsync(node, HttpMethod.Get, "/admin/scrub"));
+        return reply.Status == HttpStatusCode.ServiceUnavailable ? default : (GetTime("files"), GetTime("comparison"));
+
+        string? GetTime(string part) =>
+            reply.AssertOk().GetProperty(part).TryGetProperty("verified_at", out var time) ? time.GetString() : null;
+    }
+
+    private async Task<List<string>> GetAlarmsAsync() =>
+        [.. (await Task.WhenAll(Cluster.Nodes.Select(node => node.GetAlarmsAsync()))).SelectMany(alarms => alarms)];
+
+    private async Task AssertHealthyNodesKeptTheirDataAsync(string[] storeIds)
+    {
+        Assert.Empty(Cluster.Log.Find("Raised the divergence alarm"));
+        foreach (var (node, storeId) in Cluster.Nodes.Zip(storeIds).ExceptBy(_harmedNodes, pair => pair.First))
+        {
+            Assert.Equal(storeId, await GetStoreIdAsync(node));
+            Assert.Empty(Cluster.Log.Find($"The data of {node} is damaged"));
         }
     }
 
-    private async Task AssertDurableAsync(IReadOnlyCollection<RecordedWrite> writes, string keyPrefix)
-    {
-        await Eventually.WaitForAsync(
-            async () => (await Task.WhenAll(Cluster.Nodes.Select(CheckAsync))).SelectMany(found => found).ToList(),
-            violations => violations.Count == 0,
-            violations => string.Join(Environment.NewLine, violations.Take(20)),
-            "every node's state to match the clients' responses");
-
-        async Task<IEnumerable<string>> CheckAsync(string node) =>
-            DurabilityChecker.FindViolations(writes, keyPrefix, await Cluster.GetStateAsync(node))
-                .Select(violation => $"{node}: {violation}");
-    }
-
     private async Task AssertExpiredAsync(HashSet<string> keys) => await Eventually.WaitForAsync(
-        Cluster.WaitForConvergenceAsync,
+        Cluster.WaitForIdenticalStatesAsync,
         state => !keys.Overlaps(state.Store.Keys),
         state => string.Join(' ', state.Store.Keys.Where(keys.Contains)),
         "the keys with a short TTL to expire");
 
     private async Task InjectFaultAsync(Random random, WriteWorkload writers)
     {
-        string[] running = [.. Cluster.Nodes.Where(Cluster.IsRunning)];
+        var running = Cluster.RunningNodes.ToArray();
         var targetCount = random.Next(4) == 0 ? running.Length : random.Next(1, 3);
         random.Shuffle(running);
-        string[] targets = [.. running.Take(targetCount)];
+        var targets = running.Take(targetCount).ToList();
         var fault = random.GetItems(Enum.GetValues<Fault>(), 1)[0];
-        Output.WriteLine($"{fault}: {string.Join(", ", targets)}");
+        Cluster.Log.Add($"== {fault}: {string.Join(", ", targets)}");
         switch (fault)
         {
             case Fault.Kill:
-                await Cluster.KillAsync(targets);
+                await Task.WhenAll(targets.Select(node => node.KillAsync()));
                 break;
             case Fault.Pause:
-                await Cluster.PauseAsync(targets);
+                await Task.WhenAll(targets.Select(node => node.PauseAsync()));
                 break;
             case Fault.Isolate:
-                Array.ForEach(targets, node => Cluster.Isolate(node, (LinkFault)random.Next(4)));
+                targets.ForEach(node => Network.Isolate(node, (LinkFault)random.Next(4)));
                 break;
             case Fault.PartialPartition:
-                Output.WriteLine($"Broken links: {string.Join(", ", Cluster.BreakRandomLinks(random))}");
+                Cluster.Log.Add($"== Broken links: {string.Join(", ", Network.BreakRandomLinks(random))}");
                 break;
             case Fault.ClockJump:
-                Cluster.JumpClocks(targets, random);
+                targets.ForEach(node => node.Clock.Set(TimeSpan.FromSeconds(random.GetItems(ClockJumpSeconds, 1)[0])));
                 break;
             case Fault.SlowDisk:
-                await Task.WhenAll(targets.Select(node =>
-                    Cluster.SlowDiskAsync(node, TimeSpan.FromMilliseconds(random.Next(10, 1_000)))));
+                targets.ForEach(node => node.SlowDownDisk(TimeSpan.FromMilliseconds(random.Next(10, 1_000))));
                 break;
             case Fault.FullDisk:
                 // Healing restarts only the nodes that the test has stopped, so the others must resume by themselves.
                 await Cluster.HealAsync(); // A paused node would not notice the full disk.
-                await Cluster.FillDiskAsync();
+                Cluster.GetDisk().KeepFull();
+                await Eventually.IsTrueAsync(
+                    "a node to report the full disk", async () => (await GetAlarmsAsync()).Contains("disk_full"));
                 break;
             default:
                 // There are no targets if every node was down.
-                var target = targets.FirstOrDefault() ?? Cluster.Nodes[random.Next(Cluster.Nodes.Count)];
+                var target = targets.FirstOrDefault() ?? Cluster.PickNode(random);
                 await HarmStoreAsync(target, fault, random, writers);
                 _churn?.Start();
                 break;
@@ -194,12 +221,12 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
     }
 
     // The guarantees allow losing one store at a time, so any earlier damage must have been found and repaired.
-    private async Task HarmStoreAsync(string node, Fault fault, Random random, WriteWorkload writers)
+    private async Task HarmStoreAsync(ProcessNode node, Fault fault, Random random, WriteWorkload writers)
     {
         await HealAndRestoreMembersAsync();
         if (_harmedNodes.Count > 0)
         {
-            await Cluster.WaitForCleanScrubAsync();
+            await WaitForCleanScrubAsync();
         }
 
         await Cluster.WaitForStableLeaderAsync(requireCaughtUp: false);
@@ -208,29 +235,54 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
         {
             // The next faults can hit the cluster before the node has noticed, or while it rebuilds.
             case Fault.CorruptFileWhileRunning:
-                FlipBit();
+                FlipBit(node, random);
                 return;
             case Fault.CorruptFileWhileStopped:
-                await Cluster.KillAsync(node);
-                FlipBit();
-                await Cluster.StartAsync(node);
+                await node.KillAsync();
+                FlipBit(node, random);
+                await Cluster.StartAndWaitAsync(node);
                 return;
             case Fault.StaleDisk:
-                await Cluster.RestoreStaleCopyAsync(node, () => writers.WaitForCommittedAsync(20));
+                var copy = $"{node.DataDirectory}.copy";
+                await node.StopAsync();
+                await ChildProcess.RunCheckedAsync("cp", "--archive", node.DataDirectory, copy);
+                await Cluster.StartAndWaitAsync(node);
+                await writers.WaitForCommittedAsync(20);
+                await node.StopAsync();
+                node.DeleteData();
+                Directory.Move(copy, node.DataDirectory);
                 break;
             default:
-                await Cluster.WipeAsync(node);
+                await node.StopAsync();
+                node.DeleteData();
                 break;
         }
 
+        await Cluster.StartAndWaitAsync(node);
         await Cluster.WaitForStableLeaderAsync(requireCaughtUp: false);
+    }
 
-        void FlipBit()
+    // Flips a random bit in one of the node's database files.
+    private void FlipBit(ProcessNode node, Random random)
+    {
+        try
         {
-            var damage = Cluster.FlipBit(node, random.GetItems(CorruptibleFiles, 1)[0], random);
-            Output.WriteLine($"Flipped on {node}: {damage ?? "nothing"}");
+            var files = BitRot.GetLargestFirst(node.DataDirectory, random.GetItems(CorruptibleFiles, 1)[0]).ToArray();
+            if (files.Length > 0 && new FileInfo(random.GetItems(files, 1)[0]) is { Length: > 0 } file)
+            {
+                var offset = random.NextInt64(file.Length);
+                BitRot.Flip(file.FullName, offset, bit: random.Next(8));
+                Cluster.Log.Add($"== Flipped on {node}: byte {offset} of {file.Length} in {file.Name}");
+            }
+        }
+        catch (FileNotFoundException)
+        {
+            // The node has just deleted the file.
         }
     }
+
+    private static async Task<string> GetStoreIdAsync(ProcessNode node) =>
+        (await node.GetJsonAsync("/")).GetString("store_id");
 
     private static int? ReadVariable(string name) =>
         Environment.GetEnvironmentVariable(name) is { Length: > 0 } text

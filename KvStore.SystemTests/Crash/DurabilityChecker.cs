@@ -1,5 +1,3 @@
-using KvStore.Tests.Integration;
-
 namespace KvStore.SystemTests.Crash;
 
 /// <summary>Checks a node's final state against the responses that clients received.</summary>
@@ -8,7 +6,7 @@ internal static class DurabilityChecker
     /// <summary>Returns a description of every violated guarantee.</summary>
     /// <param name="writes">All writes to the keys that start with <paramref name="keyPrefix"/>.</param>
     public static IEnumerable<string> FindViolations(
-        IReadOnlyCollection<RecordedWrite> writes, string keyPrefix, StateResponse state)
+        IReadOnlyCollection<RecordedWrite> writes, string keyPrefix, VisibleState state)
     {
         var wrongValues = writes.GroupBy(write => write.Key).Select(key => CheckKey(key, state)).OfType<string>();
         var unwrittenKeys = state.Store.Keys
@@ -18,7 +16,7 @@ internal static class DurabilityChecker
         return wrongValues.Concat(unwrittenKeys).Concat(CheckLogOrder(writes));
     }
 
-    private static string? CheckKey(IGrouping<string, RecordedWrite> writes, StateResponse state)
+    private static string? CheckKey(IGrouping<string, RecordedWrite> writes, VisibleState state)
     {
         var key = writes.Key;
         var lastCommitted = writes.Where(IsCommitted).MaxBy(write => write.Version);

@@ -1,5 +1,3 @@
-using KvStore.Tests.Integration;
-
 namespace KvStore.SystemTests.Crash;
 
 /// <summary>Checks that the <see cref="DurabilityChecker"/> detects each kind of violation.</summary>
@@ -8,7 +6,7 @@ public sealed class DurabilityCheckerTests
     private static readonly RecordedWrite Committed = new("k", "committed", ObservedOutcome.Committed, 5, 1, 1, 2);
     private static readonly RecordedWrite Unknown = new("k", "unknown", ObservedOutcome.Unknown, null, null, 3, 4);
     private static readonly RecordedWrite Rejected = new("k", "rejected", ObservedOutcome.Rejected, null, null, 5, 6);
-    private static readonly StateResponse Empty = new([], []);
+    private static readonly VisibleState Empty = new([], []);
 
     [Theory]
     [InlineData("committed", 5, true)]
@@ -19,7 +17,7 @@ public sealed class DurabilityCheckerTests
     [InlineData(null, 0, false)]
     public void The_final_value_must_be_consistent_with_the_responses(string? value, long version, bool isValid)
     {
-        var state = value is null ? Empty : new StateResponse(new() { ["k"] = value }, new() { ["k"] = version });
+        var state = value is null ? Empty : new VisibleState(new() { ["k"] = value }, new() { ["k"] = version });
 
         Assert.Equal(isValid, !DurabilityChecker.FindViolations([Committed, Unknown, Rejected], "", state).Any());
     }
@@ -38,7 +36,7 @@ public sealed class DurabilityCheckerTests
     public void A_later_write_with_an_earlier_version_is_a_violation()
     {
         var later = new RecordedWrite("other", "later", ObservedOutcome.Committed, 4, 1, 3, 4);
-        var state = new StateResponse(
+        var state = new VisibleState(
             new() { ["k"] = "committed", ["other"] = "later" }, new() { ["k"] = 5, ["other"] = 4 });
 
         Assert.Single(DurabilityChecker.FindViolations([Committed, later], "", state));

@@ -1,5 +1,3 @@
-using KvStore.Tests.Integration;
-
 namespace KvStore.SystemTests.Crash;
 
 /// <summary>A Redis client that repeatedly sends very large commands and transactions, to each node in turn.</summary>
@@ -10,17 +8,17 @@ internal sealed class HeavyClient : IAsyncDisposable
 
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(20);
 
-    private readonly Cluster _cluster;
+    private readonly ProcessCluster _cluster;
     private readonly CancellationTokenSource _stopping = new();
     private readonly Task _running;
 
-    private HeavyClient(Cluster cluster)
+    private HeavyClient(ProcessCluster cluster)
     {
         _cluster = cluster;
         _running = Task.Run(RunAsync);
     }
 
-    public static HeavyClient Start(Cluster cluster) => new(cluster);
+    public static HeavyClient Start(ProcessCluster cluster) => new(cluster);
 
     public async ValueTask DisposeAsync()
     {
@@ -53,7 +51,7 @@ internal sealed class HeavyClient : IAsyncDisposable
         {
             try
             {
-                using var client = await _cluster.ConnectRedisAsync(Cluster.Nodes[i % Cluster.Nodes.Count]);
+                using var client = await _cluster.Nodes[i % _cluster.Nodes.Count].ConnectRedisAsync();
                 foreach (var command in commands)
                 {
                     await client.ExecuteAsync(command).WaitAsync(ReplyTimeout, _stopping.Token);

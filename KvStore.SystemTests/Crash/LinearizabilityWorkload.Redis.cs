@@ -1,4 +1,3 @@
-using KvStore.Tests.Integration;
 using KvStore.Tests.Redis;
 
 namespace KvStore.SystemTests.Crash;
@@ -58,7 +57,7 @@ internal sealed partial class LinearizabilityWorkload
             try
             {
                 var node = cluster.PickNode(random);
-                using var redis = await cluster.ConnectRedisAsync(node).WaitAsync(RequestTimeout);
+                using var redis = await node.ConnectRedisAsync().WaitAsync(RequestTimeout);
                 var role = await redis.ExecuteAsync("ROLE").WaitAsync(RequestTimeout);
                 if (role.StartsWith("*3 $6 master", StringComparison.Ordinal))
                 {

@@ -3,7 +3,6 @@ using System.Net;
 using System.Net.Http.Json;
 using System.Net.Sockets;
 using System.Text.Json;
-using KvStore.Tests.Integration;
 
 namespace KvStore.SystemTests.Crash;
 
@@ -12,7 +11,7 @@ namespace KvStore.SystemTests.Crash;
 /// and record the history for the <see cref="LinearizabilityChecker"/>. Each HTTP client also checks that its session
 /// reads are monotonic.
 /// </summary>
-internal sealed partial class LinearizabilityWorkload(IClusterEndpoints cluster, string keyPrefix, int seed)
+internal sealed partial class LinearizabilityWorkload(ProcessCluster cluster, string keyPrefix, int seed)
     : IAsyncDisposable
 {
     private const int ClientCount = 10;
@@ -22,7 +21,6 @@ internal sealed partial class LinearizabilityWorkload(IClusterEndpoints cluster,
 
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
 
-    private readonly HttpClient _http = cluster.CreateClient(RequestTimeout);
     private readonly ConcurrentQueue<Operation> _history = [];
     private readonly ConcurrentQueue<string> _sessionViolations = [];
     private Task _clients = Task.CompletedTask;
@@ -61,12 +59,11 @@ internal sealed partial class LinearizabilityWorkload(IClusterEndpoints cluster,
     {
         _isStopping = true;
         await _clients;
-        _http.Dispose();
     }
 
     private async Task RunHttpClientAsync(int client, Random random)
     {
-        var node = cluster.NodeIds[0];
+        var node = cluster.Leader;
         var lastSeen = new Dictionary<string, (string ETag, string Value)>();
         var session = default(Session);
         for (var sequence = 0; !_isStopping; sequence++)
@@ -138,7 +135,7 @@ internal sealed partial class LinearizabilityWorkload(IClusterEndpoints cluster,
     }
 
     // Within a session, the counter must never appear to decrease, whichever node serves the read.
-    private async Task<Session> ReadInSessionAsync(string node, Session session)
+    private async Task<Session> ReadInSessionAsync(NodeEndpoint node, Session session)
     {
         var query = session.Token is null ? "" : $"?after={session.Token}";
         var response = await SendAsync(node, HttpMethod.Get, $"/keys/{CounterKey}{query}");
@@ -156,15 +153,16 @@ internal sealed partial class LinearizabilityWorkload(IClusterEndpoints cluster,
         return new Session(counter, token);
     }
 
-    private async Task<Response> SendAsync(
-        string node, HttpMethod method, string path, object? body = null, string? ifMatch = null)
+    private static async Task<Response> SendAsync(
+        NodeEndpoint node, HttpMethod method, string path, object? body = null, string? ifMatch = null)
     {
-        using var request = new HttpRequestMessage(method, new Uri(cluster.GetHttpAddress(node), path));
+        using var timeout = new CancellationTokenSource(RequestTimeout);
+        using var request = new HttpRequestMessage(method, path);
         request.Content = body is null ? null : JsonContent.Create(body);
         request.Headers.TryAddWithoutValidation("If-Match", ifMatch is null ? [] : [ifMatch]);
         try
         {
-            using var response = await _http.SendAsync(request);
+            using var response = await node.Client.SendAsync(request, timeout.Token);
             var json = JsonElement.Parse(await response.Content.ReadAsStringAsync());
             if (response.StatusCode == HttpStatusCode.OK)
             {

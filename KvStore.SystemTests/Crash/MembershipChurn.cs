@@ -1,15 +1,12 @@
 using System.Net;
-using KvStore.Tests.Integration;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Crash;
 
 /// <summary>An operator who keeps removing random nodes and adding them back, in spite of all faults.</summary>
-internal sealed class MembershipChurn(Cluster cluster, int seed, ITestOutputHelper output) : IAsyncDisposable
+internal sealed class MembershipChurn(ProcessCluster cluster, int seed) : IAsyncDisposable
 {
     private const int MaxThinkTimeMs = 500;
 
-    private readonly MembersClient _members = new(cluster);
     private readonly Random _random = new(seed);
     private Task _running = Task.CompletedTask;
     private volatile bool _isStopping;
@@ -26,32 +23,25 @@ internal sealed class MembershipChurn(Cluster cluster, int seed, ITestOutputHelp
     {
         _isStopping = true;
         await _running;
-        await Eventually.WaitForAsync(
-            async () =>
+        await Eventually.IsTrueAsync("every node to be a voter again", async () =>
+        {
+            foreach (var node in cluster.Nodes)
             {
-                foreach (var id in Cluster.Nodes)
-                {
-                    await AddAsync(PickNode(), id); // This has no effect on a member.
-                }
+                await AddAsync(cluster.PickNode(_random), node); // This has no effect on a member.
+            }
 
-                return await Task.WhenAll(Cluster.Nodes.Select(_members.ListAsync));
-            },
-            replies => replies.All(reply => reply.HasVoters(Cluster.Nodes)),
-            replies => string.Join(Environment.NewLine, Cluster.Nodes.Zip(replies)),
-            "every node to be a voter again");
+            return await cluster.AreVotersAsync(cluster.Nodes);
+        });
     }
 
     public async ValueTask DisposeAsync()
     {
         _isStopping = true;
         await _running;
-        _members.Dispose();
     }
 
-    private string PickNode() => Cluster.Nodes[_random.Next(Cluster.Nodes.Count)];
-
-    private Task<MembersReply> AddAsync(string node, string id) =>
-        _members.AddAsync(node, id, cluster.GetLinkedUrl(id));
+    private Task<ApiResponse?> AddAsync(ProcessNode via, ProcessNode node) =>
+        cluster.TryAddMemberAsync(via, node.Id, cluster.Network.GetMemberUrl(node));
 
     private async Task RunAsync()
     {
@@ -60,19 +50,18 @@ internal sealed class MembershipChurn(Cluster cluster, int seed, ITestOutputHelp
             await Task.Delay(_random.Next(MaxThinkTimeMs));
 
             // The node that is asked may be outdated or removed, so some of the requests make no sense.
-            var node = PickNode();
-            var list = await _members.ListAsync(node);
-            if (list.Code != HttpStatusCode.OK)
+            var via = cluster.PickNode(_random);
+            if (await cluster.TryGetRolesAsync(via) is not { } roles)
             {
                 continue;
             }
 
-            var id = PickNode();
-            var isRemoval = list.Roles.ContainsKey(id);
-            var reply = isRemoval ? await _members.RemoveAsync(node, id) : await AddAsync(node, id);
-            output.WriteLine($"{(isRemoval ? "Remove" : "Add")} {id} through {node}: {reply.Code}");
+            var node = cluster.PickNode(_random);
+            var isRemoval = roles.ContainsKey(node.Id);
+            var reply = isRemoval ? await cluster.TryRemoveMemberAsync(via, node.Id) : await AddAsync(via, node);
+            cluster.Log.Add($"== {(isRemoval ? "Remove" : "Add")} {node} through {via}: {reply?.Status}");
             Assert.True(
-                reply.Code is null or HttpStatusCode.OK or HttpStatusCode.NotFound or HttpStatusCode.Conflict
+                reply?.Status is null or HttpStatusCode.OK or HttpStatusCode.NotFound or HttpStatusCode.Conflict
                     or HttpStatusCode.ServiceUnavailable,
                 $"Unexpected response: {reply}");
         }

@@ -1,33 +1,32 @@
 using System.Net;
-using KvStore.Tests.Integration;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Crash;
 
 /// <summary>Delays the fsync calls of a real node process.</summary>
-[Collection(IntegrationTests.Name)]
-public sealed class SlowDiskTests(ClusterFixture fixture, ITestOutputHelper output) : ClusterTest(fixture, output)
+[Collection(ExclusiveTests.Name)]
+public sealed class SlowDiskTests(ITestOutputHelper output)
 {
     [Fact]
     public async Task A_node_with_an_unresponsive_disk_reports_it_in_its_health_check()
     {
-        var follower = Cluster.Followers[3];
-        await Cluster.SlowDiskAsync(follower, TimeSpan.FromSeconds(9));
-        using var client = new HttpClient();
+        await using var cluster = new ProcessCluster(output) { WriteQuorum = 3, WriteTimeoutMs = 2_500 };
+        await cluster.StartAsync();
+        var follower = cluster.Followers[3];
+        follower.SlowDownDisk(TimeSpan.FromSeconds(9));
 
         await Eventually.WaitForAsync(
             async () =>
             {
-                await Cluster.WriteAsync("stuck", "value");
-                using var health = await client.GetAsync(new Uri(Cluster.GetHttpAddress(follower), "/health"));
-                return (health.StatusCode, Body: await health.Content.ReadAsStringAsync());
+                await cluster.Leader.WriteAsync("stuck", "value");
+                return await follower.Client.FetchAsync("/health");
             },
-            health => health.StatusCode == HttpStatusCode.ServiceUnavailable
-                && health.Body.Contains("disk", StringComparison.Ordinal),
-            health => health.Body,
+            health => health.Status == HttpStatusCode.ServiceUnavailable
+                && health.Text.Contains("disk", StringComparison.Ordinal),
+            health => health.Text,
             "the health check to blame the disk");
 
-        await Cluster.HealAsync();
-        await Cluster.WaitForStableLeaderAsync();
+        await cluster.HealAsync();
+        await cluster.WaitForStableLeaderAsync();
     }
 }

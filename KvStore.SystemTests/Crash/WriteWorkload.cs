@@ -1,9 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
-using System.Net.Http.Json;
 using System.Net.Sockets;
-using System.Text.Json;
-using KvStore.Tests.Integration;
 
 namespace KvStore.SystemTests.Crash;
 
@@ -20,22 +17,18 @@ internal sealed class WriteWorkload : IAsyncDisposable
     private const double LongTtlSeconds = 1800; // Longer than any round, but shorter than the largest clock jump.
 
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
-    private static readonly JsonSerializerOptions Json =
-        new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
 
     private readonly ConcurrentQueue<RecordedWrite> _writes = [];
-    private readonly IClusterEndpoints _cluster;
-    private readonly HttpClient _http;
+    private readonly ProcessCluster _cluster;
     private readonly string _keyPrefix;
     private readonly Task _writers;
     private int _committedCount;
     private long _logicalClock;
     private volatile bool _isStopping;
 
-    private WriteWorkload(IClusterEndpoints cluster, string keyPrefix, int seed)
+    private WriteWorkload(ProcessCluster cluster, string keyPrefix, int seed)
     {
         _cluster = cluster;
-        _http = cluster.CreateClient(RequestTimeout);
         _keyPrefix = keyPrefix;
         _writers = Task.WhenAll(Enumerable.Range(0, WriterCount)
             .Select(writer => RunWriterAsync(writer, new Random((seed * WriterCount) + writer))));
@@ -45,7 +38,7 @@ internal sealed class WriteWorkload : IAsyncDisposable
     public IReadOnlyCollection<RecordedWrite> Writes => _writes;
 
     /// <summary>Starts the clients. The seed determines their keys.</summary>
-    public static WriteWorkload Start(IClusterEndpoints cluster, string keyPrefix, int seed) =>
+    public static WriteWorkload Start(ProcessCluster cluster, string keyPrefix, int seed) =>
         new(cluster, keyPrefix, seed);
 
     /// <summary>Waits until <paramref name="count"/> more writes are committed.</summary>
@@ -59,17 +52,29 @@ internal sealed class WriteWorkload : IAsyncDisposable
             $"{target} committed writes");
     }
 
+    /// <summary>Waits until the state of each of some nodes matches the responses that the clients received.</summary>
+    public async Task AssertDurableAsync(IEnumerable<NodeEndpoint> nodes)
+    {
+        foreach (var node in nodes)
+        {
+            await Eventually.WaitForAsync(
+                async () => DurabilityChecker.FindViolations(_writes, _keyPrefix, await node.GetStateAsync()).ToList(),
+                violations => violations.Count == 0,
+                violations => string.Join(Environment.NewLine, violations.Take(20)),
+                $"the state of {node} to match the clients' responses");
+        }
+    }
+
     /// <summary>Stops the clients, and waits for their last writes to complete.</summary>
     public async ValueTask DisposeAsync()
     {
         _isStopping = true;
         await _writers;
-        _http.Dispose();
     }
 
     private async Task RunWriterAsync(int writer, Random random)
     {
-        var node = _cluster.NodeIds[0];
+        var node = _cluster.Leader;
         for (var sequence = 0; !_isStopping; sequence++)
         {
             // Shared keys are overwritten and have no TTL. All other keys are written once, with a short or long TTL.
@@ -98,17 +103,13 @@ internal sealed class WriteWorkload : IAsyncDisposable
         }
     }
 
-    private async Task<(ObservedOutcome Outcome, WriteResponse? Response)> SendAsync(
-        string node, string key, string value, double? ttlSeconds)
+    private static async Task<(ObservedOutcome Outcome, WriteReply? Response)> SendAsync(
+        NodeEndpoint node, string key, string value, double? ttlSeconds)
     {
-        object body = ttlSeconds is null ? new { key, value } : new { key, value, ttl_seconds = ttlSeconds };
+        using var timeout = new CancellationTokenSource(RequestTimeout);
         try
         {
-            using var reply = await _http.PostAsJsonAsync(new Uri(_cluster.GetHttpAddress(node), "/keys"), body);
-            var response = (await reply.Content.ReadFromJsonAsync<WriteResponse>(Json))! with
-            {
-                Code = reply.StatusCode,
-            };
+            var response = await node.WriteAsync(key, value, ttlSeconds, timeout.Token);
             var outcome = response switch
             {
                 { IsAcknowledged: true, Committed: true } => ObservedOutcome.Committed,

@@ -11,7 +11,7 @@ public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
     private const int DiskMegabytes = 256;
     private const string UnlimitedSet = "\"#!lua flags=allow-oom\nreturn redis.call('SET', KEYS[1], ARGV[1])\"";
 
-    private ProcessCluster Cluster => field ??= new(size: 3, output);
+    private ProcessCluster Cluster => field ??= new(output) { Size = 3 };
 
     public async Task InitializeAsync()
     {
@@ -34,10 +34,10 @@ public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
         await FillUntilHaltedAsync(node);
 
         await AssertReportsFullDiskAsync(node);
-        Assert.Equal(Cluster.Written["key0000"], await node.Http.GetValueAsync("key0000"));
+        Assert.Equal(Cluster.Written["key0000"], await node.Client.GetValueAsync("key0000"));
         await Cluster.WriteAsync(keyCount: 20);
 
-        Free(node);
+        await Cluster.GetDisk(node).FreeAsync();
         await Cluster.WaitUntilHealthyAsync();
         await Cluster.AssertHasAllValuesAsync(node);
     }
@@ -47,15 +47,15 @@ public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
     {
         var node = Cluster.Nodes[1];
         await node.KillAsync();
-        Fill(node);
+        Cluster.GetDisk(node).Fill();
 
         Cluster.Start(node);
 
         await AssertReportsFullDiskAsync(node);
         Assert.StartsWith("-LOADING", await node.ExecuteAsync("GET key0000"));
-        (await node.Http.GetKeyAsync("key0000")).AssertProblem(HttpStatusCode.ServiceUnavailable);
+        (await node.Client.GetKeyAsync("key0000")).AssertProblem(HttpStatusCode.ServiceUnavailable);
 
-        Free(node);
+        await Cluster.GetDisk(node).FreeAsync();
         await Cluster.WaitUntilHealthyAsync();
         await Cluster.AssertHasAllValuesAsync(node);
     }
@@ -66,7 +66,7 @@ public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
         // The first node to halt ends all writes, and leadership can move while the disks are being filled.
         await AssertReportsFullDiskAsync(await FillUntilHaltedAsync([.. Cluster.Nodes]));
 
-        Array.ForEach([.. Cluster.Nodes], Free);
+        await Task.WhenAll(Cluster.Nodes.Select(node => Cluster.GetDisk(node).FreeAsync()));
 
         await Cluster.WriteAsync(keyCount: 20);
         await Cluster.WaitUntilHealthyAsync();
@@ -76,30 +76,13 @@ public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
         }
     }
 
-    private static string GetFillerPath(ProcessNode node) => Path.Combine(node.DataDirectory, "filler");
-
-    private static void Free(ProcessNode node) => File.Delete(GetFillerPath(node));
-
-    private static void Fill(ProcessNode node)
-    {
-        using var filler = new FileStream(GetFillerPath(node), FileMode.Append, FileAccess.Write, FileShare.None, 0);
-        Assert.Throws<IOException>(() =>
-        {
-            var block = new byte[1 << 20];
-            for (var i = 0; i <= DiskMegabytes; i++)
-            {
-                filler.Write(block);
-            }
-        });
-    }
-
     private static async Task AssertReportsFullDiskAsync(ProcessNode node)
     {
         await node.WaitForAlarmAsync("disk_full");
-        var health = (await node.Http.FetchAsync("/health")).AssertJson(HttpStatusCode.ServiceUnavailable);
+        var health = (await node.Client.FetchAsync("/health")).AssertJson(HttpStatusCode.ServiceUnavailable);
         Assert.StartsWith($"The disk of {node.Id} is full", health.GetString("detail"));
-        Assert.Equal(HttpStatusCode.OK, (await node.Http.FetchAsync("/alive")).Status);
-        Assert.Contains("kvstore_alarm", (await node.Http.FetchAsync("/metrics")).Text);
+        Assert.Equal(HttpStatusCode.OK, (await node.Client.FetchAsync("/alive")).Status);
+        Assert.Contains("kvstore_alarm", (await node.Client.FetchAsync("/metrics")).Text);
     }
 
     // RocksDB allocates its write-ahead log in advance, so a node notices only after some megabytes. The quota would
@@ -109,7 +92,7 @@ public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
         ProcessNode? halted = null;
         await Eventually.IsTrueAsync($"{string.Join(" or ", nodes.Select(node => node.Id))} to halt", async () =>
         {
-            Array.ForEach(nodes, Fill);
+            Array.ForEach(nodes, node => Cluster.GetDisk(node).Fill());
             foreach (var candidate in Cluster.Nodes)
             {
                 await candidate.ExecuteAsync($"EVAL {UnlimitedSet} 1 key0001 {Cluster.Written["key0001"]}");
@@ -117,7 +100,7 @@ public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
 
             foreach (var node in nodes)
             {
-                var status = await node.Http.FetchAsync("/replication");
+                var status = await node.Client.FetchAsync("/replication");
                 halted ??= status.Text.Contains("disk_full", StringComparison.Ordinal) ? node : null;
             }
 

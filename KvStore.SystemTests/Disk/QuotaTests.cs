@@ -11,7 +11,7 @@ public sealed class QuotaTests(ITestOutputHelper output) : IAsyncLifetime
     private const int SmallDiskMegabytes = 100;
     private const int WriterCount = 8;
 
-    private ProcessCluster Cluster => field ??= new(size: 3, output);
+    private ProcessCluster Cluster => field ??= new(output) { Size = 3 };
 
     public Task InitializeAsync() => Task.CompletedTask;
 
@@ -34,7 +34,7 @@ public sealed class QuotaTests(ITestOutputHelper output) : IAsyncLifetime
         Assert.Equal($":{stored.Count}", await leader.ExecuteAsync("DBSIZE"));
         foreach (var node in Cluster.Nodes)
         {
-            var status = await node.Http.GetJsonAsync("/replication");
+            var status = await node.Client.GetJsonAsync("/replication");
             Assert.DoesNotContain("disk_full", $"{status}", StringComparison.Ordinal);
         }
 
@@ -43,7 +43,7 @@ public sealed class QuotaTests(ITestOutputHelper output) : IAsyncLifetime
 
         async Task<List<string>> WriteAsync(int writer, int count)
         {
-            using var client = await RedisClient.ConnectAsync(leader.RedisPort);
+            using var client = await leader.ConnectRedisAsync();
             var random = new Random(writer);
             var keys = new List<string>();
             for (var i = 0; i < count; i++)
@@ -64,9 +64,8 @@ public sealed class QuotaTests(ITestOutputHelper output) : IAsyncLifetime
     public async Task One_small_disk_does_not_stop_the_cluster(int number)
     {
         var small = Cluster.Nodes[number];
-        await Cluster.MountDisksAsync(megabytes: 1_000);
-        string[] remount = ["-o", $"remount,size={SmallDiskMegabytes}m", small.DataDirectory];
-        (await ChildProcess.RunAsync("mount", remount, TimeSpan.FromSeconds(30))).EnsureSuccess();
+        await Task.WhenAll(Cluster.Nodes.Select(node =>
+            Cluster.MountDiskAsync(node == small ? SmallDiskMegabytes : 1_000, node)));
         await Cluster.StartAsync();
 
         await Cluster.WriteAsync(keyCount: 750);

@@ -16,11 +16,10 @@ public sealed class ReclaimTests(ITestOutputHelper output) : IAsyncLifetime
     private static readonly int DataMegabytes =
         int.TryParse(Environment.GetEnvironmentVariable("KVSTORE_RECLAIM_MB"), out var megabytes) ? megabytes : 60;
 
-    private ProcessCluster Cluster => field ??= new(size: 3, output);
+    private ProcessCluster Cluster => field ??= new(output) { Size = 3 };
 
     public async Task InitializeAsync()
     {
-        Cluster.Settings["ALLOW_FLUSH"] = "true";
         await Cluster.MountDisksAsync(megabytes: 5 * DataMegabytes);
         await Cluster.StartAsync();
     }
@@ -78,7 +77,7 @@ public sealed class ReclaimTests(ITestOutputHelper output) : IAsyncLifetime
     {
         foreach (var pipeline in commands.Chunk(PipelineLength))
         {
-            using var client = await RedisClient.ConnectAsync(Cluster.Nodes[0].RedisPort);
+            using var client = await Cluster.Leader.ConnectRedisAsync();
             await client.SendAsync(pipeline.SelectMany(RedisClient.Encode).ToArray());
             foreach (var _ in pipeline)
             {

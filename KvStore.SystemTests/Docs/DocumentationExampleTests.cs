@@ -1,21 +1,20 @@
 using System.Text.RegularExpressions;
-using KvStore.Tests.Integration;
 using KvStore.Tests.Storage;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Docs;
 
 /// <summary>Runs the console examples in the documentation, and compares their output with the page.</summary>
-[Collection(IntegrationTests.Name)]
-public sealed partial class DocumentationExampleTests(ClusterFixture fixture, ITestOutputHelper output)
-    : ClusterTest(fixture, output)
+[Collection(AppHostFixture.Name)]
+public sealed partial class DocumentationExampleTests(AppHostFixture fixture, ITestOutputHelper output)
+    : AppHostTest(fixture, output)
 {
     // Each command runs in a new shell, which restores the previous shell's variables and functions from a file.
     private const string RunCommandScript = ". ./shell 2>/dev/null\neval \"$1\"\n{ declare -p; declare -f; } >shell";
 
     // Stubs the user secrets, makes redis-cli print as it does in a terminal, and ends streaming requests.
     private const string InitialShellState = $$"""
-        dotnet() { echo 'Parameters:cluster-secret = {{Cluster.Secret}}'; }
+        dotnet() { echo 'Parameters:cluster-secret = {{AppHostCluster.ClusterSecret}}'; }
         redis-cli() { command redis-cli --no-raw "$@"; }
         curl() { command curl -sS --max-time 5 "$@"; }
         """;
@@ -25,13 +24,12 @@ public sealed partial class DocumentationExampleTests(ClusterFixture fixture, IT
     [InlineData("commands.md", 5, 0)] // With W = 5, a write is visible on every node when it returns.
     public async Task Every_command_prints_what_the_page_shows(string name, int quorum, int maxDelayMs)
     {
-        Cluster.NeedsReplacement = true;
+        Fixture.NeedsReplacement = true;
         await Cluster.SetQuorumAsync(quorum);
         await Cluster.SetLagAsync(0, maxDelayMs);
         using var folder = new TemporaryFolder();
         Directory.CreateDirectory(Path.Combine(folder.Path, "KvStore.AppHost"));
-        Directory.CreateSymbolicLink(
-            Path.Combine(folder.Path, "KvStore.AppHost", "data"), Cluster.GetDataDirectory(""));
+        Directory.CreateSymbolicLink(Path.Combine(folder.Path, "KvStore.AppHost", "data"), Cluster.DataPath);
         await File.WriteAllTextAsync(Path.Combine(folder.Path, "shell"), InitialShellState);
 
         var page = Port().Replace(await File.ReadAllTextAsync(Repository.GetPath("docs", name)), MapPort);
@@ -40,27 +38,27 @@ public sealed partial class DocumentationExampleTests(ClusterFixture fixture, IT
         {
             if (step.Groups["start"] is { Success: true, Value: var node })
             {
-                await Cluster.WaitForExitAsync(node);
-                await Cluster.StartAsync(node);
+                await Cluster.WaitForExitAsync(Cluster[node]);
+                await Cluster.StartAsync(Cluster[node]);
                 continue;
             }
 
             var command = step.Groups["command"].Value;
             var expected = step.Groups["output"].Value.Trim();
             var result = await ChildProcess.RunAsync(
-                "bash", ["-c", RunCommandScript, "bash", command], Cluster.Deadline, folder: folder.Path);
+                "bash", ["-c", RunCommandScript, "bash", command], Eventually.Deadline, folder: folder.Path);
             Output.WriteLine($"$ {command}\n{result.Output}{result.Error}");
             Assert.Matches(
                 $"(?s)^{Regex.Escape(expected).Replace("…", ".*", StringComparison.Ordinal)}$", result.Output.Trim());
         }
 
-        Cluster.NeedsReplacement = false;
+        Fixture.NeedsReplacement = false;
     }
 
     private string MapPort(Match port)
     {
         var node = port.Value[2] == '9' ? Cluster.Primary : Cluster.Nodes[port.Value[3] - '0'];
-        return $"{(port.Value[0] == '8' ? Cluster.GetHttpAddress(node) : Cluster.GetRedisAddress(node)).Port}";
+        return $"{(port.Value[0] == '8' ? node.Address.Port : node.RedisPort)}";
     }
 
     [GeneratedRegex(@"\b((800|638)[0-5]|8090|6390)\b")]

@@ -1,7 +1,5 @@
-using System.Net.Http.Json;
-using KvStore.SystemTests.Namespaces;
+using System.Text.Json;
 using KvStore.Tests.Api;
-using KvStore.Tests.Integration;
 using KvStore.Tests.Storage;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Xunit.Abstractions;
@@ -13,31 +11,38 @@ namespace KvStore.SystemTests.Hosting;
 public sealed class AppHostMembershipTests(ITestOutputHelper output) : IDisposable
 {
     private readonly TemporaryFolder _folder = new();
+    private readonly ClusterLog _log = new();
 
-    public void Dispose() => _folder.Dispose();
+    private string BackupPath => Path.Combine(_folder.Path, "backups");
+
+    public void Dispose()
+    {
+        _log.MoveTo(output);
+        _folder.Dispose();
+    }
 
     [Fact]
     public async Task The_data_survives_when_the_number_of_followers_changes_between_runs()
     {
         await using (var run = await StartAsync(followers: 0))
         {
-            await run.WaitForVotersAsync(writeQuorum: 0, "leader");
-            (await run.Primary.PutKeyAsync("city", "Orhei")).AssertOk();
+            await WaitForVotersAsync(run, writeQuorum: 0, "leader");
+            (await run.Primary.Client.PutKeyAsync("city", "Orhei")).AssertOk();
         }
 
         await using (var run = await StartAsync(followers: 2))
         {
-            await run.WaitForVotersAsync(writeQuorum: 2, "leader", "follower1", "follower2");
-            (await run.Primary.PutKeyAsync("river", "Răut")).AssertOk();
+            await WaitForVotersAsync(run, writeQuorum: 2, "leader", "follower1", "follower2");
+            (await run.Primary.Client.PutKeyAsync("river", "Răut")).AssertOk();
         }
 
         // The leader alone is no majority of the stored cluster, and both other members were added at other ports.
         await using (var run = await StartAsync(followers: 0))
         {
-            await run.WaitForVotersAsync(writeQuorum: 0, "leader");
+            await WaitForVotersAsync(run, writeQuorum: 0, "leader");
             await run.WaitForAsync("follower1", node => node.IsHidden);
-            Assert.Equal("Orhei", await run.Primary.GetValueAsync("city"));
-            Assert.Equal("Răut", await run.Primary.GetValueAsync("river"));
+            Assert.Equal("Orhei", await run.Primary.Client.GetValueAsync("city"));
+            Assert.Equal("Răut", await run.Primary.Client.GetValueAsync("river"));
         }
 
         var directories = Directory.GetDirectories(Path.Combine(_folder.Path, "data")).Select(Path.GetFileName).Order();
@@ -49,15 +54,15 @@ public sealed class AppHostMembershipTests(ITestOutputHelper output) : IDisposab
     {
         await using (var run = await StartAsync(followers: 2))
         {
-            (await run.Primary.PutKeyAsync("city", "Orhei")).AssertOk();
+            (await run.Primary.Client.PutKeyAsync("city", "Orhei")).AssertOk();
         }
 
         Directory.Delete(Path.Combine(_folder.Path, "data", "follower2"), recursive: true);
 
         await using (var run = await StartAsync(followers: 1))
         {
-            await run.WaitForVotersAsync(writeQuorum: 1, "leader", "follower1");
-            Assert.Equal("Orhei", await run.Primary.GetValueAsync("city"));
+            await WaitForVotersAsync(run, writeQuorum: 1, "leader", "follower1");
+            Assert.Equal("Orhei", await run.Primary.Client.GetValueAsync("city"));
         }
     }
 
@@ -66,11 +71,9 @@ public sealed class AppHostMembershipTests(ITestOutputHelper output) : IDisposab
     {
         await using (var run = await StartAsync(followers: 2))
         {
-            var quorum = await run.Primary.RequestAsync(
-                HttpMethod.Post, "/config/quorum", JsonContent.Create(new { quorum = 1 }), secret: Cluster.Secret);
-            quorum.AssertOk();
+            (await run.SendAdminAsync(run.Primary, HttpMethod.Post, "/config/quorum", new { quorum = 1 })).AssertOk();
             await run.ExecuteAsync("leader", "remove-member");
-            await run.WaitForSummaryAsync("2 of 2 nodes up");
+            await WaitForSummaryAsync(run, "2 of 2 nodes up");
         }
 
         // The cluster becomes healthy without the node, and the AppHost does not add it back by itself.
@@ -86,7 +89,7 @@ public sealed class AppHostMembershipTests(ITestOutputHelper output) : IDisposab
             var member = await run.WaitForAsync("leader", node => node.HealthStatus == HealthStatus.Healthy);
             Assert.Equal(ResourceCommandState.Hidden, GetState(member, "add-member"));
             Assert.Equal(ResourceCommandState.Enabled, GetState(member, "remove-member"));
-            await run.WaitForVotersAsync(writeQuorum: 1, "leader", "follower1", "follower2");
+            await WaitForVotersAsync(run, writeQuorum: 1, "leader", "follower1", "follower2");
         }
 
         static ResourceCommandState GetState(CustomResourceSnapshot node, string command) =>
@@ -96,49 +99,49 @@ public sealed class AppHostMembershipTests(ITestOutputHelper output) : IDisposab
     [Fact]
     public async Task A_node_that_is_started_by_hand_joins_and_can_lead()
     {
-        var guest = new ProcessNode("guest", Path.Combine(_folder.Path, "guest"));
-        try
+        await using var guests = new ProcessCluster(output)
         {
-            await using (var run = await StartAsync(followers: 0))
-            {
-                guest.Process = StartWithJoin(guest, run.Primary.BaseAddress!);
-                await run.WaitForVotersAsync(writeQuorum: 1, "leader", "guest");
-                await run.WaitForSummaryAsync("2 of 2 nodes up");
-                await run.ExecuteAsync("kvstore", "hand-over", node: "guest");
-                await run.WaitForSummaryAsync("Leader: guest");
-                await run.ExecuteAsync("kvstore", "backup");
-                (await run.Primary.PutKeyAsync("city", "Orhei")).AssertOk();
-            }
-
-            await using (var run = await StartAsync(followers: 0))
-            {
-                await run.WaitForSummaryAsync("Leader: guest");
-                await run.ExecuteAsync("kvstore", "remove-member", node: "guest");
-                await run.WaitForVotersAsync(writeQuorum: 0, "leader");
-                Assert.Equal("Orhei", await run.Primary.GetValueAsync("city"));
-            }
+            Size = 0,
+            WriteQuorum = null,
+            Secret = AppHostCluster.ClusterSecret,
+            Settings = { ["BACKUP_URL"] = BackupPath },
+        };
+        await using (var run = await StartAsync(followers: 0))
+        {
+            guests.Start(guests.CreateJoiningNode("guest", via: run.Primary));
+            await WaitForVotersAsync(run, writeQuorum: 1, "leader", "guest");
+            await WaitForSummaryAsync(run, "2 of 2 nodes up");
+            await run.ExecuteAsync("kvstore", "hand-over", ("node", "guest"));
+            await WaitForSummaryAsync(run, "Leader: guest");
+            await run.ExecuteAsync("kvstore", "backup");
+            (await run.Primary.Client.PutKeyAsync("city", "Orhei")).AssertOk();
         }
-        finally
+
+        await using (var run = await StartAsync(followers: 0))
         {
-            await guest.KillAsync();
+            await WaitForSummaryAsync(run, "Leader: guest");
+            await run.ExecuteAsync("kvstore", "remove-member", ("node", "guest"));
+            await WaitForVotersAsync(run, writeQuorum: 0, "leader");
+            Assert.Equal("Orhei", await run.Primary.Client.GetValueAsync("city"));
         }
     }
 
-    private Task<AppHostRun> StartAsync(int followers) => AppHostRun.StartAsync(_folder.Path, followers, output);
+    // Waits until the cluster's row in the dashboard contains a text.
+    private static Task<CustomResourceSnapshot> WaitForSummaryAsync(AppHostCluster run, string text) =>
+        run.WaitForAsync("kvstore", shown => shown.Properties.Any(
+            property => $"{property.Value}".Contains(text, StringComparison.Ordinal)));
 
-    private Process StartWithJoin(ProcessNode node, Uri member) => Process.Start(
-        new ProcessStartInfo("dotnet", [Path.Combine(NamespaceNode.ThisBuild, "KvStore.Node.dll")])
-        {
-            Environment =
-            {
-                ["NODE_ID"] = node.Id,
-                ["JOIN"] = $"{member}",
-                ["CLUSTER_SECRET"] = Cluster.Secret,
-                ["DATA_DIR"] = node.DataDirectory,
-                ["BACKUP_URL"] = Path.Combine(_folder.Path, "backups"),
-                ["ASPNETCORE_URLS"] = node.Url,
-                ["REDIS_PORT"] = $"{node.RedisPort}",
-                ["MAX_DELAY_MS"] = "0",
-            },
-        })!;
+    private static Task<JsonElement> WaitForVotersAsync(AppHostCluster run, int writeQuorum, params string[] ids) =>
+        run.Primary.WaitForStatusAsync(
+            $"to report the voters {string.Join(", ", ids)} with W = {writeQuorum}",
+            status => status.GetInt64("write_quorum") == writeQuorum
+                && GetMembers(status).SequenceEqual(ids.Select(id => $"{id} voter").Order()));
+
+    private static IEnumerable<string> GetMembers(JsonElement status) =>
+        status.GetArray("members").Select(member => $"{member.GetString("id")} {member.GetString("role")}").Order();
+
+    private Task<AppHostCluster> StartAsync(int followers) => AppHostCluster.StartAsync(
+        Path.Combine(_folder.Path, "data"),
+        _log,
+        [$"--Followers={followers}", $"--Parameters:backup-url={BackupPath}"]);
 }

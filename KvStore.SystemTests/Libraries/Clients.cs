@@ -1,5 +1,4 @@
 using CSRedis;
-using KvStore.Tests.Integration;
 
 namespace KvStore.SystemTests.Libraries;
 
@@ -9,7 +8,7 @@ internal static class Clients
     public static async Task<Func<Task>> CsRedisAsync(RedisTarget target)
     {
         var client = target.IsPrimaryEndpoint
-            ? new CSRedisClient(target.GetAddress(Cluster.Primary))
+            ? new CSRedisClient(target.Cluster.Primary.RedisAddress)
             : new CSRedisClient("mymaster", target.NodeAddresses);
         Assert.True(await client.SetAsync("by CSRedis", "Orhei"));
 

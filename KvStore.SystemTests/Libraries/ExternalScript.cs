@@ -1,5 +1,3 @@
-using KvStore.Tests.Integration;
-
 namespace KvStore.SystemTests.Libraries;
 
 /// <summary>
@@ -63,7 +61,7 @@ internal static class ExternalScript
             _ => "node",
         };
         var (variable, addresses) = target.IsPrimaryEndpoint
-            ? ("KVSTORE_URL", $"redis://{target.GetAddress(Cluster.Primary)}")
+            ? ("KVSTORE_URL", $"redis://{target.Cluster.Primary.RedisAddress}")
             : ("KVSTORE_NODES", string.Join(',', target.NodeAddresses));
 
         // The shell merges standard error into standard output.

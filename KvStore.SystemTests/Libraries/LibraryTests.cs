@@ -1,4 +1,3 @@
-using KvStore.Tests.Integration;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Libraries;
@@ -6,9 +5,9 @@ namespace KvStore.SystemTests.Libraries;
 /// <summary>
 /// Runs popular Redis libraries for .NET against the nodes across a failover, each as its quick start describes.
 /// </summary>
-[Collection(IntegrationTests.Name)]
-public sealed class LibraryTests(ClusterFixture fixture, SharedFailover failover, ITestOutputHelper output)
-    : ClusterTest(fixture, output), IClassFixture<SharedFailover>
+[Collection(AppHostFixture.Name)]
+public sealed class LibraryTests(AppHostFixture fixture, SharedFailover failover, ITestOutputHelper output)
+    : AppHostTest(fixture, output), IClassFixture<SharedFailover>
 {
     internal static readonly Dictionary<string, LibraryScenario> Scenarios = new()
     {

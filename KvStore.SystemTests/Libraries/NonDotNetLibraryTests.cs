@@ -1,12 +1,11 @@
-using KvStore.Tests.Integration;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Libraries;
 
 /// <summary>Runs popular Redis libraries for Python, PHP, Ruby and Node.js with Sentinel across a failover.</summary>
-[Collection(IntegrationTests.Name)]
-public sealed class NonDotNetLibraryTests(ClusterFixture fixture, SharedFailover failover, ITestOutputHelper output)
-    : ClusterTest(fixture, output), IClassFixture<SharedFailover>
+[Collection(AppHostFixture.Name)]
+public sealed class NonDotNetLibraryTests(AppHostFixture fixture, SharedFailover failover, ITestOutputHelper output)
+    : AppHostTest(fixture, output), IClassFixture<SharedFailover>
 {
     internal static readonly string[] Files =
     [

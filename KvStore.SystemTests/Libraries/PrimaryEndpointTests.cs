@@ -1,4 +1,3 @@
-using KvStore.Tests.Integration;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Libraries;
@@ -8,8 +7,8 @@ namespace KvStore.SystemTests.Libraries;
 /// get a cluster of their own, because the other library tests leave the same keys behind.
 /// </summary>
 [Collection(ExclusiveTests.Name)]
-public sealed class PrimaryEndpointTests(ClusterFixture fixture, SharedFailover failover, ITestOutputHelper output)
-    : ClusterTest(fixture, output), IClassFixture<ClusterFixture>, IClassFixture<SharedFailover>
+public sealed class PrimaryEndpointTests(AppHostFixture fixture, SharedFailover failover, ITestOutputHelper output)
+    : AppHostTest(fixture, output), IClassFixture<AppHostFixture>, IClassFixture<SharedFailover>
 {
     private static readonly string[] Files =
         [.. NonDotNetLibraryTests.Files, "django_pages.py", "ioredis_databases.js", "seaweedfs.py"];

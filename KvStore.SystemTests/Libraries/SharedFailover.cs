@@ -1,5 +1,3 @@
-using KvStore.Tests.Integration;
-
 namespace KvStore.SystemTests.Libraries;
 
 /// <summary>Runs the first half of a library's test, and returns the half that runs after the failover.</summary>
@@ -40,7 +38,7 @@ public sealed class SharedFailover
         {
             await Eventually.IsTrueAsync(
                 "a write on the next leader",
-                async () => (await cluster.WriteAsync("failover", "", node: Cluster.Primary)).IsAcknowledged);
+                async () => (await cluster.Primary.WriteAsync("failover", "")).IsAcknowledged);
             await cluster.StartAsync(oldLeader);
             await cluster.RestorePreferredLeaderAsync();
         }

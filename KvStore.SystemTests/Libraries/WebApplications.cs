@@ -163,7 +163,7 @@ internal static class WebApplications
             });
         }
 
-        Task<TestService> StartAsync(string node) => TestService.StartAsync(
+        Task<TestService> StartAsync(NodeEndpoint node) => TestService.StartAsync(
             configure: builder =>
                 builder.Services.AddSignalR().AddStackExchangeRedis(target.GetAddress(node)),
             map: app => app.MapHub<Chat>("/chat"));

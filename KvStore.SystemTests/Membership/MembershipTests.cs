@@ -1,34 +1,27 @@
 using System.Net;
-using System.Net.Http.Json;
 using KvStore.SystemTests.Crash;
 using KvStore.Tests.Api;
-using KvStore.Tests.Integration;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Membership;
 
 /// <summary>Changes the members of a cluster of real processes while clients read and write.</summary>
 [Collection(ExclusiveTests.Name)]
-public sealed class MembershipTests : IAsyncLifetime, IDisposable
+public sealed class MembershipTests : IAsyncLifetime
 {
-    private const string KeyPrefix = "write-";
-
-    private readonly ProcessCluster _cluster;
-    private readonly MembersClient _members;
     private readonly List<ProcessNode> _voters;
 
     public MembershipTests(ITestOutputHelper output)
     {
-        _cluster = new ProcessCluster(size: 3, output) { Settings = { ["CLUSTER_SECRET"] = Cluster.Secret } };
-        _members = new MembersClient(_cluster);
-        _voters = [.. _cluster.Nodes];
+        Cluster = new ProcessCluster(output) { Size = 3 };
+        _voters = [.. Cluster.Nodes];
     }
 
-    public Task InitializeAsync() => _cluster.StartAsync();
+    private ProcessCluster Cluster { get; }
 
-    public Task DisposeAsync() => _cluster.DisposeAsync().AsTask();
+    public Task InitializeAsync() => Cluster.StartAsync();
 
-    public void Dispose() => _members.Dispose();
+    public Task DisposeAsync() => Cluster.DisposeAsync().AsTask();
 
     [Fact]
     public async Task A_cluster_grows_shrinks_and_replaces_every_node_without_losing_a_write()
@@ -36,8 +29,8 @@ public sealed class MembershipTests : IAsyncLifetime, IDisposable
         var (first, second, third) = (_voters[0], _voters[1], _voters[2]);
 
         // The clients know every node that has ever existed, so they also ask those that are joining or removed.
-        var writers = WriteWorkload.Start(_cluster, KeyPrefix, seed: 1);
-        var history = new LinearizabilityWorkload(_cluster, "history-", seed: 1);
+        var writers = WriteWorkload.Start(Cluster, "write-", seed: 1);
+        var history = new LinearizabilityWorkload(Cluster, "history-", seed: 1);
         await using (writers)
         await using (history)
         {
@@ -53,51 +46,39 @@ public sealed class MembershipTests : IAsyncLifetime, IDisposable
             await StepAsync("Add a node", () => JoinAsync("new2"));
             await StepAsync("Remove the leader, and kill it meanwhile", async () =>
             {
-                await TransferLeadershipAsync(second);
+                await Cluster.TransferLeadershipAsync(second);
                 await RemoveAndKillLeaderAsync(second);
             });
 
             await StepAsync("Add a node", () => JoinAsync("new3"));
             await StepAsync("Remove the leader", async () =>
             {
-                await TransferLeadershipAsync(first);
+                await Cluster.TransferLeadershipAsync(first);
                 await RemoveAsync(first.Id);
             });
 
             // The addresses in the log are all that the remaining nodes have.
             await StepAsync("Kill every node, and restart the members", async () =>
             {
-                await Task.WhenAll(_cluster.Nodes.Select(node => node.KillAsync()));
-                _voters.ForEach(_cluster.Start);
+                await Task.WhenAll(Cluster.Nodes.Select(node => node.KillAsync()));
+                Cluster.Start(_voters);
             });
         }
 
-        _cluster.Log(string.Join(", ", writers.Writes.CountBy(write => write.Outcome)));
-        _cluster.Log(history.Summary);
+        Cluster.Log.Add(string.Join(", ", writers.Writes.CountBy(write => write.Outcome)));
+        Cluster.Log.Add(history.Summary);
         Assert.Equal(["node6", "node9", "new1", "new2", "new3"], _voters.Select(node => node.Id));
         Assert.Empty(history.FindViolations());
-        foreach (var node in _voters)
-        {
-            await AssertDurableAsync(node, writers.Writes);
-        }
+        await writers.AssertDurableAsync(_voters);
 
         async Task StepAsync(string name, Func<Task> change)
         {
-            _cluster.Log(name);
+            Cluster.Log.Add(name);
             await change();
-            await _members.WaitForVotersAsync(_voters.ConvertAll(node => node.Id));
+            await Cluster.WaitForVotersAsync(_voters);
             await writers.WaitForCommittedAsync(500);
         }
     }
-
-    private static async Task AssertDurableAsync(ProcessNode node, IReadOnlyCollection<RecordedWrite> writes) =>
-        await Eventually.WaitForAsync(
-            async () => DurabilityChecker
-                .FindViolations(writes, KeyPrefix, (await node.Http.GetFromJsonAsync<StateResponse>("/state"))!)
-                .ToList(),
-            violations => violations.Count == 0,
-            violations => string.Join(Environment.NewLine, violations.Take(20)),
-            $"the state of {node.Id} to match the clients' responses");
 
     private static Task<string> WaitUntilRemovedAsync(ProcessNode node) => Eventually.WaitForAsync(
         () => node.ExecuteAsync("GET key"),
@@ -110,8 +91,8 @@ public sealed class MembershipTests : IAsyncLifetime, IDisposable
     {
         foreach (var (index, id) in ids.Index())
         {
-            var node = _cluster.CreateJoiningNode(id, member: _voters[index]);
-            _cluster.Start(node);
+            var node = Cluster.CreateJoiningNode(id, via: _voters[index]);
+            Cluster.Start(node);
             _voters.Add(node);
         }
 
@@ -121,10 +102,10 @@ public sealed class MembershipTests : IAsyncLifetime, IDisposable
     // The removed nodes keep running, and must not disturb the others.
     private async Task RemoveAsync(params string[] ids)
     {
-        foreach (var node in ids.Select(id => _cluster[id]))
+        foreach (var node in ids.Select(id => Cluster[id]))
         {
             _voters.Remove(node);
-            await _members.RemoveEventuallyAsync(_voters[^1].Id, node.Id);
+            await Cluster.RemoveMemberEventuallyAsync(_voters[^1], node.Id);
             await WaitUntilRemovedAsync(node);
         }
     }
@@ -133,16 +114,17 @@ public sealed class MembershipTests : IAsyncLifetime, IDisposable
     private async Task AddAndKillLeaderAsync(string id)
     {
         var leader = await FindLeaderAsync();
-        var node = _cluster.CreateJoiningNode(id, member: _voters.First(voter => voter != leader));
-        var reply = await _members.AddAsync(leader.Id, id, node.Url);
-        Assert.True(reply.Roles.GetValueOrDefault(id) == "learner", $"{reply}");
+        var node = Cluster.CreateJoiningNode(id, via: _voters.First(voter => voter != leader));
+        var reply = await Cluster.SendAdminAsync(leader, HttpMethod.Post, "/admin/members", new { id, node.Url });
+        var member = reply.AssertOk().GetArray("members").Single(member => member.GetString("id") == id);
+        Assert.Equal("learner", member.GetString("role"));
 
         await leader.KillAsync();
-        _cluster.Log($"Killed the leader, {leader.Id}, while {id} was a learner.");
-        _cluster.Start(node);
+        Cluster.Log.Add($"Killed the leader, {leader.Id}, while {id} was a learner.");
+        Cluster.Start(node);
         _voters.Add(node);
         await WaitForRoleAsync(witness: node, node, "voter");
-        _cluster.Start(leader);
+        Cluster.Start(leader);
     }
 
     // With all followers but one paused, the joint configuration reaches that one but cannot be committed. The next
@@ -152,51 +134,34 @@ public sealed class MembershipTests : IAsyncLifetime, IDisposable
         var leader = await FindLeaderAsync();
         var witness = _voters.Last(voter => voter != leader && voter != node);
         var paused = _voters.FindAll(voter => voter != leader && voter != witness);
-        await Task.WhenAll(paused.Select(voter => voter.SignalAsync("STOP")));
-        var removal = _members.RemoveAsync(leader.Id, node.Id);
+        await Task.WhenAll(paused.Select(voter => voter.PauseAsync()));
+        var removal = Cluster.TryRemoveMemberAsync(leader, node.Id);
         await WaitForRoleAsync(witness, node, "leaving");
 
         await leader.KillAsync();
-        Assert.NotEqual(HttpStatusCode.OK, (await removal).Code);
-        var seen = await _members.ListAsync(witness.Id);
-        Assert.Equal("leaving", seen.Roles[node.Id]);
-        _cluster.Log($"Killed the leader, {leader.Id}, in the joint configuration. {witness.Id} reports {seen}");
-        await Task.WhenAll(paused.Select(voter => voter.SignalAsync("CONT")));
+        Assert.NotEqual(HttpStatusCode.OK, (await removal)?.Status);
+        Assert.Equal("leaving", (await Cluster.TryGetRolesAsync(witness))?[node.Id]);
+        Cluster.Log.Add($"Killed the leader, {leader.Id}, in the joint configuration.");
+        await Task.WhenAll(paused.Select(voter => voter.ResumeAsync()));
 
         await WaitForRoleAsync(witness, node, role: null);
         _voters.Remove(node);
-        _cluster.Start(leader);
+        Cluster.Start(leader);
         await WaitUntilRemovedAsync(node);
     }
 
-    private Task<MembersReply> WaitForRoleAsync(ProcessNode witness, ProcessNode node, string? role) =>
-        Eventually.WaitForAsync(
-            () => _members.ListAsync(witness.Id),
-            reply => reply.Code == HttpStatusCode.OK && reply.Roles.GetValueOrDefault(node.Id) == role,
-            reply => $"{reply}",
+    private async Task WaitForRoleAsync(ProcessNode witness, ProcessNode node, string? role) =>
+        await Eventually.WaitForAsync(
+            () => Cluster.TryGetRolesAsync(witness),
+            roles => roles is not null && roles.GetValueOrDefault(node.Id) == role,
+            roles => string.Join(", ", roles ?? []),
             $"{witness.Id} to report {node.Id} as {role ?? "gone"}");
 
     private async Task<ProcessNode> FindLeaderAsync()
     {
         var status = await _voters[^1].WaitForStatusAsync("to know a leader", status => status.HasProperty("leader"));
-        var leader = _cluster[status.GetString("leader")];
-        await TransferLeadershipAsync(leader);
+        var leader = Cluster[status.GetString("leader")];
+        await Cluster.TransferLeadershipAsync(leader);
         return leader;
     }
-
-    // The node also becomes the preferred leader, so no failback takes leadership from it.
-    private async Task TransferLeadershipAsync(ProcessNode node) => await Eventually.IsTrueAsync(
-        $"{node.Id} to lead",
-        async () =>
-        {
-            foreach (var voter in _voters)
-            {
-                if ((await _members.TransferLeadershipAsync(voter.Id, node.Id)).Code == HttpStatusCode.OK)
-                {
-                    return true;
-                }
-            }
-
-            return false;
-        });
 }

@@ -1,4 +1,3 @@
-using KvStore.Tests.Integration;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Namespaces;
@@ -8,51 +7,51 @@ namespace KvStore.SystemTests.Namespaces;
 public sealed class ClockJumpTests(ITestOutputHelper output)
 {
     private static readonly TimeSpan Hour = TimeSpan.FromHours(1);
-    private static readonly string[] Nodes = [.. Cluster.Nodes];
-    private static readonly string[] Followers = Nodes[1..];
 
     [Fact]
     public async Task No_key_expires_early_when_the_leaders_clock_is_briefly_an_hour_ahead()
     {
-        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 5, ("leader", TimeSpan.Zero));
-        Assert.Equal("+OK", await cluster.SendAsync("leader", "SET long v EX 600"));
+        await using var cluster = CreateCluster(quorum: 5);
+        cluster.Leader.Clock.Set(TimeSpan.Zero);
+        await cluster.StartAsync();
+        Assert.Equal("+OK", await cluster.Leader.ExecuteAsync("SET long v EX 600"));
 
-        cluster["leader"].Clock.Set(Hour);
+        cluster.Leader.Clock.Set(Hour);
         await Task.Delay(TimeSpan.FromSeconds(4)); // The duration of the fault.
-        cluster["leader"].Clock.Set(TimeSpan.Zero);
+        cluster.Leader.Clock.Set(TimeSpan.Zero);
 
-        var earlierValues = await cluster.SendToEachAsync(Nodes, "GET long");
+        var earlierValues = await ExecuteOnEachAsync(cluster.Nodes, "GET long");
         var age = Stopwatch.StartNew();
-        Assert.Equal("+OK", await cluster.SendAsync("leader", "SET short v EX 60"));
-        var laterValues = await cluster.SendToEachAsync(Nodes, "GET short");
-        var ttls = await cluster.SendToEachAsync(Nodes, "TTL short");
+        Assert.Equal("+OK", await cluster.Leader.ExecuteAsync("SET short v EX 60"));
+        var laterValues = await ExecuteOnEachAsync(cluster.Nodes, "GET short");
+        var ttls = await ExecuteOnEachAsync(cluster.Nodes, "TTL short");
         Assert.Multiple(
-            () => Assert.Equal(Nodes.Select(node => $"{node}: v"), earlierValues),
-            () => Assert.Equal(Nodes.Select(node => $"{node}: v"), laterValues),
-            () => Assert.All(ttls, ttl =>
-                Assert.InRange(int.Parse(ttl.Split(": :")[^1]), 59 - age.Elapsed.TotalSeconds, 61)));
+            () => Assert.All(earlierValues, reply => Assert.Equal("$1 v", reply)),
+            () => Assert.All(laterValues, reply => Assert.Equal("$1 v", reply)),
+            () => Assert.All(ttls, ttl => Assert.InRange(int.Parse(ttl[1..]), 59 - age.Elapsed.TotalSeconds, 61)));
     }
 
     [Fact]
     public async Task A_lock_lasts_its_full_TTL_across_a_failover_from_a_leader_whose_clock_is_behind()
     {
-        await using var cluster =
-            await NamespaceCluster.StartAsync(output, quorum: 4, ("leader", TimeSpan.FromSeconds(-10)));
+        await using var cluster = CreateCluster(quorum: 4);
+        cluster.Leader.Clock.Set(TimeSpan.FromSeconds(-10));
+        await cluster.StartAsync();
         var held = Stopwatch.StartNew();
-        Assert.Equal("+OK", await cluster.SendAsync("leader", "SET lock me EX 8 NX"));
+        Assert.Equal("+OK", await cluster.Leader.ExecuteAsync("SET lock me EX 8 NX"));
         await cluster.WaitForStableLeaderAsync(); // Wait for the fifth follower to have the lock too.
-        var owners = await cluster.SendToEachAsync(Followers, "GET lock");
-        await cluster.KillAsync("leader");
+        var owners = await ExecuteOnEachAsync(cluster.Followers, "GET lock");
+        await cluster.Leader.KillAsync();
 
         await Eventually.WaitForAsync(
-            () => cluster.SendToEachAsync(Followers, "SET lock other EX 8 NX"),
-            replies => replies.Any(reply => reply.EndsWith("+OK", StringComparison.Ordinal)),
+            () => ExecuteOnEachAsync(cluster.Followers, "SET lock other EX 8 NX"),
+            replies => replies.Contains("+OK"),
             replies => string.Join(", ", replies),
             "another client to acquire the lock");
         var heldSeconds = held.Elapsed.TotalSeconds; // An upper bound, so a slow machine cannot fail the test.
 
         Assert.Multiple(
-            () => Assert.Equal(Followers.Select(node => $"{node}: me"), owners),
+            () => Assert.All(owners, reply => Assert.Equal("$2 me", reply)),
             () => Assert.True(
                 heldSeconds > 7.9, $"The lock was released after {heldSeconds:0.0} s instead of 8 s."));
     }
@@ -61,26 +60,28 @@ public sealed class ClockJumpTests(ITestOutputHelper output)
     public async Task Expired_keys_do_not_reappear_after_a_full_restart_with_clocks_an_hour_behind()
     {
         const int Count = 100;
-        await using var cluster =
-            await NamespaceCluster.StartAsync(output, quorum: 3, [.. Followers.Select(node => (node, -Hour))]);
+        await using var cluster = CreateCluster(quorum: 3);
+        cluster.Followers.ToList().ForEach(node => node.Clock.Set(-Hour));
+        await cluster.StartAsync();
 
         // One key expires every 20 ms, so at any moment some keys have expired but are not deleted yet.
         var sets = Enumerable.Range(0, Count)
-            .Select(i => cluster.SendAsync("leader", $"SET short-{i} v PX {4000 + (i * 20)}"));
+            .Select(i => cluster.Leader.ExecuteAsync($"SET short-{i} v PX {4000 + (i * 20)}"));
         Assert.All(await Task.WhenAll(sets), reply => Assert.Equal("+OK", reply));
         var beforeRestart = await Eventually.WaitForAsync(
-            () => cluster.GetStateAsync("leader"),
+            cluster.Leader.GetStateAsync,
             state => state.Store.Count < Count / 2,
             state => $"{state.Store.Count}",
             "half of the keys to expire");
-        Assert.Equal("+OK", await cluster.SendAsync("leader", "SET last v"));
-        await cluster.KillAsync(Nodes);
+        Assert.Equal("+OK", await cluster.Leader.ExecuteAsync("SET last v"));
+        await Task.WhenAll(cluster.Nodes.Select(node => node.KillAsync()));
 
-        await cluster.StartAsync(Followers);
+        cluster.Start(cluster.Followers);
+        await cluster.WaitForStableLeaderAsync();
 
-        foreach (var node in Followers)
+        foreach (var node in cluster.Followers)
         {
-            var reappeared = (await cluster.GetStateAsync(node))
+            var reappeared = (await node.GetStateAsync())
                 .Store.Keys.Except(beforeRestart.Store.Keys)
                 .Except(["last"])
                 .ToList();
@@ -89,4 +90,10 @@ public sealed class ClockJumpTests(ITestOutputHelper output)
                 $"{node} has {reappeared.Count} expired keys: {string.Join(' ', reappeared.Take(5))} …");
         }
     }
+
+    private static Task<string[]> ExecuteOnEachAsync(IEnumerable<ProcessNode> nodes, string command) =>
+        Task.WhenAll(nodes.Select(node => node.ExecuteAsync(command)));
+
+    private ProcessCluster CreateCluster(int quorum) =>
+        new(output) { Network = new NamespaceNetwork(), WriteQuorum = quorum, WriteTimeoutMs = 2_500 };
 }

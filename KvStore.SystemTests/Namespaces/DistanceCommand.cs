@@ -25,17 +25,19 @@ internal static class DistanceCommand
             return 1;
         }
 
-        await using var cluster = await NamespaceCluster.StartAsync(output: null, quorum: 3);
+        var network = new NamespaceNetwork();
+        await using var cluster = new ProcessCluster(output: null) { Network = network, WriteQuorum = 3 };
+        await cluster.StartAsync();
         await MeasureAsync(cluster, WarmUpWrites);
         var loss = 0.0;
-        await cluster.EmulateLinksAsync((from, to) =>
+        await network.EmulateLinksAsync((from, to) =>
             LinkProperties.Between(PositionsMs, from, to) with { Loss = loss });
         Console.WriteLine(
             "| W | Farthest follower | Median | p99 | Median, 1 % packet loss | p99, 1 % packet loss |");
         Console.WriteLine("|---|---|---|---|---|---|");
         for (var quorum = 1; quorum < PositionsMs.Length; quorum++)
         {
-            await cluster.SetQuorumAsync("leader", quorum);
+            await cluster.SetQuorumAsync(quorum);
             var cells =
                 new List<string> { $"{quorum}", $"{LinkProperties.Between(PositionsMs, 0, quorum).RoundTripMs} ms" };
             foreach (var lossRate in new[] { 0, 0.01 })
@@ -55,13 +57,13 @@ internal static class DistanceCommand
         return 0;
     }
 
-    private static async Task<List<double>> MeasureAsync(NamespaceCluster cluster, int writes)
+    private static async Task<List<double>> MeasureAsync(ProcessCluster cluster, int writes)
     {
         var latenciesMs = new List<double>();
         for (var i = 0; i <= writes; i++)
         {
             var startedAt = Stopwatch.GetTimestamp();
-            Assert.True((await cluster.WriteAsync("leader", $"{i}", "v")).IsAcknowledged);
+            Assert.True((await cluster.Leader.WriteAsync($"{i}", "v")).IsAcknowledged);
             latenciesMs.Add(Stopwatch.GetElapsedTime(startedAt).TotalMilliseconds);
         }
 

@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
-using KvStore.Tests.Integration;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Namespaces;
@@ -13,7 +12,6 @@ public sealed class GracefulShutdownTests(ITestOutputHelper output)
     private const int WriterCount = 20;
     private const int WritesPerPhase = 500; // Before the shutdown, and again after it.
 
-    private static readonly string[] Nodes = [.. Cluster.Nodes];
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(20);
 
     private readonly ConcurrentQueue<TimeSpan> _acknowledgedAt = [];
@@ -24,35 +22,36 @@ public sealed class GracefulShutdownTests(ITestOutputHelper output)
     [Fact]
     public async Task Writers_see_no_errors_when_the_leader_shuts_down()
     {
-        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 3);
+        await using var cluster =
+            new ProcessCluster(output) { Network = new NamespaceNetwork(), WriteQuorum = 3, WriteTimeoutMs = 2_500 };
+        await cluster.StartAsync();
         var writers = Enumerable.Range(0, WriterCount).Select(writer => RunWriterAsync(cluster, $"{writer}")).ToList();
         await WaitForWritesAsync(WritesPerPhase);
 
-        cluster.Log("Sending SIGTERM to the leader.");
         var signaledAt = _clock.Elapsed;
-        await cluster["leader"].TerminateAsync();
-        await cluster["leader"].WaitForExitAsync();
-        cluster.Log("The leader has exited.");
+        await cluster.Leader.StopAsync();
+        cluster.Log.Add("The leader has exited.");
         await WaitForWritesAsync(_acknowledgedAt.Count + WritesPerPhase);
         _isStopping = true;
         await Task.WhenAll(writers);
 
         TimeSpan[] times = [signaledAt, .. _acknowledgedAt.Where(time => time > signaledAt).Order()];
         var longestGap = times.Zip(times.Skip(1), (earlier, later) => later - earlier).Max();
-        cluster.Log($"The longest gap between writes after SIGTERM was {longestGap.TotalSeconds:0.00} s.");
+        cluster.Log.Add($"The longest gap between writes after SIGTERM was {longestGap.TotalSeconds:0.00} s.");
         Assert.True(_errors.IsEmpty, $"{_errors.Count} writes failed:\n{string.Join('\n', _errors.Take(20))}");
     }
 
     // Follows redirects to the leader, and tries the next node when one is unreachable or knows no leader.
-    private async Task RunWriterAsync(NamespaceCluster cluster, string key)
+    private async Task RunWriterAsync(ProcessCluster cluster, string key)
     {
-        var node = "leader";
+        var nodes = cluster.Nodes.ToList();
+        var node = cluster.Leader;
         while (!_isStopping)
         {
-            var nextNode = Nodes[(Array.IndexOf(Nodes, node) + 1) % Nodes.Length];
+            var nextNode = nodes[(nodes.IndexOf(node) + 1) % nodes.Count];
             try
             {
-                var response = await cluster.WriteAsync(node, key, "v");
+                var response = await node.WriteAsync(key, "v");
                 if (response.IsAcknowledged)
                 {
                     _acknowledgedAt.Enqueue(_clock.Elapsed);
@@ -66,7 +65,7 @@ public sealed class GracefulShutdownTests(ITestOutputHelper output)
 
                 node = response.Leader is null
                     ? nextNode
-                    : Nodes.Single(other => cluster[other].Url == new Uri(response.Leader));
+                    : nodes.Single(other => other.Address == new Uri(response.Leader));
             }
             catch (Exception e) when (e is HttpRequestException or SocketException)
             {

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using KvStore.Tests.Integration;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Namespaces;
@@ -14,7 +13,7 @@ public sealed class PartialPartitionTests(ITestOutputHelper output)
     // The bound of the Availability guarantee in docs/architecture.md.
     private static readonly TimeSpan MaxOutage = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(50);
-    private static readonly string[] Nodes = [.. Cluster.Nodes];
+    private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(5);
 
     [Fact]
     public Task A_leader_that_reaches_only_two_followers_is_replaced_by_a_stable_one_within_10_seconds() =>
@@ -32,27 +31,27 @@ public sealed class PartialPartitionTests(ITestOutputHelper output)
 
     private async Task AssertLeaderIsReplacedAsync(PartitionMode mode, int quorum)
     {
-        await using var cluster = await NamespaceCluster.StartAsync(output, quorum);
-        await cluster.PartitionAsync(mode, ["leader"], ["follower1", "follower2", "follower3"]);
+        await using var cluster = CreateCluster(quorum);
+        await StartPartitionedAsync(cluster, mode, [0], [1, 2, 3]);
 
         // Each node has its own writer, so time spent waiting on the old leader does not count as an outage.
         var clock = Stopwatch.StartNew();
         var accepted = new ConcurrentQueue<(TimeSpan At, string Leader)>();
-        await Task.WhenAll(Nodes.Select(WriteRepeatedlyAsync));
+        await Task.WhenAll(cluster.Nodes.Select(WriteRepeatedlyAsync));
 
         var leaders = accepted.Where(write => write.At > MaxOutage).Select(write => write.Leader).Distinct().ToList();
         Assert.True(leaders.Count == 1, $"After {MaxOutage}, writes were accepted by: {string.Join(", ", leaders)}.");
         var firstWriteAt = accepted.Where(write => write.Leader == leaders[0]).Min(write => write.At);
         Assert.True(firstWriteAt < MaxOutage, $"{leaders[0]} accepted its first write after {firstWriteAt}.");
 
-        async Task WriteRepeatedlyAsync(string node)
+        async Task WriteRepeatedlyAsync(ProcessNode node)
         {
             while (clock.Elapsed < 2 * MaxOutage)
             {
-                if (await TryWriteAsync(cluster, node) is { } term)
+                if (await TryWriteAsync(node) is { } term)
                 {
                     accepted.Enqueue((clock.Elapsed, $"{node} in term {term}"));
-                    cluster.Log($"{node} accepts writes in term {term}.");
+                    cluster.Log.Add($"{node} accepts writes in term {term}.");
                 }
 
                 await Task.Delay(RetryInterval);
@@ -62,21 +61,20 @@ public sealed class PartialPartitionTests(ITestOutputHelper output)
 
     private async Task AssertClientFindsLeaderAsync(PartitionMode mode)
     {
-        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 3);
-        await cluster.PartitionAsync(mode, ["leader"], Nodes[1..]);
+        await using var cluster = CreateCluster(quorum: 3);
+        await StartPartitionedAsync(cluster, mode, [0], [1, 2, 3, 4, 5]);
 
         // As docs/commands.md describes, the client writes to the first node whose role is master. It keeps polling
         // while a write is pending, so time spent waiting on the old leader does not count as an outage.
         var clock = Stopwatch.StartNew();
-        var writes = new Dictionary<string, Task<string>>();
+        var writes = new Dictionary<ProcessNode, Task<string>>();
         while (!HasSucceeded() && clock.Elapsed < MaxOutage)
         {
-            var roles = await cluster.SendToEachAsync(Nodes, "ROLE");
-            var master = roles.FirstOrDefault(role => role.EndsWith(": master", StringComparison.Ordinal));
-            var node = master?.Split(':')[0];
+            var areMasters = await Task.WhenAll(cluster.Nodes.Select(IsMasterAsync));
+            var node = cluster.Nodes.Where((_, index) => areMasters[index]).FirstOrDefault();
             if (node is not null && !HasSucceeded() && writes.GetValueOrDefault(node) is null or { IsCompleted: true })
             {
-                writes[node] = cluster.SendAsync(node, "SET k v");
+                writes[node] = node.ExecuteAsync("SET k v", ReplyTimeout);
             }
 
             await Task.Delay(RetryInterval);
@@ -85,7 +83,7 @@ public sealed class PartialPartitionTests(ITestOutputHelper output)
         var succeededInTime = HasSucceeded();
         var replies = await Task.WhenAll(writes.Values);
         Assert.True(succeededInTime, $"No write succeeded within {MaxOutage}. Replies: {string.Join(", ", replies)}");
-        Assert.NotEqual("master", await cluster.SendAsync("leader", "ROLE"));
+        Assert.False(await IsMasterAsync(cluster.Leader));
 
         bool HasSucceeded() => writes.Values.Any(write => write is { IsCompletedSuccessfully: true, Result: "+OK" });
     }
@@ -93,43 +91,58 @@ public sealed class PartialPartitionTests(ITestOutputHelper output)
     private async Task AssertNoWriteIsLostAsync(PartitionMode mode)
     {
         const int WritesAfterFailover = 5;
-        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 1);
-        await cluster.PartitionAsync(mode, ["leader", "follower1"], Nodes[2..]);
+        await using var cluster = CreateCluster(quorum: 1);
+        await StartPartitionedAsync(cluster, mode, [0, 1], [2, 3, 4, 5]);
 
         // Write to the old leader until the majority has elected its own leader, and then a few more times.
         var acknowledged = new List<string>();
         await Eventually.IsTrueAsync("the majority to elect a leader", async () =>
         {
             await WriteToOldLeaderAsync();
-            var majority = await Task.WhenAll(Nodes[2..].Select(cluster.GetReplicationAsync));
-            return majority.Any(node => node?.Role == "leader");
+            var majority = await Task.WhenAll(cluster.Nodes.Skip(2).Select(node => node.GetStatusAsync()));
+            return majority.Any(status => status.GetString("role") == "leader");
         });
         for (var i = 0; i < WritesAfterFailover; i++)
         {
             await WriteToOldLeaderAsync();
         }
 
-        cluster.Log($"The old leader acknowledged {acknowledged.Count} writes.");
-        var state = await cluster.GetStateAsync(await cluster.HealAsync());
+        cluster.Log.Add($"The old leader acknowledged {acknowledged.Count} writes.");
+        await cluster.HealAsync();
+        var state = await (await cluster.WaitForStableLeaderAsync()).GetStateAsync();
         Assert.Empty(acknowledged.Except(state.Store.Keys));
 
         async Task WriteToOldLeaderAsync()
         {
             var key = $"{Guid.NewGuid()}";
-            if (await cluster.SendAsync("leader", $"SET {key} v") == "+OK")
+            if (await cluster.Leader.ExecuteAsync($"SET {key} v", ReplyTimeout) == "+OK")
             {
                 acknowledged.Add(key);
             }
         }
     }
 
+    private ProcessCluster CreateCluster(int quorum) =>
+        new(output) { Network = new NamespaceNetwork(), WriteQuorum = quorum, WriteTimeoutMs = 2_500 };
+
+    // The groups list nodes by index, and the leader's is 0.
+    private static async Task StartPartitionedAsync(ProcessCluster cluster, PartitionMode mode, int[] left, int[] right)
+    {
+        await cluster.StartAsync();
+        await ((NamespaceNetwork)cluster.Network).PartitionAsync(mode, left, right);
+        cluster.Log.Add($"== Partition ({mode}): {string.Join(' ', left)} | {string.Join(' ', right)}");
+    }
+
+    private static async Task<bool> IsMasterAsync(ProcessNode node) =>
+        (await node.ExecuteAsync("ROLE", ReplyTimeout)).StartsWith("*3 $6 master", StringComparison.Ordinal);
+
     // Returns the term in which the node accepted the write, or null if it did not.
-    private static async Task<long?> TryWriteAsync(NamespaceCluster cluster, string node)
+    private static async Task<long?> TryWriteAsync(ProcessNode node)
     {
         using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(2));
         try
         {
-            var response = await cluster.WriteAsync(node, "k", "v", timeout.Token);
+            var response = await node.WriteAsync("k", "v", ttlSeconds: null, timeout.Token);
             return response.IsAcknowledged ? response.Term : null;
         }
         catch (Exception e) when (NetworkFailure.Matches(e))

@@ -15,10 +15,13 @@ public sealed class WideAreaTests(ITestOutputHelper output)
     [Fact]
     public async Task Writes_wait_only_for_the_nearest_followers_before_and_after_a_leadership_transfer()
     {
-        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 3);
-        var term = (await cluster.GetReplicationAsync("leader"))!.Term;
+        var network = new NamespaceNetwork();
+        await using var cluster =
+            new ProcessCluster(output) { Network = network, WriteQuorum = 3, WriteTimeoutMs = 2_500 };
+        await cluster.StartAsync();
+        var term = (await cluster.Leader.GetStatusAsync()).GetInt64("term");
         int[] positionsMs = [0, 0, 0, 0, FarMs, FarMs];
-        await cluster.EmulateLinksAsync((from, to) => LinkProperties.Between(positionsMs, from, to) with
+        await network.EmulateLinksAsync((from, to) => LinkProperties.Between(positionsMs, from, to) with
         {
             Loss = 0.01,
             BitsPerSecond = to == 5 ? 1e7 : 1e9,
@@ -27,21 +30,21 @@ public sealed class WideAreaTests(ITestOutputHelper output)
         // These writes exceed the bandwidth of the slow link.
         for (var i = 0; i < Writes; i++)
         {
-            Assert.Equal(3, await ReplicateAsync(cluster, "leader", $"{i}"));
+            Assert.Equal(3, await ReplicateAsync(cluster.Leader, $"{i}"));
         }
 
-        Assert.Equal(term, (await cluster.GetReplicationAsync("leader"))!.Term);
+        Assert.Equal(term, (await cluster.Leader.GetStatusAsync()).GetInt64("term"));
 
         positionsMs = [80, 0, 0, 0, 0, 80];
-        await cluster.TransferLeadershipAsync("leader", "follower1");
+        (await cluster.PostAdminAsync("/admin/handover/follower1")).AssertOk();
         positionsMs = [FarMs, 0, 0, 0, 0, FarMs];
-        Assert.Equal(3, await ReplicateAsync(cluster, "follower1", "k"));
+        Assert.Equal(3, await ReplicateAsync(cluster["follower1"], "k"));
     }
 
     // Writes a large value, and returns how many followers had acknowledged it by the time of the response.
-    private static async Task<int?> ReplicateAsync(NamespaceCluster cluster, string leader, string key)
+    private static async Task<int?> ReplicateAsync(ProcessNode leader, string key)
     {
-        var response = await cluster.WriteAsync(leader, key, new string('v', 100_000));
+        var response = await leader.WriteAsync(key, new string('v', 100_000));
         Assert.True(response.IsAcknowledged, $"{response}");
         return response.ReplicatedTo;
     }

@@ -1,9 +1,5 @@
 using System.Net;
-using System.Net.Http.Json;
-using System.Text.Json;
 using KvStore.SystemTests.Crash;
-using KvStore.SystemTests.Namespaces;
-using KvStore.Tests.Integration;
 using KvStore.Tests.Redis;
 using Xunit.Abstractions;
 
@@ -11,7 +7,7 @@ namespace KvStore.SystemTests.Upgrade;
 
 /// <summary>Runs the last release and this build in one cluster.</summary>
 [Collection(ExclusiveTests.Name)]
-public sealed class UpgradeTests(ITestOutputHelper output)
+public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int MaxNodesDown = 2; // With W = 3, writes continue without two nodes.
     private const int CreatedKeyCount = 12;
@@ -81,81 +77,84 @@ public sealed class UpgradeTests(ITestOutputHelper output)
         ACL DRYRUN @user GET k → +OK
         """;
 
-    private static string PreferredLeader => Cluster.Nodes[0];
+    private ProcessCluster Cluster =>
+        field ??= new(output) { Build = Prerequisites.LastRelease, WriteQuorum = 3, WriteTimeoutMs = 2_500 };
 
     // While the last node runs the last release, the format is not raised.
-    private static IEnumerable<string> MiddleNodes => Cluster.Nodes.Skip(1).SkipLast(1);
+    private IEnumerable<ProcessNode> MiddleNodes => Cluster.Followers.SkipLast(1);
+
+    public Task InitializeAsync() => Cluster.StartAsync();
+
+    public async Task DisposeAsync() => await Cluster.DisposeAsync();
 
     [Fact]
     public async Task A_cluster_can_be_upgraded_and_rolled_back_while_clients_write()
     {
         var lastRelease = Prerequisites.LastRelease;
-        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 3, lastRelease);
-        var history = new LinearizabilityWorkload(cluster, "upgrade-", seed: 1) { HasRedisReads = false };
+        var history = new LinearizabilityWorkload(Cluster, "upgrade-", seed: 1) { HasRedisReads = false };
         await using (history)
         {
             history.Start();
-            await RunAsync(cluster, Create, "old-");
+            await RunAsync(Create, "old-");
 
             // A leader of the last release writes to upgraded followers.
-            await ReplaceAsync(cluster, NamespaceNode.ThisBuild, MiddleNodes);
-            await RunAsync(cluster, Create, "old-leader-", "late-");
+            await ReplaceAsync(ProcessCluster.ThisBuild, MiddleNodes);
+            await RunAsync(Create, "old-leader-", "late-");
 
             // An upgraded leader writes to a follower of the last release.
-            await ReplaceAsync(cluster, NamespaceNode.ThisBuild, [PreferredLeader]);
-            await RunAsync(cluster, Create, "new-leader-");
-            await RunAsync(cluster, Modify, "old-", "old-leader-");
+            await ReplaceAsync(ProcessCluster.ThisBuild, [Cluster.Leader]);
+            await RunAsync(Create, "new-leader-");
+            await RunAsync(Modify, "old-", "old-leader-");
 
             // Roll back. The last release must read and modify what this build wrote.
-            await ReplaceAsync(cluster, lastRelease, [PreferredLeader, .. MiddleNodes]);
-            await RunAsync(cluster, Modify, "new-leader-");
-            await RunAsync(cluster, Verify, "old-", "old-leader-", "new-leader-");
-            await RunAsync(cluster, """
+            await ReplaceAsync(lastRelease, [Cluster.Leader, .. MiddleNodes]);
+            await RunAsync(Modify, "new-leader-");
+            await RunAsync(Verify, "old-", "old-leader-", "new-leader-");
+            await RunAsync("""
                 SET @string v EX 20 → +OK
                 HSET @hash a 1 → :1
                 HEXPIRE @hash 20 FIELDS 1 a → *1 :1
                 """, "brief-");
 
-            await ReplaceAsync(cluster, NamespaceNode.ThisBuild, Cluster.Nodes);
-            await WaitForLatestFormatAsync(cluster);
-            await RunAsync(cluster, Create, "new-");
-            await RunAsync(cluster, Modify, "late-", "new-");
-            await RunAsync(cluster, Verify, "old-", "old-leader-", "new-leader-", "late-", "new-");
+            await ReplaceAsync(ProcessCluster.ThisBuild, Cluster.Nodes);
+            await WaitForLatestFormatAsync();
+            await RunAsync(Create, "new-");
+            await RunAsync(Modify, "late-", "new-");
+            await RunAsync(Verify, "old-", "old-leader-", "new-leader-", "late-", "new-");
         }
 
         output.WriteLine(history.Summary);
         Assert.Empty(history.FindViolations());
         await Eventually.IsTrueAsync(
             "the TTLs of the last release to run out",
-            async () => await SendToLeaderAsync(cluster, "EXISTS brief-string brief-hash") == ":0");
-        var keys = await SendToLeaderAsync(cluster, "KEYS *");
-        await WaitForKeyCountAsync(cluster, int.Parse(keys.Split(' ')[0][1..]));
-        await cluster.WaitForConvergenceAsync();
+            async () => await SendToLeaderAsync("EXISTS brief-string brief-hash") == ":0");
+        var keys = await SendToLeaderAsync("KEYS *");
+        await WaitForKeyCountAsync(int.Parse(keys.Split(' ')[0][1..]));
+        await Cluster.WaitForConvergenceAsync();
     }
 
     [Fact]
     public async Task FLUSHALL_empties_every_node_at_each_stage_of_an_upgrade()
     {
-        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 3, Prerequisites.LastRelease);
-        await RunAsync(cluster, Create, "flushed-");
+        await RunAsync(Create, "flushed-");
 
-        await ReplaceAsync(cluster, NamespaceNode.ThisBuild, MiddleNodes);
+        await ReplaceAsync(ProcessCluster.ThisBuild, MiddleNodes);
         await FlushAndRefillAsync();
 
-        await ReplaceAsync(cluster, NamespaceNode.ThisBuild, [PreferredLeader]);
+        await ReplaceAsync(ProcessCluster.ThisBuild, [Cluster.Leader]);
         await FlushAndRefillAsync();
 
-        await ReplaceAsync(cluster, NamespaceNode.ThisBuild, [Cluster.Nodes[^1]]);
-        await WaitForLatestFormatAsync(cluster);
+        await ReplaceAsync(ProcessCluster.ThisBuild, [Cluster.Nodes[^1]]);
+        await WaitForLatestFormatAsync();
         await FlushAndRefillAsync();
-        await cluster.WaitForConvergenceAsync();
+        await Cluster.WaitForConvergenceAsync();
 
         async Task FlushAndRefillAsync()
         {
-            await WaitForKeyCountAsync(cluster, CreatedKeyCount);
-            Assert.Equal("+OK", await SendToLeaderAsync(cluster, "FLUSHALL"));
-            await WaitForKeyCountAsync(cluster, 0);
-            await RunAsync(cluster, Create, "flushed-");
+            await WaitForKeyCountAsync(CreatedKeyCount);
+            Assert.Equal("+OK", await SendToLeaderAsync("FLUSHALL"));
+            await WaitForKeyCountAsync(0);
+            await RunAsync(Create, "flushed-");
         }
     }
 
@@ -171,34 +170,33 @@ public sealed class UpgradeTests(ITestOutputHelper output)
             "COPY old-hash old-hash DB 2", "MOVE old-expiring 1", "SWAPDB 0 3",
             "MULTI; DEL old-text; SELECT 4; SET four 4; EXEC",
         ];
-        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 3, Prerequisites.LastRelease);
-        await RunAsync(cluster, Create, "old-");
-        await RunAsync(cluster, Modify, "old-");
-        await ReplaceAsync(cluster, NamespaceNode.ThisBuild, [.. MiddleNodes, PreferredLeader]);
+        await RunAsync(Create, "old-");
+        await RunAsync(Modify, "old-");
+        await ReplaceAsync(ProcessCluster.ThisBuild, [.. MiddleNodes, Cluster.Leader]);
 
         foreach (var write in newWrites)
         {
-            Assert.StartsWith(Refusal, await SendToLeaderAsync(cluster, write), StringComparison.Ordinal);
+            Assert.StartsWith(Refusal, await SendToLeaderAsync(write), StringComparison.Ordinal);
         }
 
         // An empty database can be read, and flushing it must not touch database 0.
-        await RunAsync(cluster, """
+        await RunAsync("""
             SELECT 1; GET old-text → $-1
             SELECT 1; FLUSHDB → +OK
             """, "");
-        await RunAsync(cluster, Verify, "old-");
-        await WaitForKeyCountAsync(cluster, CreatedKeyCount - 1);
+        await RunAsync(Verify, "old-");
+        await WaitForKeyCountAsync(CreatedKeyCount - 1);
 
-        await ReplaceAsync(cluster, NamespaceNode.ThisBuild, [Cluster.Nodes[^1]]);
-        await WaitForLatestFormatAsync(cluster);
-        await RunAsync(cluster, Verify, "old-");
+        await ReplaceAsync(ProcessCluster.ThisBuild, [Cluster.Nodes[^1]]);
+        await WaitForLatestFormatAsync();
+        await RunAsync(Verify, "old-");
         foreach (var write in newWrites)
         {
-            Assert.DoesNotMatch("^-", await SendToLeaderAsync(cluster, write));
+            Assert.DoesNotMatch("^-", await SendToLeaderAsync(write));
         }
 
         // Undoing the swap and the move must bring back the old data with its TTLs.
-        await RunAsync(cluster, $"""
+        await RunAsync($"""
             DBSIZE → :0
             SELECT 3; DBSIZE → :{CreatedKeyCount + 1}
             SELECT 3; EXISTS {BinaryKey} "" → :2
@@ -208,62 +206,68 @@ public sealed class UpgradeTests(ITestOutputHelper output)
             SWAPDB 0 3 → +OK
             SELECT 1; MOVE old-expiring 0 → :1
             """, "");
-        await RunAsync(cluster, Verify, "old-");
-        await cluster.WaitForConvergenceAsync();
+        await RunAsync(Verify, "old-");
+        await Cluster.WaitForConvergenceAsync();
     }
 
     [Fact]
     public async Task Membership_changes_are_refused_until_every_node_is_upgraded()
     {
         var lastNode = Cluster.Nodes[^1];
-        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 3, Prerequisites.LastRelease);
-        using var members = new MembersClient(cluster);
-        await RunAsync(cluster, Create, "old-");
-        await RunAsync(cluster, Modify, "old-");
-        await ReplaceAsync(cluster, NamespaceNode.ThisBuild, [.. MiddleNodes, PreferredLeader]);
+        await RunAsync(Create, "old-");
+        await RunAsync(Modify, "old-");
+        await ReplaceAsync(ProcessCluster.ThisBuild, [.. MiddleNodes, Cluster.Leader]);
 
-        MembersReply[] refusals =
+        ApiResponse?[] refusals =
         [
-            await members.AddAsync(PreferredLeader, "new", "http://127.0.0.1:1"),
-            await members.RemoveAsync(PreferredLeader, lastNode),
+            await Cluster.TryAddMemberAsync(Cluster.Leader, "new", "http://127.0.0.1:1"),
+            await Cluster.TryRemoveMemberAsync(Cluster.Leader, lastNode.Id),
         ];
-        Assert.All(refusals, refusal => Assert.Equal(HttpStatusCode.Conflict, refusal.Code));
-        Assert.All(refusals, refusal => Assert.Contains("upgrade", refusal.Body, StringComparison.OrdinalIgnoreCase));
+        Assert.All(refusals, refusal => Assert.Equal(HttpStatusCode.Conflict, refusal?.Status));
+        Assert.All(refusals, refusal => Assert.Contains("upgrade", refusal?.Text, StringComparison.OrdinalIgnoreCase));
 
-        await ReplaceAsync(cluster, NamespaceNode.ThisBuild, [lastNode]);
-        await WaitForLatestFormatAsync(cluster);
-        await members.RemoveEventuallyAsync(PreferredLeader, lastNode);
-        await members.WaitForVotersAsync([.. Cluster.Nodes.SkipLast(1)]);
+        await ReplaceAsync(ProcessCluster.ThisBuild, [lastNode]);
+        await WaitForLatestFormatAsync();
+        await Cluster.RemoveMemberEventuallyAsync(Cluster.Leader, lastNode.Id);
+        await Cluster.WaitForVotersAsync([.. Cluster.Nodes.SkipLast(1)]);
 
         // This node has no NODES, so it depends on the addresses that the upgrade has put into the log.
-        await cluster.RestartAsNewNodeAsync(lastNode, member: Cluster.Nodes[1]);
-        await members.WaitForVotersAsync(Cluster.Nodes);
-        await cluster.TransferLeadershipAsync(await cluster.WaitForStableLeaderAsync(), lastNode);
-        await RunAsync(cluster, Verify, "old-");
-        await cluster.WaitForConvergenceAsync();
+        await lastNode.KillAsync();
+        lastNode.DeleteData();
+        lastNode.JoinUrl = Cluster.Nodes[1].Url;
+        Cluster.Start(lastNode);
+        await Cluster.WaitForVotersAsync(Cluster.Nodes);
+        await Cluster.TransferLeadershipAsync(lastNode);
+        await RunAsync(Verify, "old-");
+        await Cluster.WaitForConvergenceAsync();
     }
 
     // Restarts nodes from another build, and waits for the preferred leader, so that the leader's release is known.
-    private static async Task ReplaceAsync(NamespaceCluster cluster, string build, IEnumerable<string> nodes)
+    private async Task ReplaceAsync(string build, IEnumerable<ProcessNode> nodes)
     {
         foreach (var group in nodes.Chunk(MaxNodesDown))
         {
-            await cluster.ReplaceAsync(build, group);
+            await Task.WhenAll(group.Select(async node =>
+            {
+                await node.StopAsync();
+                node.Build = build;
+                Cluster.Start(node);
+            }));
+            await Cluster.WaitForStableLeaderAsync(requireCaughtUp: false);
         }
 
         await Eventually.IsTrueAsync(
             "the preferred leader to lead",
-            async () => await cluster.WaitForStableLeaderAsync(requireCaughtUp: false) == PreferredLeader);
+            async () => await Cluster.WaitForStableLeaderAsync(requireCaughtUp: false) == Cluster.Leader);
     }
 
-    private static Task WaitForLatestFormatAsync(NamespaceCluster cluster) => Eventually.IsTrueAsync(
+    private Task WaitForLatestFormatAsync() => Eventually.IsTrueAsync(
         "the format to be raised",
-        () => Task.FromResult(cluster.HasLogged($"Upgraded the cluster to format {FormatVersions.Latest}.")));
+        () => Task.FromResult(Cluster.Log.Find($"Upgraded the cluster to format {FormatVersions.Latest}.").Count > 0));
 
     // The digest counts the stored keys, so it agrees with DBSIZE only after active expiration has done its work.
-    private static async Task WaitForKeyCountAsync(NamespaceCluster cluster, int expected)
+    private async Task WaitForKeyCountAsync(int expected)
     {
-        using var http = cluster.CreateClient(Cluster.Deadline);
         foreach (var node in Cluster.Nodes)
         {
             await Eventually.WaitForAsync(
@@ -273,22 +277,21 @@ public sealed class UpgradeTests(ITestOutputHelper output)
                 $"{expected} keys on {node}");
         }
 
-        async Task<(string DbSize, int Stored)> CountKeysAsync(string node)
+        async Task<(string DbSize, int Stored)> CountKeysAsync(ProcessNode node)
         {
-            var url = new Uri(cluster.GetHttpAddress(node), "/replication/digest");
-            var digest = await http.GetFromJsonAsync<JsonElement>(url);
-            return (await cluster.SendAsync(node, "DBSIZE"), digest.GetProperty("count").GetInt32());
+            var digest = await node.GetJsonAsync("/replication/digest");
+            return (await node.ExecuteAsync("DBSIZE"), digest.GetProperty("count").GetInt32());
         }
     }
 
     // Runs a reply table once for each prefix. The expected reply * accepts anything but an error.
-    private static async Task RunAsync(NamespaceCluster cluster, string table, params string[] prefixes)
+    private async Task RunAsync(string table, params string[] prefixes)
     {
         foreach (var prefix in prefixes)
         {
             foreach (var (command, expected) in ReplyTable.Parse(table.Replace("@", prefix, StringComparison.Ordinal)))
             {
-                var reply = await SendToLeaderAsync(cluster, command);
+                var reply = await SendToLeaderAsync(command);
                 var actual = expected == "*" && !reply.StartsWith('-') ? "*" : reply;
                 Assert.Equal($"{command} → {expected}", $"{command} → {actual}");
             }
@@ -297,11 +300,11 @@ public sealed class UpgradeTests(ITestOutputHelper output)
 
     // Sends commands separated by semicolons on one connection, and returns the last reply. Retries when leadership
     // changes, which can happen at any moment.
-    private static Task<string> SendToLeaderAsync(NamespaceCluster cluster, string command) => Eventually.WaitForAsync(
+    private Task<string> SendToLeaderAsync(string command) => Eventually.WaitForAsync(
         async () =>
         {
-            var leader = await cluster.WaitForStableLeaderAsync(requireCaughtUp: false);
-            using var redis = await cluster.ConnectRedisAsync(leader);
+            var leader = await Cluster.WaitForStableLeaderAsync(requireCaughtUp: false);
+            using var redis = await leader.ConnectRedisAsync();
             var reply = "";
             foreach (var part in command.Split("; ").TakeWhile(_ => !reply.StartsWith('-')))
             {

@@ -1,7 +1,6 @@
 using System.Net;
 using System.Text.Json;
 using KvStore.Node.Replication;
-using KvStore.Tests.Integration;
 using KvStore.Tests.Redis;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
@@ -279,8 +278,7 @@ public sealed class MemberChangeTests
 
         await cluster.StartJoiningNodeAsync("leader", via: other.Leader);
 
-        await Eventually.IsTrueAsync("a warning", () => Task.FromResult(
-            log.Since(0).Any(line => line.Contains("JOIN is ignored", StringComparison.Ordinal))));
+        await Eventually.IsTrueAsync("a warning", () => Task.FromResult(log.Find("JOIN is ignored").Count > 0));
     }
 
     [Fact]

@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
 using KvStore.Node.Peers;
-using KvStore.Tests.Integration;
 
 namespace KvStore.Tests.Api;
 
@@ -30,10 +29,10 @@ public sealed class MovedNodeTests
     public async Task A_connection_to_the_previous_process_that_was_never_closed_does_not_keep_a_node_out()
     {
         await using var cluster = new TestCluster { Size = 2 };
-        await using var link = new TcpLink(() => new Uri(cluster.GetUrl("follower1")));
+        await using var link = new TcpLink(new Uri(cluster.GetUrl("follower1")));
         var nowhere = $"http://127.0.0.1:{FreePort.Next()}";
         await cluster.StartNodeAsync(
-            "leader", new() { ["NODES"] = $"leader={cluster.GetUrl("leader")},follower1={link.Address}" });
+            "leader", new() { ["NODES"] = $"leader={cluster.GetUrl("leader")},follower1={link.Url}" });
         await cluster.StartNodeAsync(
             "follower1", new() { ["NODES"] = $"leader={nowhere},follower1={cluster.GetUrl("follower1")}" });
         await cluster.WaitUntilHealthyAsync();

@@ -15,7 +15,7 @@ public sealed class QuotaTests
     {
         await using var cluster = await TestCluster.StartAsync(
             new() { Size = 3, Settings = { ["QUOTA_MB"] = $"{QuotaMb}", ["ALLOW_FLUSH"] = "true" } });
-        await using var proxy = await TestProxy.StartAsync(cluster);
+        await using var proxy = await cluster.StartProxyAsync();
         using var redis = await RedisClient.ConnectAsync(proxy.RedisPort);
         var random = new Random(1);
         Assert.Equal(":2", await redis.ExecuteAsync("RPUSH queue a b"));

@@ -57,7 +57,7 @@ public sealed partial class MonitoringFilesTests
         settings["BACKUP_URL"] = new Uri(backups.Path).AbsoluteUri;
         await using var cluster = await TestCluster.StartAsync(
             new TestCluster { Size = 2, Scheme = "https", Settings = settings });
-        await using var proxy = await TestProxy.StartAsync(cluster);
+        await using var proxy = await cluster.StartProxyAsync();
         await cluster.Client.PutKeyAsync("city", "Soroca");
 
         var exported = await Eventually.WaitForAsync(

@@ -1,33 +1,44 @@
 using Microsoft.Extensions.Logging;
+using Xunit.Abstractions;
 
 namespace KvStore.Tests.Harness;
 
 /// <summary>
-/// Collects the nodes' console output, which the Aspire testing harness sends to loggers named after the resources.
+/// Collects the console output of node processes, and the test's remarks in between. The Aspire testing harness sends
+/// that output to loggers named after the resources.
 /// </summary>
 internal sealed class ClusterLog : ILoggerProvider
 {
-    private const int MaxLines = 500_000;
-    private readonly List<string> _lines = [];
+    private readonly List<(DateTimeOffset At, string Text)> _lines = [];
 
-    /// <summary>The number of lines collected so far.</summary>
-    public int Count
+    /// <summary>Adds a line, unless it repeats the previous one.</summary>
+    public void Add(string line)
     {
-        get
+        lock (_lines)
         {
-            lock (_lines)
+            if (_lines.Count == 0 || _lines[^1].Text != line)
             {
-                return _lines.Count;
+                _lines.Add((TimeProvider.System.GetUtcNow(), line));
             }
         }
     }
 
-    /// <summary>Returns the lines after the first <paramref name="count"/>.</summary>
-    public IReadOnlyList<string> Since(int count)
+    /// <summary>Returns the lines since the last <see cref="MoveTo"/> that contain a text.</summary>
+    public IReadOnlyList<string> Find(string text)
     {
         lock (_lines)
         {
-            return _lines[count..];
+            return [.. _lines.Select(line => line.Text).Where(line => line.Contains(text, StringComparison.Ordinal))];
+        }
+    }
+
+    /// <summary>Writes all lines to a test's output, and forgets them.</summary>
+    public void MoveTo(ITestOutputHelper output)
+    {
+        lock (_lines)
+        {
+            _lines.ForEach(line => output.WriteLine($"{line.At:HH:mm:ss.fff} {line.Text}"));
+            _lines.Clear();
         }
     }
 
@@ -38,17 +49,6 @@ internal sealed class ClusterLog : ILoggerProvider
     public void Dispose()
     {
         // The lines are kept after the application stops, because a test may fail during shutdown.
-    }
-
-    private void Add(string line)
-    {
-        lock (_lines)
-        {
-            if (_lines.Count < MaxLines)
-            {
-                _lines.Add(line);
-            }
-        }
     }
 
     private sealed class Logger(ClusterLog log, string source) : ILogger
@@ -64,7 +64,6 @@ internal sealed class ClusterLog : ILoggerProvider
             TState state,
             Exception? exception,
             Func<TState, Exception?, string> formatter) =>
-            log.Add(
-                $"{TimeProvider.System.GetUtcNow():HH:mm:ss.fff} {source} | {formatter(state, exception)} {exception}");
+            log.Add($"{source} | {formatter(state, exception)} {exception}");
     }
 }

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 
@@ -67,6 +68,18 @@ internal sealed class TestCertificateAuthority : IDisposable
         using var issued = request.Create(_certificate, now.AddYears(-1), notAfter ?? now.AddDays(30), serialNumber);
         File.WriteAllText(file, $"{issued.ExportCertificatePem()}\n{_chainPem}\n{key.ExportPkcs8PrivateKeyPem()}\n");
     }
+
+    /// <summary>Returns the options of a client that trusts this authority alone.</summary>
+    public SslClientAuthenticationOptions CreateClientOptions(string host) => new()
+    {
+        TargetHost = host,
+        CertificateChainPolicy = new X509ChainPolicy
+        {
+            TrustMode = X509ChainTrustMode.CustomRootTrust,
+            RevocationMode = X509RevocationMode.NoCheck,
+            CustomTrustStore = { X509CertificateLoader.LoadCertificateFromFile(CaCertificateFile) },
+        },
+    };
 
     public void Dispose()
     {

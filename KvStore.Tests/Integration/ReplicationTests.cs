@@ -1,20 +1,24 @@
+using System.Net;
 using Xunit.Abstractions;
 
 namespace KvStore.Tests.Integration;
 
 /// <summary>End-to-end replication tests against the six processes that the AppHost starts.</summary>
-[Collection(IntegrationTests.Name)]
-public sealed class ReplicationTests(ClusterFixture fixture, ITestOutputHelper output) : ClusterTest(fixture, output)
+[Collection(AppHostFixture.Name)]
+public sealed class ReplicationTests(AppHostFixture fixture, ITestOutputHelper output) : AppHostTest(fixture, output)
 {
     [Fact]
     public async Task A_value_and_its_deletion_reach_every_node()
     {
         const string Key = "a/b %2F 🗝";
-        var written = await Cluster.WriteAsync(Key, "value");
-        await AssertEverywhereAsync(Key, new KeyResponse(Key, "value", written.Version!.Value));
+        var written = await Cluster.Leader.WriteAsync(Key, "value");
+        await WaitOnEveryNodeAsync(Key, read => read.Status == HttpStatusCode.OK
+            && read.Json.GetString("key") == Key
+            && read.Json.GetString("value") == "value"
+            && read.Json.GetInt64("version") == written.Version);
 
-        Assert.True((await Cluster.DeleteAsync(Key)).IsAcknowledged);
-        await AssertEverywhereAsync(Key, null);
+        (await Cluster.Leader.Client.DeleteKeyAsync(Key)).AssertOk();
+        await WaitOnEveryNodeAsync(Key, read => read.Status == HttpStatusCode.NotFound);
     }
 
     [Theory]
@@ -26,18 +30,18 @@ public sealed class ReplicationTests(ClusterFixture fixture, ITestOutputHelper o
         await Cluster.SetQuorumAsync(quorum);
         await Cluster.SetLagAsync(0, 200);
 
-        var responses = new WriteResponse[Writes];
+        var responses = new WriteReply[Writes];
         await Parallel.ForAsync(
             0,
             Writes,
             new ParallelOptions { MaxDegreeOfParallelism = 50 },
             async (i, cancellationToken) =>
-                responses[i] = await Cluster.WriteAsync(GetKey(i), $"{i}", cancellationToken: cancellationToken));
+                responses[i] = await Cluster.Leader.WriteAsync(GetKey(i), $"{i}", ttlSeconds: null, cancellationToken));
 
         Assert.All(
             responses, response => Assert.True(response is { IsAcknowledged: true, Committed: true }, $"{response}"));
         Assert.All(responses, response => Assert.InRange(response.ReplicatedTo!.Value, quorum, 5));
-        var state = await Cluster.WaitForConvergenceAsync();
+        var state = await Cluster.WaitForIdenticalStatesAsync();
         foreach (var key in Enumerable.Range(0, Writes).GroupBy(GetKey))
         {
             var latest = key.MaxBy(i => responses[i].Version);
@@ -48,12 +52,7 @@ public sealed class ReplicationTests(ClusterFixture fixture, ITestOutputHelper o
         string GetKey(int i) => $"race-{quorum}-{i * 7 % 5}";
     }
 
-    private async Task AssertEverywhereAsync(string key, KeyResponse? expected)
-    {
-        foreach (var node in Cluster.Nodes)
-        {
-            await Eventually.IsTrueAsync(
-                $"{expected} on {node}", async () => await Cluster.ReadAsync(node, key) == expected);
-        }
-    }
+    private Task WaitOnEveryNodeAsync(string key, Func<ApiResponse, bool> isExpected) =>
+        Task.WhenAll(Cluster.Nodes.Select(node => Eventually.WaitForAsync(
+            () => node.Client.GetKeyAsync(key), isExpected, read => $"{read}", $"the key to change on {node}")));
 }

@@ -3,24 +3,23 @@ using Xunit.Abstractions;
 namespace KvStore.Tests.Integration;
 
 /// <summary>Checks that trace context follows a write through replication.</summary>
-[Collection(IntegrationTests.Name)]
-public sealed class TraceTests(ClusterFixture fixture, ITestOutputHelper output) : ClusterTest(fixture, output)
+[Collection(AppHostFixture.Name)]
+public sealed class TraceTests(AppHostFixture fixture, ITestOutputHelper output) : AppHostTest(fixture, output)
 {
     [Fact]
     public async Task A_trace_continues_through_the_primary_endpoint()
     {
         var traceId = ActivityTraceId.CreateRandom().ToHexString();
         var clientSpan = ActivitySpanId.CreateRandom().ToHexString();
-        var write = await Cluster.WriteAsync("relayed", "value", $"00-{traceId}-{clientSpan}-01", Cluster.Primary);
-        Assert.True(write.IsAcknowledged, write.Detail);
+        (await Cluster.Primary.Client.PutKeyTracedAsync("relayed", "value", traceId, clientSpan)).AssertOk();
 
-        var spans = await Cluster.Telemetry.WaitForTraceAsync(
+        var spans = await Fixture.Telemetry.WaitForTraceAsync(
             trace => trace[0].TraceId == traceId && trace.Count(span => span.Kind == ActivityKind.Server) == 2,
-            Cluster.Deadline);
+            Eventually.Deadline);
 
         var relay = Assert.Single(spans, span => span.ParentSpanId == clientSpan);
-        Assert.Equal(Cluster.Primary, relay.ServiceName);
-        Assert.Equal(Cluster.Leader, Assert.Single(spans, span => span.ParentSpanId == relay.SpanId).ServiceName);
+        Assert.Equal(Cluster.Primary.Id, relay.ServiceName);
+        Assert.Equal(Cluster.Leader.Id, Assert.Single(spans, span => span.ParentSpanId == relay.SpanId).ServiceName);
     }
 
     [Fact]
@@ -29,23 +28,23 @@ public sealed class TraceTests(ClusterFixture fixture, ITestOutputHelper output)
         await Cluster.SetLagAsync(20, 120);
         var traceId = ActivityTraceId.CreateRandom().ToHexString();
         var clientSpan = ActivitySpanId.CreateRandom().ToHexString();
-        var write = await Cluster.WriteAsync("traced", "value", traceParent: $"00-{traceId}-{clientSpan}-01");
-        Assert.True(write.IsAcknowledged, write.Detail);
+        (await Cluster.Leader.Client.PutKeyTracedAsync("traced", "value", traceId, clientSpan)).AssertOk();
+        var followers = Cluster.Followers.Select(follower => follower.Id).ToList();
 
-        var spans = await Cluster.Telemetry.WaitForTraceAsync(
+        var spans = await Fixture.Telemetry.WaitForTraceAsync(
             trace => trace[0].TraceId == traceId
                 && trace.Any(span => span.ParentSpanId == clientSpan)
                 && trace.Any(span => span.Name == "commit")
-                && Cluster.Followers.All(follower => trace.Any(span => span.Name == $"replicate {follower}"))
-                && Cluster.Followers.All(follower => trace.Count(span => span.ServiceName == follower) == 2),
-            Cluster.Deadline);
+                && followers.All(follower => trace.Any(span => span.Name == $"replicate {follower}"))
+                && followers.All(follower => trace.Count(span => span.ServiceName == follower) == 2),
+            Eventually.Deadline);
 
         var server = Assert.Single(spans, span => span.ParentSpanId == clientSpan);
-        Assert.Equal((ActivityKind.Server, Cluster.Leader), (server.Kind, server.ServiceName));
+        Assert.Equal((ActivityKind.Server, Cluster.Leader.Id), (server.Kind, server.ServiceName));
         Assert.Equal(server.SpanId, Assert.Single(spans, span => span.Name == "commit").ParentSpanId);
         Assert.Equal(
             server.SpanId, Assert.Single(spans, span => span.Name == "wait for 3 of 5 followers").ParentSpanId);
-        foreach (var follower in Cluster.Followers)
+        foreach (var follower in followers)
         {
             var replicate = Assert.Single(spans, span => span.Name == $"replicate {follower}");
             Assert.Equal(server.SpanId, replicate.ParentSpanId);

@@ -13,7 +13,7 @@ public sealed class HttpRelayTests
     public async Task Requests_and_responses_pass_through_unchanged()
     {
         await using var cluster = await TestCluster.StartAsync(new() { Size = 2, Secret = Secret });
-        await using var proxy = await TestProxy.StartAsync(cluster);
+        await using var proxy = await cluster.StartProxyAsync();
 
         string[] targets = ["a/b", "a%252Fb", ".", "..", "../alive", "a//b/./c", "%41%20%3F"];
         foreach (var target in targets)
@@ -49,7 +49,7 @@ public sealed class HttpRelayTests
     {
         await using var cluster = await TestCluster.StartAsync(
             new() { Size = 3, Secret = Secret, Settings = { ["WRITE_QUORUM"] = "1" } });
-        await using var proxy = await TestProxy.StartAsync(cluster);
+        await using var proxy = await cluster.StartProxyAsync();
         using var events = new StreamReader(await proxy.Client.GetStreamAsync("/watch"));
         (await proxy.Client.PutKeyAsync("city", "Soroca")).AssertOk();
         await Eventually.IsTrueAsync("the event", async () => await events.ReadLineAsync() == "event: put");
@@ -89,7 +89,7 @@ public sealed class HttpRelayTests
         using var authority = new TestCertificateAuthority("trusted authority");
         await using var cluster = await TestCluster.StartAsync(
             new() { Size = 2, Scheme = "https", Settings = authority.IssueNodeSettings("127.0.0.1") });
-        await using var proxy = await TestProxy.StartAsync(cluster);
+        await using var proxy = await cluster.StartProxyAsync();
 
         (await proxy.Client.PutKeyAsync("city", "Soroca")).AssertOk();
         Assert.Equal("Soroca", await proxy.Client.GetValueAsync("city"));

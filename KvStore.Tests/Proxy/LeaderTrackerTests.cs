@@ -12,7 +12,7 @@ public sealed class LeaderTrackerTests
     public async Task Follows_the_leader_and_retires_its_predecessor()
     {
         await using var cluster = await TestCluster.StartAsync(new() { Size = 3 });
-        await using var proxy = await TestProxy.StartAsync(cluster);
+        await using var proxy = await cluster.StartProxyAsync();
         var first = await proxy.Tracker.WaitForLeaderAsync(Timeout, default);
         Assert.Equal(cluster.Leader.Address, first!.Address);
         Assert.Equal(cluster.GetRedisPort("leader"), first.RedisEndPoint!.Port);
@@ -44,7 +44,7 @@ public sealed class LeaderTrackerTests
     public async Task A_client_stays_connected_while_the_only_seed_is_replaced()
     {
         await using var cluster = await TestCluster.StartAsync(new() { Size = 1 });
-        await using var proxy = await TestProxy.StartAsync(cluster);
+        await using var proxy = await cluster.StartProxyAsync();
         using var client = await RedisClient.ConnectAsync(proxy.RedisPort);
         Assert.Equal(":1", await client.ExecuteAsync("INCR n"));
 
@@ -59,10 +59,10 @@ public sealed class LeaderTrackerTests
     [Fact]
     public async Task A_leader_that_was_silent_when_its_successor_appeared_has_vanished()
     {
-        await using var test = await RelayedCluster.StartAsync();
+        await using var test = await RelayScenario.StartAsync();
         var first = await test.Proxy.Tracker.WaitForLeaderAsync(Timeout, default);
 
-        test.Link.Silence();
+        test.SilenceLeader();
         await Eventually.IsTrueAsync("a poll to time out", () => Task.FromResult(test.Proxy.Tracker.Current is null));
         await test.TransferLeadershipAsync("follower1");
 

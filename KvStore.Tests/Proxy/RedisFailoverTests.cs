@@ -16,7 +16,7 @@ public sealed class RedisFailoverTests
     [InlineData(true, "runtime")]
     public async Task Idle_sessions_are_restored_on_the_next_leader(bool crashes, string sockets)
     {
-        await using var test = await RelayedCluster.StartAsync(proxySettings: new() { ["SOCKETS"] = sockets });
+        await using var test = await RelayScenario.StartAsync(proxySettings: new() { ["SOCKETS"] = sockets });
         var admin = await test.ConnectAsync("ACL SETUSER ada on >secret ~ada:* +@all", "SET cached 1");
         var configured = await test.ConnectAsync(
             "HELLO 3 AUTH ada secret SETNAME worker", "SELECT 2", "CLIENT SETINFO LIB-NAME lib", "SET ada:1 x");
@@ -55,7 +55,7 @@ public sealed class RedisFailoverTests
     public async Task Transfers_under_load_lose_repeat_and_reorder_nothing()
     {
         const int Depth = 20;
-        await using var test = await RelayedCluster.StartAsync();
+        await using var test = await RelayScenario.StartAsync();
         var worker = await test.ConnectAsync();
         await worker.SendAsync(RedisClient.Encode("BRPOP jobs 0"));
         var subscriber = await test.ConnectAsync("SUBSCRIBE counts");
@@ -119,7 +119,7 @@ public sealed class RedisFailoverTests
     public async Task A_read_between_two_writes_keeps_its_place_when_only_the_next_leader_commits_them()
     {
         await using var cluster = await TestCluster.StartAsync(new() { Size = 5 });
-        await using var proxy = await TestProxy.StartAsync(cluster);
+        await using var proxy = await cluster.StartProxyAsync();
         using var client = await RedisClient.ConnectAsync(proxy.RedisPort);
         Assert.Equal(":1", await client.ExecuteAsync("INCR n"));
         await Task.WhenAll(cluster.Followers.Skip(1).Select(follower => cluster.PauseReplicationAsync(follower.Id)));
@@ -141,14 +141,14 @@ public sealed class RedisFailoverTests
     [InlineData(false)]
     public async Task Reads_in_flight_are_repeated_but_writes_never_are(bool closesConnections)
     {
-        await using var test = await RelayedCluster.StartAsync();
+        await using var test = await RelayScenario.StartAsync();
         var reader = await test.ConnectAsync("SET city Soroca");
         var writer = await test.ConnectAsync("PING");
         var committer = await test.ConnectAsync("MULTI", "INCR n");
         var worker = await test.ConnectAsync("PING");
         var direct = await test.ConnectToNodeAsync("leader");
 
-        test.Link.Silence();
+        test.SilenceLeader();
         await reader.SendAsync(RedisClient.Encode("GET city"));
         await writer.SendAsync(RedisClient.Encode("INCR n"));
         await committer.SendAsync(RedisClient.Encode("EXEC"));
@@ -170,13 +170,13 @@ public sealed class RedisFailoverTests
     [Fact]
     public async Task A_busy_subscriber_is_answered_after_the_proxy_has_retired_a_leader_that_still_leads()
     {
-        await using var test = await RelayedCluster.StartAsync();
+        await using var test = await RelayScenario.StartAsync();
         var subscriber = await test.ConnectAsync("SUBSCRIBE news");
         var publisher = await test.ConnectToNodeAsync("leader");
         var retired = test.Proxy.Tracker.Current!.Retired;
-        test.Link.HidesRedisListener = true;
+        test.HidesRedisListener = true;
         await Eventually.IsTrueAsync("a poll", () => PublishAndCheckAsync(() => retired.IsCancellationRequested));
-        test.Link.HidesRedisListener = false;
+        test.HidesRedisListener = false;
 
         await subscriber.SendAsync(RedisClient.Encode("PING"));
 
@@ -205,7 +205,7 @@ public sealed class RedisFailoverTests
         using var authority = new TestCertificateAuthority("trusted authority");
         await using var cluster = await TestCluster.StartAsync(
             new() { Size = 2, Scheme = "https", Settings = authority.IssueNodeSettings("127.0.0.1") });
-        await using var proxy = await TestProxy.StartAsync(cluster, new() { ["SOCKETS"] = sockets });
+        await using var proxy = await cluster.StartProxyAsync(new() { ["SOCKETS"] = sockets });
         var tls = new SslClientAuthenticationOptions
         {
             TargetHost = "127.0.0.1",
@@ -228,7 +228,7 @@ public sealed class RedisFailoverTests
     [Fact]
     public async Task Clients_leave_a_leader_that_is_partitioned_from_its_followers()
     {
-        await using var test = await RelayedCluster.StartAsync();
+        await using var test = await RelayScenario.StartAsync();
         var client = await test.ConnectAsync("SET balance 100");
         var worker = await test.ConnectAsync();
         await worker.SendAsync(RedisClient.Encode("BRPOP jobs 0"));
@@ -255,9 +255,9 @@ public sealed class RedisFailoverTests
     [Fact]
     public async Task Without_a_leader_requests_are_rejected_after_the_timeout_and_idle_clients_keep_waiting()
     {
-        await using var test = await RelayedCluster.StartAsync(proxySettings: new() { ["LEADER_TIMEOUT_MS"] = "300" });
+        await using var test = await RelayScenario.StartAsync(proxySettings: new() { ["LEADER_TIMEOUT_MS"] = "300" });
         var idle = await test.ConnectAsync("SELECT 1", "SET kept 1");
-        await test.Link.BreakAsync();
+        await test.DisconnectLeaderAsync();
 
         var client = await test.ConnectAsync();
         await client.SendAsync("SELECT 1\r\nSET kept 2\r\nBRPOP jobs 0\r\n"u8.ToArray());
@@ -279,7 +279,7 @@ public sealed class RedisFailoverTests
     [Fact]
     public async Task A_session_whose_password_has_changed_is_closed_rather_than_restored_as_another_user()
     {
-        await using var test = await RelayedCluster.StartAsync();
+        await using var test = await RelayScenario.StartAsync();
         var admin = await test.ConnectAsync("ACL SETUSER ada on >old ~ada:* +@all");
         var client = await test.ConnectAsync("AUTH ada old");
         await admin.ExecuteAsync("ACL SETUSER ada resetpass >new");
@@ -292,8 +292,8 @@ public sealed class RedisFailoverTests
     [Fact]
     public async Task A_leader_without_a_Redis_listener_is_named_in_the_error()
     {
-        await using var test = await RelayedCluster.StartAsync(proxySettings: new() { ["LEADER_TIMEOUT_MS"] = "300" });
-        test.Link.HidesRedisListener = true;
+        await using var test = await RelayScenario.StartAsync(proxySettings: new() { ["LEADER_TIMEOUT_MS"] = "300" });
+        test.HidesRedisListener = true;
         await Eventually.IsTrueAsync(
             "the next poll", () => Task.FromResult(test.Proxy.Tracker.Current is { RedisEndPoint: null }));
 

@@ -15,7 +15,7 @@ public sealed class RedisRelayTests
     [Fact]
     public async Task The_endpoint_looks_like_a_master_without_replicas()
     {
-        await using var test = await RelayedCluster.StartAsync();
+        await using var test = await RelayScenario.StartAsync();
         var client = await test.ConnectAsync();
 
         Assert.Matches(@"^\*3 \$6 master :\d+ \*0$", await client.ExecuteAsync("ROLE"));
@@ -26,7 +26,7 @@ public sealed class RedisRelayTests
     [Fact]
     public async Task The_node_closes_a_relayed_client_as_it_would_a_direct_one()
     {
-        await using var test = await RelayedCluster.StartAsync();
+        await using var test = await RelayScenario.StartAsync();
         var killed = await test.ConnectAsync();
         var quitting = await test.ConnectAsync($"CLIENT KILL ID {(await killed.ExecuteAsync("CLIENT ID"))[1..]}");
         var malformed = await test.ConnectAsync();
@@ -45,7 +45,7 @@ public sealed class RedisRelayTests
     public async Task A_client_that_closes_its_side_gets_its_replies_and_stops_blocking(string sockets)
     {
         await using var cluster = await TestCluster.StartAsync(new() { Size = 2 });
-        await using var proxy = await TestProxy.StartAsync(cluster, new() { ["SOCKETS"] = sockets });
+        await using var proxy = await cluster.StartProxyAsync(new() { ["SOCKETS"] = sockets });
         using var client = new TcpClient();
         await client.ConnectAsync(IPAddress.Loopback, proxy.RedisPort);
         using var replies = new StreamReader(client.GetStream());
@@ -64,7 +64,7 @@ public sealed class RedisRelayTests
     [InlineData("", false)]
     public async Task The_node_believes_the_client_address_only_with_the_cluster_secret(string secret, bool isBelieved)
     {
-        await using var test = await RelayedCluster.StartAsync(secret);
+        await using var test = await RelayScenario.StartAsync(secret);
         using var client = new TcpClient(AddressFamily.InterNetwork);
         await client.ConnectAsync(IPAddress.Loopback, test.Proxy.RedisPort);
         using var replies = new StreamReader(client.GetStream());
@@ -81,8 +81,8 @@ public sealed class RedisRelayTests
     {
         await using var cluster = await TestCluster.StartAsync(
             new() { Size = 2, Secret = Secret, Settings = { ["REDIS_PASSWORD"] = "password" } });
-        await using var proxy = await TestProxy.StartAsync(cluster);
-        await using var impostor = await TestProxy.StartAsync(cluster, new() { ["CLUSTER_SECRET"] = "another" });
+        await using var proxy = await cluster.StartProxyAsync();
+        await using var impostor = await cluster.StartProxyAsync(new() { ["CLUSTER_SECRET"] = "another" });
         using var client = await RedisClient.ConnectAsync(proxy.RedisPort);
         using var refused = await RedisClient.ConnectAsync(impostor.RedisPort);
 
@@ -134,7 +134,7 @@ public sealed class RedisRelayTests
             Scheme = usesTls ? "https" : "http",
             Settings = usesTls ? authority.IssueNodeSettings("127.0.0.1") : [],
         });
-        await using var proxy = await TestProxy.StartAsync(cluster, new() { ["SOCKETS"] = sockets });
+        await using var proxy = await cluster.StartProxyAsync(new() { ["SOCKETS"] = sockets });
         var tls = new SslClientAuthenticationOptions
         {
             TargetHost = "127.0.0.1",
@@ -162,7 +162,7 @@ public sealed class RedisRelayTests
     [Fact]
     public async Task A_monitor_sees_other_clients_and_skipped_replies_stay_skipped()
     {
-        await using var test = await RelayedCluster.StartAsync();
+        await using var test = await RelayScenario.StartAsync();
         var monitor = await test.ConnectAsync("MONITOR");
         var client = await test.ConnectAsync();
 

@@ -1,5 +1,4 @@
 using System.Net;
-using KvStore.Tests.Integration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
@@ -12,13 +11,13 @@ namespace KvStore.Tests.Redis;
 /// Tests StackExchange.Redis against six node processes, with a connection string that lists them all, and with the one
 /// that the AppHost provides.
 /// </summary>
-[Collection(IntegrationTests.Name)]
-public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output) : ClusterTest(fixture, output)
+[Collection(AppHostFixture.Name)]
+public sealed class ClientTests(AppHostFixture fixture, ITestOutputHelper output) : AppHostTest(fixture, output)
 {
     [Fact]
     public async Task A_client_resumes_writing_after_the_leader_is_killed()
     {
-        var options = ConfigurationOptions.Parse(Cluster.GetNodesConnectionString());
+        var options = ConfigurationOptions.Parse(Cluster.NodesConnectionString);
         options.ConfigCheckSeconds = 3600; // Rules out discovery by the periodic topology check.
         using var client = await ConnectionMultiplexer.ConnectAsync(options);
         var database = client.GetDatabase();
@@ -39,7 +38,7 @@ public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output
         });
 
         await Cluster.StartAsync(oldLeader);
-        Assert.Equal("Soroca", (await Cluster.WaitForConvergenceAsync()).Store["city"]);
+        Assert.Equal("Soroca", (await Cluster.WaitForIdenticalStatesAsync()).Store["city"]);
         await Cluster.RestorePreferredLeaderAsync();
         await Eventually.WaitForAsync(
             () => TryAsync(async () => ((RedisValue[])(await database.ExecuteAsync("PUBSUB", "NUMSUB", "cities"))!)[1]),
@@ -49,7 +48,7 @@ public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output
     [Fact]
     public async Task Reads_that_prefer_a_replica_go_to_followers()
     {
-        using var client = await ConnectionMultiplexer.ConnectAsync(Cluster.GetNodesConnectionString());
+        using var client = await ConnectionMultiplexer.ConnectAsync(Cluster.NodesConnectionString);
         var database = client.GetDatabase();
         await Cluster.SetQuorumAsync(5);
         await database.StringSetAsync("river", "Prut");
@@ -65,7 +64,7 @@ public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output
     public async Task The_health_check_of_the_Aspire_Redis_client_passes()
     {
         var builder = Host.CreateApplicationBuilder();
-        builder.Configuration["ConnectionStrings:kvstore"] = await Cluster.GetRedisConnectionStringAsync();
+        builder.Configuration["ConnectionStrings:kvstore"] = await Cluster.GetConnectionStringAsync();
         builder.AddRedisClient("kvstore");
         using var host = builder.Build();
 

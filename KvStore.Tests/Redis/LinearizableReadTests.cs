@@ -149,7 +149,7 @@ public sealed class LinearizableReadTests
     public async Task The_primary_endpoint_repeats_an_unconfirmed_read_on_the_next_leader()
     {
         await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 3, Settings = Quorum(1) });
-        await using var proxy = await TestProxy.StartAsync(cluster);
+        await using var proxy = await cluster.StartProxyAsync();
         using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         string[][] reads = [["GET balance"], ["KEYS *"], ["MULTI", "GET balance", "EXEC"]];
         var readers = await Task.WhenAll(reads.Select(_ => RedisClient.ConnectAsync(proxy.RedisPort)));

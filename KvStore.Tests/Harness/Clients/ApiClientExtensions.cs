@@ -11,6 +11,19 @@ internal static class ApiClientExtensions
     public static Task<ApiResponse> FetchAsync(this HttpClient client, string path) =>
         client.RequestAsync(HttpMethod.Get, path);
 
+    /// <summary>Returns the response to a request; null if the node is down, paused or unreachable.</summary>
+    public static async Task<ApiResponse?> OrNullIfUnansweredAsync(this Task<ApiResponse> request)
+    {
+        try
+        {
+            return await request;
+        }
+        catch (Exception e) when (NetworkFailure.Matches(e))
+        {
+            return null;
+        }
+    }
+
     /// <summary>Sends a GET request, asserts that it succeeds, and returns the JSON body.</summary>
     public static async Task<JsonElement> GetJsonAsync(this HttpClient client, string path) =>
         (await client.FetchAsync(path)).AssertOk();
@@ -28,12 +41,13 @@ internal static class ApiClientExtensions
         client.RequestAsync(HttpMethod.Post, path, secret: secret);
 
     /// <summary>Waits until a node has completed both parts of a scrub, and returns its report.</summary>
-    public static Task<JsonElement> WaitUntilScrubbedAsync(this HttpClient client) => Eventually.WaitForAsync(
-        () => client.GetJsonAsync("/admin/scrub"),
-        status => status.EnumerateObject().All(activity =>
-            activity.Value.TryGetProperty("verified_at", out var time) && time.ValueKind == JsonValueKind.String),
-        status => $"{status}",
-        "a complete scrub");
+    public static Task<JsonElement> WaitUntilScrubbedAsync(this HttpClient client, string? secret = null) =>
+        Eventually.WaitForAsync(
+            async () => (await client.RequestAsync(HttpMethod.Get, "/admin/scrub", secret: secret)).AssertOk(),
+            status => status.EnumerateObject().All(activity =>
+                activity.Value.TryGetProperty("verified_at", out var time) && time.ValueKind == JsonValueKind.String),
+            status => $"{status}",
+            "a complete scrub");
 
     /// <summary>Reads any key but "." and "..", which <see cref="Uri"/> removes; see <c>RawHttp</c>.</summary>
     public static Task<ApiResponse> GetKeyAsync(this HttpClient client, string key) =>
@@ -48,9 +62,11 @@ internal static class ApiClientExtensions
         client.RequestAsync(HttpMethod.Post, "/keys", CreatePutBody(key, value), idempotencyKey: idempotencyKey);
 
     /// <summary>Writes a key as part of a sampled trace with the given ID.</summary>
-    public static Task<ApiResponse> PutKeyTracedAsync(this HttpClient client, string key, string value, string traceId)
+    /// <param name="spanId">The ID of the client's span; null for a random one.</param>
+    public static Task<ApiResponse> PutKeyTracedAsync(
+        this HttpClient client, string key, string value, string traceId, string? spanId = null)
     {
-        var traceParent = ("traceparent", $"00-{traceId}-{ActivitySpanId.CreateRandom().ToHexString()}-01");
+        var traceParent = ("traceparent", $"00-{traceId}-{spanId ?? ActivitySpanId.CreateRandom().ToHexString()}-01");
         return client.RequestAsync(HttpMethod.Post, "/keys", CreatePutBody(key, value), header: traceParent);
     }
 

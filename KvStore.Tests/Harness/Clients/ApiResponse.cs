@@ -64,6 +64,8 @@ internal sealed record ApiResponse(
     /// <summary>Asserts a <c>Retry-After</c> header with a positive number of seconds.</summary>
     public void AssertRetryAfter() => Assert.True(Headers.RetryAfter?.Delta > TimeSpan.Zero, "Retry-After is missing.");
 
+    public override string ToString() => $"{(int)Status} {Text}";
+
     private void AssertStatus(HttpStatusCode expected) =>
         Assert.True(Status == expected, $"Expected status {(int)expected}, but got {(int)Status}: {Text}");
 }

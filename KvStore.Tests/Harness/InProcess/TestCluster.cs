@@ -1,33 +1,28 @@
 using System.Collections.Concurrent;
-using System.Net.Http.Json;
+using System.Net;
 using System.Text.Json;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Harness;
 
 /// <summary>
-/// A cluster of <see cref="TestNode"/>s inside the test process, on free ports and with temporary data directories. The
-/// nodes are named <c>leader</c>, <c>follower1</c>, <c>follower2</c> and so on. By default there are six, with a write
-/// quorum of 3 and no cluster secret.
+/// A cluster of <see cref="TestNode"/>s inside the test process, on free ports and with temporary data directories. By
+/// default there are six, with a write quorum of 3 and no cluster secret.
 /// </summary>
-public sealed partial class TestCluster : IAsyncLifetime
+public sealed class TestCluster : Cluster<TestNode>, IAsyncLifetime
 {
-    private const string LeaderId = "leader";
-
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("kvstore-api-tests-");
     private readonly ConcurrentDictionary<string, int> _httpPorts = [];
     private readonly ConcurrentDictionary<string, int> _redisPorts = [];
     private readonly ConcurrentDictionary<string, TestNode> _running = [];
     private readonly ConcurrentDictionary<string, string> _joinUrls = [];
+    private readonly List<string> _joinedIds = [];
 
     /// <summary>
     /// The number of initial nodes. Two suffice for most tests. Commit and failover tests need at least three, because
     /// the leader of two nodes commits without its follower.
     /// </summary>
     public int Size { get; init; } = 6;
-
-    /// <summary>The <c>CLUSTER_SECRET</c> of every node; empty for none.</summary>
-    public string Secret { get; init; } = "";
 
     /// <summary>The URL scheme of the nodes. <c>https</c> needs a certificate in <see cref="Settings"/>.</summary>
     public string Scheme { get; init; } = "http";
@@ -38,28 +33,19 @@ public sealed partial class TestCluster : IAsyncLifetime
     /// <summary>Replaces services of the node named <c>leader</c>, for example to give one a fake clock.</summary>
     public Action<IServiceCollection>? ConfigureLeaderServices { get; init; }
 
-    /// <summary>The node named <c>leader</c>, which is the preferred leader, whatever its current role.</summary>
-    public TestNode Leader => _running[LeaderId];
+    /// <summary>The running nodes, in order. A node that is started again is a new object.</summary>
+    public override IReadOnlyList<TestNode> Nodes => [.. NodeIds.Select(_running.GetValueOrDefault).OfType<TestNode>()];
 
-    /// <summary>The running nodes other than <see cref="Leader"/>, in order.</summary>
-    public IReadOnlyList<TestNode> Followers => [.. Nodes.Where(node => node.Id != LeaderId)];
-
-    /// <summary>All running nodes, in order.</summary>
-    public IReadOnlyList<TestNode> Nodes => [.. NodeIds.Select(_running.GetValueOrDefault).OfType<TestNode>()];
-
-    /// <summary>The HTTP client of <see cref="Leader"/>.</summary>
+    /// <summary>The HTTP client of the node named <c>leader</c>.</summary>
     public HttpClient Client => Leader.Client;
 
-    /// <summary>The URLs of all nodes other than <see cref="Leader"/>, including stopped ones.</summary>
+    /// <summary>The URLs of all nodes other than <c>leader</c>, including stopped ones.</summary>
     public IReadOnlyList<string> FollowerUrls => [.. NodeIds.Skip(1).Select(GetUrl)];
 
     /// <summary>The value of <c>NODES</c>.</summary>
-    public string NodesSetting => string.Join(',', InitialIds.Select(id => $"{id}={GetUrl(id)}"));
+    public string NodesSetting => string.Join(',', GetInitialIds(Size).Select(id => $"{id}={GetUrl(id)}"));
 
-    private IEnumerable<string> NodeIds => InitialIds.Concat(_joinedIds);
-
-    private IEnumerable<string> InitialIds =>
-        Enumerable.Range(1, Size - 1).Select(i => $"follower{i}").Prepend(LeaderId);
+    private IEnumerable<string> NodeIds => GetInitialIds(Size).Concat(_joinedIds);
 
     /// <summary>Initializes a cluster that is not an xunit fixture, and disposes it if that fails.</summary>
     public static async Task<TestCluster> StartAsync(TestCluster cluster)
@@ -102,7 +88,7 @@ public sealed partial class TestCluster : IAsyncLifetime
         }
 
         List<KeyValuePair<string, string>> settings =
-            [new("REDIS_PORT", $"{GetRedisPort(id)}"), .. GetSettings(GetDataDirectory(id))];
+            [new("REDIS_PORT", $"{GetRedisPort(id)}"), new("DATA_DIR", GetDataDirectory(id)), .. GetSharedSettings()];
         if (_joinUrls.TryGetValue(id, out var joinUrl))
         {
             settings.AddRange([new("NODES", ""), new("JOIN", joinUrl)]);
@@ -114,12 +100,57 @@ public sealed partial class TestCluster : IAsyncLifetime
         return node;
     }
 
+    /// <summary>Starts a node with <c>JOIN</c>, as later calls of <see cref="StartNodeAsync"/> then do too.</summary>
+    /// <param name="via">The node that <c>JOIN</c> names.</param>
+    /// <param name="overrides">Environment variables that differ from those of the other nodes.</param>
+    public Task<TestNode> StartJoiningNodeAsync(string id, TestNode via, Dictionary<string, string>? overrides = null)
+    {
+        _joinUrls[id] = via.Url;
+        if (!NodeIds.Contains(id))
+        {
+            _joinedIds.Add(id);
+        }
+
+        return StartNodeAsync(id, overrides);
+    }
+
+    /// <summary>Starts a node with <c>JOIN</c>, and waits until it is a voter and ready.</summary>
+    /// <param name="via">The node that <c>JOIN</c> names; null for the first running node.</param>
+    public async Task<TestNode> AddNodeAsync(string id, TestNode? via = null)
+    {
+        var node = await StartJoiningNodeAsync(id, via ?? Nodes[0]);
+        await WaitUntilVoterAsync(node);
+        return node;
+    }
+
+    /// <summary>Waits until a node is ready, and knows that it is a voter.</summary>
+    public async Task WaitUntilVoterAsync(TestNode node)
+    {
+        await node.WaitForHealthAsync(HttpStatusCode.OK);
+        await Eventually.WaitForAsync(
+            () => SendAdminAsync(node, HttpMethod.Get, "/admin/members"),
+            response => response.Status == HttpStatusCode.OK
+                && !response.Json.GetProperty("changing").GetBoolean()
+                && response.Json.GetArray("members").Any(IsVoter),
+            response => response.Text,
+            $"{node.Id} to be a voter");
+
+        bool IsVoter(JsonElement member) => member.GetString("id") == node.Id && member.GetString("role") == "voter";
+    }
+
     /// <summary>
     /// Starts a second node with the ID of a running one, but with its own port and an empty data directory. The caller
     /// disposes it.
     /// </summary>
-    public Task<TestNode> StartDuplicateNodeAsync(string id) =>
-        TestNode.StartAsync(id, $"http://127.0.0.1:{FreePort.Next()}", GetSettings(GetDataDirectory($"{id}-copy")));
+    public Task<TestNode> StartDuplicateNodeAsync(string id) => TestNode.StartAsync(
+        id,
+        $"http://127.0.0.1:{FreePort.Next()}",
+        [new("DATA_DIR", GetDataDirectory($"{id}-copy")), .. GetSharedSettings()]);
+
+    /// <summary>Starts a proxy with the cluster's scheme, secret and settings. The caller disposes it.</summary>
+    /// <param name="overrides">Environment variables that differ from those of the nodes.</param>
+    public Task<TestProxy> StartProxyAsync(Dictionary<string, string>? overrides = null) => TestProxy.StartAsync(
+        [new("urls", $"{Scheme}://127.0.0.1:{FreePort.Next()}"), .. GetSharedSettings(), .. overrides ?? []]);
 
     /// <summary>Stops a node gracefully. Its ports stay reserved; see <see cref="FreePort"/>.</summary>
     public async Task StopNodeAsync(string id)
@@ -140,108 +171,8 @@ public sealed partial class TestCluster : IAsyncLifetime
         await Task.WhenAll(Nodes.Select(node => StopNodeAsync(node.Id)));
     }
 
-    /// <summary>
-    /// Waits until <see cref="Leader"/> is the leader, reports every running follower as healthy, and all running nodes
-    /// are connected to each other. Without those connections, a follower could not win an election.
-    /// </summary>
-    public async Task WaitUntilHealthyAsync()
-    {
-        await WaitForReplicationStatusAsync(Leader, IsLeaderWithHealthyFollowers, "a leader with healthy followers");
-        foreach (var follower in Followers)
-        {
-            await WaitForReplicationStatusAsync(
-                follower, IsConnectedToAllPeers, $"{follower.Id} to connect to its peers");
-        }
-    }
-
-    /// <summary>Waits until some node is the leader of all other running nodes, and returns that node.</summary>
-    public async Task<TestNode> WaitForLeaderAsync()
-    {
-        var leader = await Eventually.WaitForAsync(
-            FindLeaderAsync, node => node is not null, _ => "none", "a leader with healthy followers");
-        return leader!;
-
-        async Task<TestNode?> FindLeaderAsync()
-        {
-            foreach (var node in Nodes)
-            {
-                if (IsLeaderWithHealthyFollowers(await node.Client.GetJsonAsync("/replication")))
-                {
-                    return node;
-                }
-            }
-
-            return null;
-        }
-    }
-
-    /// <summary>Waits until the leader's whole log is visible to reads on every running follower.</summary>
-    public Task WaitUntilVisibleEverywhereAsync() => WaitForReplicationStatusAsync(
-        Leader,
-        status => GetRunningPeers(status, "followers")
-            .All(follower => follower.GetInt64("shown_index") == status.GetInt64("last_index")),
-        "all writes to become visible on every follower");
-
-    /// <summary>Waits until all running nodes have applied every entry and have equal state digests.</summary>
-    public async Task WaitForConvergenceAsync()
-    {
-        await Eventually.WaitForAsync(ObserveAsync, HasConverged, Describe, "equal state digests");
-
-        async Task<(long LastIndex, ApiResponse[] Digests)> ObserveAsync()
-        {
-            var infos = await Task.WhenAll(Nodes.Select(node => node.Client.GetJsonAsync("/")));
-            var digests = await Task.WhenAll(Nodes.Select(node => node.Client.FetchAsync("/replication/digest")));
-            return (infos.Max(info => info.GetInt64("last_index")), digests);
-        }
-
-        static bool HasConverged((long LastIndex, ApiResponse[] Digests) observed)
-        {
-            var first = observed.Digests[0];
-            return observed.Digests.All(digest => digest.Text == first.Text)
-                && first.Json.HasProperty("digest")
-                && first.Json.GetInt64("index") >= observed.LastIndex;
-        }
-
-        static string Describe((long LastIndex, ApiResponse[] Digests) observed) =>
-            string.Join(", ", observed.Digests.Select(digest => digest.Text));
-    }
-
-    /// <summary>Waits until the status that the leader reports for a follower is as expected, and returns it.</summary>
-    /// <param name="description">Completes "Timed out waiting for …".</param>
-    public Task<JsonElement> WaitForFollowerAsync(string id, Func<JsonElement, bool> isExpected, string description)
-    {
-        return Eventually.WaitForAsync(GetStatusAsync, isExpected, status => $"{status}", description);
-
-        async Task<JsonElement> GetStatusAsync()
-        {
-            var replication = await Client.GetJsonAsync("/replication");
-            return replication.GetArray("followers").Single(follower => follower.GetString("id") == id);
-        }
-    }
-
-    /// <summary>Waits until the cause that the leader reports for a follower's problem contains some text.</summary>
-    public Task WaitForFollowerCauseAsync(string id, string text) => WaitForFollowerAsync(
-        id,
-        status => status.HasProperty("cause") && status.GetString("cause").Contains(text, StringComparison.Ordinal),
-        $"the leader to report '{text}' for {id}");
-
-    /// <summary>Stops the leader from sending log entries to a follower.</summary>
-    public async Task PauseReplicationAsync(string followerId)
-    {
-        var response = await PostAdminAsync($"/admin/replication/{followerId}/pause");
-        Assert.Equal($$"""{"status":"paused","node":"{{followerId}}"}""", response.Text);
-    }
-
-    /// <summary>Resumes replication to a follower, and waits until the follower has caught up.</summary>
-    public async Task ResumeReplicationAsync(string followerId)
-    {
-        var response = await PostAdminAsync($"/admin/replication/{followerId}/resume");
-        Assert.Equal($$"""{"status":"resumed","node":"{{followerId}}"}""", response.Text);
-        await WaitUntilHealthyAsync();
-    }
-
-    /// <summary>Returns the index of the last entry in the log of <see cref="Leader"/>.</summary>
-    public async Task<long> GetLastIndexAsync() => (await Client.GetJsonAsync("/")).GetInt64("last_index");
+    /// <summary>Gives a stopped node another HTTP port. Running nodes keep their <c>NODES</c>.</summary>
+    public void ChangeAddress(string id) => _httpPorts[id] = FreePort.Next();
 
     /// <summary>Returns a node's data directory, which may not exist yet.</summary>
     public string GetDataDirectory(string id) => Path.Combine(_directory.FullName, id);
@@ -251,37 +182,6 @@ public sealed partial class TestCluster : IAsyncLifetime
 
     public int GetRedisPort(string id) => _redisPorts.GetOrAdd(id, _ => FreePort.Next());
 
-    /// <summary>Posts to <see cref="Leader"/> with the cluster secret, if there is one.</summary>
-    internal Task<ApiResponse> PostAdminAsync(string path, object? body = null) =>
-        SendAdminAsync(Leader, HttpMethod.Post, path, body);
-
-    /// <summary>Sends a request to a node with the cluster secret, if there is one.</summary>
-    internal Task<ApiResponse> SendAdminAsync(TestNode node, HttpMethod method, string path, object? body = null) =>
-        node.Client.RequestAsync(
-            method, path, body is null ? null : JsonContent.Create(body), Secret.Length > 0 ? Secret : null);
-
-    private static Task<JsonElement> WaitForReplicationStatusAsync(
-        TestNode node, Func<JsonElement, bool> isExpected, string description) =>
-        Eventually.WaitForAsync(
-            () => node.Client.GetJsonAsync("/replication"), isExpected, status => $"{status}", description);
-
-    private bool IsLeaderWithHealthyFollowers(JsonElement status) =>
-        status.GetString("role") == "leader"
-        && GetRunningPeers(status, "followers").All(follower => follower.GetString("state") == "healthy");
-
-    // Only a node that is not the leader lists its peers under "nodes".
-    private bool IsConnectedToAllPeers(JsonElement status) =>
-        status.HasProperty("nodes")
-        && GetRunningPeers(status, "nodes").All(peer => peer.GetProperty("connected").GetBoolean());
-
-    private IEnumerable<JsonElement> GetRunningPeers(JsonElement status, string property) =>
-        status.GetArray(property).Where(peer => _running.ContainsKey(peer.GetString("id")));
-
-    private KeyValuePair<string, string>[] GetSettings(string dataDirectory) =>
-    [
-        new("NODES", NodesSetting),
-        new("DATA_DIR", dataDirectory),
-        new("CLUSTER_SECRET", Secret),
-        .. Settings,
-    ];
+    private KeyValuePair<string, string>[] GetSharedSettings() =>
+        [new("NODES", NodesSetting), new("CLUSTER_SECRET", Secret), .. Settings];
 }

@@ -4,7 +4,7 @@ using Microsoft.Win32.SafeHandles;
 namespace KvStore.Tests.Harness;
 
 /// <summary>
-/// Adds latency, packet loss and bandwidth limits between the hosts of a <see cref="PrivateNetwork"/>, like
+/// Adds latency, packet loss and bandwidth limits between the hosts of a <see cref="NamespaceNetwork"/>, like
 /// <c>netem</c>, which many kernels lack. Each host routes its packets to a TUN device that this class reads.
 /// </summary>
 internal sealed partial class LinkEmulator : IDisposable
@@ -41,7 +41,7 @@ internal sealed partial class LinkEmulator : IDisposable
     /// <param name="getLink">
     /// Returns the link between two hosts, by index. It is called for each packet, so its result may change.
     /// </param>
-    public static async Task<LinkEmulator> StartAsync(PrivateNetwork network, Func<int, int, LinkProperties> getLink)
+    public static async Task<LinkEmulator> StartAsync(NamespaceNetwork network, Func<int, int, LinkProperties> getLink)
     {
         var devices =
             Enumerable.Range(0, network.Count).Select(i => $"tun{Environment.ProcessId % 100_000}.{i}").ToList();

@@ -1,6 +1,6 @@
 namespace KvStore.Tests.Harness;
 
-/// <summary>How a <see cref="PrivateNetwork"/> treats packets that would cross a partition.</summary>
+/// <summary>How a <see cref="NamespaceNetwork"/> treats packets that would cross a partition.</summary>
 public enum PartitionMode
 {
     /// <summary>Packets are dropped silently.</summary>

@@ -4,13 +4,14 @@ using System.Net.Sockets;
 namespace KvStore.Tests.Harness;
 
 /// <summary>
-/// A TCP proxy between two nodes that a test can break and heal. Bytes that a broken link holds back are delivered when
-/// it is healed, like delayed packets, even if the sender has given up or exited by then.
+/// A TCP relay that a test can break and heal. Bytes that a broken link holds back are delivered when it is healed,
+/// like delayed packets, even if the sender has given up or exited by then.
 /// </summary>
 internal sealed class TcpLink : IAsyncDisposable
 {
     private readonly Socket _listener = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
-    private readonly Func<Uri> _server;
+    private readonly Uri _server;
+    private readonly Func<string, string>? _rewriteResponses;
     private readonly AsyncGate _requests = new();
     private readonly AsyncGate _responses = new();
     private readonly CancellationTokenSource _stopping = new();
@@ -20,21 +21,23 @@ internal sealed class TcpLink : IAsyncDisposable
     private bool _isReset;
 
     /// <summary>Starts listening, with no fault.</summary>
-    /// <param name="server">
-    /// Returns the server's real address. It is called for each connection, because the address is unknown until the
-    /// cluster runs.
-    /// </param>
-    public TcpLink(Func<Uri> server)
+    /// <param name="server">The server's real address.</param>
+    /// <param name="rewriteResponses">Edits each chunk of bytes from the server, as Latin-1 text.</param>
+    public TcpLink(Uri server, Func<string, string>? rewriteResponses = null)
     {
         _server = server;
+        _rewriteResponses = rewriteResponses;
         _listener.Bind(new IPEndPoint(IPAddress.Loopback, 0));
         _listener.Listen();
-        Address = $"http://{_listener.LocalEndPoint}";
+        Address = new Uri($"{server.Scheme}://{_listener.LocalEndPoint}");
         _accepting = AcceptAsync();
     }
 
     /// <summary>The address that the client connects to.</summary>
-    public string Address { get; }
+    public Uri Address { get; }
+
+    /// <summary>The address without a trailing slash, as it appears in <c>NODES</c>.</summary>
+    public string Url => Address.GetLeftPart(UriPartial.Authority);
 
     /// <summary>Injects a fault, replacing any previous one.</summary>
     public void Break(LinkFault fault)
@@ -62,9 +65,14 @@ internal sealed class TcpLink : IAsyncDisposable
         }
     }
 
-    /// <inheritdoc />
+    /// <summary>Closes all connections and refuses new ones, as a killed server does.</summary>
     public async ValueTask DisposeAsync()
     {
+        if (_stopping.IsCancellationRequested)
+        {
+            return;
+        }
+
         await _stopping.CancelAsync();
         await _accepting;
         _listener.Dispose();
@@ -96,8 +104,8 @@ internal sealed class TcpLink : IAsyncDisposable
         {
             while (true)
             {
-                StartConnection(
-                    new TcpLinkConnection(await _listener.AcceptAsync(_stopping.Token), _requests, _responses));
+                var client = await _listener.AcceptAsync(_stopping.Token);
+                StartConnection(new TcpLinkConnection(client, _requests, _responses, _rewriteResponses));
             }
         }
         catch (OperationCanceledException)
@@ -123,7 +131,7 @@ internal sealed class TcpLink : IAsyncDisposable
 
     private async Task RunAsync(TcpLinkConnection connection)
     {
-        await connection.RunAsync(_server(), _stopping.Token);
+        await connection.RunAsync(_server, _stopping.Token);
         lock (_lock)
         {
             _connections.Remove(connection);

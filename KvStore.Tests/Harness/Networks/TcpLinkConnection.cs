@@ -5,7 +5,8 @@ namespace KvStore.Tests.Harness;
 /// <summary>
 /// One connection through a <see cref="TcpLink"/>. A closed gate holds back end-of-stream and resets as well as bytes.
 /// </summary>
-internal sealed class TcpLinkConnection(Socket client, AsyncGate requests, AsyncGate responses) : IDisposable
+internal sealed class TcpLinkConnection(
+    Socket client, AsyncGate requests, AsyncGate responses, Func<string, string>? rewriteResponses) : IDisposable
 {
     private const int BufferBytes = 64 << 10;
 
@@ -21,8 +22,8 @@ internal sealed class TcpLinkConnection(Socket client, AsyncGate requests, Async
             if (await TryConnectAsync(server, cancellationToken))
             {
                 await Task.WhenAll(
-                    ForwardAsync(client, _server, requests, cancellationToken),
-                    ForwardAsync(_server, client, responses, cancellationToken));
+                    ForwardAsync(client, _server, requests, rewrite: null, cancellationToken),
+                    ForwardAsync(_server, client, responses, rewriteResponses, cancellationToken));
             }
             else
             {
@@ -68,7 +69,11 @@ internal sealed class TcpLinkConnection(Socket client, AsyncGate requests, Async
     }
 
     private static async Task ForwardAsync(
-        Socket source, Socket destination, AsyncGate gate, CancellationToken cancellationToken)
+        Socket source,
+        Socket destination,
+        AsyncGate gate,
+        Func<string, string>? rewrite,
+        CancellationToken cancellationToken)
     {
         var buffer = new byte[BufferBytes];
         while (true)
@@ -87,7 +92,10 @@ internal sealed class TcpLinkConnection(Socket client, AsyncGate requests, Async
                 return;
             }
 
-            if (!await TrySendAsync(destination, buffer.AsMemory(0, count.Value), cancellationToken))
+            var bytes = rewrite is null
+                ? buffer.AsMemory(0, count.Value)
+                : Encoding.Latin1.GetBytes(rewrite(Encoding.Latin1.GetString(buffer, 0, count.Value)));
+            if (!await TrySendAsync(destination, bytes, cancellationToken))
             {
                 // The opposite direction also detects the failure, and reports it when its gate allows.
                 return;

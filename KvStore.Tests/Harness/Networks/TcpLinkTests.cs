@@ -17,7 +17,7 @@ public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
     public Task InitializeAsync()
     {
         _server.Start();
-        _link = new TcpLink(() => new Uri($"http://{_server.LocalEndpoint}"));
+        _link = new TcpLink(new Uri($"http://{_server.LocalEndpoint}"));
         return Task.CompletedTask;
     }
 
@@ -127,8 +127,7 @@ public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
     {
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
         _sockets.Add(socket);
-        var address = new Uri(Link.Address);
-        await socket.ConnectAsync(address.Host, address.Port).WaitAsync(Deadline);
+        await socket.ConnectAsync(Link.Address.Host, Link.Address.Port).WaitAsync(Deadline);
         return socket;
     }
 

@@ -4,11 +4,11 @@ namespace KvStore.Tests.Harness;
 /// <param name="path">The file from which libfaketime reads the offset.</param>
 internal sealed class FakeWallClock(string path)
 {
-    /// <summary>
-    /// The environment variables that make a process use this clock. They are empty until <see cref="Set"/> is called,
-    /// because libfaketime slows the process down.
-    /// </summary>
-    public IReadOnlyDictionary<string, string> Variables => !File.Exists(path) ? [] : new Dictionary<string, string>
+    /// <summary>False until <see cref="Set"/> is called, because libfaketime slows the process down.</summary>
+    public bool IsFake { get; private set; }
+
+    /// <summary>The environment variables that make a process use this clock.</summary>
+    public IReadOnlyDictionary<string, string> Variables => !IsFake ? [] : new Dictionary<string, string>
     {
         ["LD_PRELOAD"] = FindLibrary(),
         ["FAKETIME_TIMESTAMP_FILE"] = path,
@@ -19,16 +19,12 @@ internal sealed class FakeWallClock(string path)
         ["FAKETIME_FORCE_MONOTONIC_FIX"] = "0",
     };
 
-    /// <summary>Deletes the shared memory that killed processes leave behind, as libfaketime's manual asks.</summary>
-    public static void CleanUp()
+    /// <summary>Deletes the shared memory that a killed process leaves behind, as libfaketime's manual asks.</summary>
+    public void CleanUp(int processId)
     {
-        foreach (var file in Directory.GetFiles("/dev/shm", "*faketime_s*_*"))
+        if (IsFake)
         {
-            var processId = file[(file.LastIndexOf('_') + 1)..];
-            if (!Directory.Exists($"/proc/{processId}"))
-            {
-                File.Delete(file);
-            }
+            Array.ForEach(Directory.GetFiles("/dev/shm", $"*faketime_s*_{processId}"), File.Delete);
         }
     }
 
@@ -38,6 +34,7 @@ internal sealed class FakeWallClock(string path)
         // The process may read the file at any moment, and the disk may be full. One fixed-length write suits both.
         using var file = File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite);
         RandomAccess.Write(file, Encoding.ASCII.GetBytes($"{offset.TotalSeconds:+0000000000;-0000000000}\n"), 0);
+        IsFake = true;
     }
 
     private static string FindLibrary() =>

@@ -1,0 +1,156 @@
+using System.Net.Security;
+
+namespace KvStore.Tests.Harness;
+
+/// <summary>One node of a <see cref="ProcessCluster"/>, with the faults that affect its process alone.</summary>
+internal sealed class ProcessNode(
+    string id, Uri address, SslClientAuthenticationOptions? tls, string dataDirectory, ClusterLog log)
+    : NodeEndpoint(id, address, FreePort.Next(), tls)
+{
+    private readonly List<Process> _tracers = [];
+    private Process? _process;
+
+    public string DataDirectory => dataDirectory;
+
+    /// <summary>The directory of the published node that the next start runs.</summary>
+    public required string Build { get; set; }
+
+    /// <summary>The URL through which the node joins when it starts; null to start with <c>NODES</c>.</summary>
+    public string? JoinUrl { get; set; }
+
+    /// <summary>The node's wall clock, which is fake only if it is first set before the process starts.</summary>
+    public FakeWallClock Clock { get; } = new($"{dataDirectory}.clock");
+
+    /// <summary>The process ID; null unless the test has started the node and has not stopped it.</summary>
+    public int? ProcessId => _process?.Id;
+
+    /// <summary>Starts the process. <see cref="ProcessCluster.Start"/> supplies the arguments.</summary>
+    /// <param name="commandPrefix">The command that runs a program on the node's host.</param>
+    public void Launch(IEnumerable<string> commandPrefix, IEnumerable<KeyValuePair<string, string>> variables)
+    {
+        Assert.True(_process is null, $"{Id} has already been started.");
+        string[] command = [.. commandPrefix, "dotnet", Path.Combine(Build, "KvStore.Node.dll")];
+        var start = new ProcessStartInfo(command[0], command[1..])
+        {
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+            Environment =
+            {
+                ["NODE_ID"] = Id,
+                ["DATA_DIR"] = dataDirectory,
+                ["ASPNETCORE_URLS"] = Url,
+                ["REDIS_PORT"] = $"{RedisPort}",
+            },
+        };
+        foreach (var (name, value) in variables.Concat(Clock.Variables))
+        {
+            start.Environment[name] = value;
+        }
+
+        log.Add($"== Starting {Id} from {Build}");
+        _process = Process.Start(start)!;
+        _process.OutputDataReceived += OnOutput;
+        _process.ErrorDataReceived += OnOutput;
+        _process.BeginOutputReadLine();
+        _process.BeginErrorReadLine();
+        IsRunning = true;
+
+        void OnOutput(object? sender, DataReceivedEventArgs line)
+        {
+            if (line.Data is not null) // Null marks the end of the stream.
+            {
+                log.Add($"{Id} | {line.Data}");
+            }
+        }
+    }
+
+    /// <summary>Sends SIGKILL before it returns, if there is a process. The task completes when that exits.</summary>
+    public Task KillAsync()
+    {
+        if (_process is null)
+        {
+            return Task.CompletedTask;
+        }
+
+        log.Add($"== kill -KILL {Id}");
+        _process.Kill();
+        return WaitForExitAsync();
+    }
+
+    /// <summary>Stops the node gracefully with SIGTERM, and waits until it has exited.</summary>
+    public async Task StopAsync()
+    {
+        await SignalAsync("TERM");
+        await WaitForExitAsync();
+    }
+
+    /// <summary>Pauses the node with SIGSTOP. It keeps its ports and connections open, but does nothing.</summary>
+    public Task PauseAsync()
+    {
+        IsRunning = false;
+        return SignalAsync("STOP");
+    }
+
+    /// <summary>Resumes a paused node with SIGCONT.</summary>
+    public async Task ResumeAsync()
+    {
+        await SignalAsync("CONT");
+        IsRunning = true;
+    }
+
+    /// <summary>Delays every fsync until <see cref="RestoreDiskSpeedAsync"/>. This needs <c>strace</c>.</summary>
+    public void SlowDownDisk(TimeSpan fsyncDelay)
+    {
+        string[] arguments =
+        [
+            "--follow-forks", $"--attach={ProcessId}", "--output=/dev/null", "--trace=fdatasync",
+            $"--inject=fdatasync:delay_enter={fsyncDelay.TotalMicroseconds:0}",
+        ];
+        _tracers.Add(Process.Start(new ProcessStartInfo("strace", arguments) { RedirectStandardError = true })!);
+    }
+
+    /// <summary>Ends <see cref="SlowDownDisk"/>. On SIGTERM, strace detaches and the node keeps running.</summary>
+    public async Task RestoreDiskSpeedAsync()
+    {
+        foreach (var tracer in _tracers)
+        {
+            using (tracer)
+            {
+                // The exit code is ignored, because the tracer has already exited if its node was killed.
+                await ChildProcess.RunAsync("kill", [$"{tracer.Id}"], Eventually.Deadline);
+                await tracer.WaitForExitAsync().WaitAsync(Eventually.Deadline);
+            }
+        }
+
+        _tracers.Clear();
+    }
+
+    /// <summary>Deletes the data directory of a node that is down.</summary>
+    public void DeleteData() => Directory.Delete(dataDirectory, recursive: true);
+
+    /// <summary>Kills the node.</summary>
+    public override async ValueTask DisposeAsync()
+    {
+        await KillAsync();
+        await RestoreDiskSpeedAsync();
+        await base.DisposeAsync();
+    }
+
+    /// <inheritdoc />
+    protected override void AssertCanRespond() => Assert.True(_process is { HasExited: false }, $"{Id} has exited.");
+
+    private Task SignalAsync(string signal)
+    {
+        log.Add($"== kill -{signal} {Id}");
+        return ChildProcess.RunCheckedAsync("kill", $"-{signal}", $"{ProcessId}");
+    }
+
+    private async Task WaitForExitAsync()
+    {
+        IsRunning = false;
+        await _process!.WaitForExitAsync().WaitAsync(Eventually.Deadline);
+        Clock.CleanUp(_process.Id);
+        _process.Dispose();
+        _process = null;
+    }
+}

@@ -58,7 +58,7 @@ public sealed class ClusterMonitorTests : IAsyncLifetime
     [Fact]
     public async Task A_paused_follower_serves_stale_reads_until_it_is_resumed()
     {
-        await ControlReplicationAsync("pause");
+        await SetPausedAsync(true);
         var view = await _web.WaitForViewAsync(
             "the follower to be paused",
             view => view.GetProgress(view.Nodes[1]) is { Paused: true } && view.Nodes.All(node => node.Error is null));
@@ -69,19 +69,19 @@ public sealed class ClusterMonitorTests : IAsyncLifetime
         await probe.RunAsync(() => { }, default);
 
         Assert.True(probe.IsStale(probe.GetRead(follower, ReadConsistency.Local)));
-        Assert.Equal("new", probe.GetRead(leader, ReadConsistency.Local)!.Entry!.Value);
+        Assert.Equal("new", probe.GetRead(leader, ReadConsistency.Local)!.Found!.Value);
         Assert.NotNull(probe.GetRead(follower, ReadConsistency.Session)!.Error); // It fails rather than being stale.
         var latest = probe.GetRead(follower, ReadConsistency.Latest)!;
-        Assert.Equal(("new", "leader"), (latest.Entry?.Value, latest.RedirectedTo));
+        Assert.Equal(("new", "leader"), (latest.Found?.Value, latest.RedirectedTo));
 
-        await ControlReplicationAsync("resume");
+        await SetPausedAsync(false);
         await _web.WaitForViewAsync(
             "the follower to catch up", view => view.GetProgress(follower) is { Paused: false, LagEntries: 0 });
         await probe.RunAsync(() => { }, default);
 
-        Assert.All(probe.Nodes, node => Assert.Equal("new", probe.GetRead(node, ReadConsistency.Local)?.Entry?.Value));
+        Assert.All(probe.Nodes, node => Assert.Equal("new", probe.GetRead(node, ReadConsistency.Local)?.Found?.Value));
     }
 
-    private Task ControlReplicationAsync(string action) => _web.NodeClient.PostAdminAsync(
-        new Uri(_cluster.Leader.Url), $"/admin/replication/follower1/{action}", body: null, default);
+    private Task SetPausedAsync(bool isPaused) =>
+        _web.NodeClient.SetPausedAsync(new Uri(_cluster.Leader.Url), "follower1", isPaused, default);
 }

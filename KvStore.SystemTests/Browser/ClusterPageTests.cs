@@ -97,8 +97,7 @@ public sealed class ClusterPageTests : IAsyncLifetime
     {
         (int Width, ColorScheme ColorScheme)[] displays =
             [(1280, ColorScheme.Light), (1280, ColorScheme.Dark), (390, ColorScheme.Light)];
-        var traceParent = NodeClient.CreateTraceParent(isSampled: false);
-        await _web.NodeClient.WriteAsync(new Uri(_cluster.Leader.Url), "k", "v", traceParent, default);
+        await _web.NodeClient.WriteAsync(new Uri(_cluster.Leader.Url), new("k", "v"), traceId: null, default);
 
         foreach (var (width, colorScheme) in displays)
         {

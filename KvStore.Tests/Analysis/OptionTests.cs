@@ -1,6 +1,7 @@
 using KvStore.Analysis.Bench;
 using KvStore.Analysis.Common;
 using KvStore.Analysis.Quorum;
+using KvStore.Client;
 using Spectre.Console.Cli;
 
 namespace KvStore.Tests.Analysis;
@@ -52,14 +53,14 @@ public class OptionTests
     }
 
     [Theory]
-    [InlineData("http://127.0.0.1:1")]
-    [InlineData("localhost:8000")]
-    [InlineData("leader")]
-    public async Task An_unreachable_or_malformed_leader_URL_is_reported(string leader)
+    [InlineData("http://127.0.0.1:1", "http://127.0.0.1:1 cannot be reached")]
+    [InlineData("localhost:8000", "'localhost:8000' is not a node's URL")]
+    [InlineData("leader", "'leader' is not a node's URL")]
+    public async Task An_unreachable_or_malformed_leader_URL_is_reported(string leader, string expected)
     {
         var error = await AssertFailsAsync(new() { Leader = leader, Output = Path.GetTempPath() });
 
-        Assert.StartsWith($"The request to {leader} failed", error.Message, StringComparison.Ordinal);
+        Assert.StartsWith(expected, error.Message, StringComparison.Ordinal);
         Assert.DoesNotContain('\n', error.Message);
     }
 
@@ -75,10 +76,13 @@ public class OptionTests
         Assert.Contains("--output", error.Message, StringComparison.Ordinal);
     }
 
-    private static Task<AnalysisException> AssertFailsAsync(QuorumSettings settings)
+    private static async Task<Exception> AssertFailsAsync(QuorumSettings settings)
     {
         var command = new QuorumCommand(RecordedConsole.Create().Console);
-        return Assert.ThrowsAsync<AnalysisException>(
-            () => command.ExecuteAsync(null!, settings, CancellationToken.None));
+        var error = await Record.ExceptionAsync(() => command.ExecuteAsync(null!, settings, CancellationToken.None));
+
+        // The program prints any other exception with its stack trace.
+        Assert.True(error is AnalysisException or NodeException, $"{error}");
+        return error;
     }
 }

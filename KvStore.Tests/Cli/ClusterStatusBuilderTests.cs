@@ -1,5 +1,6 @@
 using KvStore.Cli.Cluster;
 using KvStore.Client.Api;
+using KvStore.Client.Cluster;
 
 namespace KvStore.Tests.Cli;
 
@@ -126,7 +127,11 @@ public sealed class ClusterStatusBuilderTests
         PreferredLeader: "a",
         Problem: null,
         Followers: null,
-        Nodes: [new OtherNodeInfo(GetPeerId(id), $"http://{GetPeerId(id)}", isConnected, Cause: null)]);
+        Nodes: [new OtherNodeInfo(GetPeerId(id), $"http://{GetPeerId(id)}", isConnected, Cause: null)],
+        Alarms: [],
+        new DiskInfo(UsedBytes: 0, AvailableBytes: 0),
+        Backup: null,
+        Members: [Member("a"), Member("b")]);
 
     private static ReplicationInfo Leader(string id, long term, string followerState)
     {

@@ -17,7 +17,7 @@ internal static class KvStoreCli
         var synchronizedError = TextWriter.Synchronized(error);
 
         // A healthy node on a busy machine must never be mistaken for an unreachable one.
-        var context = new CliContext(environment.GetValueOrDefault, output, synchronizedError)
+        using var context = new CliContext(environment.GetValueOrDefault, output, synchronizedError)
         {
             DefaultTimeout = TimeSpan.FromMinutes(1),
         };

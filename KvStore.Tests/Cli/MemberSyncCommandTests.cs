@@ -49,6 +49,17 @@ public sealed class MemberSyncCommandTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task An_unreachable_member_is_removed_before_the_others()
+    {
+        await _cluster.StopNodeAsync("follower2");
+        await WaitUntilUnreachableAsync("follower2");
+
+        var result = await SyncAsync("leader", "--write-quorum 0");
+
+        Assert.Matches(@"(?s)Removed follower2\..*Removed follower1\.", result.AssertSuccess().Error);
+    }
+
+    [Fact]
     public async Task A_refused_removal_leaves_a_write_quorum_that_suits_the_remaining_voters()
     {
         await _cluster.AddNodeAsync("fourth");

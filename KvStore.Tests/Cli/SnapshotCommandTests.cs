@@ -90,7 +90,7 @@ public sealed class SnapshotCommandTests : IDisposable
         await using var server = builder.Build();
         var url = $"http://127.0.0.1:{FreePort.Next()}";
         server.Urls.Add(url);
-        server.MapGet("/replication", () => new { Id = "leader", Role = "leader" });
+        server.MapGet("/replication", () => new { Id = "leader", Role = "leader", Members = Array.Empty<int>() });
         server.MapGet("/admin/snapshot", () => "<html>This is not a snapshot.</html>");
         await server.StartAsync();
 

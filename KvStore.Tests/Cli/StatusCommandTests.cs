@@ -124,8 +124,8 @@ public sealed class StatusCommandTests
 
         var result = await KvStoreCli.RunAsync("status", "--node", $"{closed},{hung.Address}", "--timeout", "0.2");
 
-        result.AssertError(1, $"http://{closed}: ");
-        result.AssertError(1, $"http://{hung.Address}: No response within 0.2 s");
+        result.AssertError(1, $"http://{closed} cannot be reached: ");
+        result.AssertError(1, $"http://{hung.Address} did not respond within 0.2 s");
     }
 
     [Fact]

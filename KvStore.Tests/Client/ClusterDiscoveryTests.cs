@@ -137,7 +137,7 @@ public sealed class ClusterDiscoveryTests
     {
         var discovery = Create(nodes: "a=http://a,b=http://b");
 
-        discovery.Record(Url("a"), Report("a", term: 1, isLeader: true, "a") with { Members = null });
+        discovery.Record(Url("a"), Report("a", term: 1, isLeader: true, "a") with { Members = [] });
 
         Assert.Equal("a b", Polled(discovery));
         Assert.Equal(["a", "b"], discovery.Members.Select(member => member.Id));

@@ -1,7 +1,8 @@
 using System.Net.Sockets;
-using KvStore.Web.Cluster;
+using KvStore.Client;
+using KvStore.Tests.Web;
 
-namespace KvStore.Tests.Web;
+namespace KvStore.Tests.Client;
 
 public sealed class NodeClientTests
 {
@@ -13,6 +14,17 @@ public sealed class NodeClientTests
         using var nodes = new StubNodes((_, _) => throw new SocketException((int)SocketError.NotConnected));
 
         await Assert.ThrowsAsync<NodeException>(
-            () => nodes.Client.GetAsync<object>(new Uri("http://leader"), "/replication", default));
+            () => nodes.Client.GetReplicationAsync(new Uri("http://leader"), isLoadBalancer: false, default));
+    }
+
+    [Fact]
+    public async Task Another_server_that_answers_with_JSON_is_not_taken_for_a_node()
+    {
+        using var nodes = new StubNodes((_, _) => new { id = "other", role = "leader" });
+
+        var error = await Assert.ThrowsAsync<NodeException>(
+            () => nodes.Client.GetInfoAsync(new Uri("http://other"), isLoadBalancer: false, default));
+
+        Assert.StartsWith("http://other is not a KvStore node", error.Message, StringComparison.Ordinal);
     }
 }

@@ -1,4 +1,4 @@
-using KvStore.Client.Api;
+using KvStore.Client;
 using KvStore.Tests.Api;
 using KvStore.Web.Cluster;
 
@@ -28,11 +28,11 @@ public sealed class LiveClusterTests : IAsyncLifetime
     [Fact]
     public async Task The_latest_write_and_its_timeline_agree_on_the_quorum()
     {
-        await _web.NodeClient.WriteAsync(LeaderUrl, "a", "1", NodeClient.CreateTraceParent(isSampled: false), default);
+        await _web.NodeClient.WriteAsync(LeaderUrl, new("a", "1"), traceId: null, default);
 
         var view = await _web.WaitForViewAsync("the write", view => view.Leader?.Writes?.Last is not null);
         var latest = view.Leader!.Writes!.Last!;
-        var status = await _web.NodeClient.GetAsync<WriteStatusInfo>(LeaderUrl, $"/writes/{latest.Version}", default);
+        var status = await _web.NodeClient.GetWriteStatusAsync(LeaderUrl, latest.Version, term: null, default);
         Assert.Equal(("a", 3), (status.Key, status.WriteQuorum));
         Assert.InRange(latest.ConfirmedBy.Count, 3, 5);
         Assert.Equal(latest.ConfirmedBy[2].Follower, new WriteTimeline(status).QuorumFollower!.Follower);
@@ -45,7 +45,7 @@ public sealed class LiveClusterTests : IAsyncLifetime
 
         var view = await _web.WaitForViewAsync("a new leader and one unreachable node", view =>
             view.Leader is { Writes: not null, Name: not "leader" }
-            && view.Nodes[0].Error == "Cannot connect to the node."
+            && view.Nodes[0].Error?.Contains("cannot be reached", StringComparison.Ordinal) == true
             && view.Nodes.Skip(1).All(node => node.Error is null));
 
         Assert.Equal(_cluster.FollowerUrls[0], view.GetPublicUrl(view.Nodes[1]));
@@ -61,7 +61,7 @@ public sealed class LiveClusterTests : IAsyncLifetime
 
             await probe.RunAsync(() => { }, default);
 
-            Assert.Equal(key, probe.GetRead(probe.Nodes[0], ReadConsistency.Local)!.Entry?.Key);
+            Assert.Equal(key, probe.GetRead(probe.Nodes[0], ReadConsistency.Local)!.Found?.Key);
         }
     }
 
@@ -69,18 +69,18 @@ public sealed class LiveClusterTests : IAsyncLifetime
     public async Task Settings_reach_the_leader_and_rejected_requests_have_readable_messages()
     {
         var client = _web.NodeClient;
-        await client.PostAdminAsync(LeaderUrl, "/config/quorum", new { quorum = 4 }, default);
-        await client.PostAdminAsync(LeaderUrl, "/config/lag", new { MinDelayMs = 5, MaxDelayMs = 20 }, default);
+        await client.SetWriteQuorumAsync(LeaderUrl, 4, default);
+        await client.SetLagAsync(LeaderUrl, new(MinDelayMs: 5, MaxDelayMs: 20), default);
         await _web.WaitForViewAsync(
             "the new settings", view => view.Leader?.Writes is { WriteQuorum: 4, MinDelayMs: 5, MaxDelayMs: 20 });
 
         var invalidQuorum = await Assert.ThrowsAsync<NodeException>(
-            () => client.PostAdminAsync(LeaderUrl, "/config/quorum", new { quorum = 6 }, default));
+            () => client.SetWriteQuorumAsync(LeaderUrl, 6, default));
         Assert.Equal("Quorum must be between 1 and 5", invalidQuorum.Message);
 
         await using var misconfigured = await TestWebApp.StartAsync(_cluster, secret: "the wrong secret");
         var unauthorized = await Assert.ThrowsAsync<NodeException>(
-            () => misconfigured.NodeClient.PostAdminAsync(LeaderUrl, "/admin/cut/1", body: null, default));
+            () => misconfigured.NodeClient.IsolateAsync(LeaderUrl, seconds: 1, default));
         Assert.Contains("CLUSTER_SECRET", unauthorized.Message, StringComparison.Ordinal);
     }
 }

@@ -1,4 +1,3 @@
-using KvStore.Client.Api;
 using KvStore.Tests.Api;
 using KvStore.Web.Cluster;
 
@@ -28,8 +27,8 @@ public sealed class MemberViewTests
 
         var probe = new WriteReadProbe(web.NodeClient, view, "k", "v");
         await probe.RunAsync(() => { }, default);
-        var write = await web.NodeClient.GetAsync<WriteStatusInfo>(
-            view.Leader!.Address, $"/writes/{probe.WriteResponse!.Version}", default);
+        var write = await web.NodeClient.GetWriteStatusAsync(
+            view.Leader!.Address, probe.WriteResponse!.Version, term: null, default);
         Assert.Contains("only voter", new WriteTimeline(write).Summary, StringComparison.Ordinal);
     }
 }

@@ -1,14 +1,16 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Http.Json;
+using System.Net.Sockets;
 using System.Text.Json;
+using KvStore.Client;
 using KvStore.Client.Api;
 using KvStore.Web.Cluster;
 
 namespace KvStore.Tests.Web;
 
 /// <summary>Nodes with scripted HTTP responses, for behavior that is hard to provoke in real nodes.</summary>
-internal sealed class StubNodes : HttpMessageHandler, IHttpClientFactory
+internal sealed class StubNodes : HttpMessageHandler
 {
     private static readonly JsonSerializerOptions Json = new()
     {
@@ -25,7 +27,7 @@ internal sealed class StubNodes : HttpMessageHandler, IHttpClientFactory
     public StubNodes(Func<string, string, object?> respond)
     {
         _respond = respond;
-        Client = new NodeClient(this);
+        Client = new NodeClient(new HttpMessageInvoker(this)) { SuppressesTracing = true };
     }
 
     /// <summary>A view of a leader and two followers.</summary>
@@ -55,9 +57,11 @@ internal sealed class StubNodes : HttpMessageHandler, IHttpClientFactory
         PreferredLeader: "a",
         Problem: null,
         Followers: null,
-        Nodes: null);
-
-    public HttpClient CreateClient(string name) => new(this, disposeHandler: false);
+        Nodes: null,
+        Alarms: [],
+        new DiskInfo(UsedBytes: 0, AvailableBytes: 0),
+        Backup: null,
+        Members: []);
 
     protected override Task<HttpResponseMessage> SendAsync(
         HttpRequestMessage request, CancellationToken cancellationToken)
@@ -65,7 +69,7 @@ internal sealed class StubNodes : HttpMessageHandler, IHttpClientFactory
         var requestLine = $"{request.Method} {request.RequestUri!.PathAndQuery}";
         TraceParents[requestLine] = request.Headers.GetValues("traceparent").Single();
         var body = _respond(request.RequestUri.Host, requestLine)
-            ?? throw new HttpRequestException(HttpRequestError.ConnectionError);
+            ?? throw new HttpRequestException(null, new SocketException((int)SocketError.ConnectionRefused));
         var content = JsonContent.Create(body, body.GetType(), options: Json);
         return Task.FromResult(new HttpResponseMessage(HttpStatusCode.OK) { Content = content });
     }

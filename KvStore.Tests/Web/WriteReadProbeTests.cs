@@ -1,3 +1,4 @@
+using KvStore.Client.Api;
 using KvStore.Web.Cluster;
 
 namespace KvStore.Tests.Web;
@@ -9,7 +10,7 @@ public sealed class WriteReadProbeTests
     public async Task The_write_is_traced_and_the_reads_are_not()
     {
         using var nodes = new StubNodes(
-            (_, request) => request == "POST /keys" ? new { version = 1 } : new KeyInfo("k", "v", 1));
+            (_, request) => request == "POST /keys" ? new { version = 1 } : new TextValue("k", "v", 1));
 
         var probe = await RunProbeAsync(nodes);
 
@@ -23,8 +24,8 @@ public sealed class WriteReadProbeTests
         using var nodes = new StubNodes((node, request) => (node, request) switch
         {
             (_, "POST /keys") => new { version = 9 },
-            ("follower1", _) => new KeyInfo("k", "v", 7),
-            _ => new KeyInfo("k", "another client's value", 11),
+            ("follower1", _) => new TextValue("k", "v", 7),
+            _ => new TextValue("k", "another client's value", 11),
         });
 
         var probe = await RunProbeAsync(nodes);
@@ -38,8 +39,8 @@ public sealed class WriteReadProbeTests
         using var nodes = new StubNodes((_, request) => request switch
         {
             "POST /keys" => new { version = 9, token = "1-9" },
-            "GET /keys/k" => new KeyInfo("k", "old", 7),
-            "GET /keys/k?after=1-9" or "GET /keys/k?latest=true" => new KeyInfo("k", "new", 9),
+            "GET /keys/k" => new TextValue("k", "old", 7),
+            "GET /keys/k?after=1-9" or "GET /keys/k?latest=true" => new TextValue("k", "new", 9),
             _ => null,
         });
 
@@ -48,19 +49,19 @@ public sealed class WriteReadProbeTests
         Assert.Equal([true, true, true], GetLocalStaleness(probe));
         foreach (var node in probe.Nodes)
         {
-            Assert.Equal("new", probe.GetRead(node, ReadConsistency.Session)!.Entry!.Value);
-            Assert.Equal("new", probe.GetRead(node, ReadConsistency.Latest)!.Entry!.Value);
+            Assert.Equal("new", probe.GetRead(node, ReadConsistency.Session)!.Found!.Value);
+            Assert.Equal("new", probe.GetRead(node, ReadConsistency.Latest)!.Found!.Value);
         }
     }
 
     [Fact]
     public async Task If_the_write_fails_the_error_is_reported_and_no_read_is_stale()
     {
-        using var nodes = new StubNodes((node, _) => node == "leader" ? null : new KeyInfo("k", "v", 5));
+        using var nodes = new StubNodes((node, _) => node == "leader" ? null : new TextValue("k", "v", 5));
 
         var probe = await RunProbeAsync(nodes);
 
-        Assert.Equal("Cannot connect to the node.", probe.WriteError);
+        Assert.StartsWith("http://leader cannot be reached: ", probe.WriteError, StringComparison.Ordinal);
         Assert.Equal([false, false, false], GetLocalStaleness(probe));
     }
 

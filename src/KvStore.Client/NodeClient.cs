@@ -69,7 +69,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
         {
             var info = await response.Content.ReadFromJsonAsync(Json.NodeInfo, token);
             info?.RedisListener = RedisListenerInfo.Parse(response.Headers);
-            return info is { Id: not null, Role: not null } ? info : null;
+            return info is { Id: not null, Role: not null, Members: not null } ? info : null;
         }
     }
 
@@ -84,7 +84,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
         static async Task<ReplicationInfo?> ReadAsync(HttpResponseMessage response, CancellationToken token)
         {
             var info = await response.Content.ReadFromJsonAsync(Json.ReplicationInfo, token);
-            return info is { Id: not null, Role: not null } ? info : null;
+            return info is { Id: not null, Role: not null, Members: not null } ? info : null;
         }
     }
 
@@ -302,7 +302,8 @@ public sealed class NodeClient(HttpMessageInvoker http)
                     : await NodeException.ReadAsync(response, deadline.Token);
             }
 
-            return await read(response, deadline.Token) ?? throw new NodeException($"{node} is not a KvStore node.");
+            return await read(response, deadline.Token)
+                ?? throw new NodeException($"{node} is not a KvStore node of a supported release.");
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {

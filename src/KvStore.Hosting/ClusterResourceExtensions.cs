@@ -69,7 +69,7 @@ internal static class ClusterResourceExtensions
             .WithArgs("proxy")
             .WithRedisEndpoint(ContainerPrimaryRedisPort)
             .WithIconName("ArrowRouting")
-            .WithHttpHealthCheck(ClusterClient.PrimaryReadinessPath);
+            .WithHttpHealthCheck("/ready");
     }
 
     /// <summary>

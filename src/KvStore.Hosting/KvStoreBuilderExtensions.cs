@@ -29,6 +29,7 @@ public static class KvStoreBuilderExtensions
             PasswordParameter = password?.Resource ?? builder.AddGeneratedSecret($"{name}-password"),
             IsPasswordGenerated = password is null,
             SecretParameter = builder.AddGeneratedSecret($"{prefix}cluster-secret"),
+            CreateDataMount = node => KvStoreDataExtensions.CreateVolumeMount(node, name: null),
         };
         var initialState = new CustomResourceSnapshot
         {

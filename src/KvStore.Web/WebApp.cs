@@ -1,3 +1,4 @@
+using KvStore.Client;
 using KvStore.Client.Cluster;
 using KvStore.Client.Configuration;
 using KvStore.Web.Cluster;
@@ -76,20 +77,24 @@ internal static partial class WebApp
 
     private static void AddNodeClient(IServiceCollection services, WebOptions options)
     {
-        // There are no retries, so that the page reports a failure as soon as it happens.
-        services.AddSingleton<NodeClient>();
-        services.AddHttpClient(NodeClient.HttpClientName)
-            .ConfigureHttpClient(client => client.DefaultRequestHeaders.Authorization = options.Credentials)
+        // The factory adds service discovery. There are no retries, so that the page reports a failure at once.
+        services.AddHttpClient(nameof(NodeClient))
             .WithoutResilience()
             .RemoveAllLoggers()
-            .ConfigurePrimaryHttpMessageHandler(() => new SocketsHttpHandler
+            .SetHandlerLifetime(Timeout.InfiniteTimeSpan)
+            .ConfigurePrimaryHttpMessageHandler(() =>
             {
-                // NodeClient sets the traceparent header of each request itself.
-                ActivityHeadersPropagator = null,
-
-                // A redirect points to the leader's public URL, which may not be reachable from this process.
-                AllowAutoRedirect = false,
-                ConnectCallback = options.Certificates is { } certificates ? certificates.ConnectAsync : null,
+                var handler = NodeClient.CreateHandler(options.Certificates);
+                handler.PooledConnectionLifetime = TimeSpan.FromMinutes(2); // A host name can get another address.
+                return handler;
+            });
+        services.AddSingleton(provider =>
+            new NodeClient(provider.GetRequiredService<IHttpClientFactory>().CreateClient(nameof(NodeClient)))
+            {
+                Credentials = options.Credentials,
+                CredentialsHint = "Start this page with the nodes' CLUSTER_SECRET or CLUSTER_SECRET_FILE or, if they "
+                    + "have neither, their REDIS_PASSWORD.",
+                SuppressesTracing = true,
             });
     }
 

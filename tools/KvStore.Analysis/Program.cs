@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using KvStore.Analysis.Bench;
 using KvStore.Analysis.Common;
 using KvStore.Analysis.Quorum;
+using KvStore.Client;
 using Spectre.Console;
 using Spectre.Console.Cli;
 
@@ -41,6 +42,7 @@ int HandleException(Exception exception)
         return InterruptedExitCode;
     }
 
-    Console.Error.WriteLine(exception is AnalysisException or CommandAppException ? exception.Message : exception);
+    var isExpected = exception is AnalysisException or NodeException or CommandAppException;
+    Console.Error.WriteLine(isExpected ? exception.Message : exception);
     return 1;
 }

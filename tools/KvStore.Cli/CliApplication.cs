@@ -4,6 +4,7 @@ using System.CommandLine.Invocation;
 using System.CommandLine.Parsing;
 using KvStore.Cli.Commands;
 using KvStore.Cli.Infrastructure;
+using KvStore.Client;
 using KvStore.Client.Configuration;
 using KvStore.Storage;
 
@@ -55,7 +56,8 @@ internal static class CliApplication
         }
         catch (Exception e)
         {
-            var isExpected = e is CliException or StorageException or IOException or UnauthorizedAccessException;
+            var isExpected = e is CliException or NodeException or StorageException or IOException
+                or UnauthorizedAccessException;
             context.WriteError(isExpected ? e.Message : $"Unexpected {e.GetType().Name}: {e.Message}");
             return ExitCode.Failure;
         }

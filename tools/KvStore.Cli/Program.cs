@@ -6,7 +6,7 @@ using var interrupt = new CancellationTokenSource();
 using var sigint = PosixSignalRegistration.Create(PosixSignal.SIGINT, OnSignal);
 using var sigterm = PosixSignalRegistration.Create(PosixSignal.SIGTERM, OnSignal);
 
-var context = new CliContext(Environment.GetEnvironmentVariable, Console.Out, Console.Error)
+using var context = new CliContext(Environment.GetEnvironmentVariable, Console.Out, Console.Error)
 {
     IsErrorTerminal = !Console.IsErrorRedirected,
 };

@@ -11,7 +11,7 @@ public sealed record MembersInfo(IReadOnlyList<MemberInfo> Members, string? Lead
 /// <param name="Id">The member's <c>NODE_ID</c>.</param>
 /// <param name="Url">
 /// The address at which the other members reach it, which can be a service discovery name. It is null until the
-/// cluster is bootstrapped and all its nodes run a release that records addresses.
+/// cluster is bootstrapped.
 /// </param>
 /// <param name="Role">One of the constants of this type.</param>
 public sealed record MemberInfo(string Id, string? Url, string Role)

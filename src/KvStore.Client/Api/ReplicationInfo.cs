@@ -19,10 +19,10 @@ namespace KvStore.Client.Api;
 /// <param name="Problem">What is wrong with the node and how to fix it, or null if the node is healthy.</param>
 /// <param name="Followers">The progress of each follower. Only the leader reports this.</param>
 /// <param name="Nodes">The state of the connection to each peer. Only followers and candidates report this.</param>
-/// <param name="Alarms">The alarms that this node has raised; null from a release without alarms.</param>
-/// <param name="Disk">The node's use of its disk; null from a release that does not report it.</param>
+/// <param name="Alarms">The alarms that this node has raised.</param>
+/// <param name="Disk">The node's use of its disk.</param>
 /// <param name="Backup">How recent the backups are. Only the leader of a cluster with backups reports this.</param>
-/// <param name="Members">The members that this node knows; null from a release with a fixed membership.</param>
+/// <param name="Members">The members that this node knows.</param>
 public sealed record ReplicationInfo(
     string Role,
     string Id,
@@ -40,10 +40,10 @@ public sealed record ReplicationInfo(
     string? Problem,
     IReadOnlyList<FollowerInfo>? Followers,
     IReadOnlyList<OtherNodeInfo>? Nodes,
-    IReadOnlyList<AlarmInfo>? Alarms = null,
-    DiskInfo? Disk = null,
-    BackupAgeInfo? Backup = null,
-    IReadOnlyList<MemberInfo>? Members = null);
+    IReadOnlyList<AlarmInfo> Alarms,
+    DiskInfo Disk,
+    BackupAgeInfo? Backup,
+    IReadOnlyList<MemberInfo> Members);
 
 /// <summary>A follower's replication progress, as seen by the leader.</summary>
 /// <param name="Id">The follower's ID.</param>

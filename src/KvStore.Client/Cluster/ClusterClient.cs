@@ -1,37 +1,66 @@
 using System.Net;
-using System.Net.Http.Headers;
-using KvStore.Cli.Infrastructure;
 using KvStore.Client.Api;
+using KvStore.Client.Configuration;
 
-namespace KvStore.Cli.Cluster;
+namespace KvStore.Client.Cluster;
 
 /// <summary>
-/// Reads and changes the membership, and follows the cluster through failovers and through the removal of the nodes
-/// that it started with. Every method reports failure as a <see cref="CliException"/>.
+/// Finds a cluster's leader on demand, and reads and changes its members. It follows the cluster through failovers and
+/// through the removal of the nodes that it started with. This class is not thread-safe.
 /// </summary>
-/// <param name="report">Receives the reason for a wait, possibly the same one many times.</param>
-internal sealed class MembershipClient(
-    ClusterClient client, AuthenticationHeaderValue? credentials, Action<string> report)
+/// <remarks>
+/// A method that waits has no time limit other than its cancellation token. It repeats a request after a transient
+/// failure, and throws <see cref="NodeException"/> if the cluster refuses it.
+/// </remarks>
+/// <param name="nodes">Sends the requests.</param>
+/// <param name="seeds">The addresses to start at. The first that reaches a cluster selects that cluster.</param>
+public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
 {
-    public const string MembersPath = "/admin/members";
-
-    private const string QuorumPath = "/config/quorum";
-    private const string NoLeader = "The cluster has no leader.";
-
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(2);
 
     // Once a follower has responded, this is how long the leader has to do so. Its view is the better one.
     private static readonly TimeSpan LeaderGracePeriod = TimeSpan.FromMilliseconds(250);
 
-    private readonly List<Uri> _addresses = [.. client.Addresses];
+    private readonly List<Uri> _addresses = [.. seeds];
     private string? _clusterId;
     private bool _hasResponse;
+    private string? _reportedReason;
+    private long? _reportedAt;
+
+    /// <summary>The client for requests to a single node.</summary>
+    public NodeClient Nodes => nodes;
+
+    /// <summary>The addresses to start at.</summary>
+    public IReadOnlyList<Uri> Seeds => seeds;
+
+    /// <summary>Tells the operator what to do if no seed responds.</summary>
+    public string SeedsHint { get; init; } = "Start the cluster, or check its addresses.";
 
     /// <summary>Whether to keep trying if no node has ever responded, which usually means a wrong address.</summary>
-    public bool WaitsForStartup { get; init; }
+    public bool WaitsForStartup { get; set; }
 
-    /// <summary>Returns the members as the leader knows them, or else as another node does.</summary>
-    public async Task<MembersInfo> ListAsync(CancellationToken cancellationToken)
+    /// <summary>Receives <see cref="WaitReason"/> when it has changed, at most every two seconds.</summary>
+    public Action<string>? OnWaiting { get; set; }
+
+    /// <summary>Why a method last had to wait, or null if none has.</summary>
+    public string? WaitReason { get; private set; }
+
+    /// <summary>Asks all seeds for their status at once, and returns the responses in the order of the seeds.</summary>
+    /// <exception cref="NodeException">No node responded. The message says why, for each address.</exception>
+    public async Task<IReadOnlyList<NodeResponse>> PollSeedsAsync(CancellationToken cancellationToken)
+    {
+        var polls = await Task.WhenAll(seeds.Select(address => PollAsync(address, cancellationToken)));
+        List<NodeResponse> responses = [.. polls.Select(poll => poll.Response).OfType<NodeResponse>()];
+        return responses.Count > 0 ? responses : throw NoNodeResponded(polls);
+    }
+
+    /// <summary>Waits until the leader itself responds.</summary>
+    public Task<NodeResponse> WaitForLeaderAsync(CancellationToken cancellationToken) =>
+        SendToLeaderAsync(Task.FromResult, cancellationToken);
+
+    /// <summary>Returns the members as the leader knows them, or else as another node does. It does not wait.</summary>
+    public async Task<MembersInfo> GetMembersAsync(CancellationToken cancellationToken)
     {
         NodeResponse? node;
         int knownAddresses;
@@ -42,136 +71,94 @@ internal sealed class MembershipClient(
         }
         while (node?.IsLeader != true && _addresses.Count > knownAddresses);
 
-        var result = node is null ? null : await SendAsync(HttpMethod.Get, node, MembersPath, null, cancellationToken);
-        return result?.Members
-            ?? throw new CliException($"The members could not be read. {result?.Error ?? "No node responds."}");
+        var address = node?.Address ?? throw new NodeException("No node responds.");
+        return await nodes.GetMembersAsync(address, cancellationToken);
     }
 
-    /// <summary>Waits until the leader responds, and returns the members as it knows them.</summary>
-    public async Task<MembersInfo> ListOnLeaderAsync(CancellationToken cancellationToken) =>
-        (await SendToLeaderAsync(HttpMethod.Get, MembersPath, body: null, cancellationToken)).Members!;
-
-    /// <summary>Sets the write quorum, and returns once that is committed.</summary>
-    public Task SetWriteQuorumAsync(int quorum, CancellationToken cancellationToken) =>
-        SendToLeaderAsync(HttpMethod.Post, QuorumPath, new { quorum }, cancellationToken);
-
     /// <summary>Adds a learner, and returns once that is committed.</summary>
-    public async Task<MembersInfo> AddAsync(string id, Uri url, CancellationToken cancellationToken)
+    public Task<MembersInfo> AddMemberAsync(NodeAddress member, CancellationToken cancellationToken)
     {
-        var body = new { id, url = url.OriginalString };
-        while (true)
-        {
-            var node = await WaitForLeaderAsync(cancellationToken);
-            var result = await SendAsync(HttpMethod.Post, node, MembersPath, body, cancellationToken);
-            if (result.Members is { } members)
-            {
-                return members;
-            }
-
-            await WaitToRetryAsync(result, cancellationToken);
-        }
+        var body = new MemberBody(member.Id, member.Address.OriginalString);
+        return SendAsync(node => nodes.AddMemberAsync(node.Address, body, cancellationToken), cancellationToken);
     }
 
     /// <summary>Waits until a member that was added is a voter.</summary>
     public async Task<MembersInfo> WaitForVoterAsync(string id, CancellationToken cancellationToken)
     {
-        while (true)
+        return await SendAsync(CheckAsync, cancellationToken)
+            ?? throw new NodeException($"{id} was removed before it became a voter.");
+
+        async Task<MembersInfo?> CheckAsync(NodeResponse node) => node.FindMember(id) switch
         {
-            var node = await WaitForLeaderAsync(cancellationToken);
-            var member = node.FindMember(id);
-            if (member is { Role: MemberInfo.Voter }
-                && (await SendAsync(HttpMethod.Get, node, MembersPath, null, cancellationToken)).Members is { } members)
-            {
-                return members;
-            }
+            { Role: MemberInfo.Voter } => await nodes.GetMembersAsync(node.Address, cancellationToken),
 
             // A follower, or a leader that is cut off, may not have heard of the member yet.
-            if (member is null && node is { IsLeader: true, Info.Problem: null })
-            {
-                throw new CliException($"{id} was removed before it became a voter.");
-            }
-
-            report(DescribeProgress(id, node.Info.Followers?.FirstOrDefault(follower => follower.Id == id)));
-            await Task.Delay(RetryInterval, cancellationToken);
-        }
+            null when node is { IsLeader: true, Info.Problem: null } => null,
+            _ => throw new NodeException(DescribeProgress(id, node)),
+        };
     }
 
     /// <summary>Removes a member, and returns once the removal is complete.</summary>
-    public async Task<MembersInfo> RemoveAsync(string id, CancellationToken cancellationToken)
+    public Task<MembersInfo> RemoveMemberAsync(string id, CancellationToken cancellationToken)
     {
-        var path = $"{MembersPath}/{Uri.EscapeDataString(id)}";
         var mayHaveRemoved = false;
-        while (true)
+        return SendAsync(RemoveAsync, cancellationToken);
+
+        async Task<MembersInfo> RemoveAsync(NodeResponse node)
         {
-            var node = await WaitForLeaderAsync(cancellationToken);
-            var result = await SendAsync(HttpMethod.Delete, node, path, body: null, cancellationToken);
-
-            // An earlier attempt has succeeded, and only its response was lost.
-            if (result.Status == HttpStatusCode.NotFound && mayHaveRemoved)
-            {
-                result = await SendAsync(HttpMethod.Get, node, MembersPath, body: null, cancellationToken);
-            }
-
-            if (result.Members is { } members)
-            {
-                return members;
-            }
-
+            var isRepetition = mayHaveRemoved;
             mayHaveRemoved |= node.FindMember(id) is not null;
-            await WaitToRetryAsync(result, cancellationToken);
+            try
+            {
+                return await nodes.RemoveMemberAsync(node.Address, id, cancellationToken);
+            }
+            catch (NodeException e) when (isRepetition && e.StatusCode == HttpStatusCode.NotFound)
+            {
+                // An earlier attempt has succeeded, and only its response was lost.
+                return await nodes.GetMembersAsync(node.Address, cancellationToken);
+            }
         }
     }
 
-    private static string DescribeProgress(string id, FollowerInfo? progress) => progress switch
+    /// <summary>Repeats a request that a follower does not forward, until the leader has accepted it.</summary>
+    /// <param name="send">Sends the request. A transient <see cref="NodeException"/> makes it run again.</param>
+    /// <param name="cancellationToken">Stops waiting.</param>
+    internal Task<T> SendToLeaderAsync<T>(Func<NodeResponse, Task<T>> send, CancellationToken cancellationToken)
     {
-        null => $"{id} is not a voter yet.",
-        { State: "catching-up", MatchIndex: > 0 } => string.Create(
-            CultureInfo.InvariantCulture, $"{id} is catching up: {progress.LagEntries:N0} entries remain."),
-        { State: NodeStatus.UnreachableState } => $"The leader cannot reach {id}. {progress.Cause}",
-        { Cause: { } cause } => cause,
-        _ => $"{id} has caught up, and is being promoted.",
-    };
+        return SendAsync(SendIfLeaderAsync, cancellationToken);
 
-    private Task<MembersResult> SendAsync(
-        HttpMethod method, NodeResponse node, string path, object? body, CancellationToken cancellationToken) =>
-        client.SendMembersRequestAsync(method, new Uri(node.Address, path), body, credentials, cancellationToken);
-
-    // For the requests that a follower does not forward.
-    private async Task<MembersResult> SendToLeaderAsync(
-        HttpMethod method, string path, object? body, CancellationToken cancellationToken)
-    {
-        while (true)
+        async Task<T> SendIfLeaderAsync(NodeResponse node)
         {
-            var node = await WaitForLeaderAsync(cancellationToken);
-            var result = node.IsLeader ? await SendAsync(method, node, path, body, cancellationToken) : null;
-            if (result is { Error: null })
+            try
             {
-                return result;
+                if (node.IsLeader)
+                {
+                    return await send(node);
+                }
+            }
+            catch (NodeException e) when (e.StatusCode == HttpStatusCode.NotFound)
+            {
+                // A node that has just lost its leadership no longer has the leader's paths.
             }
 
-            // A node that has just lost its leadership no longer has the leader's paths.
-            if (result is null or { Status: HttpStatusCode.NotFound })
-            {
-                result = new MembersResult(null, null, $"The leader, {node.LeaderId}, does not respond.");
-            }
-
-            await WaitToRetryAsync(result, cancellationToken);
+            throw new NodeException($"The leader, {node.LeaderId}, does not respond.");
         }
     }
 
-    private Task WaitToRetryAsync(MembersResult result, CancellationToken cancellationToken)
-    {
-        if (result.Status is not (null or HttpStatusCode.ServiceUnavailable))
+    private static string DescribeProgress(string id, NodeResponse node) =>
+        node.Info.Followers?.FirstOrDefault(follower => follower.Id == id) switch
         {
-            throw new CliException(result.Error!);
-        }
+            null => $"{id} is not a voter yet.",
+            { State: "catching-up", MatchIndex: > 0, LagEntries: var lag } =>
+                string.Create(CultureInfo.InvariantCulture, $"{id} is catching up: {lag:N0} entries remain."),
+            { State: "unreachable", Cause: var cause } => $"The leader cannot reach {id}. {cause}",
+            { Cause: { } cause } => cause,
+            _ => $"{id} has caught up, and is being promoted.",
+        };
 
-        report(result.Error!);
-        return Task.Delay(RetryInterval, cancellationToken);
-    }
-
-    // Returns the leader or, if that is out of reach, a follower that forwards requests to it.
-    private async Task<NodeResponse> WaitForLeaderAsync(CancellationToken cancellationToken)
+    // Sends to the leader or, if that is out of reach, to a follower that forwards the request to it. A transient
+    // exception from the function is the reason to wait and to call it again.
+    private async Task<T> SendAsync<T>(Func<NodeResponse, Task<T>> send, CancellationToken cancellationToken)
     {
         while (true)
         {
@@ -179,49 +166,82 @@ internal sealed class MembershipClient(
             var node = await FindNodeAsync(cancellationToken);
             if (node?.LeaderId is not null)
             {
-                return node;
+                try
+                {
+                    return await send(node);
+                }
+                catch (NodeException e) when (e.IsTransient)
+                {
+                    await WaitAsync(e.Message, cancellationToken);
+                }
             }
-
-            if (_addresses.Count == knownAddresses)
+            else if (_addresses.Count == knownAddresses)
             {
-                report(node is null ? "No node responds." : node.Info.Problem ?? NoLeader);
-                await Task.Delay(RetryInterval, cancellationToken);
+                var reason = node is null ? "No node responds." : node.Info.Problem ?? "The cluster has no leader.";
+                await WaitAsync(reason, cancellationToken);
             }
         }
+    }
+
+    private Task WaitAsync(string reason, CancellationToken cancellationToken)
+    {
+        WaitReason = reason;
+        if (reason != _reportedReason && (_reportedAt is not { } at || Stopwatch.GetElapsedTime(at) >= ReportInterval))
+        {
+            _reportedReason = reason;
+            _reportedAt = Stopwatch.GetTimestamp();
+            OnWaiting?.Invoke(reason);
+        }
+
+        return Task.Delay(RetryInterval, cancellationToken);
     }
 
     // Asks all known addresses at once, and learns more from the responses. Returns the best-informed node.
     private async Task<NodeResponse?> FindNodeAsync(CancellationToken cancellationToken)
     {
         using var done = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        var probes = _addresses.ConvertAll(address => client.ProbeAsync(address, done.Token));
-        await foreach (var probe in Task.WhenEach(probes))
+        var polls = _addresses.ConvertAll(address => PollAsync(address, done.Token));
+        await foreach (var poll in Task.WhenEach(polls))
         {
-            if (probe is { IsCompletedSuccessfully: true, Result.Response.LeaderId: not null })
+            if (poll is { IsCompletedSuccessfully: true, Result.Response.LeaderId: not null })
             {
                 done.CancelAfter(LeaderGracePeriod);
             }
         }
 
         cancellationToken.ThrowIfCancellationRequested();
-        var results = probes.Where(probe => !probe.IsCanceled).Select(probe => probe.Result).ToList();
+        var results = polls.Where(poll => !poll.IsCanceled).Select(poll => poll.Result).ToList();
         var responses = results.Select(result => result.Response).OfType<NodeResponse>().ToList();
         if (responses.Count == 0 && !_hasResponse && !WaitsForStartup)
         {
-            throw ClusterClient.NoNodeResponded(results);
+            throw NoNodeResponded(results);
         }
 
-        // The first address that reaches a cluster selects it.
         _hasResponse = true;
         _clusterId ??= responses.Find(response => response.Info.ClusterId is not null)?.Info.ClusterId;
         responses.RemoveAll(response => response.Info.ClusterId != _clusterId);
         var advertised = responses.SelectMany(response => response.GetAddresses()).Select(node => node.Address);
         _addresses.AddRange([.. advertised.Except(_addresses)]);
-
-        var best = responses.MaxBy(
-            node => (node.LeaderId is not null, node.Info.Term, node.IsLeader, node.Info.CommitIndex));
-        return best is { Info.Members: null }
-            ? throw new CliException($"{best.Info.Id} runs a release that has no membership changes. Upgrade it first.")
-            : best;
+        return NodeResponse.FindBestInformed(responses);
     }
+
+    private async Task<Poll> PollAsync(Uri address, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var info = await nodes.GetReplicationAsync(address, isLoadBalancer: false, cancellationToken);
+            return new Poll(new NodeResponse(address, info), Error: null);
+        }
+        catch (NodeException e)
+        {
+            // The message of an error response does not name the node.
+            var origin = address.GetLeftPart(UriPartial.Authority);
+            return new Poll(Response: null, e.StatusCode is null ? e.Message : $"{origin} responded: {e.Message}");
+        }
+    }
+
+    private NodeException NoNodeResponded(IEnumerable<Poll> polls) => new(string.Join(
+        Environment.NewLine, ["No node responded.", .. polls.Select(poll => $"  {poll.Error}"), SeedsHint]));
+
+    private sealed record Poll(NodeResponse? Response, string? Error);
 }

@@ -152,8 +152,8 @@ public sealed class ClusterDiscovery
         var isAtSeed = seed is not null
             && _targets.GetValueOrDefault(seed)?.Answer is { } answer
             && answer.Id == member.Id
-            && (answer.Members is not { Count: > 0 } listed
-                || listed.Any(other => other.Id == member.Id && other.Url == member.Url));
+            && (answer.Members.Count == 0
+                || answer.Members.Any(other => other.Id == member.Id && other.Url == member.Url));
         return isAtSeed ? seed : NodeAddress.ParseUrl(member.Url) ?? seed;
     }
 

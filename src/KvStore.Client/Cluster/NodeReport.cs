@@ -8,9 +8,9 @@ namespace KvStore.Client.Cluster;
 /// <param name="Term">The node's current term.</param>
 /// <param name="CommitIndex">Tells which of two nodes has the more recent list of members.</param>
 /// <param name="IsLeader">Whether the node claims to lead.</param>
-/// <param name="Members">The members as this node knows them; null from a release that does not report them.</param>
+/// <param name="Members">The members as this node knows them.</param>
 public sealed record NodeReport(
-    string Id, string? ClusterId, long Term, long CommitIndex, bool IsLeader, IReadOnlyList<MemberInfo>? Members)
+    string Id, string? ClusterId, long Term, long CommitIndex, bool IsLeader, IReadOnlyList<MemberInfo> Members)
 {
     /// <summary>Creates the report of a response to <c>GET /replication</c>.</summary>
     public static NodeReport From(ReplicationInfo info) =>

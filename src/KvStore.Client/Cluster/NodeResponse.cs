@@ -1,12 +1,15 @@
 using KvStore.Client.Api;
 using KvStore.Client.Configuration;
 
-namespace KvStore.Cli.Cluster;
+namespace KvStore.Client.Cluster;
 
 /// <summary>A node's response to <c>GET /replication</c>, and the address at which this machine reached it.</summary>
-internal sealed record NodeResponse(Uri Address, ReplicationInfo Info)
+/// <param name="Address">Where the node responded.</param>
+/// <param name="Info">What it reported.</param>
+public sealed record NodeResponse(Uri Address, ReplicationInfo Info)
 {
-    public bool IsLeader => Info.Role == NodeStatus.LeaderRole;
+    /// <summary>Whether the node claims to lead. A deposed leader keeps its claim for a moment.</summary>
+    public bool IsLeader => Info.Role == "leader";
 
     /// <summary>The leader according to this node, or null if it knows of none.</summary>
     public string? LeaderId => IsLeader ? Info.Id : Info.Leader;
@@ -14,28 +17,49 @@ internal sealed record NodeResponse(Uri Address, ReplicationInfo Info)
     /// <summary>The other members as this node sees them. A leader and a follower list them differently.</summary>
     public IEnumerable<OtherNodeInfo> Peers => Info.Followers?.Select(ToPeer) ?? Info.Nodes ?? [];
 
-    /// <summary>The members as this node knows them. In an earlier release, they are the node and its peers.</summary>
-    public IReadOnlyList<MemberInfo> Members => Info.Members ??
-    [
-        new(Info.Id, Url: null, MemberInfo.Voter),
-        .. Peers.Select(peer => new MemberInfo(peer.Id, Url: null, MemberInfo.Voter)),
-    ];
-
     /// <summary>Whether the node is a voter. A removed node may still list itself, but it has no peers.</summary>
     public bool IsVoter => FindMember(Info.Id)?.Role == MemberInfo.Voter && (IsLeader || Peers.Any());
 
-    public MemberInfo? FindMember(string id) => Members.FirstOrDefault(member => member.Id == id);
+    /// <summary>Asks addresses for their status at once, and returns the responses of those that gave one.</summary>
+    public static async Task<IReadOnlyList<NodeResponse>> PollAsync(
+        NodeClient client, IEnumerable<Uri> addresses, CancellationToken cancellationToken)
+    {
+        return [.. (await Task.WhenAll(addresses.Select(TryPollAsync))).OfType<NodeResponse>()];
+
+        async Task<NodeResponse?> TryPollAsync(Uri address)
+        {
+            try
+            {
+                var info = await client.GetReplicationAsync(address, isLoadBalancer: false, cancellationToken);
+                return new NodeResponse(address, info);
+            }
+            catch (NodeException)
+            {
+                return null;
+            }
+        }
+    }
+
+    /// <summary>
+    /// Returns the response whose members are the most recent: that of the latest leader, of one of its followers, or
+    /// else of the node that has committed most. Returns null if there are no responses.
+    /// </summary>
+    public static NodeResponse? FindBestInformed(IEnumerable<NodeResponse> responses) =>
+        responses.MaxBy(node => (node.LeaderId is not null, node.Info.Term, node.IsLeader, node.Info.CommitIndex));
+
+    /// <summary>Returns a member as this node knows it, or null if it knows of none with that ID.</summary>
+    public MemberInfo? FindMember(string id) => Info.Members.FirstOrDefault(member => member.Id == id);
 
     /// <summary>
     /// Returns where to look for the other members: the address that each advertises to clients or, if this node has no
     /// such address, the one that the nodes use.
     /// </summary>
     public IEnumerable<NodeAddress> GetAddresses() =>
-        from member in Members
-        let url = Peers.FirstOrDefault(peer => peer.Id == member.Id)?.Address ?? member.Url
-        where member.Id != Info.Id && Uri.IsWellFormedUriString(url, UriKind.Absolute)
-        select new NodeAddress(member.Id, new Uri(url));
+        from member in Info.Members
+        let url = NodeAddress.ParseUrl(Peers.FirstOrDefault(peer => peer.Id == member.Id)?.Address ?? member.Url)
+        where member.Id != Info.Id && url is not null
+        select new NodeAddress(member.Id, url);
 
     private static OtherNodeInfo ToPeer(FollowerInfo follower) =>
-        new(follower.Id, follower.Address, follower.State != NodeStatus.UnreachableState, follower.Cause);
+        new(follower.Id, follower.Address, follower.State != "unreachable", follower.Cause);
 }

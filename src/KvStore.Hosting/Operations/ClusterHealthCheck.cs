@@ -1,5 +1,6 @@
-using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
+using KvStore.Client;
+using KvStore.Client.Api;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace KvStore.Hosting;
@@ -22,7 +23,7 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
     public async Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context, CancellationToken cancellationToken = default)
     {
-        var status = await ClusterClient.GetStatusAsync(cluster, cancellationToken);
+        var status = await cluster.PollAsync(cancellationToken);
         if (status.Leader is not { Problem: null })
         {
             var reporter = status.Leader ?? status.ReachableMembers.FirstOrDefault(node => node.Problem is not null);
@@ -32,17 +33,19 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
 
         try
         {
-            await ClusterClient.SendToPrimaryAsync(
-                cluster, HttpMethod.Get, ClusterClient.PrimaryReadinessPath, body: null, cancellationToken);
+            var client = (await cluster.CreateClientAsync(cancellationToken)).Nodes;
+            var primary = await cluster.HttpEndpoint.GetUrlAsync(cancellationToken);
+            await client.CheckPrimaryAsync(primary, cancellationToken);
             if (!_hasProbeSucceeded)
             {
-                await ProbeAsync(cancellationToken);
+                await client.WriteAsync(primary, new WriteBody(ProbeKey, ""), traceId: null, cancellationToken);
+                await client.DeleteAsync(primary, ProbeKey, cancellationToken);
                 _hasProbeSucceeded = true;
             }
 
             return HealthCheckResult.Healthy(status.ToString());
         }
-        catch (DistributedApplicationException e)
+        catch (NodeException e)
         {
             return HealthCheckResult.Unhealthy($"{status}. The primary endpoint does not accept writes: {e.Message}");
         }
@@ -58,13 +61,5 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
             ? null
             : $"The AppHost does not start these members, and they do not answer: {string.Join(", ", missing)}. "
                 + "Start them as before, by hand or with a larger count in WithFollowers.";
-    }
-
-    private async Task ProbeAsync(CancellationToken cancellationToken)
-    {
-        var write = new { key = ProbeKey, value = "" };
-        await ClusterClient.SendToPrimaryAsync(cluster, HttpMethod.Post, "/keys", write, cancellationToken);
-        await ClusterClient.SendToPrimaryAsync(
-            cluster, HttpMethod.Delete, $"/keys/{ProbeKey}", body: null, cancellationToken);
     }
 }

@@ -26,7 +26,7 @@ internal sealed class ClusterMonitor(KvStoreResource cluster, IServiceProvider s
         try
         {
             var previous = cluster.Status;
-            var status = await ClusterClient.GetStatusAsync(cluster, cancellationToken);
+            var status = await cluster.PollAsync(cancellationToken);
             cluster.Status = status;
 
             // Each update also makes Aspire ask for the states of the resource's commands.

@@ -1,5 +1,9 @@
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
+using KvStore.Client;
+using KvStore.Client.Api;
+using KvStore.Client.Cluster;
+using KvStore.Client.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -11,8 +15,8 @@ namespace KvStore.Hosting;
 /// nodes that are new, removes the surplus ones, and then sets the write quorum that a new cluster would have.
 /// </summary>
 /// <remarks>
-/// Each step is chosen from the cluster's current status, so the next run continues an interrupted change. A node that
-/// an operator has removed has data, and is therefore not added back.
+/// This class decides which nodes are new and which are surplus, and a <see cref="MembershipReconciler"/> makes the
+/// changes. A node that an operator has removed has data, and is therefore not added back.
 /// </remarks>
 internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider services) : BackgroundService
 {
@@ -22,7 +26,7 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
 
     private readonly ILogger _logger = services.GetRequiredService<ILogger<DistributedApplication>>();
     private readonly List<KvStoreNodeResource> _surplusNodes = [.. cluster.AllNodes.Except(cluster.Nodes)];
-    private bool _hasChangedMembers;
+    private bool _mustSetWriteQuorum; // Outlives a failed attempt that has already changed the members.
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
@@ -42,8 +46,8 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
                     return;
                 }
             }
-            catch (Exception e)
-                when (e is DistributedApplicationException or IOException or UnauthorizedAccessException)
+            catch (Exception e) when (
+                e is NodeException or DistributedApplicationException or IOException or UnauthorizedAccessException)
             {
                 if (e.Message != lastError)
                 {
@@ -55,95 +59,69 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
     }
 
     // A member that was started by hand has a real address instead of a service discovery name.
-    private static bool IsOwn(NodeStatus.Member member) =>
+    private static bool IsOwn(MemberInfo member) =>
         member.Url?.TrimEnd('/') == KvStoreNodeResource.GetPeerUrl(member.Id)
         && Enumerable.Range(0, KvStoreResource.MaxFollowers + 1).Select(KvStoreNodeResource.GetId).Contains(member.Id);
 
-    // Makes at most one change, and returns whether the cluster has its final size.
+    // A surplus node whose directory was deleted is not started, and would count as a failed member for ever.
+    private bool IsSurplus(MemberInfo member) =>
+        cluster.Nodes.All(node => node.Id != member.Id)
+        && (IsOwn(member) || _surplusNodes.Exists(node => node.Id == member.Id));
+
+    // Makes the changes that are known to be needed, and returns whether the cluster has its final size.
     private async Task<bool> StepAsync(CancellationToken cancellationToken)
     {
-        var status = await ClusterClient.GetStatusAsync(cluster, cancellationToken);
-        if (status.Leader is not { WriteQuorum: { } writeQuorum })
+        var status = await cluster.PollAsync(cancellationToken);
+        if (status.Leader is not { WriteQuorum: not null })
         {
             return false;
         }
 
-        // The previous run has ended before the node was promoted, and so before it set the write quorum.
-        _hasChangedMembers |= status.Members.Any(member => member.Role != "voter" && IsOwn(member));
-
-        var candidates = cluster.Nodes
-            .Where(node => status.IsNonMember(node.Id) && !status.IsRemoved(node.Id))
+        // A candidate that has not answered yet may be new or removed.
+        var candidates = cluster.Nodes.Select(node => node.Id)
+            .Where(id => status.IsNonMember(id) && !status.IsRemoved(id))
             .ToList();
-        if (candidates.Find(node => status.FindNode(node.Id) is not null) is { } newNode)
+        var newIds = candidates.FindAll(id => status.FindNode(id) is not null);
+
+        // A member that does not vote is left from a run that ended before it had set the write quorum.
+        _mustSetWriteQuorum |= newIds.Count > 0
+            || status.Members.Any(member => IsSurplus(member) || (IsOwn(member) && member.Role != MemberInfo.Voter));
+        if (_mustSetWriteQuorum || _surplusNodes.Count > 0)
         {
-            _hasChangedMembers = true;
-            await ClusterClient.AddMemberAsync(newNode, cancellationToken);
-            _logger.LogInformation("Added {Node} to {Cluster}.", newNode.Id, cluster.Name);
-            return false;
+            var client = await cluster.CreateClientAsync(cancellationToken);
+            client.OnWaiting = Log;
+            var goal = await CreateGoalAsync(status, newIds, cancellationToken);
+            await new MembershipReconciler(client, Log).ReconcileAsync(goal, cancellationToken);
+            _mustSetWriteQuorum = false;
         }
 
-        // A surplus node whose directory was deleted is not started, and would count as a failed member for ever.
-        var deleted = status.Members.FirstOrDefault(
-            member => IsOwn(member) && cluster.AllNodes.All(node => node.Id != member.Id));
-        if (deleted is not null)
-        {
-            await RemoveAsync(deleted.Id, status, writeQuorum, cancellationToken);
-            _logger.LogInformation("Removed {Node}, which has no data, from {Cluster}.", deleted.Id, cluster.Name);
-            return false;
-        }
-
-        if (_surplusNodes is [.., var surplusNode])
-        {
-            await RetireAsync(surplusNode, status, writeQuorum, cancellationToken);
-            return false;
-        }
-
-        // The remaining candidates have not answered yet, so they may be new or removed.
-        if (candidates.Count > 0 || (_hasChangedMembers && status.Members.Any(member => member.Role != "voter")))
-        {
-            return false;
-        }
-
-        if (_hasChangedMembers && status.Members.Count > 1)
-        {
-            var configured = await GetConfiguredWriteQuorumAsync(cancellationToken);
-            await SetWriteQuorumAsync(Math.Min(configured, status.Members.Count - 1), cancellationToken);
-        }
-
-        return true;
-    }
-
-    private async Task RemoveAsync(
-        string id, ClusterStatus status, int writeQuorum, CancellationToken cancellationToken)
-    {
-        _hasChangedMembers = true;
-
-        // The cluster refuses a removal that leaves fewer followers than W, except that of the last follower.
-        var remainingFollowers = Math.Max(1, status.Members.Count(member => member.Role == "voter") - 2);
-        if (writeQuorum > remainingFollowers)
-        {
-            await SetWriteQuorumAsync(remainingFollowers, cancellationToken);
-        }
-
-        await ClusterClient.RemoveMemberAsync(cluster, id, cancellationToken);
-    }
-
-    private async Task RetireAsync(
-        KvStoreNodeResource node, ClusterStatus status, int writeQuorum, CancellationToken cancellationToken)
-    {
-        if (!status.IsNonMember(node.Id))
-        {
-            await RemoveAsync(node.Id, status, writeQuorum, cancellationToken);
-        }
-
-        // The node may be needed for a quorum until the configuration without it is committed.
-        var members = await ClusterClient.SendToLeaderAsync(
-            cluster, HttpMethod.Get, "/admin/members", body: null, cancellationToken);
-        if (!members.GetProperty("changing").GetBoolean())
+        while (_surplusNodes is [.., var node])
         {
             await StopAndSetDataAsideAsync(node, cancellationToken);
             _surplusNodes.Remove(node);
         }
+
+        return newIds.Count == candidates.Count;
+
+        void Log(string step) => _logger.LogInformation("Resizing {Cluster}: {Step}", cluster.Name, step);
+    }
+
+    // The goal lists only the nodes that are not voters yet, so that it cannot undo an operator's removal of a voter.
+    private async Task<MembershipGoal> CreateGoalAsync(
+        ClusterStatus status, List<string> newIds, CancellationToken cancellationToken)
+    {
+        var staying = status.Members.Where(member => member.Role != MemberInfo.Leaving && !IsSurplus(member)).ToList();
+        var newVoters = staying
+            .Where(member => member.Role != MemberInfo.Voter && IsOwn(member))
+            .Select(member => member.Id)
+            .Concat(newIds)
+            .Select(id => new NodeAddress(id, new Uri(KvStoreNodeResource.GetPeerUrl(id))))
+            .ToList();
+        var followers = staying.Count(member => member.Role == MemberInfo.Voter) + newVoters.Count - 1;
+        int? writeQuorum = _mustSetWriteQuorum
+            ? Math.Min(await GetConfiguredWriteQuorumAsync(cancellationToken), followers)
+            : null;
+        return new MembershipGoal(newVoters, IsSurplus, writeQuorum);
     }
 
     // Without its directory, the node is not started in the next run, and is new if the cluster grows again.
@@ -167,10 +145,6 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
 
         await notifications.PublishUpdateAsync(node, snapshot => snapshot with { IsHidden = true });
     }
-
-    private async Task SetWriteQuorumAsync(int quorum, CancellationToken cancellationToken) =>
-        await ClusterClient.SendToLeaderAsync(
-            cluster, HttpMethod.Post, "/config/quorum", new { quorum }, cancellationToken);
 
     // WithWriteQuorum and WithEnvironment can both set the variable, the latter also to a parameter.
     private async Task<int> GetConfiguredWriteQuorumAsync(CancellationToken cancellationToken)

@@ -12,7 +12,7 @@ internal sealed class NodeHealthCheck(KvStoreNodeResource node) : IHealthCheck
     public async Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context, CancellationToken cancellationToken = default)
     {
-        var status = await ClusterClient.GetStatusAsync(node, cancellationToken);
+        var status = await node.PollAsync(cancellationToken);
         return status switch
         {
             null => HealthCheckResult.Unhealthy("Unreachable"),

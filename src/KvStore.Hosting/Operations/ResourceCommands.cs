@@ -1,6 +1,9 @@
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
+using KvStore.Client;
+using KvStore.Client.Api;
 
 namespace KvStore.Hosting;
 
@@ -17,6 +20,12 @@ internal static class ResourceCommands
     private const string IsolateDescription = "Partitions the node from its peers for a while. It keeps running.";
 
     private const string RemoveDescription = "Removes the node from the cluster's members. Its data stays on disk.";
+
+    private static readonly JsonSerializerOptions Json = new()
+    {
+        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
+        DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull,
+    };
 
     /// <summary>Adds the cluster-wide commands, replacing any that were added for an earlier set of nodes.</summary>
     internal static IResourceBuilder<KvStoreResource> WithClusterCommands(
@@ -104,14 +113,14 @@ internal static class ResourceCommands
                 icon: "Pause",
                 description: "Stops replication to this follower until it is resumed.",
                 arguments: [],
-                context => PauseAsync(node, context))
+                context => SetPausedAsync(node, isPaused: true, context))
             .WithApiCommand(
                 name: "resume",
                 displayName: "Resume replication",
                 icon: "Play",
                 description: "Resumes replication to this follower, which then catches up.",
                 arguments: [],
-                context => ResumeAsync(node, context))
+                context => SetPausedAsync(node, isPaused: false, context))
             .WithApiCommand(
                 name: "cut-off",
                 displayName: "Isolate",
@@ -170,93 +179,90 @@ internal static class ResourceCommands
     private static async Task<ExecuteCommandResult> SetQuorumAsync(
         KvStoreResource cluster, ExecuteCommandContext context)
     {
-        var body = new { quorum = context.Arguments.GetInt32("quorum") };
-        var response = await PostToLeaderAsync(cluster, "/config/quorum", body, context);
-        var quorum = response.GetProperty("new_quorum");
-        var followers = response.GetProperty("total_followers");
-        return Success($"{quorum} of {followers} followers must acknowledge a write.", response);
+        var quorum = context.Arguments.GetInt32("quorum");
+        var token = context.CancellationToken;
+        var change = await cluster.SendToLeaderAsync(
+            (client, leader) => client.SetWriteQuorumAsync(leader, quorum, token), token);
+        return Success($"{change.NewQuorum} of {change.TotalFollowers} followers must acknowledge a write.", change);
     }
 
     private static async Task<ExecuteCommandResult> SetLagAsync(KvStoreResource cluster, ExecuteCommandContext context)
     {
-        var body = new
-        {
-            min_delay_ms = context.Arguments.GetInt32("min"),
-            max_delay_ms = context.Arguments.GetInt32("max"),
-        };
-        var response = await PostToLeaderAsync(cluster, "/config/lag", body, context);
-        var minMs = response.GetProperty("min_delay_ms");
-        var maxMs = response.GetProperty("max_delay_ms");
-        return Success($"The simulated lag is {minMs} to {maxMs} ms.", response);
+        var wanted = new LagInfo(context.Arguments.GetInt32("min"), context.Arguments.GetInt32("max"));
+        var token = context.CancellationToken;
+        var lag = await cluster.SendToLeaderAsync((client, leader) => client.SetLagAsync(leader, wanted, token), token);
+        return Success($"The simulated lag is {lag.MinDelayMs} to {lag.MaxDelayMs} ms.", lag);
     }
 
     private static async Task<ExecuteCommandResult> BackUpAsync(KvStoreResource cluster, ExecuteCommandContext context)
     {
-        var response = await PostToLeaderAsync(cluster, ClusterClient.BackupPath, body: null, context);
-        return Success($"Backed up the cluster at index {response.GetProperty("version")}.", response);
+        var token = context.CancellationToken;
+        var backup = await cluster.SendToLeaderAsync(
+            (client, leader) => client.CreateBackupAsync(leader, token), token);
+        return Success($"Backed up the cluster at index {backup.Version}.", backup);
     }
 
     private static async Task<ExecuteCommandResult> RemoveMemberAsync(
         KvStoreResource cluster, string id, ExecuteCommandContext context)
     {
-        var response = await ClusterClient.RemoveMemberAsync(cluster, id, context.CancellationToken);
-        await ClusterMonitor.RefreshAsync(cluster, context.Services, context.CancellationToken);
-        return Success($"{id} was removed from the cluster.", response);
+        var token = context.CancellationToken;
+        var members = await cluster.SendToLeaderAsync(
+            (client, leader) => client.RemoveMemberAsync(leader, id, token), token);
+        await ClusterMonitor.RefreshAsync(cluster, context.Services, token);
+        return Success($"{id} was removed from the cluster.", members);
     }
 
     private static async Task<ExecuteCommandResult> AddMemberAsync(
         KvStoreNodeResource node, ExecuteCommandContext context)
     {
-        var response = await ClusterClient.AddMemberAsync(node, context.CancellationToken);
-        await ClusterMonitor.RefreshAsync(node.Cluster, context.Services, context.CancellationToken);
-        return Success($"{node.Id} was added, and becomes a voter once it has caught up.", response);
+        var member = new MemberBody(node.Id, KvStoreNodeResource.GetPeerUrl(node.Id));
+        var token = context.CancellationToken;
+        var members = await node.Cluster.SendToLeaderAsync(
+            (client, leader) => client.AddMemberAsync(leader, member, token), token);
+        await ClusterMonitor.RefreshAsync(node.Cluster, context.Services, token);
+        return Success($"{node.Id} was added, and becomes a voter once it has caught up.", members);
     }
 
     private static async Task<ExecuteCommandResult> TransferLeadershipAsync(
         KvStoreResource cluster, string id, ExecuteCommandContext context)
     {
-        var path = $"/admin/handover/{Uri.EscapeDataString(id)}";
-        var response = await PostToLeaderAsync(cluster, path, body: null, context);
+        var token = context.CancellationToken;
+        var response = await cluster.SendToLeaderAsync(
+            (client, leader) => client.TransferLeadershipAsync(leader, id, token), token);
         return Success($"{id} is now the leader.", response);
     }
 
-    private static async Task<ExecuteCommandResult> PauseAsync(KvStoreNodeResource node, ExecuteCommandContext context)
+    private static async Task<ExecuteCommandResult> SetPausedAsync(
+        KvStoreNodeResource node, bool isPaused, ExecuteCommandContext context)
     {
-        var path = $"/admin/replication/{node.Id}/pause";
-        var response = await PostToLeaderAsync(node.Cluster, path, body: null, context);
-        return Success($"Replication to {node.Id} is paused.", response);
-    }
-
-    private static async Task<ExecuteCommandResult> ResumeAsync(KvStoreNodeResource node, ExecuteCommandContext context)
-    {
-        var path = $"/admin/replication/{node.Id}/resume";
-        var response = await PostToLeaderAsync(node.Cluster, path, body: null, context);
-        return Success($"Replication to {node.Id} has resumed.", response);
+        var token = context.CancellationToken;
+        var response = await node.Cluster.SendToLeaderAsync(
+            (client, leader) => client.SetPausedAsync(leader, node.Id, isPaused, token), token);
+        return Success($"Replication to {node.Id} {(isPaused ? "is paused" : "has resumed")}.", response);
     }
 
     private static async Task<ExecuteCommandResult> IsolateAsync(
         KvStoreNodeResource node, ExecuteCommandContext context)
     {
         var seconds = context.Arguments.GetInt32("seconds");
-        var response = await ClusterClient.SendAsync(
-            node, HttpMethod.Post, $"/admin/cut/{seconds}", body: null, context.CancellationToken);
+        var token = context.CancellationToken;
+        var client = (await node.Cluster.CreateClientAsync(token)).Nodes;
+        var response = await client.IsolateAsync(await node.HttpEndpoint.GetUrlAsync(token), seconds, token);
         return Success($"{node.Id} is isolated for {seconds} s.", response);
     }
 
     private static async Task<ExecuteCommandResult> CrashAsync(KvStoreNodeResource node, ExecuteCommandContext context)
     {
-        var nodeInfo = await ClusterClient.SendAsync(node, HttpMethod.Get, "/", body: null, context.CancellationToken);
-        using var process = Process.GetProcessById(nodeInfo.GetProperty("pid").GetInt32());
+        var token = context.CancellationToken;
+        var client = (await node.Cluster.CreateClientAsync(token)).Nodes;
+        var info = await client.GetInfoAsync(await node.HttpEndpoint.GetUrlAsync(token), isLoadBalancer: false, token);
+        using var process = Process.GetProcessById(info.Pid);
         process.Kill();
-        return Success($"{node.Id} was killed. Use Start to restart it.", nodeInfo);
+        return Success($"{node.Id} was killed. Use Start to restart it.", info);
     }
 
-    private static Task<JsonElement> PostToLeaderAsync(
-        KvStoreResource cluster, string path, object? body, ExecuteCommandContext context) =>
-        ClusterClient.SendToLeaderAsync(cluster, HttpMethod.Post, path, body, context.CancellationToken);
-
-    private static ExecuteCommandResult Success(string message, JsonElement response) =>
-        CommandResults.Success(message, response.GetRawText(), CommandResultFormat.Json);
+    private static ExecuteCommandResult Success<T>(string message, T response) =>
+        CommandResults.Success(message, JsonSerializer.Serialize(response, Json), CommandResultFormat.Json);
 
     // A stopped node can be removed too: that is how a cluster gives up a node that will not come back.
     private static ResourceCommandState GetRemoveState(KvStoreNodeResource node) => node.Cluster.Status switch
@@ -336,7 +342,7 @@ internal static class ResourceCommands
             {
                 return await execute(context);
             }
-            catch (DistributedApplicationException e)
+            catch (Exception e) when (e is NodeException or DistributedApplicationException)
             {
                 return CommandResults.Failure(e.Message);
             }

@@ -1,26 +1,26 @@
+using KvStore.Client.Api;
+
 namespace KvStore.Hosting;
 
 /// <summary>The status of a cluster at one moment, as reported by its reachable nodes.</summary>
 /// <param name="Members">The members, reachable or not. The list is empty until a node has reported them.</param>
 /// <param name="ReachableNodes">The status of each node that responded, whether it is a member or not.</param>
-internal sealed record ClusterStatus(
-    IReadOnlyList<NodeStatus.Member> Members, IReadOnlyList<NodeStatus> ReachableNodes)
+internal sealed record ClusterStatus(IReadOnlyList<MemberInfo> Members, IReadOnlyList<ReplicationInfo> ReachableNodes)
 {
     /// <summary>
     /// The leader with the highest term, or null if there is none. An isolated leader of an older term is ignored.
     /// </summary>
-    public NodeStatus? Leader => ReachableNodes.Where(node => node.Role == "leader").MaxBy(node => node.Term);
+    public ReplicationInfo? Leader => ReachableNodes.Where(node => node.Role == "leader").MaxBy(node => node.Term);
 
     /// <summary>The status of each member that responded.</summary>
-    public IEnumerable<NodeStatus> ReachableMembers => ReachableNodes.Where(node => !IsNonMember(node.Id));
+    public IEnumerable<ReplicationInfo> ReachableMembers => ReachableNodes.Where(node => !IsNonMember(node.Id));
 
     /// <summary>Combines the nodes' responses.</summary>
-    /// <param name="responses">Each node's status, or null for a node that is unreachable.</param>
+    /// <param name="responses">The status of each node that responded.</param>
     /// <param name="knownMembers">The members as of the previous poll. They remain while there is no leader.</param>
-    public static ClusterStatus Create(
-        IEnumerable<NodeStatus?> responses, IReadOnlyList<NodeStatus.Member> knownMembers)
+    public static ClusterStatus Create(IReadOnlyList<ReplicationInfo> responses, IReadOnlyList<MemberInfo> knownMembers)
     {
-        var status = new ClusterStatus(knownMembers, [.. responses.OfType<NodeStatus>()]);
+        var status = new ClusterStatus(knownMembers, responses);
 
         // A follower's list can be out of date, so it is used only for want of any other.
         var source = status.Leader;
@@ -39,7 +39,7 @@ internal sealed record ClusterStatus(
     public bool IsRemoved(string id) => IsNonMember(id) && FindNode(id)?.ClusterId is not null;
 
     /// <summary>Returns a node's status, or null if it did not respond.</summary>
-    public NodeStatus? FindNode(string id) => ReachableNodes.FirstOrDefault(node => node.Id == id);
+    public ReplicationInfo? FindNode(string id) => ReachableNodes.FirstOrDefault(node => node.Id == id);
 
     /// <summary>Returns a summary such as "Leader: follower2, term 3; 5 of 6 nodes up".</summary>
     public override string ToString()
@@ -48,7 +48,7 @@ internal sealed record ClusterStatus(
         var summary = Members.Count == 0
             ? leadership
             : $"{leadership}; {ReachableMembers.Count()} of {Members.Count} nodes up";
-        var alarms = ReachableMembers.SelectMany(node => node.Alarms ?? []).Select(alarm => alarm.Kind).ToHashSet();
+        var alarms = ReachableMembers.SelectMany(node => node.Alarms).Select(alarm => alarm.Kind).ToHashSet();
         return alarms.Count == 0 ? summary : $"{summary}; alarms: {string.Join(", ", alarms)}";
     }
 }

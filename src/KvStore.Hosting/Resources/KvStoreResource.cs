@@ -91,7 +91,7 @@ public sealed class KvStoreResource
 
     /// <summary>
     /// <see cref="Nodes"/>, followed by the surplus nodes: those that have data from a run with more followers. The
-    /// cluster may need their votes, so they run until <see cref="ClusterResizer"/> has removed them.
+    /// cluster may need their votes, so they run until the AppHost has removed them.
     /// </summary>
     internal List<KvStoreNodeResource> AllNodes { get; } = [];
 
@@ -123,8 +123,7 @@ public sealed class KvStoreResource
     internal bool HasBackupVolume { get; set; }
 
     /// <summary>Creates the mount that holds a node's data in a published cluster.</summary>
-    internal Func<KvStoreNodeResource, ContainerMountAnnotation> CreateDataMount { get; set; } =
-        node => KvStoreDataExtensions.CreateVolumeMount(node, name: null);
+    internal Func<KvStoreNodeResource, ContainerMountAnnotation> CreateDataMount { get; set; } = null!;
 
     IEnumerable<KeyValuePair<string, ReferenceExpression>> IResourceWithConnectionString.GetConnectionProperties()
     {

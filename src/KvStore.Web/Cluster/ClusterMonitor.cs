@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using KvStore.Client;
 using KvStore.Client.Api;
 using KvStore.Client.Cluster;
 
@@ -40,7 +41,7 @@ internal sealed class ClusterMonitor : BackgroundService
     /// <exception cref="NodeException">The node did not respond, or rejected the request.</exception>
     public async Task IsolateAsync(NodeView node, int seconds, CancellationToken cancellationToken)
     {
-        await _client.PostAdminAsync(node.Address, $"/admin/cut/{seconds}", body: null, cancellationToken);
+        await _client.IsolateAsync(node.Address, seconds, cancellationToken);
         lock (_failoverLock)
         {
             Failover.RecordIsolation(node, seconds, DateTimeOffset.UtcNow);
@@ -116,9 +117,9 @@ internal sealed class ClusterMonitor : BackgroundService
         try
         {
             var isJoinUrl = _discovery.FindNodeId(address) is null;
-            var status = await _client.GetStatusAsync(address, isJoinUrl, cancellationToken);
+            var status = await _client.GetReplicationAsync(address, isJoinUrl, cancellationToken);
             var writes = status.Role == "leader" && !isJoinUrl
-                ? await _client.GetAsync<WriteStatisticsInfo>(address, "/replication/writes", cancellationToken)
+                ? await _client.GetWriteStatisticsAsync(address, cancellationToken)
                 : null;
             return new Poll(status, writes);
         }

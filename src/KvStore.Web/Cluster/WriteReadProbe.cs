@@ -1,5 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net;
+using KvStore.Client;
+using KvStore.Client.Api;
 
 namespace KvStore.Web.Cluster;
 
@@ -27,7 +29,7 @@ internal sealed class WriteReadProbe(
     public string? TraceId { get; private set; }
 
     /// <summary>The leader's response, or null unless the write succeeded.</summary>
-    public WriteResponse? WriteResponse { get; private set; }
+    public WriteInfo? WriteResponse { get; private set; }
 
     /// <summary>Why the write failed, or null if it did not.</summary>
     public string? WriteError { get; private set; }
@@ -44,7 +46,7 @@ internal sealed class WriteReadProbe(
 
     /// <summary>Returns whether a read missed the write even though the write had already succeeded.</summary>
     public bool IsStale(ProbeRead? read) =>
-        read is { Error: null } && WriteResponse?.Version > (read.Entry?.Version ?? 0);
+        read is { Error: null } && WriteResponse?.Version > (read.Found?.Version ?? 0);
 
     /// <summary>Performs the write, then all reads concurrently.</summary>
     /// <param name="onReadCompleted">Called after each read, on any thread.</param>
@@ -71,12 +73,12 @@ internal sealed class WriteReadProbe(
     private async Task WriteAsync(string value, CancellationToken cancellationToken)
     {
         var start = Stopwatch.GetTimestamp();
-        var traceParent = NodeClient.CreateTraceParent(isSampled: true);
-        TraceId = traceParent.Split('-')[1];
+        var traceId = ActivityTraceId.CreateRandom();
+        TraceId = traceId.ToString();
         try
         {
             var leader = view.Leader ?? throw new NodeException("The cluster has no leader. Nothing was written.");
-            WriteResponse = await client.WriteAsync(leader.Address, key, value, traceParent, cancellationToken);
+            WriteResponse = await client.WriteAsync(leader.Address, new(key, value), traceId, cancellationToken);
         }
         catch (NodeException e)
         {
@@ -100,22 +102,23 @@ internal sealed class WriteReadProbe(
         string? redirectedTo = null;
         try
         {
-            KeyInfo? entry;
+            TextValue? found;
             try
             {
-                entry = await client.ReadKeyAsync(node.Address, key, query, cancellationToken);
+                found = await client.ReadAsync(node.Address, key, query, cancellationToken);
             }
             catch (NodeException e) when (e.StatusCode == HttpStatusCode.TemporaryRedirect && view.Leader is not null)
             {
                 redirectedTo = view.Leader.Name;
-                entry = await client.ReadKeyAsync(view.Leader.Address, key, query, cancellationToken);
+                found = await client.ReadAsync(view.Leader.Address, key, query, cancellationToken);
             }
 
-            return new ProbeRead(entry, Stopwatch.GetElapsedTime(start), Error: null, redirectedTo);
+            return new ProbeRead(found, Stopwatch.GetElapsedTime(start), Error: null, redirectedTo);
         }
         catch (NodeException e)
         {
-            return new ProbeRead(Entry: null, Stopwatch.GetElapsedTime(start), e.Message, redirectedTo);
+            var error = e.StatusCode == HttpStatusCode.NotFound ? null : e.Message;
+            return new ProbeRead(Found: null, Stopwatch.GetElapsedTime(start), error, redirectedTo);
         }
     }
 }

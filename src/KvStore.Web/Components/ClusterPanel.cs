@@ -1,3 +1,4 @@
+using KvStore.Client;
 using KvStore.Web.Cluster;
 using Microsoft.AspNetCore.Components;
 

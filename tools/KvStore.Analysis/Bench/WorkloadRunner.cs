@@ -1,4 +1,5 @@
 using KvStore.Analysis.Common;
+using KvStore.Client;
 
 namespace KvStore.Analysis.Bench;
 
@@ -35,7 +36,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
                     await LoadAsync(cell.System, workload.Data, cancellationToken);
                     await RunRoundAsync(workload, cell, round, cancellationToken);
                 }
-                catch (AnalysisException e)
+                catch (Exception e) when (e is AnalysisException or NodeException)
                 {
                     cell.Error = e.Message;
                 }

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Http.Json;
 using System.Text.Json;
 
 namespace KvStore.Analysis.Common;
@@ -6,6 +7,8 @@ namespace KvStore.Analysis.Common;
 /// <summary>An etcd cluster. Its members fsync each write before acknowledging it.</summary>
 internal sealed class EtcdCluster(string name, int followers) : LocalCluster(name, followers)
 {
+    private static readonly HttpClient Http = new(new SocketsHttpHandler { UseProxy = false });
+
     private readonly IPEndPoint[] _peerEndPoints = AllocateEndPoints(followers + 1);
 
     protected override ServerProcess StartNode(int index, string directory)
@@ -57,7 +60,12 @@ internal sealed class EtcdCluster(string name, int followers) : LocalCluster(nam
         return $"hash {response.GetProperty("hash")}";
     }
 
-    private static Task<JsonElement> CallAsync(
-        IPEndPoint node, string method, object body, CancellationToken cancellationToken) =>
-        NodeApi.PostAsync($"http://{node}/v3/maintenance/{method}", body, cancellationToken);
+    // Called only while polling, where a failed request counts as "not yet".
+    private static async Task<JsonElement> CallAsync(
+        IPEndPoint node, string method, object body, CancellationToken cancellationToken)
+    {
+        using var response = await Http.PostAsJsonAsync(
+            $"http://{node}/v3/maintenance/{method}", body, cancellationToken);
+        return await response.EnsureSuccessStatusCode().Content.ReadFromJsonAsync<JsonElement>(cancellationToken);
+    }
 }

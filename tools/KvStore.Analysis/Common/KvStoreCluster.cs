@@ -1,4 +1,6 @@
 using System.Net;
+using KvStore.Client;
+using KvStore.Client.Api;
 
 namespace KvStore.Analysis.Common;
 
@@ -12,6 +14,13 @@ internal sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string n
     /// <summary>The file name of the node's program.</summary>
     public const string NodeAssembly = "KvStore.Node.dll";
 
+    /// <summary>The client for all nodes. Its limits are generous, because a node under full load is slow.</summary>
+    public static NodeClient Client { get; } = new(new HttpMessageInvoker(NodeClient.CreateHandler(certificates: null)))
+    {
+        StatusTimeout = TimeSpan.FromSeconds(100),
+        OperationTimeout = TimeSpan.FromSeconds(100),
+    };
+
     /// <summary>The full path of the node's directory. By default, the node is the one built with this tool.</summary>
     public string BuildDirectory { get; init; } = AppContext.BaseDirectory;
 
@@ -24,25 +33,32 @@ internal sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string n
     /// <summary>The value of <c>NODES</c>.</summary>
     public string NodesSetting => string.Join(',', Nodes.Select((node, i) => $"{GetNodeId(i)}=http://{node}"));
 
-    private string MembersUrl => $"http://{Nodes[0]}/admin/members";
+    private Uri LeaderUrl => GetUrl(Nodes[0]);
+
+    public static Uri GetUrl(IPEndPoint node) => new($"http://{node}");
+
+    /// <summary>Returns the digest of a node's data, with its log index and its number of keys.</summary>
+    public static async Task<string> DescribeDataAsync(IPEndPoint node, CancellationToken cancellationToken)
+    {
+        var digest = await Client.GetDigestAsync(GetUrl(node), cancellationToken);
+        return $"index {digest.Index}, {digest.Count} keys, digest {digest.Digest}";
+    }
 
     public Task PingAsync(IPEndPoint node, CancellationToken cancellationToken) =>
-        NodeApi.GetAsync($"http://{node}/replication", cancellationToken);
+        Client.GetReplicationAsync(GetUrl(node), isLoadBalancer: false, cancellationToken);
 
     public Task AddAsync(IPEndPoint node, CancellationToken cancellationToken) =>
-        NodeApi.PostAsync(MembersUrl, new { id = GetSpareId(node), url = $"http://{node}" }, cancellationToken);
+        Client.AddMemberAsync(LeaderUrl, new MemberBody(GetSpareId(node), $"http://{node}"), cancellationToken);
 
     public async Task<bool> HasJoinedAsync(IPEndPoint node, CancellationToken cancellationToken)
     {
-        var info = await NodeApi.GetAsync(MembersUrl, cancellationToken);
-        return !info.GetProperty("changing").GetBoolean()
-            && info.GetProperty("members").EnumerateArray().Any(member =>
-                member.GetProperty("id").ValueEquals(GetSpareId(node))
-                && member.GetProperty("role").ValueEquals("voter"));
+        var info = await Client.GetMembersAsync(LeaderUrl, cancellationToken);
+        return !info.Changing
+            && info.Members.Any(member => member.Id == GetSpareId(node) && member.Role == MemberInfo.Voter);
     }
 
     public Task RemoveAsync(IPEndPoint node, CancellationToken cancellationToken) =>
-        NodeApi.DeleteAsync($"{MembersUrl}/{GetSpareId(node)}", cancellationToken);
+        Client.RemoveMemberAsync(LeaderUrl, GetSpareId(node), cancellationToken);
 
     protected override ServerProcess StartNode(int index, string directory)
     {
@@ -68,15 +84,12 @@ internal sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string n
     protected override async Task<bool> IsSynchronizedAsync(CancellationToken cancellationToken)
     {
         // Only a leader lists followers.
-        var status = await NodeApi.GetAsync($"http://{Nodes[0]}/replication", cancellationToken);
-        return status.TryGetProperty("followers", out var progress)
-            && progress.EnumerateArray().All(follower =>
-                follower.GetProperty("state").ValueEquals("healthy")
-                && follower.GetProperty("lag_entries").GetInt64() == 0);
+        var status = await Client.GetReplicationAsync(LeaderUrl, isLoadBalancer: false, cancellationToken);
+        return status.Followers?.All(follower => follower is { State: "healthy", LagEntries: 0 }) == true;
     }
 
-    protected override async Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>
-        (await NodeApi.GetAsync($"http://{node}/replication/digest", cancellationToken)).ToString();
+    protected override Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>
+        DescribeDataAsync(node, cancellationToken);
 
     private static string GetSpareId(IPEndPoint node) => $"spare{node.Port}";
 

@@ -20,9 +20,13 @@ internal sealed class KvStoreProxy(KvStoreCluster cluster) : LocalCluster("Prima
         ("ASPNETCORE_URLS", $"http://{Nodes[0]}"),
         ("REDIS_PORT", $"{RedisEndPoint.Port}"));
 
-    protected override async Task<bool> IsSynchronizedAsync(CancellationToken cancellationToken) =>
-        (await NodeApi.GetAsync($"http://{Nodes[0]}/", cancellationToken)).GetProperty("role").ValueEquals("leader");
+    protected override async Task<bool> IsSynchronizedAsync(CancellationToken cancellationToken)
+    {
+        var url = KvStoreCluster.GetUrl(Nodes[0]);
+        var info = await KvStoreCluster.Client.GetInfoAsync(url, isLoadBalancer: false, cancellationToken);
+        return info.Role == "leader";
+    }
 
-    protected override async Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>
-        (await NodeApi.GetAsync($"http://{node}/replication/digest", cancellationToken)).ToString();
+    protected override Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>
+        KvStoreCluster.DescribeDataAsync(node, cancellationToken);
 }

@@ -1,6 +1,6 @@
 using System.Net;
 using System.Net.NetworkInformation;
-using System.Net.Sockets;
+using KvStore.Client;
 
 namespace KvStore.Analysis.Common;
 
@@ -124,7 +124,7 @@ internal abstract class LocalCluster(string name, int followers) : IDisposable
                     return;
                 }
             }
-            catch (Exception e) when (e is AnalysisException or IOException or SocketException)
+            catch (Exception e) when (e is AnalysisException or NodeException || NodeClient.IsNetworkFailure(e))
             {
                 // A server that is still starting refuses connections.
             }

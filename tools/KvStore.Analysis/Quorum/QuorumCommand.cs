@@ -1,4 +1,5 @@
 using KvStore.Analysis.Common;
+using KvStore.Client.Configuration;
 using Spectre.Console;
 using Spectre.Console.Cli;
 
@@ -25,13 +26,10 @@ internal sealed class QuorumCommand(IAnsiConsole console) : AsyncCommand<QuorumS
             await localCluster.StartAsync(cancellationToken);
         }
 
-        var leaderUrl = settings.Leader?.TrimEnd('/') ?? $"http://{localCluster!.Nodes[0]}";
+        var leaderUrl = ParseUrl(settings.Leader ?? $"http://{localCluster!.Nodes[0]}");
         var nodeUrls = await DiscoverNodesAsync(leaderUrl, cancellationToken);
-        var lag = await NodeApi.GetAsync($"{leaderUrl}/config/lag", cancellationToken);
-        var theory = new DelayTheory(
-            Followers: nodeUrls.Count - 1,
-            lag.GetProperty("min_delay_ms").GetDouble(),
-            lag.GetProperty("max_delay_ms").GetDouble());
+        var lag = await KvStoreCluster.Client.GetLagAsync(leaderUrl, cancellationToken);
+        var theory = new DelayTheory(Followers: nodeUrls.Count - 1, lag.MinDelayMs, lag.MaxDelayMs);
 
         console.WriteLine("Warming up");
         var experiment = new QuorumExperiment(nodeUrls, settings.Writes);
@@ -58,16 +56,16 @@ internal sealed class QuorumCommand(IAnsiConsole console) : AsyncCommand<QuorumS
         return 0;
     }
 
-    // Returns the URLs of all nodes, leader first.
-    private static async Task<List<string>> DiscoverNodesAsync(string leaderUrl, CancellationToken cancellationToken)
-    {
-        var nodeInfo = await NodeApi.GetAsync(leaderUrl, cancellationToken);
-        if (!nodeInfo.TryGetProperty("followers", out var followers))
-        {
-            throw new AnalysisException($"{leaderUrl} is not the leader. Its response to GET / names the leader.");
-        }
+    private static Uri ParseUrl(string text) => NodeAddress.ParseUrl(text)
+        ?? throw new AnalysisException($"'{text}' is not a node's URL, such as http://localhost:8000.");
 
-        return [leaderUrl, .. followers.EnumerateArray().Select(follower => follower.GetString()!)];
+    // Returns the URLs of all nodes, leader first.
+    private static async Task<List<Uri>> DiscoverNodesAsync(Uri leaderUrl, CancellationToken cancellationToken)
+    {
+        var info = await KvStoreCluster.Client.GetInfoAsync(leaderUrl, isLoadBalancer: false, cancellationToken);
+        return info.Followers is { } followers
+            ? [leaderUrl, .. followers.Select(ParseUrl)]
+            : throw new AnalysisException($"{leaderUrl} is not the leader. Its response to GET / names the leader.");
     }
 
     private static string Explain(IReadOnlyList<QuorumResult> results, DelayTheory theory)

@@ -1,11 +1,13 @@
 using KvStore.Analysis.Common;
+using KvStore.Client;
+using KvStore.Client.Api;
 
 namespace KvStore.Analysis.Quorum;
 
 /// <summary>Sends a batch of writes with each write quorum, and waits for the replicas to converge after it.</summary>
 /// <param name="nodeUrls">The URLs of all nodes, leader first. No other client may write during the experiment.</param>
 /// <param name="writesPerQuorum">The size of each batch.</param>
-internal sealed class QuorumExperiment(IReadOnlyList<string> nodeUrls, int writesPerQuorum)
+internal sealed class QuorumExperiment(IReadOnlyList<Uri> nodeUrls, int writesPerQuorum)
 {
     /// <summary>The number of writes in flight.</summary>
     public const int Concurrency = 10;
@@ -20,7 +22,9 @@ internal sealed class QuorumExperiment(IReadOnlyList<string> nodeUrls, int write
     private static readonly TimeSpan ConvergenceTimeout = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(5);
 
-    private string LeaderUrl => nodeUrls[0];
+    private static NodeClient Client => KvStoreCluster.Client;
+
+    private Uri LeaderUrl => nodeUrls[0];
 
     /// <summary>Runs the experiment, then restores the cluster's original write quorum.</summary>
     /// <param name="onResult">Called as soon as each write quorum has been measured.</param>
@@ -28,8 +32,7 @@ internal sealed class QuorumExperiment(IReadOnlyList<string> nodeUrls, int write
     public async Task<IReadOnlyList<QuorumResult>> RunAsync(
         Action<QuorumResult> onResult, CancellationToken cancellationToken)
     {
-        var configuration = await NodeApi.GetAsync($"{LeaderUrl}/config/quorum", cancellationToken);
-        var originalQuorum = configuration.GetProperty("quorum").GetInt32();
+        var originalQuorum = (await Client.GetWriteQuorumAsync(LeaderUrl, cancellationToken)).Quorum;
         try
         {
             await WarmUpAsync(cancellationToken);
@@ -63,7 +66,7 @@ internal sealed class QuorumExperiment(IReadOnlyList<string> nodeUrls, int write
     }
 
     private async Task SetQuorumAsync(int quorum, CancellationToken cancellationToken) =>
-        await NodeApi.PostAsync($"{LeaderUrl}/config/quorum", new { quorum }, cancellationToken);
+        await Client.SetWriteQuorumAsync(LeaderUrl, quorum, cancellationToken);
 
     private async Task<IReadOnlyList<MeasuredWrite>> SendWritesAsync(int count, CancellationToken cancellationToken)
     {
@@ -80,12 +83,18 @@ internal sealed class QuorumExperiment(IReadOnlyList<string> nodeUrls, int write
         async ValueTask WriteAsync(int number, CancellationToken token)
         {
             var sentAfter = Stopwatch.GetElapsedTime(start);
-            var body = new { key = $"experiment-{number % KeyCount}", value = $"{number}" };
-            var response = await NodeApi.PostAsync($"{LeaderUrl}/keys", body, token);
+            var write = new WriteBody($"experiment-{number % KeyCount}", $"{number}");
+            var outcome = MeasuredWrite.Success;
+            try
+            {
+                await Client.WriteAsync(LeaderUrl, write, traceId: null, token);
+            }
+            catch (NodeException e) when (e.Outcome is { } failure)
+            {
+                outcome = failure;
+            }
+
             var latency = Stopwatch.GetElapsedTime(start) - sentAfter;
-            var outcome = response.TryGetProperty("outcome", out var failure)
-                ? failure.GetString()!
-                : MeasuredWrite.Success;
             lock (writes)
             {
                 writes.Add(new MeasuredWrite(sentAfter.TotalMilliseconds, latency.TotalMilliseconds, outcome));
@@ -98,8 +107,7 @@ internal sealed class QuorumExperiment(IReadOnlyList<string> nodeUrls, int write
     private async Task<double?> WaitForConvergenceAsync(CancellationToken cancellationToken)
     {
         var start = Stopwatch.GetTimestamp();
-        var status = await NodeApi.GetAsync($"{LeaderUrl}/replication", cancellationToken);
-        var lastIndex = status.GetProperty("last_index").GetInt64();
+        var status = await Client.GetReplicationAsync(LeaderUrl, isLoadBalancer: false, cancellationToken);
         while (true)
         {
             var elapsed = Stopwatch.GetElapsedTime(start);
@@ -108,10 +116,8 @@ internal sealed class QuorumExperiment(IReadOnlyList<string> nodeUrls, int write
                 return null;
             }
 
-            var digests = await Task.WhenAll(
-                nodeUrls.Select(url => NodeApi.GetAsync($"{url}/replication/digest", cancellationToken)));
-            var allDigestsMatch = digests.DistinctBy(digest => digest.ToString()).Count() == 1;
-            if (allDigestsMatch && digests[0].GetProperty("index").GetInt64() >= lastIndex)
+            var digests = await Task.WhenAll(nodeUrls.Select(url => Client.GetDigestAsync(url, cancellationToken)));
+            if (digests.Distinct().Count() == 1 && digests[0].Index >= status.LastIndex)
             {
                 return elapsed.TotalMilliseconds;
             }

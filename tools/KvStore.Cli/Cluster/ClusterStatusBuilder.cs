@@ -1,4 +1,6 @@
+using KvStore.Client;
 using KvStore.Client.Api;
+using KvStore.Client.Cluster;
 
 namespace KvStore.Cli.Cluster;
 
@@ -16,9 +18,29 @@ internal sealed class ClusterStatusBuilder
 
     private string? ClusterId => _responses.Find(response => response.Info.ClusterId is not null)?.Info.ClusterId;
 
-    // Any node may be behind on the membership, so this is the latest leader, or else the node that has committed most.
-    private NodeResponse MemberSource => _responses.MaxBy(
-        response => (response.LeaderId is not null, response.Info.Term, response.IsLeader, response.Info.CommitIndex))!;
+    private NodeResponse MemberSource => NodeResponse.FindBestInformed(_responses)!;
+
+    /// <summary>Queries the client's seeds in parallel, and then every member that they advertise.</summary>
+    /// <exception cref="NodeException">No seed responded.</exception>
+    public static async Task<ClusterStatus> PollAsync(ClusterClient client, CancellationToken cancellationToken)
+    {
+        var responses = await client.PollSeedsAsync(cancellationToken);
+        var builder = new ClusterStatusBuilder(responses[0]);
+        var tried = client.Seeds.ToHashSet();
+        while (responses.Count > 0)
+        {
+            foreach (var response in responses)
+            {
+                builder.Add(response);
+            }
+
+            var untried = builder.GetMissingAddresses().Except(tried).ToList();
+            tried.UnionWith(untried);
+            responses = await NodeResponse.PollAsync(client.Nodes, untried, cancellationToken);
+        }
+
+        return builder.Build();
+    }
 
     /// <summary>Adds a response, unless it is a duplicate or comes from a node of another cluster.</summary>
     public void Add(NodeResponse response)
@@ -45,7 +67,7 @@ internal sealed class ClusterStatusBuilder
         var leaderId = claim?.LeaderId;
         var leader = _responses.Find(response => response.IsLeader && response.Info.Id == leaderId);
 
-        var members = MemberSource.Members;
+        var members = MemberSource.Info.Members;
         var nodes = members
             .OrderBy(member => member.Id != leaderId)
             .ThenBy(member => member.Id, StringComparer.Ordinal)
@@ -112,7 +134,7 @@ internal sealed class ClusterStatusBuilder
     private static NodeStatus FromOwnResponse(NodeResponse response)
     {
         var info = response.Info;
-        var alarms = info.Alarms ?? [];
+        var alarms = info.Alarms;
         var (state, problem) = (info.Problem, alarms.Count) switch
         {
             (null, 0) => (NodeStatus.HealthyState, null),

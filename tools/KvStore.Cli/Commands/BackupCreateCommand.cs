@@ -1,6 +1,9 @@
 using System.CommandLine;
 using KvStore.Backup;
+using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
+using KvStore.Client;
+using KvStore.Client.Api;
 
 namespace KvStore.Cli.Commands;
 
@@ -37,11 +40,19 @@ internal sealed class BackupCreateCommand : CliCommand
 
     private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
-        var credentials = _context.GetAdminCredentials();
-        using var client = _connection.CreateClient(parseResult, _context);
-        var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader();
+        var client = _connection.CreateClient(parseResult, _context, _context.GetAdminCredentials());
+        var leader = (await ClusterStatusBuilder.PollAsync(client, cancellationToken)).GetReachableLeader();
         _context.Error.WriteLine($"Waiting for {leader.Id} to write a snapshot.");
-        var snapshot = await client.CreateBackupAsync(new Uri(leader.Address), credentials, cancellationToken);
+        BackupInfo snapshot;
+        try
+        {
+            snapshot = await client.Nodes.CreateBackupAsync(new Uri(leader.Address), cancellationToken);
+        }
+        catch (NodeException e) when (e.StatusCode is null)
+        {
+            throw new CliException(
+                $"{e.Message} Run 'kvstore backup list' to see whether the snapshot was completed.", e);
+        }
 
         var time = BackupRange.Format(snapshot.Time);
         if (parseResult.GetValue(_json))

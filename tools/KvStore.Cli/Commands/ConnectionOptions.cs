@@ -1,7 +1,9 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
-using KvStore.Cli.Cluster;
+using System.Net.Http.Headers;
 using KvStore.Cli.Infrastructure;
+using KvStore.Client;
+using KvStore.Client.Cluster;
 
 namespace KvStore.Cli.Commands;
 
@@ -13,6 +15,16 @@ internal sealed class ConnectionOptions
     private const int LocalNodeCount = 6;
 
     private const int MaxTimeoutSeconds = 3600;
+
+    private const string SeedsHint =
+        "Start the cluster, or pass a node's HTTP address with --node (https:// if it uses TLS).";
+
+    private const string CredentialsHint = """
+        Set CLUSTER_SECRET or CLUSTER_SECRET_FILE to the value that the nodes use. To find it:
+          Aspire AppHost: dotnet user-secrets list --project KvStore.AppHost (Parameters:cluster-secret)
+          Docker Compose: docker compose exec -T leader cat /secret/cluster-secret
+        If the nodes have a password but no secret, set REDIS_PASSWORD instead.
+        """;
 
     private readonly Option<Uri[]> _nodes = new("--node")
     {
@@ -54,13 +66,22 @@ internal sealed class ConnectionOptions
     /// <summary>Whether <c>--node</c> appears on the command line.</summary>
     public bool HasNodes(CommandResult result) => result.GetResult(_nodes) is not null;
 
-    public ClusterClient CreateClient(ParseResult parseResult, CliContext context)
+    /// <param name="credentials">Null for a command that only reads the nodes' status.</param>
+    public ClusterClient CreateClient(
+        ParseResult parseResult, CliContext context, AuthenticationHeaderValue? credentials)
     {
         var addresses = parseResult.GetValue(_nodes) is { Length: > 0 } specified
             ? specified
             : context.GetNodeAddresses() ?? GetLocalAddresses();
         var timeout = parseResult.GetValue(_timeout) ?? context.DefaultTimeout;
-        return new ClusterClient(addresses, context.GetCertificates(), timeout);
+        var nodes = new NodeClient(context.GetHttp())
+        {
+            Credentials = credentials,
+            CredentialsHint = CredentialsHint,
+            StatusTimeout = timeout,
+            OperationTimeout = timeout, // Repeating a change is safe, and the next attempt may find a new leader.
+        };
+        return new ClusterClient(nodes, addresses) { SeedsHint = SeedsHint };
     }
 
     private static Uri[] GetLocalAddresses() =>

@@ -1,8 +1,8 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
-using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client.Api;
+using KvStore.Client.Cluster;
 using KvStore.Client.Configuration;
 
 namespace KvStore.Cli.Commands;
@@ -46,10 +46,10 @@ internal sealed class MemberAddCommand : MemberChangeCommand
     }
 
     protected override async Task<(MembersInfo Members, string Outcome)> ChangeAsync(
-        MembershipClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken)
+        ClusterClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken)
     {
         var id = parseResult.GetRequiredValue(_id);
-        var members = await client.AddAsync(id, parseResult.GetValue(_url)!, cancellationToken);
+        var members = await client.AddMemberAsync(new NodeAddress(id, parseResult.GetValue(_url)!), cancellationToken);
         if (parseResult.GetValue(_wait))
         {
             liftDefaultLimit();

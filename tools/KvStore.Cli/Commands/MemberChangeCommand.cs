@@ -1,7 +1,7 @@
 using System.CommandLine;
-using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client.Api;
+using KvStore.Client.Cluster;
 using KvStore.Client.Configuration;
 
 namespace KvStore.Cli.Commands;
@@ -10,7 +10,6 @@ namespace KvStore.Cli.Commands;
 internal abstract class MemberChangeCommand : CliCommand
 {
     private static readonly TimeSpan DefaultMaxTime = TimeSpan.FromMinutes(1);
-    private static readonly TimeSpan ProgressInterval = TimeSpan.FromSeconds(2);
 
     private readonly CliContext _context;
     private readonly ConnectionOptions _connection = new();
@@ -24,10 +23,6 @@ internal abstract class MemberChangeCommand : CliCommand
         CustomParser = result => ConnectionOptions.ParseSeconds(result, "--max-time", maxSeconds: 7 * 24 * 3600),
     };
 
-    private string? _status; // Why the command is waiting.
-    private string? _writtenStatus;
-    private long? _writtenAt;
-
     protected MemberChangeCommand(CliContext context, string name, string description)
         : base(name, description)
     {
@@ -37,9 +32,6 @@ internal abstract class MemberChangeCommand : CliCommand
         Options.Add(_json);
         SetHandler(ExecuteAsync);
     }
-
-    /// <summary>Whether to wait for a cluster in which no node responds yet, instead of failing at once.</summary>
-    protected bool WaitsForStartup { get; init; }
 
     protected static Argument<string> CreateIdArgument()
     {
@@ -58,22 +50,18 @@ internal abstract class MemberChangeCommand : CliCommand
     /// <param name="liftDefaultLimit">Removes the time limit, unless <c>--max-time</c> has set it.</param>
     /// <returns>The members afterwards, and a sentence that says what was done.</returns>
     protected abstract Task<(MembersInfo Members, string Outcome)> ChangeAsync(
-        MembershipClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken);
+        ClusterClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken);
 
     private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
-        var credentials = _context.GetAdminCredentials();
-        using var client = _connection.CreateClient(parseResult, _context);
+        var client = _connection.CreateClient(parseResult, _context, _context.GetAdminCredentials());
+        client.OnWaiting = reason => _context.Error.WriteLine($"Waiting: {reason}");
         var maxTime = parseResult.GetValue(_maxTime);
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(maxTime ?? DefaultMaxTime);
         try
         {
-            var (members, outcome) = await ChangeAsync(
-                new MembershipClient(client, credentials, Report) { WaitsForStartup = WaitsForStartup },
-                parseResult,
-                LiftDefaultLimit,
-                deadline.Token);
+            var (members, outcome) = await ChangeAsync(client, parseResult, LiftDefaultLimit, deadline.Token);
             if (parseResult.GetValue(_json))
             {
                 _context.WriteJson(members);
@@ -87,8 +75,9 @@ internal abstract class MemberChangeCommand : CliCommand
         }
         catch (OperationCanceledException e) when (!cancellationToken.IsCancellationRequested)
         {
+            var reason = client.WaitReason ?? "The node did not respond.";
             throw new CliException(
-                $"Gave up after {(maxTime ?? DefaultMaxTime).TotalSeconds} s. {_status ?? "The node did not respond."} "
+                $"Gave up after {(maxTime ?? DefaultMaxTime).TotalSeconds} s. {reason} "
                 + "The change may still complete. Run 'kvstore member list' to check, or repeat the command.",
                 e);
         }
@@ -99,17 +88,6 @@ internal abstract class MemberChangeCommand : CliCommand
             {
                 deadline.CancelAfter(Timeout.InfiniteTimeSpan);
             }
-        }
-    }
-
-    private void Report(string status)
-    {
-        _status = status;
-        if (status != _writtenStatus && (_writtenAt is not { } at || Stopwatch.GetElapsedTime(at) >= ProgressInterval))
-        {
-            _writtenStatus = status;
-            _writtenAt = Stopwatch.GetTimestamp();
-            _context.Error.WriteLine($"Waiting: {status}");
         }
     }
 }

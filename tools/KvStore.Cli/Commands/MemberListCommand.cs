@@ -1,5 +1,4 @@
 using System.CommandLine;
-using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client.Api;
 
@@ -45,9 +44,8 @@ internal sealed class MemberListCommand : CliCommand
 
     private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
-        var credentials = _context.GetAdminCredentials();
-        using var client = _connection.CreateClient(parseResult, _context);
-        var info = await new MembershipClient(client, credentials, report: _ => { }).ListAsync(cancellationToken);
+        var client = _connection.CreateClient(parseResult, _context, _context.GetAdminCredentials());
+        var info = await client.GetMembersAsync(cancellationToken);
         if (parseResult.GetValue(_json))
         {
             _context.WriteJson(info);

@@ -1,7 +1,7 @@
 using System.CommandLine;
-using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client.Api;
+using KvStore.Client.Cluster;
 
 namespace KvStore.Cli.Commands;
 
@@ -29,9 +29,9 @@ internal sealed class MemberRemoveCommand : MemberChangeCommand
     }
 
     protected override async Task<(MembersInfo Members, string Outcome)> ChangeAsync(
-        MembershipClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken)
+        ClusterClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken)
     {
         var id = parseResult.GetRequiredValue(_id);
-        return (await client.RemoveAsync(id, cancellationToken), $"Removed {id}.");
+        return (await client.RemoveMemberAsync(id, cancellationToken), $"Removed {id}.");
     }
 }

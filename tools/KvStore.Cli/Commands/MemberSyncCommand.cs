@@ -1,8 +1,8 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
-using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client.Api;
+using KvStore.Client.Cluster;
 using KvStore.Client.Configuration;
 
 namespace KvStore.Cli.Commands;
@@ -46,7 +46,6 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
               1  The cluster refused a change, or it did not finish in time.
               2  Invalid usage.
             """;
-        WaitsForStartup = true;
         AddPositional(_members);
         Options.Add(_writeQuorum);
         Options.Add(_skipCatchUp);
@@ -54,75 +53,17 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
     }
 
     protected override async Task<(MembersInfo Members, string Outcome)> ChangeAsync(
-        MembershipClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken)
+        ClusterClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken)
     {
         var wanted = NodeAddress.ParseList(parseResult.GetRequiredValue(_members))!;
-        var waitsForVoters = !parseResult.GetValue(_skipCatchUp);
-
-        // The changes are planned once, so that a run which is still waiting never undoes those of a later one.
-        var current = await client.ListOnLeaderAsync(cancellationToken);
-        var staying = current.Members.Where(member => member.Role != MemberInfo.Leaving).Select(member => member.Id);
-        var surplus = current.Members.Select(member => member.Id).Except(wanted.Select(node => node.Id)).ToList();
-        foreach (var node in wanted.ExceptBy(staying, node => node.Id))
+        var goal = new MembershipGoal(
+            wanted, IsSurplus: member => wanted.All(node => node.Id != member.Id), parseResult.GetValue(_writeQuorum))
         {
-            await client.AddAsync(node.Id, node.Address, cancellationToken);
-            _context.Error.WriteLine($"Added {node.Id}.");
-        }
-
-        if (waitsForVoters)
-        {
-            liftDefaultLimit();
-            foreach (var node in wanted)
-            {
-                await client.WaitForVoterAsync(node.Id, cancellationToken);
-            }
-        }
-
-        // An earlier removal of the leader could hand leadership to a node that is about to be removed too.
-        var writeQuorum = parseResult.GetValue(_writeQuorum);
-        foreach (var id in surplus.OrderBy(id => id == current.Leader))
-        {
-            await PrepareRemovalAsync(client, writeQuorum, cancellationToken);
-            await client.RemoveAsync(id, cancellationToken);
-            _context.Error.WriteLine($"Removed {id}.");
-        }
-
-        var members = await client.ListOnLeaderAsync(cancellationToken);
-        if (writeQuorum is > 0 and int quorum
-            && (quorum < members.WriteQuorum || (quorum > members.WriteQuorum && waitsForVoters)))
-        {
-            await SetWriteQuorumAsync(client, members, quorum, cancellationToken);
-            members = await client.ListOnLeaderAsync(cancellationToken);
-        }
-
-        return (members, "The members match the list.");
-    }
-
-    // The write quorum falls in step with the voters, because any removal can be refused. With that of a smaller
-    // cluster, a leader that is cut off with a few followers would acknowledge writes that it cannot commit.
-    private async Task PrepareRemovalAsync(MembershipClient client, int? wanted, CancellationToken cancellationToken)
-    {
-        if (wanted is null)
-        {
-            return;
-        }
-
-        var members = await client.ListOnLeaderAsync(cancellationToken);
-        var followers = members.Members.Count(member => member.Role != MemberInfo.Learner) - 1;
-
-        // Only the cluster itself changes the write quorum to 0, when it has a single voter.
-        var quorum = Math.Max(Math.Max(wanted.Value, 1), followers / 2);
-        if (quorum < members.WriteQuorum)
-        {
-            await SetWriteQuorumAsync(client, members, quorum, cancellationToken);
-        }
-    }
-
-    private async Task SetWriteQuorumAsync(
-        MembershipClient client, MembersInfo current, int quorum, CancellationToken cancellationToken)
-    {
-        await client.SetWriteQuorumAsync(quorum, cancellationToken);
-        _context.Error.WriteLine($"Changed the write quorum from {current.WriteQuorum} to {quorum}.");
+            SkipsCatchUp = parseResult.GetValue(_skipCatchUp),
+        };
+        client.WaitsForStartup = true;
+        var reconciler = new MembershipReconciler(client, _context.Error.WriteLine) { OnCatchingUp = liftDefaultLimit };
+        return (await reconciler.ReconcileAsync(goal, cancellationToken), "The members match the list.");
     }
 
     private void Validate(CommandResult result)

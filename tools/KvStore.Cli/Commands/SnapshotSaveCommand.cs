@@ -116,10 +116,10 @@ internal sealed class SnapshotSaveCommand : CliCommand
     /// <returns>The ID of the node that sent the snapshot.</returns>
     private async Task<string> DownloadAsync(ParseResult parseResult, Stream file, CancellationToken cancellationToken)
     {
-        var credentials = _context.GetAdminCredentials();
-        using var client = _connection.CreateClient(parseResult, _context);
-        var node = await client.FindNodeAsync(cancellationToken);
-        await client.DownloadSnapshotAsync(node.Address, credentials, file, cancellationToken);
+        var client = _connection.CreateClient(parseResult, _context, _context.GetAdminCredentials());
+        var responses = await client.PollSeedsAsync(cancellationToken);
+        var node = responses.FirstOrDefault(response => response.IsVoter) ?? responses[0];
+        await client.Nodes.DownloadSnapshotAsync(node.Address, file, cancellationToken);
         return node.Info.Id;
     }
 

@@ -40,8 +40,8 @@ internal sealed class StatusCommand : CliCommand
 
     private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
-        using var client = _connection.CreateClient(parseResult, _context);
-        var status = await client.GetStatusAsync(cancellationToken);
+        var client = _connection.CreateClient(parseResult, _context, credentials: null);
+        var status = await ClusterStatusBuilder.PollAsync(client, cancellationToken);
         if (parseResult.GetValue(_json))
         {
             _context.WriteJson(status);

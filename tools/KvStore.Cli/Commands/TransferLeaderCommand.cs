@@ -1,6 +1,7 @@
 using System.CommandLine;
 using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
+using KvStore.Client;
 using KvStore.Client.Api;
 
 namespace KvStore.Cli.Commands;
@@ -44,14 +45,20 @@ internal sealed class TransferLeaderCommand : CliCommand
 
     private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
-        var credentials = _context.GetAdminCredentials();
-        using var client = _connection.CreateClient(parseResult, _context);
-        var status = await client.GetStatusAsync(cancellationToken);
+        var client = _connection.CreateClient(parseResult, _context, _context.GetAdminCredentials());
+        var status = await ClusterStatusBuilder.PollAsync(client, cancellationToken);
         var leader = status.GetReachableLeader();
         var target = parseResult.GetValue(_target) is { } id ? FindTarget(status, id) : ChooseTarget(status);
 
         // The request is sent even if the target already leads, because it also sets the preferred leader.
-        await client.TransferLeadershipAsync(new Uri(leader.Address), target.Id, credentials, cancellationToken);
+        try
+        {
+            await client.Nodes.TransferLeadershipAsync(new Uri(leader.Address), target.Id, cancellationToken);
+        }
+        catch (NodeException e) when (e.StatusCode is null)
+        {
+            throw new CliException($"{e.Message} The transfer may still complete. Run 'kvstore status' to check.", e);
+        }
 
         if (parseResult.GetValue(_json))
         {

@@ -2,6 +2,7 @@ using System.Net.Http.Headers;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using KvStore.Backup.Targets;
+using KvStore.Client;
 using KvStore.Client.Configuration;
 
 namespace KvStore.Cli.Infrastructure;
@@ -15,6 +16,7 @@ namespace KvStore.Cli.Infrastructure;
 /// <param name="output">Receives results.</param>
 /// <param name="error">Receives errors and progress. Must be thread-safe.</param>
 internal sealed class CliContext(Func<string, string?> environment, TextWriter output, TextWriter error)
+    : IDisposable
 {
     // The output goes to a terminal or a script, never into HTML, so quotes and non-ASCII text stay readable.
     private static readonly JsonSerializerOptions JsonOptions = new()
@@ -23,6 +25,8 @@ internal sealed class CliContext(Func<string, string?> environment, TextWriter o
         WriteIndented = true,
         Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
     };
+
+    private HttpMessageInvoker? _http;
 
     public TextWriter Output => output;
 
@@ -55,6 +59,10 @@ internal sealed class CliContext(Func<string, string?> environment, TextWriter o
     /// <exception cref="SettingsException">A file is unreadable or invalid.</exception>
     public Certificates? GetCertificates() =>
         Read(settings => Certificates.FromEnvironment(settings, TimeProvider.System));
+
+    /// <summary>Returns the connections to the nodes, which last as long as the run.</summary>
+    /// <inheritdoc cref="GetCertificates" path="/exception"/>
+    public HttpMessageInvoker GetHttp() => _http ??= new(NodeClient.CreateHandler(GetCertificates()));
 
     /// <inheritdoc cref="SettingsReaderExtensions.GetAdminCredentials"/>
     /// <exception cref="SettingsException">The secret is invalid, or its file is unreadable.</exception>
@@ -91,6 +99,8 @@ internal sealed class CliContext(Func<string, string?> environment, TextWriter o
 
         static SettingsException Invalid(string message) => new([message]);
     }
+
+    public void Dispose() => _http?.Dispose();
 
     private T Read<T>(Func<SettingsReader, T> read)
     {

@@ -1,0 +1,23 @@
+using KvStore.Client.Api;
+using KvStore.Client.Configuration;
+
+namespace KvStore.Client.Cluster;
+
+/// <summary>
+/// What a <see cref="MembershipReconciler"/> is to achieve. A member that is neither listed nor surplus is left alone.
+/// </summary>
+/// <param name="Voters">The nodes that must be voters. Those that are not members are added, by ID.</param>
+/// <param name="IsSurplus">Returns whether a member is to be removed.</param>
+/// <param name="WriteQuorum">
+/// The write quorum at the end, at most the number of followers then, or null to leave it as it is. With a single
+/// voter, the cluster itself changes it to 0.
+/// </param>
+public sealed record MembershipGoal(
+    IReadOnlyList<NodeAddress> Voters, Func<MemberInfo, bool> IsSurplus, int? WriteQuorum)
+{
+    /// <summary>
+    /// Whether to go on without waiting until the added nodes vote, because they have yet to start. The write quorum is
+    /// then only lowered, never raised.
+    /// </summary>
+    public bool SkipsCatchUp { get; init; }
+}

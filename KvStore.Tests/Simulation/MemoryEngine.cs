@@ -64,7 +64,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     public IStorageBatch CreateBatch() => new Batch();
 
     /// <inheritdoc />
-    public IStorageBatch CreateSortedBatch(ColumnFamily family) => new Batch { IsSorted = true };
+    public IStorageBatch CreateSortedBatch(ColumnFamily family, byte splitAt) => new Batch { IsSorted = true };
 
     /// <inheritdoc />
     public void Commit(IStorageBatch batch, bool sync)

@@ -91,7 +91,7 @@ public sealed class DataDirectoryTests : IDisposable
 
         static void Ingest(RocksDbEngine engine)
         {
-            using var sorted = engine.CreateSortedBatch(ColumnFamily.StateB);
+            using var sorted = engine.CreateSortedBatch(ColumnFamily.StateB, ElementRow.Marker);
             sorted.Put(ColumnFamily.StateB, "key"u8, "value"u8);
             engine.Commit(sorted, sync: true);
         }

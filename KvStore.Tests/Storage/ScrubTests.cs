@@ -131,7 +131,7 @@ public sealed class ScrubTests : IDisposable
     {
         var incompressible = new byte[2_500_000];
         new Random(1).NextBytes(incompressible);
-        using var sorted = _engine.CreateSortedBatch(ColumnFamily.StateB);
+        using var sorted = _engine.CreateSortedBatch(ColumnFamily.StateB, ElementRow.Marker);
         sorted.Put(ColumnFamily.StateB, "key"u8, incompressible);
         _engine.Commit(sorted, sync: true);
         Put(ColumnFamily.StateA, "key"u8, "value"u8);

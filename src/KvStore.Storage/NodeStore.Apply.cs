@@ -89,7 +89,7 @@ public sealed partial class NodeStore
         }
 
         var isIngested = (bulkRowCount >= MinIngestRows || bytes >= MinIngestBytes) && !deletesAll;
-        var sortedBatch = isIngested ? _engine.CreateSortedBatch(_cache.Family) : null;
+        var sortedBatch = isIngested ? _engine.CreateSortedBatch(_cache.Family, ElementRow.Marker) : null;
         var operation = new ApplyOperation(_cache, candidates[..count].ToArray(), batch, sortedBatch);
         _applyInProgress = operation;
         isBulk = isIngested || rowCount > MaxInlineRows || bytes >= MinIngestBytes;

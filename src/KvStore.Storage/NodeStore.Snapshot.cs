@@ -17,7 +17,8 @@ public sealed partial class NodeStore
     private KeyIndexer _incomingKeys = new();
 
     // Snapshot rows arrive in key order, so they are written only once, as SST files that the engine ingests.
-    private IStorageBatch IncomingRows => _incomingRows ??= _engine.CreateSortedBatch(InactiveFamily);
+    private IStorageBatch IncomingRows =>
+        _incomingRows ??= _engine.CreateSortedBatch(InactiveFamily, ElementRow.Marker);
 
     /// <summary>Opens a snapshot of the state machine at the applied index, for transfer to another node.</summary>
     /// <param name="chunkBytes">The approximate size of each chunk.</param>
@@ -210,7 +211,8 @@ public sealed partial class NodeStore
 
         _engine.Commit(_incomingRows);
         var isIngested = _incomingKeys.PendingIndexRowCount >= MinIngestRows;
-        using var indexBatch = isIngested ? _engine.CreateSortedBatch(InactiveFamily) : _engine.CreateBatch();
+        using var indexBatch =
+            isIngested ? _engine.CreateSortedBatch(InactiveFamily, ElementRow.Marker) : _engine.CreateBatch();
         _incomingKeys.WriteIndexRows(indexBatch, InactiveFamily);
         _engine.Commit(indexBatch, sync: false);
         ResetIncomingRows();

@@ -1,7 +1,7 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// The ordered key-value engine under a <see cref="NodeStore"/>. Keys are compared as unsigned bytes. Production uses
+/// The ordered key-value engine under a node's store. Keys are compared as unsigned bytes. Production uses
 /// RocksDB; the simulation uses an in-memory map that loses unsynced writes in a crash.
 /// </summary>
 internal interface IStorageEngine : IDisposable
@@ -75,7 +75,11 @@ internal interface IStorageEngine : IDisposable
     /// in key order, and range deletions are not supported. Each row is much cheaper than in a regular batch, but the
     /// commit takes a few milliseconds. The commit is always durable and also makes all earlier commits durable.
     /// </summary>
-    IStorageBatch CreateSortedBatch(ColumnFamily family);
+    /// <param name="splitAt">
+    /// Keys that start with this byte or a higher one get a file of their own. If such keys increase over time, the
+    /// file overlaps no existing one and never needs to be compacted.
+    /// </param>
+    IStorageBatch CreateSortedBatch(ColumnFamily family, byte splitAt);
 
     /// <summary>Applies a batch atomically.</summary>
     /// <param name="sync">

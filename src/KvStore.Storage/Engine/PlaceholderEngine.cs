@@ -30,7 +30,7 @@ internal sealed class PlaceholderEngine : IStorageEngine
 
     public IStorageBatch CreateBatch() => new DiscardedBatch();
 
-    public IStorageBatch CreateSortedBatch(ColumnFamily family) => new DiscardedBatch();
+    public IStorageBatch CreateSortedBatch(ColumnFamily family, byte splitAt) => new DiscardedBatch();
 
     public void Commit(IStorageBatch batch, bool sync)
     {

@@ -3,6 +3,15 @@ namespace KvStore.Storage;
 /// <summary>Turns RocksDB's errors, which its C API reports only as text, into exceptions.</summary>
 internal static class RocksDbErrors
 {
+    /// <summary>Throws if a native call other than a read has reported an error, and frees the message.</summary>
+    public static void ThrowIfFailed(nint error)
+    {
+        if (RocksDbNative.ConsumeError(error) is { } message)
+        {
+            throw FromWrite(message);
+        }
+    }
+
     /// <summary>Creates the exception for a failed write. An I/O error leaves the state of the disk unknown.</summary>
     public static StorageException FromWrite(string error)
     {

@@ -22,7 +22,8 @@ internal sealed class SpaceReclaimer : IDisposable
 
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
 
-    private readonly RocksDbEngine _engine;
+    private readonly RocksDbDatabase _database;
+    private readonly Volume _volume;
     private readonly long _budgetBytes;
     private readonly Garbage[] _families;
     private readonly ManualResetEventSlim _stopping = new();
@@ -32,9 +33,10 @@ internal sealed class SpaceReclaimer : IDisposable
     private volatile bool _isShortOfSpace;
 
     /// <param name="budgetBytes">See <see cref="DiskUsage.GetBudgetBytes"/>.</param>
-    public SpaceReclaimer(RocksDbEngine engine, long budgetBytes)
+    public SpaceReclaimer(RocksDbDatabase database, Volume volume, long budgetBytes)
     {
-        _engine = engine;
+        _database = database;
+        _volume = volume;
         _budgetBytes = budgetBytes;
         var minGarbageBytes = Math.Min(4 << 20, budgetBytes / 100);
         _families = [new(ColumnFamily.StateA, minGarbageBytes), new(ColumnFamily.StateB, minGarbageBytes)];
@@ -75,7 +77,7 @@ internal sealed class SpaceReclaimer : IDisposable
         if (!_stopping.IsSet)
         {
             _stopping.Set();
-            _engine.CancelBackgroundWork();
+            _database.CancelBackgroundWork();
             _thread.Join();
             _stopping.Dispose();
         }
@@ -93,7 +95,7 @@ internal sealed class SpaceReclaimer : IDisposable
                 if (_hasLargeWalFiles && !isBusy)
                 {
                     _hasLargeWalFiles = false;
-                    _engine.ShrinkWalFiles();
+                    _database.ShrinkWalFiles();
                 }
             }
             catch (StorageException)
@@ -110,12 +112,12 @@ internal sealed class SpaceReclaimer : IDisposable
         garbage.ReplacedBytes += Interlocked.Exchange(ref garbage.NewReplacedBytes, 0);
         var hasNewRanges = MeasureRanges(garbage);
         var isShortOfSpace = IsShortOfSpace;
-        if (isShortOfSpace && HasSpaceToRewrite(_engine.GetMemtableBytes(family)))
+        if (isShortOfSpace && HasSpaceToRewrite(_database.GetMemtableBytes(family)))
         {
             PersistMemtablesIfWorthwhile(family, hasChanged: writtenBytes > 0 || hasNewRanges);
         }
 
-        var fileBytes = _engine.GetFileBytes(family);
+        var fileBytes = _database.GetFileBytes(family);
         if (writtenBytes > 0 || hasNewRanges || garbage.TombstoneBytes is null)
         {
             MeasureTombstones(garbage, fileBytes);
@@ -134,15 +136,15 @@ internal sealed class SpaceReclaimer : IDisposable
     // The quota counts a memtable at its full size, and persisting it compresses it and drops its garbage.
     private void PersistMemtablesIfWorthwhile(ColumnFamily family, bool hasChanged)
     {
-        if (hasChanged && _engine.GetMemtableBytes(family) >= _engine.GetFileBytes(family) / 100)
+        if (hasChanged && _database.GetMemtableBytes(family) >= _database.GetFileBytes(family) / 100)
         {
-            _engine.PersistMemtables();
+            _database.PersistMemtables();
         }
     }
 
     // A compaction that fills the disk would stop the node. RocksDB splits a large one into steps of limited size.
     private bool HasSpaceToRewrite(long liveBytes) =>
-        _engine.Volume.Measure().AvailableBytes > Math.Clamp(liveBytes, 0, _budgetBytes / 8) + (_budgetBytes / 200);
+        _volume.Measure().AvailableBytes > Math.Clamp(liveBytes, 0, _budgetBytes / 8) + (_budgetBytes / 200);
 
     private bool MeasureRanges(Garbage garbage)
     {
@@ -150,7 +152,7 @@ internal sealed class SpaceReclaimer : IDisposable
         var smallBytes = 0L;
         foreach (var range in ranges)
         {
-            var bytes = _engine.GetFileBytes(range);
+            var bytes = _database.GetFileBytes(range);
             if (bytes >= LargeRangeBytes)
             {
                 garbage.LargeRanges.Add((range, bytes));
@@ -169,7 +171,7 @@ internal sealed class SpaceReclaimer : IDisposable
     // Each tombstone is taken to delete a value of average size.
     private void MeasureTombstones(Garbage garbage, long fileBytes)
     {
-        var (values, tombstones, rangeTombstones) = _engine.CountRows(garbage.Family);
+        var (values, tombstones, rangeTombstones) = _database.CountRows(garbage.Family);
         if (garbage.TombstoneBytes is null && rangeTombstones > 0 && fileBytes <= MaxBytesCompactedAtStart)
         {
             garbage.RangeBytes = fileBytes;
@@ -183,10 +185,10 @@ internal sealed class SpaceReclaimer : IDisposable
     private void Compact(Garbage garbage, bool isWholeFamily)
     {
         var startedAtMs = Environment.TickCount64;
-        _engine.PersistMemtables();
+        _database.PersistMemtables();
         if (isWholeFamily)
         {
-            _engine.Compact(garbage.Family);
+            _database.Compact(garbage.Family);
             garbage.Policy.OnCompacted();
             garbage.ReplacedBytes = 0;
             garbage.TombstoneBytes = 0;
@@ -194,13 +196,13 @@ internal sealed class SpaceReclaimer : IDisposable
 
             // Tombstones of writes that arrived meanwhile are not idle, so their number must stay in the estimate.
             var hasChanged = Volatile.Read(ref garbage.NewWrittenBytes) > 0;
-            garbage.IdleTombstones = hasChanged ? 0 : _engine.CountRows(garbage.Family).Tombstones;
+            garbage.IdleTombstones = hasChanged ? 0 : _database.CountRows(garbage.Family).Tombstones;
         }
         else
         {
             foreach (var (range, bytes) in garbage.LargeRanges)
             {
-                _engine.Compact(garbage.Family, range);
+                _database.Compact(garbage.Family, range);
                 garbage.RangeBytes -= bytes;
             }
         }

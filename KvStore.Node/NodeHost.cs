@@ -37,7 +37,7 @@ internal static class NodeHost
             await using var node = NodeApplication.Build(args, KeepSupervisor);
             supervisor = node.Services.GetRequiredService<StoreSupervisor>();
             using var compactor =
-                new HeapCompactor(node.Services.GetRequiredService<NodeStore>().CacheUsage.BudgetBytes);
+                new HeapCompactor(node.Services.GetRequiredService<NodeStore>().State.CacheUsage.BudgetBytes);
             await node.StartAsync(CancellationToken.None);
             mustReopen = await WaitForReopenAsync(supervisor, node.Lifetime.ApplicationStopping, stopping);
             await node.StopAsync(CancellationToken.None);

@@ -82,7 +82,7 @@ internal static class ReplicaServices
 
         Replica CreateReplica(ReplicaOptions replicaOptions, NodeStore store, StoreHealth health)
         {
-            store.DefaultKeyspaceEvents = options.KeyspaceEvents;
+            store.State.DefaultKeyspaceEvents = options.KeyspaceEvents;
             return new Replica(
                 replicaOptions, store, health, network, threads, GetTime(provider), Random.Shared, logger, alarms);
         }
@@ -105,7 +105,7 @@ internal static class ReplicaServices
         metrics.ObserveAlarms(replica.Alarms);
         metrics.ObserveDisk(provider.GetRequiredService<DirectorySize>(), provider.GetRequiredService<Volume>());
         metrics.ObserveQuota(() => (quota.Status.UsedBytes, quota.Status.LimitBytes), () => quota.RejectionCount);
-        metrics.ObserveCache(() => replica.Store.CacheUsage);
+        metrics.ObserveCache(() => replica.Store.State.CacheUsage);
         metrics.CreateExecutionCounters(() => executor.WriteExecutions, () => executor.WriteReexecutions);
         metrics.ObserveRebuilds(() => supervisor.RebuildCount);
     }

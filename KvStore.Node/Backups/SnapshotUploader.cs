@@ -27,7 +27,7 @@ internal sealed class SnapshotUploader(BackupContext context)
         while (context.Status.AppliedIndex < commitIndex)
         {
             await context.DelayAsync(context.Options.ArchiveInterval / 10, cancellationToken);
-            commitIndex = await context.QueryAsync(replica => replica.Store.GetApplyTarget(commitIndex));
+            commitIndex = await context.QueryAsync(replica => replica.Store.State.GetApplyTarget(commitIndex));
         }
 
         var location = context.Location;

@@ -55,7 +55,7 @@ internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executo
     {
         try
         {
-            return ActiveExpiration.FindExpired(store.LogTail, clock.NowMs, MaxKeysPerSweep, out hasMoreKeys);
+            return ActiveExpiration.FindExpired(store.State.LogTail, clock.NowMs, MaxKeysPerSweep, out hasMoreKeys);
         }
         catch (CorruptionException)
         {

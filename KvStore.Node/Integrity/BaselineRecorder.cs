@@ -34,10 +34,10 @@ internal sealed class BaselineRecorder(NodeStore store)
         if (hash.NextKey is null)
         {
             // An idle cluster repeats its digest, which must not displace the earlier ones.
-            var origin = store.Lineage.Where(baseline => baseline.Digest == "");
-            var passes = store.Lineage.Where(baseline => baseline.Digest != "" && baseline.Digest != digest);
+            var origin = store.Log.Lineage.Where(baseline => baseline.Digest == "");
+            var passes = store.Log.Lineage.Where(baseline => baseline.Digest != "" && baseline.Digest != digest);
             var added = new Baseline { Digest = digest, StoreId = store.StoreId };
-            store.SetLineage([.. origin, .. passes.TakeLast(MaxPassCount - 1), added]);
+            store.Log.SetLineage([.. origin, .. passes.TakeLast(MaxPassCount - 1), added]);
         }
     }
 

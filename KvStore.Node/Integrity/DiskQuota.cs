@@ -77,11 +77,11 @@ internal sealed class DiskQuota(ReplicaOptions options, NodeStore store, RaftNod
 
     private void UpdateHeadroom(DiskUsage usage)
     {
-        var usedBytes = usage.StateBytes + store.UnappliedBytes;
+        var usedBytes = usage.StateBytes + store.State.UnappliedBytes;
         var baseReserveBytes = Math.Min(usage.CapacityBytes / 4, BaseReserveBytes);
         var reserveBytes = options.MinFreeDiskBytes
             ?? Math.Min(usage.CapacityBytes / 4, Math.Min(BaseReserveBytes + usedBytes, MaxReserveBytes));
-        var spareBytes = usage.AvailableBytes - reserveBytes - store.UnappliedBytes;
+        var spareBytes = usage.AvailableBytes - reserveBytes - store.State.UnappliedBytes;
         var disk = new Limit(spareBytes / DiskBytesPerEntryByte, MarginBytes: baseReserveBytes / 32);
         var quota = options.QuotaBytes is { } quotaBytes
             ? new Limit(quotaBytes - usedBytes, Math.Max(quotaBytes / 100, Math.Min(quotaBytes / 16, 2 * BytesPerMb)))

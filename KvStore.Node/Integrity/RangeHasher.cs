@@ -66,7 +66,7 @@ internal sealed partial class RangeHasher(
     /// <summary>Starts hashing if the requested index is applied. Call it after each apply.</summary>
     public void HashIfDue()
     {
-        if (!_isWaitingForIndex || store.AppliedIndex < _request!.Index)
+        if (!_isWaitingForIndex || store.State.AppliedIndex < _request!.Index)
         {
             return;
         }
@@ -98,7 +98,7 @@ internal sealed partial class RangeHasher(
     // Separate from HashIfDue, which would otherwise allocate this closure in every iteration of the loop.
     private void StartHashing(HashRequest request)
     {
-        var compute = store.PrepareHash(request.StartKey, request.RangeBytes);
+        var compute = store.State.PrepareHash(request.StartKey, request.RangeBytes);
         StateHash? hash = null;
         _isHashing = true;
         runOnWorker(Compute, Respond);
@@ -124,7 +124,7 @@ internal sealed partial class RangeHasher(
                 Invariant.Check(
                     hash.Index >= request.Index, $"Index {hash.Index} was hashed for a request at {request.Index}.");
                 _hash = hash;
-                sender.Send(leaderId, new HashResponse(request.Round, hash, store.Lineage));
+                sender.Send(leaderId, new HashResponse(request.Round, hash, store.Log.Lineage));
                 _baselines.Add(request.StartKey, hash);
             }
         }

@@ -14,7 +14,7 @@ internal abstract record ScrubMessage : Message;
 internal sealed record HashRequest(long Round, long Index, byte[] StartKey, long RangeBytes) : ScrubMessage;
 
 /// <summary>The response to <see cref="HashRequest"/>.</summary>
-/// <param name="Lineage">The <see cref="NodeStore.Lineage"/> of the hashed data; null from an older release.</param>
+/// <param name="Lineage">The <see cref="LogStore.Lineage"/> of the hashed data; null from an older release.</param>
 internal sealed record HashResponse(long Round, StateHash Hash, IReadOnlyList<Baseline>? Lineage) : ScrubMessage;
 
 /// <summary>Tells a node that its <see cref="HashResponse"/> has been outvoted.</summary>

@@ -83,7 +83,7 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
         _state = store is null ? StoreState.Placeholder
             : directory.IsRebuilding ? StoreState.Rebuilding
             : StoreState.Normal;
-        store ??= NodeStore.Open(new PlaceholderEngine(), options.NodeId, random);
+        store ??= NodeStore.OpenPlaceholder(options.NodeId, random);
         var isStable = previous is null || time.GetElapsedTime(_openedAt) >= StablePeriod;
         _reopenDelay = isStable ? MinReopenDelay : Min(2 * _reopenDelay, MaxReopenDelay);
         _openedAt = time.GetTimestamp();

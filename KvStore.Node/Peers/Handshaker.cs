@@ -34,7 +34,7 @@ internal sealed class Handshaker(
             PeerUrl = addresses.GetPeerUrl(),
             ConfiguredUrl = options.Url is { } url ? new Uri(url) : null,
             Format = options.Format,
-            WrittenFormat = store.Visible.Format,
+            WrittenFormat = store.State.Visible.Format,
             KnownIps = ips.DescribeConnected(),
         };
     }
@@ -67,7 +67,7 @@ internal sealed class Handshaker(
                 + $"{FormatVersions.Oldest}: run {FormatVersions.UpgradeBuild} on all nodes first.";
         }
 
-        if (peer.Format < store.Visible.Format)
+        if (peer.Format < store.State.Visible.Format)
         {
             return DescribeOutdatedNode(peerId);
         }

@@ -10,7 +10,7 @@ namespace KvStore.Node.Replication;
 /// <param name="runOnWorker">Runs its first argument on a worker thread, and then its second on the loop.</param>
 internal sealed class Applier(
     ReplicaOptions options,
-    NodeStore store,
+    StateMachine state,
     RaftNode raft,
     RangeHasher hasher,
     ClusterTime clock,
@@ -33,8 +33,8 @@ internal sealed class Applier(
     /// <returns>The time until the next apply is due; <see cref="TimeSpan.MaxValue"/> if none is scheduled.</returns>
     public TimeSpan ApplyIfDue()
     {
-        var targetIndex = Math.Min(store.GetApplyTarget(raft.ApplicableIndex), hasher.ApplyLimit);
-        var backlog = targetIndex - store.AppliedIndex;
+        var targetIndex = Math.Min(state.GetApplyTarget(raft.ApplicableIndex), hasher.ApplyLimit);
+        var backlog = targetIndex - state.AppliedIndex;
 
         // Applying bulk writes takes fsyncs, during which the target of a leadership transfer could not catch up.
         var isLeavingSlowDisk = raft.IsTransferringLeadership && raft.IsDiskSlow;
@@ -44,8 +44,8 @@ internal sealed class Applier(
         }
 
         var now = clock.Elapsed;
-        var dueAt = _lastAppliedAt + (store.BlockBytes > 0 ? BlockApplyInterval : ApplyInterval);
-        var weightedBacklog = Math.Max(backlog, store.UnappliedBytes / BytesPerEntry);
+        var dueAt = _lastAppliedAt + (state.BlockBytes > 0 ? BlockApplyInterval : ApplyInterval);
+        var weightedBacklog = Math.Max(backlog, state.UnappliedBytes / BytesPerEntry);
         if (weightedBacklog < _applyThreshold && now < dueAt)
         {
             return dueAt - now;
@@ -58,7 +58,7 @@ internal sealed class Applier(
         Invariant.Check(
             targetIndex <= raft.CommitIndex,
             $"Convergence: entry {targetIndex} would be applied, but the commit index is {raft.CommitIndex}.");
-        var write = store.BeginApply(targetIndex, options.MaxApplyEntries, out var isBulk);
+        var write = state.BeginApply(targetIndex, options.MaxApplyEntries, out var isBulk);
         if (isBulk)
         {
             _isApplyingOnWorker = true;
@@ -68,13 +68,14 @@ internal sealed class Applier(
 
         write();
         EndApply();
-        return store.AppliedIndex < store.GetApplyTarget(raft.ApplicableIndex) ? TimeSpan.Zero : TimeSpan.MaxValue;
+        var hasMore = state.AppliedIndex < state.GetApplyTarget(raft.ApplicableIndex);
+        return hasMore ? TimeSpan.Zero : TimeSpan.MaxValue;
     }
 
     private void EndApply()
     {
-        store.EndApply();
-        raft.AppliedTo(store.AppliedIndex);
+        state.EndApply();
+        raft.AppliedTo(state.AppliedIndex);
         _isApplyingOnWorker = false;
         hasher.HashIfDue();
     }

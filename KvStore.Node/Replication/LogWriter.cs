@@ -36,7 +36,7 @@ internal sealed class LogWriter(
                 AppendReceivedEntries(append.Message, append.FirstIndex);
                 break;
             case LogChange.InstallChunk install:
-                store.InstallSnapshot((SnapshotChunk)install.Chunk.Payload!);
+                store.Snapshots.AddChunk((SnapshotChunk)install.Chunk.Payload!);
                 hasher.LeavePass();
                 break;
         }
@@ -74,7 +74,7 @@ internal sealed class LogWriter(
         var now = time.GetTimestamp();
         foreach (var index in indexes)
         {
-            store.MakeVisible(index);
+            store.State.MakeVisible(index);
             statistics.FindByIndex(index)?.OnPersisted(now);
             _spans.OnVisible(index);
         }
@@ -87,11 +87,11 @@ internal sealed class LogWriter(
         var entries = EntryBatch.Parser.ParseFrom(payload.Batch.Span).Entries;
         for (var i = (int)(firstNewIndex - message.FirstIndex); i < entries.Count; i++)
         {
-            store.Add(entries[i]);
+            store.State.Add(entries[i]);
         }
 
         var received = new LogSlice(message.FirstIndex, message.Count, payload.Batch);
-        store.AppendRow(received.Slice(firstNewIndex, message.LastIndex));
+        store.Log.Append(received.Slice(firstNewIndex, message.LastIndex));
         _spans.OnEntriesReceived(payload.Traced, message as AppendEntries, firstNewIndex);
     }
 }

@@ -61,7 +61,7 @@ internal sealed class MessageSender(
 
     private void SendEntries(SendRequest.Entries request)
     {
-        var batch = store.ReadLog(request.Template.FirstIndex, request.Template.LastIndex);
+        var batch = store.Log.Read(request.Template.FirstIndex, request.Template.LastIndex);
         var traced = request.Template is AppendEntries append ? statistics.OnSent(request.To, append) : [];
         var payload = new EntriesPayload { Batch = batch, Traced = { traced } };
         output.Send(request.To, request.CreateMessage(payload, batch.Length));

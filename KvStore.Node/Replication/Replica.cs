@@ -60,11 +60,11 @@ internal sealed class Replica
         _time = time;
         _log = log;
         Alarms = alarms ?? new Alarms(time, log);
-        _raft = new RaftNode(options, store.StoreId, store.HardState, store.Bounds, random);
+        _raft = new RaftNode(options, store.StoreId, store.Log.HardState, store.Bounds, random);
         _clock = new ClusterTime(time);
         Statistics = new WriteStatistics(time);
-        Commands = new CommandQueue(options.Limits, store.LogTail, _clock, time, threads);
-        Executor = new CommandExecutor(store.LogTail, Commands, _clock, threads, log);
+        Commands = new CommandQueue(options.Limits, store.State.LogTail, _clock, time, threads);
+        Executor = new CommandExecutor(store.State.LogTail, Commands, _clock, threads, log);
         Expiration = new ExpirationSweeper(store, Executor, _clock);
         _writes = new PendingWrites(_raft, Commands, Statistics);
         _reads = new PendingReads(_raft, options.WriteTimeout);
@@ -80,7 +80,7 @@ internal sealed class Replica
         Views = new StoreViews(options.NodeId, store, _raft, _clock, health);
         LogWriter = new LogWriter(store, _writes, Statistics, Comparison.Hasher, _clock, time);
         Sender = new MessageSender(options.Limits, store, _raft, Statistics, output, RunOnWorker);
-        _applier = new Applier(options, store, _raft, Comparison.Hasher, _clock, random, RunOnWorker);
+        _applier = new Applier(options, store.State, _raft, Comparison.Hasher, _clock, random, RunOnWorker);
         Tick();
         PublishMembers();
         health.Damaged += threads.Wake;
@@ -327,7 +327,7 @@ internal sealed class Replica
 
         if (ready.FirstIndex is { } firstIndex)
         {
-            _store.Compact(firstIndex);
+            _store.Log.Compact(firstIndex);
         }
 
         HandleFollowerProgress(ready.ProgressUpdates);
@@ -345,7 +345,7 @@ internal sealed class Replica
             _output.Send(to, message);
         }
 
-        _raft.Advance(fsyncTime, _store.GetCompactionLimit(Quota.IsTrimmingLog ? 0 : _raft.RetainedLogBytes));
+        _raft.Advance(fsyncTime, _store.Log.GetCompactionLimit(Quota.IsTrimmingLog ? 0 : _raft.RetainedLogBytes));
         Reads.PublishLeaderReads(ready); // The fsync can have advanced the commit index.
         PublishMembers();
         Sender.CloseFinishedSnapshots();

@@ -20,8 +20,8 @@ public sealed class LineageTests
         Install(disk, snapshot.ReadChunk().Lineage);
 
         using var receiver = Open(disk);
-        Assert.Equal([sender.StoreId, sender.StoreId], receiver.Lineage.Select(baseline => baseline.StoreId));
-        Assert.Equal(sender.Lineage, receiver.Lineage);
+        Assert.Equal([sender.StoreId, sender.StoreId], receiver.Log.Lineage.Select(baseline => baseline.StoreId));
+        Assert.Equal(sender.Log.Lineage, receiver.Log.Lineage);
     }
 
     [Fact]
@@ -32,7 +32,7 @@ public sealed class LineageTests
         Install(disk, lineage: []);
 
         using var store = Open(disk);
-        Assert.Empty(store.Lineage);
+        Assert.Empty(store.Log.Lineage);
     }
 
     [Fact]
@@ -46,7 +46,7 @@ public sealed class LineageTests
         disk[ColumnFamily.Meta].Apply(new DiskChange(DiskChangeKind.Put, ColumnFamily.Meta, "raft"u8.ToArray(), json));
 
         using var store = Open(disk);
-        Assert.Empty(store.Lineage);
+        Assert.Empty(store.Log.Lineage);
     }
 
     // Each word is a range: its start key, a dash, and the next key.
@@ -67,8 +67,8 @@ public sealed class LineageTests
         Hash(store, ranges);
 
         Assert.Equal(
-            reference.Lineage.Take(isRecorded ? 2 : 1).Select(baseline => baseline.Digest),
-            store.Lineage.Select(baseline => baseline.Digest));
+            reference.Log.Lineage.Take(isRecorded ? 2 : 1).Select(baseline => baseline.Digest),
+            store.Log.Lineage.Select(baseline => baseline.Digest));
     }
 
     [Fact]
@@ -81,9 +81,9 @@ public sealed class LineageTests
             Hash(store, "- -", index);
         }
 
-        Assert.Equal("", store.Lineage[0].Digest);
-        Assert.Equal(1 + BaselineRecorder.MaxPassCount, store.Lineage.Count);
-        Assert.Distinct(store.Lineage);
+        Assert.Equal("", store.Log.Lineage[0].Digest);
+        Assert.Equal(1 + BaselineRecorder.MaxPassCount, store.Log.Lineage.Count);
+        Assert.Distinct(store.Log.Lineage);
     }
 
     [Fact]
@@ -109,7 +109,7 @@ public sealed class LineageTests
     private static void Install(MemoryDisk disk, IEnumerable<Baseline> lineage)
     {
         using var store = Open(disk);
-        store.InstallSnapshot(new SnapshotChunk { Index = 1, IsLast = true, Lineage = { lineage } });
+        store.Snapshots.AddChunk(new SnapshotChunk { Index = 1, IsLast = true, Lineage = { lineage } });
         store.Commit(new HardState(1) { Terms = [new TermStart(1, 1)] });
     }
 

@@ -77,7 +77,7 @@ internal sealed class CommandHarness : IDisposable
     /// <summary>Whether commands are executed without logging their writes, so that the data stays as it is.</summary>
     public bool DiscardsWrites { get; set; }
 
-    public CacheUsage CacheUsage => _store.CacheUsage;
+    public CacheUsage CacheUsage => _store.State.CacheUsage;
 
     /// <summary>Runs a <see cref="ReplyTable"/> with several seeds, and asserts every reply.</summary>
     public static void AssertReplies(string subject, string table)
@@ -138,7 +138,7 @@ internal sealed class CommandHarness : IDisposable
     /// <summary>Starts a transaction on the log tail. Its writes are not logged.</summary>
     public Transaction BeginTransaction()
     {
-        var txn = new Transaction(_store.LogTail) { Caller = UnrestrictedCaller.Instance };
+        var txn = new Transaction(_store.State.LogTail) { Caller = UnrestrictedCaller.Instance };
         txn.Begin(NowMs);
         txn.Select(Database);
         return txn;
@@ -159,7 +159,7 @@ internal sealed class CommandHarness : IDisposable
     {
         ApplyAll();
         var txn = BeginTransaction();
-        var keys = ActiveExpiration.FindExpired(_store.LogTail, NowMs, MaxKeysPerSweep, out var hasMoreKeys);
+        var keys = ActiveExpiration.FindExpired(_store.State.LogTail, NowMs, MaxKeysPerSweep, out var hasMoreKeys);
         var hasMoreFields = ActiveExpiration.DeleteExpired(txn, keys);
         AppendToLog(txn);
         return hasMoreFields || hasMoreKeys;
@@ -188,8 +188,8 @@ internal sealed class CommandHarness : IDisposable
     public void Reopen(long? cacheBytes = null)
     {
         ApplyAll();
-        _store.Commit(_store.HardState);
-        _store.Compact(_store.AppliedIndex + 1); // Opening a store reads its whole log.
+        _store.Commit(_store.Log.HardState);
+        _store.Log.Compact(_store.State.AppliedIndex + 1); // Opening a store reads its whole log.
         _store.Dispose();
         _cacheBytes = cacheBytes ?? _cacheBytes;
         _store = OpenStore();
@@ -198,11 +198,11 @@ internal sealed class CommandHarness : IDisposable
     /// <summary>Appends an entry to the log, and makes it visible.</summary>
     public void Append(Entry entry)
     {
-        entry.SetPosition(term: 1, _store.LastIndex + 1);
-        _store.Add(entry);
-        _store.AppendRow(new LogSlice(entry.Index, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
+        entry.SetPosition(term: 1, _store.State.LastIndex + 1);
+        _store.State.Add(entry);
+        _store.Log.Append(new LogSlice(entry.Index, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
         _store.Commit(null);
-        _store.MakeVisible(entry.Index);
+        _store.State.MakeVisible(entry.Index);
         _notifications.AddRange(KeyspaceNotifications.GetPublications(entry));
         if (_random.Next(10) == 0)
         {
@@ -224,12 +224,12 @@ internal sealed class CommandHarness : IDisposable
     public int CountRows()
     {
         ApplyAll();
-        using var view = _store.OpenAppliedView();
+        using var view = _store.State.OpenAppliedView();
         return view.AllRows().Count();
     }
 
     /// <summary>Opens the view from which the HTTP API lists keys.</summary>
-    public StateView OpenView() => _store.OpenView(_store.LastIndex, prefixOnly: false, NowMs);
+    public StateView OpenView() => _store.State.OpenView(_store.State.LastIndex, prefixOnly: false, NowMs);
 
     public void Dispose() => _store.Dispose();
 
@@ -281,9 +281,9 @@ internal sealed class CommandHarness : IDisposable
 
     private void ApplyAll()
     {
-        while (_store.AppliedIndex < _store.LastIndex)
+        while (_store.State.AppliedIndex < _store.State.LastIndex)
         {
-            _store.Apply(_store.LastIndex, int.MaxValue);
+            _store.State.Apply(_store.State.LastIndex, int.MaxValue);
         }
     }
 }

@@ -267,12 +267,12 @@ public sealed class DatabaseTests
         Append(txn => txn.SwapDatabases(0, 1));
         Append(txn => txn.SwapDatabases(0, 2));
         Append(txn => txn.Put("k"u8.ToArray(), "v"u8.ToArray()));
-        Assert.Same(DatabaseCatalog.Initial, store.Visible.Catalog);
+        Assert.Same(DatabaseCatalog.Initial, store.State.Visible.Catalog);
 
-        store.MakeVisible(4);
-        store.MakeVisible(2);
+        store.State.MakeVisible(4);
+        store.State.MakeVisible(2);
 
-        var read = new Transaction(store.Visible);
+        var read = new Transaction(store.State.Visible);
         read.Begin(nowMs: 1);
         Assert.NotNull(read.Read("k"u8).Value);
         Assert.Equal(3, read.Catalog.Index);
@@ -281,12 +281,12 @@ public sealed class DatabaseTests
 
         void Append(Action<Transaction> write)
         {
-            var txn = new Transaction(store.LogTail);
+            var txn = new Transaction(store.State.LogTail);
             txn.Begin(nowMs: 1);
             write(txn);
             txn.CreateEntry();
-            txn.Entry!.SetPosition(term: 1, store.LastIndex + 1);
-            store.Add(txn.Entry);
+            txn.Entry!.SetPosition(term: 1, store.State.LastIndex + 1);
+            store.State.Add(txn.Entry);
         }
     }
 

@@ -114,7 +114,7 @@ public sealed class KeyspaceTests
     {
         string[] outliers = ["a", "user", "user:", "user:5000:profile", "z"];
         using var store = OpenStore();
-        var txn = new Transaction(store.LogTail);
+        var txn = new Transaction(store.State.LogTail);
         txn.Begin(nowMs: 1);
         foreach (var key in Enumerable.Range(0, 11_000).Select(i => $"user:{i}").Concat(outliers))
         {
@@ -151,7 +151,7 @@ public sealed class KeyspaceTests
         write.Put("k"u8.ToArray(), "v"u8.ToArray());
         write.CreateEntry();
         write.Entry!.SetPosition(term: 1, index: 1);
-        store.Add(write.Entry);
+        store.State.Add(write.Entry);
 
         Assert.False(nested.Validate(nowMs: 1));
         Assert.True(alone.Validate(nowMs: 1));
@@ -173,7 +173,7 @@ public sealed class KeyspaceTests
 
     private static Transaction Begin(NodeStore store)
     {
-        var txn = new Transaction(store.LogTail) { Caller = UnrestrictedCaller.Instance };
+        var txn = new Transaction(store.State.LogTail) { Caller = UnrestrictedCaller.Instance };
         txn.Begin(nowMs: 1);
         return txn;
     }

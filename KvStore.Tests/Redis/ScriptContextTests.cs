@@ -13,7 +13,7 @@ public sealed class ScriptContextTests
     public void A_script_is_not_charged_while_its_thread_is_descheduled()
     {
         using var store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", new Random(1));
-        var txn = new Transaction(store.LogTail) { StepBudget = 20_000 }; // 80 ms of CPU time.
+        var txn = new Transaction(store.State.LogTail) { StepBudget = 20_000 }; // 80 ms of CPU time.
         var context = new ScriptContext(txn, static (_, _, _) => 0) { Globals = new LuaTable() };
 
         Thread.Sleep(200); // Simulates a thread that the scheduler does not run.

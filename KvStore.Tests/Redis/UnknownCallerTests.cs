@@ -64,7 +64,7 @@ public sealed class UnknownCallerTests : IDisposable
 
     private Transaction BeginTransaction(ICommandCaller? caller)
     {
-        var txn = new Transaction(_store.LogTail) { Caller = caller };
+        var txn = new Transaction(_store.State.LogTail) { Caller = caller };
         txn.Begin(nowMs: 1);
         return txn;
     }

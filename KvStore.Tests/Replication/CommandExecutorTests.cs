@@ -24,8 +24,8 @@ public sealed class CommandExecutorTests : IDisposable
 
     public CommandExecutorTests()
     {
-        _queue = new CommandQueue(new RaftLimits(), _store.LogTail, _clock, TimeProvider.System, _threads);
-        _executor = new CommandExecutor(_store.LogTail, _queue, _clock, _threads, NullLogger.Instance);
+        _queue = new CommandQueue(new RaftLimits(), _store.State.LogTail, _clock, TimeProvider.System, _threads);
+        _executor = new CommandExecutor(_store.State.LogTail, _queue, _clock, _threads, NullLogger.Instance);
     }
 
     public void Dispose() => _store.Dispose();
@@ -253,9 +253,9 @@ public sealed class CommandExecutorTests : IDisposable
     // A key that has not been read leaves the cache when its entry is applied.
     private void StoreUncachedKey()
     {
-        _store.Add(new Entry { Index = 1, Term = 1, Key = UncachedKey, Replaced = KeySummary.Missing.Encode() });
-        _store.MakeVisible(1);
-        _store.Apply(1, maxEntries: 1);
+        _store.State.Add(new Entry { Index = 1, Term = 1, Key = UncachedKey, Replaced = KeySummary.Missing.Encode() });
+        _store.State.MakeVisible(1);
+        _store.State.Apply(1, maxEntries: 1);
     }
 
     /// <summary>Runs work synchronously, and records the kind of worker thread that was requested.</summary>

@@ -65,7 +65,7 @@ public sealed class ReplicationLoopReadTests : IDisposable
 
         Task ScanAsync() => streamer.WithViewAsync(
             new DefaultHttpContext(),
-            static (replica, _) => replica.Store.OpenAppliedView(),
+            static (replica, _) => replica.Store.State.OpenAppliedView(),
             (_, _) =>
             {
                 scansOffPoller += Poller.Current is null ? 1 : 0;

@@ -38,7 +38,7 @@ public sealed class WatchdogTests
             diskRecovered.Wait();
         };
 
-        replica.Post(_ => store.Visible.Read("key"u8));
+        replica.Post(_ => store.State.Visible.Read("key"u8));
         await readStarted.Task.WaitAsync(TestTimeout);
         var problemAtStart = loop.Problem;
         time.Advance(TimeSpan.FromSeconds(5));

@@ -92,7 +92,7 @@ internal sealed class BackupWorkload
         RestoreResult result;
         using (var store = OpenStore(disk))
         {
-            store.MinIngestRows = 3;
+            store.State.MinIngestRows = 3;
             var restore = BackupRestorer.RestoreAsync(Storage.Contents, point, store, progress: null, default);
             Assert.True(restore.IsCompleted);
             result = restore.GetAwaiter().GetResult();

@@ -103,13 +103,13 @@ internal sealed class Divergences(World world)
     }
 
     private static string ReadRow(Machine machine, byte[] key) =>
-        machine.Store is { } store && machine.Disk[store.Cache.Family].Get(key) is { } row
+        machine.Store is { } store && machine.Disk[store.State.Cache.Family].Get(key) is { } row
             ? Encoding.UTF8.GetString(row.AsSpan(StateRow.HeaderBytes))
             : "";
 
     private static void WriteRow(Machine machine, byte[] key, string value, long expiresAtMs)
     {
-        var family = machine.Store!.Cache.Family;
+        var family = machine.Store!.State.Cache.Family;
         var row = new ArrayBufferWriter<byte>();
         new StateRow(key, Index: 0, Encoding.UTF8.GetBytes(value), expiresAtMs).Encode(row);
         machine.Disk[family].Apply(new DiskChange(DiskChangeKind.Put, family, key, row.WrittenSpan.ToArray()));
@@ -147,7 +147,7 @@ internal sealed class Divergences(World world)
             .DefaultIfEmpty()
             .Max();
         var otherCorrectCount = world.Members.Count(machine => machine != outvoted
-            && machine.Store is { AppliedIndex: > 0 }
+            && machine.Store is { State.AppliedIndex: > 0 }
             && !wrong.Exists(seen => seen.Machine == machine.Name));
         if (faultCount <= otherCorrectCount + 1)
         {
@@ -199,10 +199,10 @@ internal sealed class Divergences(World world)
     {
         var neverConnected = agreeing.DistinctBy(machine => GetSnapshotGroup(machine.Name)).Count();
         return agreeing
-            .SelectMany(machine => machine.Store!.Lineage)
+            .SelectMany(machine => machine.Store!.Log.Lineage)
             .Distinct()
             .CountBy(baseline => baseline.Digest)
-            .Where(count => world.Members.TrueForAll(m => m.Store!.Lineage.Any(known => known.Digest == count.Key)))
+            .Where(count => world.Members.TrueForAll(m => m.Store!.Log.Lineage.Any(known => known.Digest == count.Key)))
             .Select(count => count.Value)
             .Append(neverConnected)
             .Max();

@@ -21,7 +21,7 @@ public sealed class FormatTests
         }
 
         Assert.All(machines, machine => Assert.Equal(Next, machine.Replica!.Raft.Format));
-        Assert.All(machines, machine => Assert.Equal(Next, machine.Store!.LogTail.Format));
+        Assert.All(machines, machine => Assert.Equal(Next, machine.Store!.State.LogTail.Format));
         Simulation.AssertConvergence(cluster.World);
     }
 
@@ -78,7 +78,7 @@ public sealed class FormatTests
         using var empty = NodeStore.Open(new MemoryEngine(new MemoryDisk()), nodeId: null, new Random(1));
         Assert.Throws<StorageException>(
             () => empty.Restore([new SnapshotChunk { Format = Next, IsLast = true }]));
-        Assert.Equal(0, empty.AppliedIndex);
+        Assert.Equal(0, empty.State.AppliedIndex);
     }
 
     private static void Install(Machine machine, int format)

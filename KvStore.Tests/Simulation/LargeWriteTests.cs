@@ -85,7 +85,7 @@ public sealed class LargeWriteTests
 
         Assert.IsType<WriteResult.Rejected>(_results[large]);
         Simulation.AssertConvergence(_cluster.World);
-        Assert.Null(_cluster.World.Leader!.Store!.LogTail.Read("large"u8).Value);
+        Assert.Null(_cluster.World.Leader!.Store!.State.LogTail.Read("large"u8).Value);
     }
 
     [Fact]

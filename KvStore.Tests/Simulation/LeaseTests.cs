@@ -95,7 +95,7 @@ public sealed class LeaseTests
             var sender = cluster.World.GetMachine(from);
             if (message is Probe && from != "leader" && sender.Replica!.Reads.BeginRead().IsLeader)
             {
-                readsOnElection.Add(sender.Store!.Visible.Read("key"u8).Value is not null);
+                readsOnElection.Add(sender.Store!.State.Visible.Read("key"u8).Value is not null);
             }
 
             return true;

@@ -74,7 +74,7 @@ internal sealed partial class Machine : IDataDirectory
 
         world.Count("store set aside");
         world.Oracle.OnWiped(this);
-        _setAsideAppliedIndex = Store!.AppliedIndex;
+        _setAsideAppliedIndex = Store!.State.AppliedIndex;
         Disk = new MemoryDisk { IsRebuilding = true, OnBatchDurable = Disk.OnBatchDurable };
         IsStoreDamaged = false;
         IsAwaitingPromotion = true;
@@ -105,7 +105,7 @@ internal sealed partial class Machine : IDataDirectory
 
     private Replica CreateReplica(ReplicaOptions options, NodeStore store, StoreHealth health)
     {
-        store.MinIngestRows = 3;
+        store.State.MinIngestRows = 3;
         return new Replica(options, store, health, this, this, _time, new Random(world.Random.Next()), this);
     }
 

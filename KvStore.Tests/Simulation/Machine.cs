@@ -148,8 +148,8 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
         world.Count("crash");
         if (IsRunning)
         {
-            world.Counts.Increment("cache eviction", Store!.CacheUsage.Evictions);
-            world.Counts.Increment("row loaded", Store.CacheUsage.RowsLoaded);
+            world.Counts.Increment("cache eviction", Store!.State.CacheUsage.Evictions);
+            world.Counts.Increment("row loaded", Store.State.CacheUsage.RowsLoaded);
         }
 
         Replica = null;
@@ -243,7 +243,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
         var knowledge = world.Oracle.CaptureClientKnowledge(key);
         var ticket = replica.Reads.BeginRead();
         ReadResult read = default;
-        if (!TryRead(() => read = KeyName.Read(Store!.Visible, key, ticket.NowMs)) || !ticket.IsLeader)
+        if (!TryRead(() => read = KeyName.Read(Store!.State.Visible, key, ticket.NowMs)) || !ticket.IsLeader)
         {
             onOutcome?.Invoke(ReadOutcome.NotLeader);
         }

@@ -8,21 +8,22 @@ internal sealed partial class Oracle
     /// <summary>Checks Recoverability: a restored store has the committed state at an index, and its terms.</summary>
     public void CheckRestored(NodeStore store, long index)
     {
-        if (store.LastIndex != index)
+        if (store.State.LastIndex != index)
         {
-            Fail($"Recoverability: a restore to index {index} ended at index {store.LastIndex}.");
+            Fail($"Recoverability: a restore to index {index} ended at index {store.State.LastIndex}.");
         }
 
         for (var i = 1; i <= index; i++)
         {
-            if (!IsCommitted(store.Terms.PositionAt(i)))
+            if (!IsCommitted(store.Log.Terms.PositionAt(i)))
             {
-                Fail($"Recoverability: the backups have entry {store.Terms.PositionAt(i)}, which is not committed.");
+                var position = store.Log.Terms.PositionAt(i);
+                Fail($"Recoverability: the backups have entry {position}, which is not committed.");
             }
         }
 
-        var expected = GetState(store.Terms.PositionAt(index));
-        using var view = store.OpenAppliedView();
+        var expected = GetState(store.Log.Terms.PositionAt(index));
+        using var view = store.State.OpenAppliedView();
         var keys = view.AllRows().Where(row => !ElementRow.IsElementKey(row.Key.Span)).ToList();
         Compare(
             "keys",
@@ -38,7 +39,7 @@ internal sealed partial class Oracle
         Compare(
             "catalog", [Convert.ToHexString(view.Catalog.Encode())], [Convert.ToHexString(expected.Catalog.Encode())]);
 
-        var counts = store.Cache.AppliedCounts;
+        var counts = store.State.Cache.Entries.AppliedCounts;
         Compare("key count", [$"{counts.Namespaces.Sum(ns => counts[ns].Keys)}"], [$"{keys.Count}"]);
 
         static string Describe(string key, ExpectedWrite write) =>

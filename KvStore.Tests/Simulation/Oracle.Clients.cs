@@ -122,10 +122,10 @@ internal sealed partial class Oracle
     // Lag makes entries visible out of order, so the state may be one that no log position has.
     private ExpectedState GetVisibleState(Machine machine)
     {
-        var cache = machine.Store!.Cache;
-        var appliedIndex = (int)cache.AppliedIndex;
+        var cache = machine.Store!.State.Cache;
+        var appliedIndex = (int)cache.Entries.AppliedIndex;
         var state = GetState(new LogPosition(_committedTerms[appliedIndex], appliedIndex));
-        foreach (var entry in cache.Entries)
+        foreach (var entry in cache.Entries.Items)
         {
             state = entry.IsVisible ? state.Apply(entry.Entry) : state;
         }

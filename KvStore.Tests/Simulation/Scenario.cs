@@ -51,9 +51,9 @@ internal sealed class Scenario
         if (restored is not null)
         {
             using var store = NodeStore.Open(new MemoryEngine(restored.Copy()), "leader", new Random(seed));
-            using var view = store.OpenAppliedView();
-            var terms = LogTerms.From(store.HardState.Terms);
-            World.Oracle.OnRestored(World.Machines[0], store.AppliedIndex, terms, view.AllRows());
+            using var view = store.State.OpenAppliedView();
+            var terms = LogTerms.From(store.Log.HardState.Terms);
+            World.Oracle.OnRestored(World.Machines[0], store.State.AppliedIndex, terms, view.AllRows());
             World.Machines[0].Disk = restored;
         }
 
@@ -232,7 +232,7 @@ internal sealed class Scenario
         var machine = World.GetMachine(from);
         machine.Post(replica =>
         {
-            var read = machine.Store!.LogTail.Read(Encoding.UTF8.GetBytes(DefaultKey));
+            var read = machine.Store!.State.LogTail.Read(Encoding.UTF8.GetBytes(DefaultKey));
             replica.Reads.ConfirmLinearizableRead(
                 default,
                 read.Position,

@@ -168,7 +168,7 @@ internal sealed class SimulatedClient(World world, int clientId)
         {
             var readAtMs = replica.NowMs;
             ReadResult read = default;
-            if (!machine.TryRead(() => read = KeyName.Read(machine.Store!.LogTail, key, readAtMs)))
+            if (!machine.TryRead(() => read = KeyName.Read(machine.Store!.State.LogTail, key, readAtMs)))
             {
                 OnResponse(ReadOutcome.NotLeader, token);
                 return;
@@ -252,7 +252,7 @@ internal sealed class SimulatedClient(World world, int clientId)
     // Reads a key and its elements and, now and then, the keyspace. Returns the session's new token.
     private LogPosition ReadVisible(Machine machine, string key, LogPosition token)
     {
-        var txn = new Transaction(machine.Store!.Visible);
+        var txn = new Transaction(machine.Store!.State.Visible);
         txn.Begin(machine.Replica!.NowMs);
         var row = txn.Read(KeyName.Select(txn, key));
         var read = Precondition.WithVersion(txn, row);

@@ -122,7 +122,7 @@ internal sealed class SimulatedWatcher(World world)
 
     private void OnEntriesRead(Connection connection, WatchCursor cursor, IReadOnlyList<Entry> entries)
     {
-        if (!entries.All(connection.Machine.Store!.TryReadFragments))
+        if (!entries.All(connection.Machine.Store!.Log.TryReadFragments))
         {
             world.Count("watched fragments compacted");
             throw ChangesLostException.Compacted(cursor.NextIndex);

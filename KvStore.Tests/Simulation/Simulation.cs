@@ -285,7 +285,7 @@ internal static class Simulation
             .SelectMany(collection => collection.Value.Select(row => $"{collection.Key}{row.Key}={row.Value}")));
         foreach (var machine in world.Members)
         {
-            using var view = machine.Replica!.Store.OpenAppliedView();
+            using var view = machine.Replica!.Store.State.OpenAppliedView();
             var keyRows = view.AllRows().Where(row => !ElementRow.IsElementKey(row.Key.Span)).ToList();
             var keys = string.Join(' ', keyRows.Select(DescribeKey));
             if (keys != expectedKeys)
@@ -313,7 +313,7 @@ internal static class Simulation
                 return $"the metadata on {machine.Name} counts {elementCount} elements, but it has {elements}";
             }
 
-            var counts = machine.Store!.Cache.AppliedCounts;
+            var counts = machine.Store!.State.Cache.Entries.AppliedCounts;
             var namespaces = keyRows.ToLookup(row => StoredKey.GetNamespace(row.Key.Span));
             foreach (var ns in counts.Namespaces.Union(namespaces.Select(rows => rows.Key)))
             {

@@ -19,7 +19,7 @@ internal static class StaleDiskFault
         }
 
         var copy = machine.CopyDisk();
-        var copiedIndex = machine.Store!.AppliedIndex;
+        var copiedIndex = machine.Store!.State.AppliedIndex;
         var delay = fault.PickDuration();
         fault.World.Time.Schedule(delay, () => StopAndRollBack(fault, copy, copiedIndex));
         return $"the disk of {machine.Name} is copied, and {delay.TotalSeconds:0.0} s later the node is rolled back";

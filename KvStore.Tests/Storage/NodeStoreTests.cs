@@ -26,7 +26,7 @@ public sealed class NodeStoreTests : IDisposable
             storeId = store.StoreId;
             Append(store, 1, 3);
             Append(store, 4, 2);
-            store.Apply(3, maxEntries: 100);
+            store.State.Apply(3, maxEntries: 100);
             Append(store, 6, 1);
             store.Commit(new HardState(Term: 7, VotedFor: "follower2"));
         }
@@ -35,12 +35,12 @@ public sealed class NodeStoreTests : IDisposable
 
         Assert.Equal(
             (storeId, 3L, 1L, 6L),
-            (reopened.StoreId, reopened.AppliedIndex, reopened.Bounds.FirstIndex, reopened.LastIndex));
-        Assert.Equal((7, "follower2"), (reopened.HardState.Term, reopened.HardState.VotedFor));
+            (reopened.StoreId, reopened.State.AppliedIndex, reopened.Bounds.FirstIndex, reopened.State.LastIndex));
+        Assert.Equal((7, "follower2"), (reopened.Log.HardState.Term, reopened.Log.HardState.VotedFor));
         Assert.Equal(["k0=v6@6", "k1=v4@4", "k2=v5@5"], DescribeState(reopened));
         Assert.Equal(("v4", 4), Read(reopened, "k1"));
-        Assert.Equal(6, reopened.Idempotency.Find("id6")!.Index);
-        Assert.Equal(2, reopened.Idempotency.Find("id2")!.Index);
+        Assert.Equal(6, reopened.State.Idempotency.Find("id6")!.Index);
+        Assert.Equal(2, reopened.State.Idempotency.Find("id2")!.Index);
     }
 
     [Fact]
@@ -51,8 +51,8 @@ public sealed class NodeStoreTests : IDisposable
         for (var i = 0; i < termLists.Length; i++)
         {
             using var store = Open();
-            Assert.Equal(termLists[i], store.HardState.Terms);
-            store.Commit(store.HardState with { Terms = termLists[Math.Min(i + 1, termLists.Length - 1)] });
+            Assert.Equal(termLists[i], store.Log.HardState.Terms);
+            store.Commit(store.Log.HardState with { Terms = termLists[Math.Min(i + 1, termLists.Length - 1)] });
         }
     }
 
@@ -69,9 +69,9 @@ public sealed class NodeStoreTests : IDisposable
 
         using var reopened = Open();
 
-        Assert.Equal(5, reopened.LastIndex);
+        Assert.Equal(5, reopened.State.LastIndex);
         Assert.Equal([1, 1, 1, 1, 2], Enumerable.Range(1, 5).Select(index => reopened.ReadEntry(index)!.Term));
-        Assert.Null(reopened.Idempotency.Find("id6"));
+        Assert.Null(reopened.State.Idempotency.Find("id6"));
         var archived = File.ReadAllLines(Assert.Single(Directory.GetFiles(Path.Combine(_folder.Path, "cut"))));
         Assert.Equal(2, archived.Length);
         Assert.Contains("""{"version":6,"term":1,"key":"k0","value":"v6"}""", archived);
@@ -84,9 +84,9 @@ public sealed class NodeStoreTests : IDisposable
         Append(store, 1, 5);
         Append(store, 6, 5);
 
-        Assert.Equal([4], DecodeIndexes(store.ReadLog(4, 4)));
-        Assert.Equal([4, 5, 6, 7], DecodeIndexes(store.ReadLog(4, 7)));
-        Assert.Equal([8, 9, 10], store.PrepareEntryRead(8)()!.Select(entry => entry.Index));
+        Assert.Equal([4], DecodeIndexes(store.Log.Read(4, 4)));
+        Assert.Equal([4, 5, 6, 7], DecodeIndexes(store.Log.Read(4, 7)));
+        Assert.Equal([8, 9, 10], store.Log.PrepareEntryRead(8)()!.Select(entry => entry.Index));
     }
 
     [Fact]
@@ -109,7 +109,7 @@ public sealed class NodeStoreTests : IDisposable
         }
 
         using var reopened = Open();
-        Assert.Equal(3, reopened.LastIndex);
+        Assert.Equal(3, reopened.State.LastIndex);
     }
 
     [Fact]
@@ -137,18 +137,18 @@ public sealed class NodeStoreTests : IDisposable
         using var otherFolder = new TemporaryFolder();
         using var leader = NodeStore.Open(otherFolder.Path, "leader");
         Append(leader, 1, 50);
-        leader.Apply(40, maxEntries: 100);
+        leader.State.Apply(40, maxEntries: 100);
         using (var store = Open())
         {
             Append(store, 1, 2);
-            store.Apply(1, maxEntries: 100);
+            store.State.Apply(1, maxEntries: 100);
             using var snapshot = leader.OpenSnapshot(chunkBytes: 10);
             var chunk = new SnapshotChunk();
             while (!chunk.IsLast)
             {
                 Assert.Equal(("v2", 2), Read(store, "k2")); // Readers see the old state until the commit.
                 chunk = snapshot.ReadChunk();
-                store.InstallSnapshot(chunk);
+                store.Snapshots.AddChunk(chunk);
             }
 
             Assert.Equal(("v2", 2), Read(store, "k2"));
@@ -160,9 +160,10 @@ public sealed class NodeStoreTests : IDisposable
 
         using var reopened = Open();
 
-        Assert.Equal((40L, 41L, 41L), (reopened.AppliedIndex, reopened.Bounds.FirstIndex, reopened.LastIndex));
+        Assert.Equal(
+            (40L, 41L, 41L), (reopened.State.AppliedIndex, reopened.Bounds.FirstIndex, reopened.State.LastIndex));
         Assert.Equal(["k0=v39@39", "k1=v40@40", "k2=v41@41"], DescribeState(reopened));
-        Assert.Equal(17, reopened.Idempotency.Find("id17")!.Index);
+        Assert.Equal(17, reopened.State.Idempotency.Find("id17")!.Index);
     }
 
     [Fact]
@@ -172,7 +173,7 @@ public sealed class NodeStoreTests : IDisposable
         using var leader = NodeStore.Open(otherFolder.Path, "leader");
         Append(leader, CreateWrite(1, "expiring", expiresAtMs: 5));
         Append(leader, new Entry(CreateWrite(2, "set")) { Type = DataType.Set });
-        leader.Apply(2, maxEntries: 100);
+        leader.State.Apply(2, maxEntries: 100);
         using (var store = Open())
         {
             // The aborted snapshot is large enough that some of its rows are ingested and others are still buffered.
@@ -183,15 +184,15 @@ public sealed class NodeStoreTests : IDisposable
                     Key = ByteString.CopyFromUtf8($"aborted{number:00}"),
                     Value = ByteString.CopyFrom(new byte[1 << 20]),
                 };
-                store.InstallSnapshot(new SnapshotChunk { Index = 1, Number = number, Rows = { row } });
+                store.Snapshots.AddChunk(new SnapshotChunk { Index = 1, Number = number, Rows = { row } });
             }
 
             using var snapshot = leader.OpenSnapshot(chunkBytes: 1_000);
-            store.InstallSnapshot(snapshot.ReadChunk());
+            store.Snapshots.AddChunk(snapshot.ReadChunk());
             store.Commit(null);
 
             Assert.Equal(["expiring"], FindExpired(store, nowMs: 5));
-            Assert.Equal(DataType.Set, store.Visible.Read("set"u8).Type);
+            Assert.Equal(DataType.Set, store.State.Visible.Read("set"u8).Type);
             Assert.Empty(Directory.GetFiles(Path.Combine(DatabasePath, "incoming")));
         }
 
@@ -206,7 +207,7 @@ public sealed class NodeStoreTests : IDisposable
         const int KeyCount = 40;
         using (var store = Open())
         {
-            store.MinIngestRows = 1;
+            store.State.MinIngestRows = 1;
             foreach (var prefix in new[] { "aborted", "k" })
             {
                 for (var number = 0; number < KeyCount; number++)
@@ -218,7 +219,7 @@ public sealed class NodeStoreTests : IDisposable
                         ExpiresAtMs = KeyCount - number,
                     };
                     var isLast = prefix == "k" && number == KeyCount - 1;
-                    store.InstallSnapshot(new() { Index = 1, Number = number, Rows = { row }, IsLast = isLast });
+                    store.Snapshots.AddChunk(new() { Index = 1, Number = number, Rows = { row }, IsLast = isLast });
                 }
             }
 
@@ -242,17 +243,17 @@ public sealed class NodeStoreTests : IDisposable
                 Append(store, index, 1);
             }
 
-            store.Apply(90, maxEntries: 100);
-            Assert.Equal(0, store.DurableAppliedIndex); // The apply is not synced, so recovery still needs the log.
+            store.State.Apply(90, maxEntries: 100);
+            Assert.Equal(0, store.Log.DurableAppliedIndex); // The apply is not synced, so recovery still needs the log.
             store.Commit(new HardState());
-            Assert.Equal(90, store.DurableAppliedIndex);
-            store.Compact(91);
+            Assert.Equal(90, store.Log.DurableAppliedIndex);
+            store.Log.Compact(91);
         }
 
         using var reopened = Open();
 
         // The compacted rows were too few to fill a file of their own, so they are still in the log.
-        Assert.Equal((1L, 100L), (reopened.Bounds.FirstIndex, reopened.LastIndex));
+        Assert.Equal((1L, 100L), (reopened.Bounds.FirstIndex, reopened.State.LastIndex));
     }
 
     [Theory]
@@ -268,14 +269,14 @@ public sealed class NodeStoreTests : IDisposable
                 Append(store, index, 1);
             }
 
-            store.Apply(applied, maxEntries: 100);
+            store.State.Apply(applied, maxEntries: 100);
             store.Commit(new HardState());
-            store.Compact(applied + 1);
+            store.Log.Compact(applied + 1);
             Assert.Equal(1 + last - applied, disk[ColumnFamily.Log].Count);
         }
 
         using var reopened = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1));
-        Assert.Equal((applied + 1L, (long)last), (reopened.Bounds.FirstIndex, reopened.LastIndex));
+        Assert.Equal((applied + 1L, (long)last), (reopened.Bounds.FirstIndex, reopened.State.LastIndex));
     }
 
     [Fact]
@@ -287,15 +288,15 @@ public sealed class NodeStoreTests : IDisposable
             // Like an entry from before format 2, the logged entry does not say what its writes replace.
             var rows = RowBlock.Pack([CreateWrite(1, "a").GetRow(0), CreateWrite(1, "b").GetRow(0)]);
             var entry = new Entry { Index = 1, Term = 1, PackedRows = rows };
-            store.Add(entry.Clone());
-            store.AppendRow(new LogSlice(1, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
+            store.State.Add(entry.Clone());
+            store.Log.Append(new LogSlice(1, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
             store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
-            store.MakeVisible(1);
+            store.State.MakeVisible(1);
 
             // The first fsync records the intent, and the second ingests the rows.
-            store.MinIngestRows = 1;
+            store.State.MinIngestRows = 1;
             disk.NextSync = new Queue<SyncOutcome>([SyncOutcome.Succeeds, SyncOutcome.CrashesAfterSync]).Dequeue;
-            Assert.Throws<SimulatedCrashException>(() => store.Apply(1, maxEntries: 100));
+            Assert.Throws<SimulatedCrashException>(() => store.State.Apply(1, maxEntries: 100));
         }
 
         // Recovery syncs nothing, so the seed determines how many of its batches survive the second crash.
@@ -306,7 +307,7 @@ public sealed class NodeStoreTests : IDisposable
             copy.Crash(new Random(seed));
 
             using var recovered = NodeStore.Open(new MemoryEngine(copy), "node", new Random(1));
-            Assert.Equal((1L, 2L), (recovered.AppliedIndex, recovered.Cache.AppliedCounts[0].Keys));
+            Assert.Equal((1L, 2L), (recovered.State.AppliedIndex, recovered.State.Cache.Entries.AppliedCounts[0].Keys));
         });
     }
 
@@ -316,7 +317,7 @@ public sealed class NodeStoreTests : IDisposable
         using var otherFolder = new TemporaryFolder();
         using var store = Open();
         Append(store, 1, 9);
-        store.Apply(4, maxEntries: 100);
+        store.State.Apply(4, maxEntries: 100);
         store.Commit(new HardState(Term: 3, ClusterId: "c") { Terms = [new TermStart(1, 1)] });
 
         using (var backup = store.OpenBackup(timeMs: 5))
@@ -327,11 +328,12 @@ public sealed class NodeStoreTests : IDisposable
 
         using var copy = NodeStore.Open(otherFolder.Path, "leader");
 
-        Assert.Equal((9L, 9L, 10L), (copy.AppliedIndex, copy.LastIndex, copy.Bounds.FirstIndex));
+        Assert.Equal((9L, 9L, 10L), (copy.State.AppliedIndex, copy.State.LastIndex, copy.Bounds.FirstIndex));
         Assert.Equal(DescribeState(store), DescribeState(copy));
-        Assert.Equal((1, "", 5), (copy.HardState.Term, copy.HardState.ClusterId, copy.HardState.ClusterTimeMs));
-        Assert.Equal([new TermStart(1, 1)], copy.HardState.Terms);
-        Assert.Equal(9, copy.Idempotency.Find("id9")!.Index);
+        var hardState = copy.Log.HardState;
+        Assert.Equal((1, "", 5), (hardState.Term, hardState.ClusterId, hardState.ClusterTimeMs));
+        Assert.Equal([new TermStart(1, 1)], copy.Log.HardState.Terms);
+        Assert.Equal(9, copy.State.Idempotency.Find("id9")!.Index);
         Assert.NotEqual(store.StoreId, copy.StoreId);
     }
 
@@ -381,9 +383,9 @@ public sealed class NodeStoreTests : IDisposable
                 CreateWrite(2, "b", expiresAtMs: 200),
                 CreateWrite(3, "c", expiresAtMs: 100),
                 CreateWrite(4, "d", expiresAtMs: 100));
-            store.Apply(4, maxEntries: 100);
+            store.State.Apply(4, maxEntries: 100);
             Append(store, CreateWrite(5, "c"));
-            store.Apply(5, maxEntries: 100);
+            store.State.Apply(5, maxEntries: 100);
             Append(store, CreateWrite(6, "d")); // Not applied yet.
         }
 
@@ -391,7 +393,7 @@ public sealed class NodeStoreTests : IDisposable
 
         Assert.Equal(["a"], FindExpired(reopened, nowMs: 199));
         Assert.Equal(["a", "b"], FindExpired(reopened, nowMs: 200));
-        using (var view = reopened.OpenView(reopened.LastIndex, prefixOnly: false, nowMs: 100))
+        using (var view = reopened.State.OpenView(reopened.State.LastIndex, prefixOnly: false, nowMs: 100))
         {
             Assert.Equal(["b", "c", "d"], view.Rows().Select(row => Encoding.UTF8.GetString(row.Key.Span)));
             Assert.Equal(3, view.AllRows(new byte[] { 0 }).Count()); // The scan skips the expiry index.
@@ -407,7 +409,7 @@ public sealed class NodeStoreTests : IDisposable
     {
         using var store = Open();
         Append(store, [.. Enumerable.Range(1, 6).Select(i => CreateWrite(i, $"k{i}", expiresAtMs: 100 + i))]);
-        store.Apply(6, maxEntries: 100);
+        store.State.Apply(6, maxEntries: 100);
         var deletions = Enumerable.Range(1, 3).Select(i =>
             new Entry { Index = 6 + i, Term = 1, Key = ByteString.CopyFromUtf8($"k{i}"), IsDelete = true });
         Append(store, [.. deletions]);
@@ -420,8 +422,8 @@ public sealed class NodeStoreTests : IDisposable
     {
         var store = Open();
         Append(store, 1, 3);
-        store.Apply(3, maxEntries: 100);
-        using (var view = store.OpenAppliedView())
+        store.State.Apply(3, maxEntries: 100);
+        using (var view = store.State.OpenAppliedView())
         {
             using var rows = view.Rows().GetEnumerator();
             Assert.True(rows.MoveNext());
@@ -430,7 +432,7 @@ public sealed class NodeStoreTests : IDisposable
             Assert.True(rows.MoveNext());
         }
 
-        Assert.Throws<StorageException>(() => store.Visible.Read("uncached"u8));
+        Assert.Throws<StorageException>(() => store.State.Visible.Read("uncached"u8));
         using var reopened = Open(); // Succeeds only if disposing the view has closed the database.
     }
 
@@ -440,10 +442,10 @@ public sealed class NodeStoreTests : IDisposable
         const long ExpiresAtMs = 0x0000020101010101; // Chosen so that the index key is valid UTF-8.
         using var store = Open();
         Append(store, CreateWrite(1, "a", expiresAtMs: ExpiresAtMs));
-        store.Apply(1, maxEntries: 100);
+        store.State.Apply(1, maxEntries: 100);
 
-        Assert.Null(store.Visible.Read("\0\0\0\u0002\u0001\u0001\u0001\u0001\u0001a"u8).Value);
-        using var view = store.OpenView(1, prefixOnly: false, nowMs: 0);
+        Assert.Null(store.State.Visible.Read("\0\0\0\u0002\u0001\u0001\u0001\u0001\u0001a"u8).Value);
+        using var view = store.State.OpenView(1, prefixOnly: false, nowMs: 0);
         Assert.Equal("a", Encoding.UTF8.GetString(Assert.Single(view.AllRows(new byte[1])).Key.Span));
     }
 
@@ -454,15 +456,15 @@ public sealed class NodeStoreTests : IDisposable
         Append(store, 1, 2);
         var mutations = CreateWrite(3, "k1").GetMutations().Concat(CreateWrite(3, "k2").GetMutations());
         var entry = new Entry { Index = 3, Term = 1, ListedMutations = { mutations } };
-        store.Add(entry);
-        store.AppendRow(new LogSlice(3, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
+        store.State.Add(entry);
+        store.Log.Append(new LogSlice(3, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
         Assert.Equal(["k1=v1@1", "k2=v2@2"], DescribeState(store));
 
-        store.MakeVisible(3);
+        store.State.MakeVisible(3);
         Assert.Equal(["k1=v3@3", "k2=v3@3"], DescribeState(store));
 
         store.Commit(null);
-        store.Apply(3, maxEntries: 100);
+        store.State.Apply(3, maxEntries: 100);
         Assert.Equal(["k1=v3@3", "k2=v3@3"], DescribeState(store));
         Assert.Equal(("v3", 3), Read(store, "k2"));
     }
@@ -476,10 +478,10 @@ public sealed class NodeStoreTests : IDisposable
             Append(store, index, 1);
             Assert.Equal(($"v{index}", index), Read(store, $"k{index % 3}"));
 
-            store.Apply(index, maxEntries: 100);
+            store.State.Apply(index, maxEntries: 100);
 
             Assert.Equal(($"v{index}", index), Read(store, $"k{index % 3}"));
-            Assert.Equal(index, store.LogTail.Read(Encoding.UTF8.GetBytes($"k{index % 3}")).Position.Index);
+            Assert.Equal(index, store.State.LogTail.Read(Encoding.UTF8.GetBytes($"k{index % 3}")).Position.Index);
         }
     }
 
@@ -494,15 +496,15 @@ public sealed class NodeStoreTests : IDisposable
             disk.OnReadCompleted = () => { };
             Append(store, CreateWrite(1, "k"));
             Read(store, "k"); // Only a key that has been read stays cached.
-            store.Apply(1, maxEntries: 100);
+            store.State.Apply(1, maxEntries: 100);
         };
-        var txn = new Transaction(store.LogTail);
+        var txn = new Transaction(store.State.LogTail);
         txn.Begin(nowMs: 0);
 
         var read = txn.Read("k"u8);
 
         Assert.Null(read.Value);
-        Assert.Equal(store.LogTail.Read("k"u8).Position, read.Position);
+        Assert.Equal(store.State.LogTail.Read("k"u8).Position, read.Position);
         Assert.False(txn.Validate(nowMs: 0));
     }
 
@@ -516,21 +518,21 @@ public sealed class NodeStoreTests : IDisposable
             element.Key = ByteString.CopyFrom(ElementRow.CreateKey(id.Span, "element"u8));
             Append(store, 1, 3);
             Append(store, element);
-            store.Apply(4, maxEntries: 100);
+            store.State.Apply(4, maxEntries: 100);
         }
 
         using var reopened = Open();
 
-        Assert.True(reopened.Visible.Read("k1"u8, cacheOnly: true).IsNotCached);
+        Assert.True(reopened.State.Visible.Read("k1"u8, cacheOnly: true).IsNotCached);
         Assert.Throws<OffloadRequiredException>(() => ScanElements(cacheOnly: true));
-        Assert.False(reopened.Visible.Read("absent"u8, cacheOnly: true).IsNotCached);
+        Assert.False(reopened.State.Visible.Read("absent"u8, cacheOnly: true).IsNotCached);
         Assert.Single(ScanElements(cacheOnly: false));
         Assert.Single(ScanElements(cacheOnly: true));
-        Assert.NotNull(reopened.Visible.Read("k1"u8, cacheOnly: true).Value);
+        Assert.NotNull(reopened.State.Visible.Read("k1"u8, cacheOnly: true).Value);
 
         List<Row> ScanElements(bool cacheOnly)
         {
-            var txn = new Transaction(reopened.Visible) { IsCacheOnly = cacheOnly };
+            var txn = new Transaction(reopened.State.Visible) { IsCacheOnly = cacheOnly };
             txn.Begin(nowMs: 0);
             return [.. txn.OpenRows(id, version: 4).Scan(KeyRange.All)];
         }
@@ -543,17 +545,17 @@ public sealed class NodeStoreTests : IDisposable
         using var store = Open();
         Append(store, 1, Entries);
         var hidden = CreateWrite(Entries + 1, "k0");
-        store.Add(hidden);
-        store.AppendRow(new LogSlice(hidden.Index, 1, new EntryBatch { Entries = { hidden } }.ToByteString()));
+        store.State.Add(hidden);
+        store.Log.Append(new LogSlice(hidden.Index, 1, new EntryBatch { Entries = { hidden } }.ToByteString()));
         store.Commit(null);
 
         var before = GC.GetAllocatedBytesForCurrentThread();
-        using var view = store.OpenView(Entries, prefixOnly: false, nowMs: 0);
+        using var view = store.State.OpenView(Entries, prefixOnly: false, nowMs: 0);
 
         // Opening the view only copies references. Sorting is left to the thread that reads it.
         Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 20 * Entries);
-        store.MakeVisible(hidden.Index);
-        store.Apply(hidden.Index, maxEntries: 2 * Entries);
+        store.State.MakeVisible(hidden.Index);
+        store.State.Apply(hidden.Index, maxEntries: 2 * Entries);
 
         Assert.Equal(
             ["k0@999", "k1@1000", "k2@998"],
@@ -581,29 +583,29 @@ public sealed class NodeStoreTests : IDisposable
 
     private static void Append(NodeStore store, params Entry[] entries)
     {
-        Array.ForEach(entries, entry => store.Add(entry));
-        store.AppendRow(
+        Array.ForEach(entries, entry => store.State.Add(entry));
+        store.Log.Append(
             new LogSlice(entries[0].Index, entries.Length, new EntryBatch { Entries = { entries } }.ToByteString()));
         store.Commit(null);
-        Array.ForEach(entries, entry => store.MakeVisible(entry.Index));
+        Array.ForEach(entries, entry => store.State.MakeVisible(entry.Index));
     }
 
     private static IEnumerable<string> FindExpired(NodeStore store, long nowMs, int maxCount = 10) =>
-        ActiveExpiration.FindExpired(store.LogTail, nowMs, maxCount, out _).Select(Encoding.UTF8.GetString);
+        ActiveExpiration.FindExpired(store.State.LogTail, nowMs, maxCount, out _).Select(Encoding.UTF8.GetString);
 
     private static IEnumerable<long> DecodeIndexes(ByteString batch) =>
         EntryBatch.Parser.ParseFrom(batch).Entries.Select(entry => entry.Index);
 
     private static (string Value, long Index) Read(NodeStore store, string key)
     {
-        var read = store.Visible.Read(Encoding.UTF8.GetBytes(key));
+        var read = store.State.Visible.Read(Encoding.UTF8.GetBytes(key));
         return (Encoding.UTF8.GetString(read.Value!.Value.Span), read.Position.Index);
     }
 
     // Returns the visible keyspace as "key=value@index".
     private static List<string> DescribeState(NodeStore store)
     {
-        using var view = store.OpenView(store.LastIndex, prefixOnly: false, nowMs: 0);
+        using var view = store.State.OpenView(store.State.LastIndex, prefixOnly: false, nowMs: 0);
         return [.. view.Rows().Select(row =>
             $"{Encoding.UTF8.GetString(row.Key.Span)}={Encoding.UTF8.GetString(row.Value.Span)}@{row.Index}")];
     }

@@ -79,7 +79,7 @@ public sealed class OlderFormatTests
     {
         using var store = Open(CreateDisk("""{"Term":3,"ClusterId":"","Format":0}"""));
 
-        Assert.Equal((3, FormatVersions.Oldest), (store.HardState.Term, store.HardState.Format));
+        Assert.Equal((3, FormatVersions.Oldest), (store.Log.HardState.Term, store.Log.HardState.Format));
     }
 
     // A follower passes through such a configuration when it replays the log of an upgraded cluster.
@@ -103,7 +103,7 @@ public sealed class OlderFormatTests
 
         restorer.AddEntry(new Entry { Index = 2, Term = 1, IsConfig = true }, FormatVersions.Oldest);
         restorer.Finish();
-        Assert.Equal(2, store.AppliedIndex);
+        Assert.Equal(2, store.State.AppliedIndex);
     }
 
     private static NodeStore Open(MemoryDisk disk) => NodeStore.Open(new MemoryEngine(disk), "node", new Random(1));

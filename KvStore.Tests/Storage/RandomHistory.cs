@@ -36,7 +36,7 @@ internal sealed class RandomHistory : IDisposable
         _store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
     }
 
-    private long VisibleIndex => _hiddenIndexes.Count == 0 ? _store.LastIndex : _hiddenIndexes.Min() - 1;
+    private long VisibleIndex => _hiddenIndexes.Count == 0 ? _store.State.LastIndex : _hiddenIndexes.Min() - 1;
 
     private bool IsApplying => _remainingApplySteps.Count > 0;
 
@@ -68,7 +68,7 @@ internal sealed class RandomHistory : IDisposable
     private NodeStore Open(MemoryDisk disk)
     {
         var store = NodeStore.Open(new MemoryEngine(disk), "node", _random, cacheBytes: _cacheBytes);
-        store.MinIngestRows = 50;
+        store.State.MinIngestRows = 50;
         return store;
     }
 
@@ -82,7 +82,7 @@ internal sealed class RandomHistory : IDisposable
     // A transaction must also see its own writes.
     private void Write()
     {
-        var txn = Begin(_store.LogTail);
+        var txn = Begin(_store.State.LogTail);
         var state = _log[^1].State;
         for (var i = _random.Next(3) == 0 ? _random.Next(6) : 0; i >= 0; i--)
         {
@@ -103,14 +103,14 @@ internal sealed class RandomHistory : IDisposable
 
     private void DeleteExpired()
     {
-        var txn = Begin(_store.LogTail);
+        var txn = Begin(_store.State.LogTail);
         var state = _log[^1].State;
         var expired = state.Keys
             .Where(key => !key.Value.IsLive(_nowMs) || !state.Namespaces.Contains(StoreModel.GetNamespace(key.Key)))
             .Select(key => key.Key)
             .ToList();
 
-        var found = ActiveExpiration.FindExpired(_store.LogTail, _nowMs, int.MaxValue, out _);
+        var found = ActiveExpiration.FindExpired(_store.State.LogTail, _nowMs, int.MaxValue, out _);
         ActiveExpiration.DeleteExpired(txn, found);
 
         Assert.Equal(expired, found.Select(key => KeyName.ToText(key)).Order(StringComparer.Ordinal));
@@ -131,10 +131,10 @@ internal sealed class RandomHistory : IDisposable
             entry.Replaced = ByteString.Empty;
         }
 
-        entry.SetPosition(term: 1, _store.LastIndex + 1);
+        entry.SetPosition(term: 1, _store.State.LastIndex + 1);
         var encoded = new EntryBatch { Entries = { entry } }.ToByteString();
-        _store.Add(entry);
-        _store.AppendRow(new LogSlice(entry.Index, 1, encoded));
+        _store.State.Add(entry);
+        _store.Log.Append(new LogSlice(entry.Index, 1, encoded));
         _store.Commit(null);
         _log.Add(new LoggedEntry(entry, state));
         _hiddenIndexes.Add(entry.Index);
@@ -149,7 +149,7 @@ internal sealed class RandomHistory : IDisposable
             // A change of the catalog is a barrier: it neither overtakes an entry nor is overtaken.
             var barrier = _log.FindLastIndex((int)index, logged => logged.Entry.FindCatalog() is not null);
             _hiddenIndexes.RemoveWhere(hidden => hidden == index || hidden <= barrier);
-            _store.MakeVisible(index);
+            _store.State.MakeVisible(index);
         }
     }
 
@@ -159,32 +159,32 @@ internal sealed class RandomHistory : IDisposable
         {
             step();
         }
-        else if (VisibleIndex > _store.AppliedIndex)
+        else if (VisibleIndex > _store.State.AppliedIndex)
         {
             _applyTarget = VisibleIndex;
-            _remainingApplySteps.Enqueue(_store.BeginApply(_applyTarget, maxEntries: _random.Next(1, 30), out _));
+            _remainingApplySteps.Enqueue(_store.State.BeginApply(_applyTarget, maxEntries: _random.Next(1, 30), out _));
             _remainingApplySteps.Enqueue(EndApply);
         }
     }
 
     private void EndApply()
     {
-        _store.EndApply();
+        _store.State.EndApply();
         AssertDisk();
 
         // Leaves with unapplied writes cannot be evicted, so only now must the cache fit its budget.
-        if (_store.AppliedIndex == _store.LastIndex)
+        if (_store.State.AppliedIndex == _store.State.LastIndex)
         {
-            Assert.InRange(_store.CacheUsage.UsedBytes, 0, _cacheBytes);
+            Assert.InRange(_store.State.CacheUsage.UsedBytes, 0, _cacheBytes);
         }
     }
 
     private void Truncate()
     {
-        var committedIndex = Math.Max(_store.AppliedIndex, _applyTarget);
-        if (committedIndex < _store.LastIndex)
+        var committedIndex = Math.Max(_store.State.AppliedIndex, _applyTarget);
+        if (committedIndex < _store.State.LastIndex)
         {
-            var lastIndex = (int)_random.NextInt64(committedIndex, _store.LastIndex);
+            var lastIndex = (int)_random.NextInt64(committedIndex, _store.State.LastIndex);
             _store.Truncate(lastIndex);
             _store.Commit(null);
             _log.RemoveRange(lastIndex + 1, _log.Count - lastIndex - 1);
@@ -196,17 +196,17 @@ internal sealed class RandomHistory : IDisposable
     private void InstallSnapshot()
     {
         using var leader = Open(_disk.Copy());
-        if (leader.AppliedIndex == leader.LastIndex)
+        if (leader.State.AppliedIndex == leader.State.LastIndex)
         {
             return;
         }
 
-        leader.Apply(leader.LastIndex, int.MaxValue);
+        leader.State.Apply(leader.State.LastIndex, int.MaxValue);
         using var snapshot = leader.OpenSnapshot(chunkBytes: 5_000);
         for (var isLast = false; !isLast;)
         {
             var chunk = snapshot.ReadChunk();
-            _store.InstallSnapshot(chunk);
+            _store.Snapshots.AddChunk(chunk);
             isLast = chunk.IsLast;
         }
 
@@ -218,13 +218,13 @@ internal sealed class RandomHistory : IDisposable
     private void Reopen()
     {
         _store.Dispose();
-        if (_hasOldData && _store.AppliedIndex > 0)
+        if (_hasOldData && _store.State.AppliedIndex > 0)
         {
             // The store must derive the counts again, and drop stale rows from the expiry index.
             var staleRow = ExpiryIndexRow.CreateKey(ExpiryIndexRow.CreateName(expiresAtMs: 1, "k0"u8));
             _disk.Apply([
                 new DiskChange(DiskChangeKind.Delete, ColumnFamily.Meta, "counts"u8.ToArray(), []),
-                new DiskChange(DiskChangeKind.Put, _store.Cache.Family, staleRow, [])]);
+                new DiskChange(DiskChangeKind.Put, _store.State.Cache.Family, staleRow, [])]);
         }
 
         _store = Open(_disk);
@@ -236,7 +236,7 @@ internal sealed class RandomHistory : IDisposable
     private void Read()
     {
         var isVisible = _random.Next(2) == 0;
-        var txn = Begin(isVisible ? _store.Visible : _store.LogTail);
+        var txn = Begin(isVisible ? _store.State.Visible : _store.State.LogTail);
         var state = isVisible ? GetVisibleState() : _log[^1].State;
         if (_random.Next(5) == 0)
         {
@@ -246,7 +246,7 @@ internal sealed class RandomHistory : IDisposable
 
         if (isVisible && _random.Next(10) == 0)
         {
-            using var view = _store.OpenView(VisibleIndex, prefixOnly: false, _nowMs);
+            using var view = _store.State.OpenView(VisibleIndex, prefixOnly: false, _nowMs);
             state.AssertView(view);
             return;
         }
@@ -309,17 +309,17 @@ internal sealed class RandomHistory : IDisposable
     // Rule 21: batch sizes, ingestion, snapshots and restarts must leave no trace in the state hash.
     private void AssertHashOfPlainReplay()
     {
-        for (var index = _reference.LastIndex + 1; index <= _store.AppliedIndex; index++)
+        for (var index = _reference.State.LastIndex + 1; index <= _store.State.AppliedIndex; index++)
         {
-            _reference.Add(Entry.Parser.ParseFrom(_log[(int)index].Entry.ToByteString()));
-            _reference.MakeVisible(index);
-            _reference.Apply(index, maxEntries: 1);
+            _reference.State.Add(Entry.Parser.ParseFrom(_log[(int)index].Entry.ToByteString()));
+            _reference.State.MakeVisible(index);
+            _reference.State.Apply(index, maxEntries: 1);
         }
 
-        if (_reference.AppliedIndex == _store.AppliedIndex)
+        if (_reference.State.AppliedIndex == _store.State.AppliedIndex)
         {
-            var expected = _reference.PrepareHash(default, long.MaxValue)();
-            Assert.Equal(expected, _store.PrepareHash(default, long.MaxValue)());
+            var expected = _reference.State.PrepareHash(default, long.MaxValue)();
+            Assert.Equal(expected, _store.State.PrepareHash(default, long.MaxValue)());
         }
     }
 
@@ -327,8 +327,8 @@ internal sealed class RandomHistory : IDisposable
     private void AssertDisk()
     {
         AssertHashOfPlainReplay();
-        var expected = _log[(int)_store.AppliedIndex].State.Keys;
-        var rows = _disk[_store.Cache.Family];
+        var expected = _log[(int)_store.State.AppliedIndex].State.Keys;
+        var rows = _disk[_store.State.Cache.Family];
         var indexRowCount = rows.LowerBound([ExpiryIndexRow.Marker + 1]);
         Assert.Equal(
             expected.Where(key => key.Value.ExpiresAtMs > 0)
@@ -336,12 +336,12 @@ internal sealed class RandomHistory : IDisposable
                 .ThenBy(key => key.Value.ExpiresAtMs)
                 .Select(key => ExpiryIndexRow.CreateName(key.Value.ExpiresAtMs, KeyName.ToBytes(key.Key))),
             Enumerable.Range(0, indexRowCount).Select(position => rows[position].Key[1..]));
-        var catalogRowCount = _store.GetCatalogAt(_store.AppliedIndex).Index > 0 ? 1 : 0;
+        var catalogRowCount = _store.State.GetCatalogAt(_store.State.AppliedIndex).Index > 0 ? 1 : 0;
         Assert.Equal(
             expected.Values.Sum(value => 1 + (value.Elements?.Count ?? 0)),
             rows.Count - indexRowCount - catalogRowCount);
 
-        var counts = _store.Cache.AppliedCounts;
+        var counts = _store.State.Cache.Entries.AppliedCounts;
         Assert.Equal(
             expected.GroupBy(key => StoreModel.GetNamespace(key.Key), key => key.Value.ExpiresAtMs)
                 .Select(ns => (ns.Key, ns.LongCount(), ns.LongCount(expiresAtMs => expiresAtMs > 0))),

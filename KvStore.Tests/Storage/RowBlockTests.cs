@@ -18,13 +18,13 @@ public sealed class RowBlockTests
         var disk = new MemoryDisk();
         var store = Open(disk);
         Append(store, CreatePackedEntry(1, ("a", "1"), ("b", "1"), ("c", "1")));
-        store.MakeVisible(1);
-        store.Apply(1, int.MaxValue);
+        store.State.MakeVisible(1);
+        store.State.Apply(1, int.MaxValue);
         var put = new Entry { Key = ByteString.CopyFromUtf8("b"), Value = ByteString.CopyFromUtf8("2") };
         Append(store, new Entry(put) { Index = 2, Term = 1 });
         Append(store, CreatePackedEntry(3, ("a", "3"), ("b", "3"), ("d", "3")));
         Append(store, new Entry { Index = 4, Term = 1, Key = ByteString.CopyFromUtf8("d"), IsDelete = true });
-        Array.ForEach([2L, 3L, 4L], store.MakeVisible);
+        Array.ForEach([2L, 3L, 4L], store.State.MakeVisible);
         var syncCount = 0;
         var crash = isAfterSync ? SyncOutcome.CrashesAfterSync : SyncOutcome.CrashesBeforeSync;
         disk.NextSync = () =>
@@ -32,18 +32,18 @@ public sealed class RowBlockTests
             syncCount++;
             return syncCount < crashAtSync ? SyncOutcome.Succeeds : crash;
         };
-        Assert.Throws<SimulatedCrashException>(() => store.Apply(4, int.MaxValue));
+        Assert.Throws<SimulatedCrashException>(() => store.State.Apply(4, int.MaxValue));
         disk.Crash(new Random(1));
         disk.NextSync = () => SyncOutcome.Succeeds;
 
         var reopened = Open(disk);
 
-        Assert.Equal(reopened.AppliedIndex, reopened.Bounds.AppliedIndex);
-        using var applied = reopened.OpenAppliedView();
-        Assert.All(applied.AllRows(), row => Assert.InRange(row.Index, 1, reopened.AppliedIndex));
-        using var view = reopened.OpenView(reopened.LastIndex, prefixOnly: false, nowMs: 0);
+        Assert.Equal(reopened.State.AppliedIndex, reopened.Bounds.AppliedIndex);
+        using var applied = reopened.State.OpenAppliedView();
+        Assert.All(applied.AllRows(), row => Assert.InRange(row.Index, 1, reopened.State.AppliedIndex));
+        using var view = reopened.State.OpenView(reopened.State.LastIndex, prefixOnly: false, nowMs: 0);
         Assert.Equal(["a=3@3", "b=3@3", "c=1@1"], view.AllRows().Select(Describe));
-        var txn = new Transaction(reopened.LogTail);
+        var txn = new Transaction(reopened.State.LogTail);
         txn.Begin(nowMs: 0);
         Assert.Equal(3, txn.Keyspace.Count().Keys);
     }
@@ -54,33 +54,33 @@ public sealed class RowBlockTests
         using var folder = new TemporaryFolder();
         using (var store = NodeStore.Open(folder.Path, "node"))
         {
-            store.MinIngestRows = 1;
+            store.State.MinIngestRows = 1;
             for (var index = 1; index <= 3; index++)
             {
                 var writes = Enumerable.Range(0, 500).Select(i => ($"k{(index * 100) + i}", $"{index}"));
                 Append(store, CreatePackedEntry(index, [.. writes]));
-                store.MakeVisible(index);
+                store.State.MakeVisible(index);
             }
 
-            Assert.True(store.BlockBytes > 0);
-            store.Apply(3, int.MaxValue);
-            Assert.Equal((0, 3L), (store.BlockBytes, store.Visible.Read("k777"u8).Position.Index));
+            Assert.True(store.State.BlockBytes > 0);
+            store.State.Apply(3, int.MaxValue);
+            Assert.Equal((0, 3L), (store.State.BlockBytes, store.State.Visible.Read("k777"u8).Position.Index));
         }
 
         using var reopened = NodeStore.Open(folder.Path, "node");
-        using var view = reopened.OpenAppliedView();
+        using var view = reopened.State.OpenAppliedView();
         Assert.Equal(700, view.Rows().Count());
-        Assert.Equal(1, reopened.Visible.Read("k100"u8).Position.Index);
-        Assert.Equal(2, reopened.Visible.Read("k299"u8).Position.Index);
-        Assert.Equal(3, reopened.Visible.Read("k300"u8).Position.Index);
+        Assert.Equal(1, reopened.State.Visible.Read("k100"u8).Position.Index);
+        Assert.Equal(2, reopened.State.Visible.Read("k299"u8).Position.Index);
+        Assert.Equal(3, reopened.State.Visible.Read("k300"u8).Position.Index);
     }
 
     [Fact]
     public void A_block_invalidates_only_the_transactions_that_read_its_keys()
     {
         var store = Open(new MemoryDisk());
-        var conflicting = new Transaction(store.LogTail);
-        var unrelated = new Transaction(store.LogTail);
+        var conflicting = new Transaction(store.State.LogTail);
+        var unrelated = new Transaction(store.State.LogTail);
         conflicting.Begin(0);
         unrelated.Begin(0);
         conflicting.Read("k5"u8);
@@ -107,7 +107,7 @@ public sealed class RowBlockTests
     private static NodeStore Open(MemoryDisk disk)
     {
         var store = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1));
-        store.MinIngestRows = 3;
+        store.State.MinIngestRows = 3;
         return store;
     }
 
@@ -121,8 +121,8 @@ public sealed class RowBlockTests
 
     private static void Append(NodeStore store, Entry entry)
     {
-        store.Add(entry);
-        store.AppendRow(new LogSlice(entry.Index, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
+        store.State.Add(entry);
+        store.Log.Append(new LogSlice(entry.Index, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
         store.Commit(null);
     }
 

@@ -48,11 +48,11 @@ public sealed class StateCacheTests
 
         await Task.WhenAll(
             writer,
-            StartThread(() => ReadUntil(writer, store.Visible, states, new Random(1))),
-            StartThread(() => ReadUntil(writer, store.Visible, states, new Random(2))),
-            StartThread(() => ReadUntil(writer, store.LogTail, states, new Random(3))));
+            StartThread(() => ReadUntil(writer, store.State.Visible, states, new Random(1))),
+            StartThread(() => ReadUntil(writer, store.State.Visible, states, new Random(2))),
+            StartThread(() => ReadUntil(writer, store.State.LogTail, states, new Random(3))));
 
-        Assert.True(store.CacheUsage.Evictions > 0);
+        Assert.True(store.State.CacheUsage.Evictions > 0);
     }
 
     [Fact]
@@ -64,7 +64,7 @@ public sealed class StateCacheTests
         {
             for (var index = 1; index <= 20; index++)
             {
-                var txn = new Transaction(store.LogTail);
+                var txn = new Transaction(store.State.LogTail);
                 txn.Begin(nowMs: 1);
                 RedisSet.FindOrCreate(txn, key).Add(BitConverter.GetBytes(index));
                 txn.SaveCollections();
@@ -77,13 +77,13 @@ public sealed class StateCacheTests
 
                 txn.CreateEntry();
                 txn.Entry!.SetPosition(term: 1, index);
-                store.Add(txn.Entry);
+                store.State.Add(txn.Entry);
             }
         });
 
         await Task.WhenAll(writer, StartThread(() =>
         {
-            var txn = new Transaction(store.LogTail);
+            var txn = new Transaction(store.State.LogTail);
             while (!writer.IsCompleted)
             {
                 txn.Begin(nowMs: 1);
@@ -99,21 +99,21 @@ public sealed class StateCacheTests
     private static void WriteEntries(NodeStore store, ConcurrentDictionary<long, StoreModel> states)
     {
         var random = new Random(0);
-        while (store.LastIndex < 2_000)
+        while (store.State.LastIndex < 2_000)
         {
-            var txn = new Transaction(store.LogTail);
+            var txn = new Transaction(store.State.LogTail);
             txn.Begin(nowMs: 1);
-            var index = store.LastIndex + 1;
+            var index = store.State.LastIndex + 1;
             states[index] = states[index - 1].ExecuteRandom(txn, random);
             txn.CreateEntry();
             if (txn.Entry is { } entry)
             {
                 entry.SetPosition(term: 1, index);
-                store.Add(entry); // The log on disk plays no part in reads.
-                store.MakeVisible(index);
+                store.State.Add(entry); // The log on disk plays no part in reads.
+                store.State.MakeVisible(index);
                 if (random.Next(4) == 0)
                 {
-                    store.Apply(index, maxEntries: random.Next(1, 10));
+                    store.State.Apply(index, maxEntries: random.Next(1, 10));
                 }
             }
         }

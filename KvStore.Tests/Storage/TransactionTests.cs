@@ -11,7 +11,7 @@ public sealed class TransactionTests : IDisposable
 {
     private readonly NodeStore _store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", new Random(1));
 
-    private KeySource Source => _store.LogTail;
+    private KeySource Source => _store.State.LogTail;
 
     public void Dispose() => _store.Dispose();
 

@@ -26,7 +26,7 @@ public sealed class TruncatedEntryArchiveTests
         using var folder = new TemporaryFolder();
         using var store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "node", Random.Shared);
         store.Commit(new HardState(Format: FormatVersions.Latest));
-        var txn = new Transaction(store.LogTail);
+        var txn = new Transaction(store.State.LogTail);
         txn.Begin(nowMs: 1);
         txn.Put(new byte[] { 0xFF }, "v"u8.ToArray());
         txn.SwapDatabases(0, 2);

@@ -1,141 +1,61 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// A node's storage: the Raft log, the hard state, the state machine (the latest version of each key up to the applied
-/// index), and the <see cref="StateCache"/> over it.
+/// A node's storage: the <see cref="Log"/>, the <see cref="State"/> machine and the <see cref="Snapshots"/> that
+/// replace both, in one engine. The store opens them, keeps them in step, and commits their changes with one fsync.
 /// </summary>
 /// <remarks>
 /// The replication loop is the only writer. Members are for that thread unless they are documented as thread-safe.
-/// Other threads read through <see cref="Visible"/> and <see cref="LogTail"/>.
 /// </remarks>
-public sealed partial class NodeStore : IDisposable
+public sealed class NodeStore : IDisposable
 {
     /// <summary>The size of the cache unless a caller chooses one.</summary>
     public const long DefaultCacheBytes = 256 << 20;
 
     private const int BlockCacheShare = 8; // The divisor that gives RocksDB's block cache its part of the cache.
-
-    // A cached row costs the process about twice its size, because the rows that were replaced or evicted stay on the
-    // heap until a full garbage collection, and leave gaps after it.
-    private const int HeapOverheadFactor = 2;
-
-    // The keys of the Meta column family.
-    private static readonly byte[] OwnerKey = "store"u8.ToArray();
-    private static readonly byte[] HardStateKey = "raft"u8.ToArray();
-    private static readonly byte[] AppliedIndexKey = "applied"u8.ToArray();
-    private static readonly byte[] ApplyIntentKey = "applying"u8.ToArray(); // The last index of the latest ingestion.
-    private static readonly byte[] ActiveFamilyKey = "active"u8.ToArray(); // 0 for StateA, 1 for StateB.
-    private static readonly byte[] RestoringKey = "restoring"u8.ToArray(); // Present until a restore has finished.
-    private static readonly byte[] IdempotencyKeyPrefix = "key/"u8.ToArray(); // Followed by the entry's index.
-
-    // An upper bound for range deletions. No stored key starts with 0xFF; see StoredKey.
-    private static readonly byte[] MaxKey = [.. Enumerable.Repeat((byte)0xFF, 1100)];
+    private const int BackupChunkBytes = 32 << 10;
 
     private readonly IStorageEngine _engine;
+    private readonly PendingBatch _batch;
     private readonly TruncatedEntryArchive? _archive;
-    private readonly long _cacheBytes;
-    private readonly bool _areCountsSuspect; // True while recovery finishes an apply, which must not store counts.
-    private readonly CacheCounters _cacheCounters = new();
-    private IStorageBatch? _pendingBatch; // The changes that the next Commit makes durable.
-    private volatile StateCache _cache;
-    private StateCache? _incomingCache; // For a complete snapshot, which the next Commit publishes to readers.
 
     private NodeStore(
         IStorageEngine engine, string storeId, Random random, TruncatedEntryArchive? archive, long cacheBytes)
     {
         _engine = engine;
         _archive = archive;
-        _cacheBytes = cacheBytes;
+        _batch = new PendingBatch(engine);
         StoreId = storeId;
-        Changes = new KeyChangeTracker(cacheBytes);
-        Visible = new KeySource(this, includesHidden: false, random);
-        LogTail = new KeySource(this, includesHidden: true, random);
-
-        HardState = LoadHardState();
-        AppliedIndex = ReadMetaIndex(AppliedIndexKey);
-        Lineage = AppliedIndex == 0
-            ? [new Baseline { StoreId = storeId }]
-            : HardStateRow.DecodeLineage(engine.Get(ColumnFamily.Meta, HardStateKey));
-        DurableAppliedIndex = AppliedIndex;
-        var family = engine.Get(ColumnFamily.Meta, ActiveFamilyKey) is [1] ? ColumnFamily.StateB : ColumnFamily.StateA;
-        _cache = CreateCache(family, LoadCounts(family));
-        LoadIdempotencyKeys();
-        InitialComparisonProgress = engine.Get(ColumnFamily.Meta, ComparisonProgressKey);
-        Bounds = LoadLog();
-
-        // After a crash during ingestion, the state machine may contain rows past the applied index. Finish that apply.
-        var intendedIndex = ReadMetaIndex(ApplyIntentKey);
-        if (AppliedIndex < intendedIndex)
-        {
-            _areCountsSuspect = true; // The entries may have been counted against such rows.
-            Apply(intendedIndex, int.MaxValue);
-            Bounds = Bounds with { AppliedIndex = AppliedIndex };
-            RebuildCache(LastIndex, RecomputeCounts(family));
-            _areCountsSuspect = false;
-        }
-
-        // The inactive family may hold a partial snapshot, or the state machine that a snapshot replaced.
-        Clear(InactiveFamily);
+        Log = new LogStore(engine, _batch, storeId);
+        State = new StateMachine(engine, _batch, Log, random, cacheBytes);
+        Snapshots = new SnapshotInstaller(engine, Log, State);
+        InitialComparisonProgress = engine.Get(ColumnFamily.Meta, MetaRow.ComparisonProgressKey);
+        Bounds = State.Recover();
     }
+
+    /// <summary>The Raft log and the hard state.</summary>
+    public LogStore Log { get; }
+
+    /// <summary>The keyspace, with the entries that have not been applied yet.</summary>
+    public StateMachine State { get; }
+
+    /// <summary>Receives the snapshots that replace the log and the state machine.</summary>
+    public SnapshotInstaller Snapshots { get; }
 
     /// <summary>A random ID generated with the store, by which the cluster detects a replaced or wiped disk.</summary>
     public string StoreId { get; private set; }
 
-    /// <summary>What applies while <see cref="DatabaseCatalog.KeyspaceEvents"/> is null. Set at startup.</summary>
-    public KeyspaceEventFlags DefaultKeyspaceEvents { get; set; }
-
-    /// <summary>The most recently saved Raft hard state.</summary>
-    public HardState HardState
-    {
-        get;
-        private set
-        {
-            var terms = LogTerms.From(value.Terms);
-            field = value;
-            Terms = terms;
-        }
-    }
-
-    /// <summary>The first index of each term in the saved hard state. Thread-safe.</summary>
-    public LogTerms Terms { get; private set; } = LogTerms.Empty;
-
     /// <summary>The extent of the log when the store was opened.</summary>
     public LogBounds Bounds { get; }
 
-    /// <summary>The index of the last entry applied to the state machine.</summary>
-    public long AppliedIndex { get; private set; }
-
-    /// <summary>The applied index as of the last fsync. The log must not be compacted beyond it.</summary>
-    public long DurableAppliedIndex { get; private set; }
-
-    /// <summary>The index of the last entry in the log.</summary>
-    public long LastIndex => LatestCache.LastIndex;
-
-    /// <summary>The idempotency keys of recent entries.</summary>
-    public IdempotencyKeys Idempotency { get; } = new();
-
-    /// <summary>Tracks changes to both <see cref="Visible"/> and <see cref="LogTail"/>. Thread-safe.</summary>
-    internal KeyChangeTracker Changes { get; }
-
-    /// <summary>
-    /// Called on the replication loop with each entry that becomes visible, and with null when any key may have
-    /// changed because the log was truncated or a snapshot was installed.
-    /// </summary>
-    public Action<Entry?>? OnVisible { get; set; }
+    /// <summary>What <see cref="SaveComparisonProgress"/> had stored when the store was opened, if anything.</summary>
+    public byte[]? InitialComparisonProgress { get; }
 
     /// <inheritdoc cref="IStorageEngine.OnCorruption"/>
     public Action<CorruptionException>? OnCorruption { set => _engine.OnCorruption = value; }
 
     /// <inheritdoc cref="IStorageEngine.Closed"/>
     public Task Closed => _engine.Closed;
-
-    // The replication loop sees an installed snapshot before it is durable. Readers do not.
-    private StateCache LatestCache => _incomingCache ?? _cache;
-
-    private IStorageBatch PendingBatch => _pendingBatch ??= _engine.CreateBatch();
-
-    private ColumnFamily InactiveFamily =>
-        _cache.Family == ColumnFamily.StateA ? ColumnFamily.StateB : ColumnFamily.StateA;
 
     /// <summary>Opens or creates the RocksDB-backed store in a data directory.</summary>
     /// <param name="nodeId">The node that must own the store, or null to open it regardless of its owner.</param>
@@ -167,6 +87,12 @@ public sealed partial class NodeStore : IDisposable
         }
     }
 
+    /// <summary>Opens a store that is always empty, on which a node can report why its own cannot be opened.</summary>
+    /// <param name="nodeId">The node's ID.</param>
+    /// <param name="random">The source of the store's ID.</param>
+    public static NodeStore OpenPlaceholder(string nodeId, Random random) =>
+        Open(new PlaceholderEngine(), nodeId, random);
+
     /// <summary>Opens or creates the store in a storage engine.</summary>
     /// <param name="random">The source of store and collection IDs. Any thread that runs a transaction uses it.</param>
     /// <param name="archive">Receives truncated entries, or null to discard them.</param>
@@ -179,7 +105,7 @@ public sealed partial class NodeStore : IDisposable
         TruncatedEntryArchive? archive = null,
         long cacheBytes = DefaultCacheBytes)
     {
-        var storedOwner = engine.Get(ColumnFamily.Meta, OwnerKey);
+        var storedOwner = engine.Get(ColumnFamily.Meta, MetaRow.OwnerKey);
         var owner = storedOwner is null
             ? new StoreOwner { StoreId = random.GetHexString(32, lowercase: true) }
             : StoreOwner.Parser.ParseFrom(storedOwner);
@@ -190,7 +116,7 @@ public sealed partial class NodeStore : IDisposable
                 + $"Set NODE_ID={owner.NodeId}, or give this node its own DATA_DIR.");
         }
 
-        if (engine.Get(ColumnFamily.Meta, RestoringKey) is not null)
+        if (engine.Get(ColumnFamily.Meta, MetaRow.RestoringKey) is not null)
         {
             throw new StorageException(
                 "The store is the result of a restore that did not finish. Empty DATA_DIR, and restore again.");
@@ -203,22 +129,11 @@ public sealed partial class NodeStore : IDisposable
             // A new or restored store belongs to the first node that starts with it.
             owner.NodeId = nodeId ?? "";
             using var batch = engine.CreateBatch();
-            batch.Put(ColumnFamily.Meta, OwnerKey, owner.ToByteArray());
+            batch.Put(ColumnFamily.Meta, MetaRow.OwnerKey, owner.ToByteArray());
             engine.Commit(batch);
         }
 
         return store;
-    }
-
-    /// <summary>Enforces Rule 16: a node must not touch data in a format that it cannot read.</summary>
-    public static void ThrowIfFormatUnsupported(int format, string subject)
-    {
-        if (format > FormatVersions.Latest)
-        {
-            throw new StorageException(
-                $"{subject} was written by a newer release: it has format {format}, and this release reads formats "
-                + $"up to {FormatVersions.Latest}. Use the newer release.");
-        }
     }
 
     /// <summary>
@@ -227,10 +142,31 @@ public sealed partial class NodeStore : IDisposable
     /// </summary>
     public void SetStoreId(string storeId)
     {
-        var owner = StoreOwner.Parser.ParseFrom(_engine.Get(ColumnFamily.Meta, OwnerKey));
+        var owner = StoreOwner.Parser.ParseFrom(_engine.Get(ColumnFamily.Meta, MetaRow.OwnerKey));
         owner.StoreId = storeId;
         StoreId = storeId;
-        PendingBatch.Put(ColumnFamily.Meta, OwnerKey, owner.ToByteArray());
+        _batch.Changes.Put(ColumnFamily.Meta, MetaRow.OwnerKey, owner.ToByteArray());
+    }
+
+    /// <summary>
+    /// Appends a placeholder for a configuration entry. The configuration itself is stored in the hard state.
+    /// </summary>
+    public void AppendConfig(long index, long term, long timeMs)
+    {
+        var entry = new Entry { Index = index, Term = term, IsConfig = true, TimeMs = timeMs };
+        State.Add(entry);
+        Log.Append(new LogSlice(index, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
+    }
+
+    /// <summary>Archives the entries after <paramref name="lastIndex"/> and removes them from the log.</summary>
+    public void Truncate(long lastIndex)
+    {
+        Invariant.Check(
+            lastIndex >= State.ApplyingIndex,
+            $"Leader Completeness: cannot truncate after {lastIndex}, below the applied {State.ApplyingIndex}.");
+        Log.Truncate(lastIndex);
+        var truncated = State.Truncate(lastIndex);
+        _archive?.Save(truncated, State.GetCatalogAt(lastIndex));
     }
 
     /// <summary>Makes all appends, truncations and snapshots since the last call durable, with one fsync.</summary>
@@ -241,162 +177,136 @@ public sealed partial class NodeStore : IDisposable
     {
         if (hardState is not null)
         {
-            SaveHardState(hardState);
+            Log.SaveHardState(hardState);
         }
 
-        if (_pendingBatch is null)
+        if (_batch.IsEmpty)
         {
             return false;
         }
 
-        _engine.Commit(_pendingBatch, sync: true);
-        DurableAppliedIndex = AppliedIndex;
-        _pendingBatch.Dispose();
-        _pendingBatch = null;
-        if (_incomingCache is not null)
-        {
-            Publish(_incomingCache); // Readers switch to the snapshot here.
-            _incomingCache = null;
-            Clear(InactiveFamily);
-        }
-
+        Invariant.Check(
+            Log.LastIndex == State.LastIndex,
+            $"Log Matching: the log ends at index {Log.LastIndex} on disk, but at {State.LastIndex} in memory.");
+        _batch.Commit();
+        Log.DurableAppliedIndex = State.AppliedIndex;
+        State.OnCommitted();
         return true;
     }
 
+    /// <summary>Returns the entry at an index, or null if the index is past the end of the log.</summary>
+    /// <exception cref="StorageException">The entry is missing from the log.</exception>
+    public Entry? ReadEntry(long index) =>
+        index > State.LastIndex ? null : State.Entries.Find(index)?.Entry ?? Log.ReadEntry(index);
+
+    /// <summary>Opens a snapshot of the state machine at the applied index, for transfer to another node.</summary>
+    /// <param name="chunkBytes">The approximate size of each chunk.</param>
+    /// <param name="maxBlockBytes">The size above which a row is spread over chunks.</param>
+    public SnapshotReader OpenSnapshot(int chunkBytes, int maxBlockBytes = int.MaxValue)
+    {
+        var state = State.OpenRows();
+        var view = new StateView(state, []) { Index = State.AppliedIndex };
+        var firstChunk = new SnapshotChunk { Lineage = { Log.Lineage } };
+        return new SnapshotReader(view, firstChunk, [.. State.Idempotency.Applied], chunkBytes)
+        {
+            RawRows = state,
+            MaxRawBlockBytes = maxBlockBytes,
+        };
+    }
+
+    /// <summary>
+    /// Opens a backup of everything in the log. Uncommitted entries are included: a backup is restored when the
+    /// cluster is gone, and no node is left that knows which of them were committed.
+    /// </summary>
+    /// <param name="timeMs">The current cluster time.</param>
+    public SnapshotReader OpenBackup(long timeMs)
+    {
+        var unapplied = State.Entries.Copy(_ => true);
+        var firstChunk = CreateFirstBackupChunk(Log.Terms, timeMs);
+        var idempotencyRows = State.Idempotency.Applied.ToArray()
+            .Concat(unapplied.Where(entry => entry.IdempotencyKey.Length > 0).Select(IdempotencyKeys.CreateRow));
+        var view = new StateView(State.OpenRows(), unapplied) { Index = State.LastIndex };
+        return new SnapshotReader(view, firstChunk, idempotencyRows, BackupChunkBytes);
+    }
+
+    /// <summary>Opens a backup of the state machine at the applied index, which has only committed data.</summary>
+    /// <param name="nowMs">The current cluster time.</param>
+    /// <param name="chunkBytes">The approximate size of each chunk.</param>
+    public SnapshotReader OpenAppliedBackup(long nowMs, int chunkBytes)
+    {
+        // The state lasted until the next entry, so a restore to a later time must replay the log.
+        var timeMs = State.Entries.Find(State.AppliedIndex + 1)?.Entry.TimeMs ?? nowMs;
+        var firstChunk = CreateFirstBackupChunk(Log.Terms.Truncate(State.AppliedIndex), timeMs);
+        var state = State.OpenRows();
+        var view = new StateView(state, []) { Index = State.AppliedIndex };
+        return new SnapshotReader(view, firstChunk, [.. State.Idempotency.Applied], chunkBytes)
+        {
+            RawRows = state,
+            MaxRawBlockBytes = 2 * chunkBytes,
+        };
+    }
+
+    /// <summary>
+    /// Restores a backup into an empty store. The result belongs to no cluster and can bootstrap a new one.
+    /// </summary>
+    /// <exception cref="StorageException">The backup is corrupt or has an unsupported format.</exception>
+    public void Restore(IEnumerable<SnapshotChunk> backup)
+    {
+        var restorer = new StoreRestorer(this);
+        foreach (var chunk in backup)
+        {
+            restorer.AddChunk(chunk);
+        }
+
+        restorer.Finish();
+    }
+
     /// <inheritdoc cref="IStorageEngine.MeasureDisk"/>
-    public DiskUsage? MeasureDisk() => _engine.MeasureDisk(_cache.Family);
+    public DiskUsage? MeasureDisk() => _engine.MeasureDisk(State.Cache.Family);
 
     /// <inheritdoc cref="IStorageEngine.SetShortOfSpace"/>
     public void SetShortOfSpace(bool isShort) => _engine.SetShortOfSpace(isShort);
 
-    /// <summary>Exposes an entry's writes through <see cref="Visible"/>. Does nothing if they are exposed.</summary>
-    public void MakeVisible(long index)
+    /// <inheritdoc cref="IStorageEngine.ListFiles"/>
+    public IReadOnlyList<LiveFile> ListFiles(bool persistMemtables) => _engine.ListFiles(persistMemtables);
+
+    /// <summary>Stores how far the comparison has come.</summary>
+    public void SaveComparisonProgress(ReadOnlySpan<byte> progress, bool sync)
     {
-        if (LatestCache.GetEntry(index) is not { IsVisible: false } target)
-        {
-            return;
-        }
-
-        // A change of the catalog is a barrier. A later write that overtook it would appear in the wrong database, and
-        // if it overtook an earlier write, a swap would bring in keys in a state that their new database never had.
-        if (target.Catalog.Index > LatestCache.GetCatalog(includeHidden: false).Index)
-        {
-            for (var earlier = LatestCache.AppliedIndex + 1; earlier <= target.Catalog.Index; earlier++)
-            {
-                Expose(LatestCache.GetEntry(earlier)!);
-            }
-        }
-
-        Expose(target);
-
-        void Expose(UnappliedEntry entry)
-        {
-            if (!entry.IsVisible)
-            {
-                LatestCache.MakeVisible(entry);
-                OnVisible?.Invoke(entry.Entry);
-            }
-        }
+        using var batch = _engine.CreateBatch();
+        batch.Put(ColumnFamily.Meta, MetaRow.ComparisonProgressKey, progress);
+        _engine.Commit(batch, sync);
     }
 
+    /// <summary>Closes the store, and discards the changes that have not been committed.</summary>
     public void Dispose()
     {
-        _pendingBatch?.Dispose();
-        _applyInProgress?.Batch.Dispose();
-        _applyInProgress?.SortedBatch?.Dispose();
-        ResetIncomingRows();
+        _batch.Dispose();
+        State.Close();
+        Snapshots.DiscardRows();
         _engine.Dispose();
     }
 
-    private static byte[] CreateIdempotencyRowKey(IdempotencyRow row) =>
-        [.. IdempotencyKeyPrefix, .. ToBigEndian(row.Index)];
-
-    private static byte[] ToBigEndian(long number)
+    /// <summary>
+    /// Marks the store as an unfinished restore, which cannot be opened, or removes the mark. The change becomes
+    /// durable with the next <see cref="Commit"/>.
+    /// </summary>
+    internal void SetRestoring(bool isRestoring)
     {
-        var bytes = new byte[sizeof(long)];
-        BinaryPrimitives.WriteInt64BigEndian(bytes, number);
-        return bytes;
-    }
-
-    private StateCache CreateCache(ColumnFamily family, NamespaceCounts counts) =>
-        new(
-            _engine,
-            family,
-            AppliedIndex,
-            counts,
-            new CacheTable(_cacheBytes / HeapOverheadFactor, _cacheCounters),
-            Changes,
-            () => Terms);
-
-    // Replaces the cache with one that holds only the unapplied entries up to an index.
-    private void RebuildCache(long lastIndex, NamespaceCounts appliedCounts)
-    {
-        var cache = CreateCache(LatestCache.Family, appliedCounts);
-        UnappliedBytes = 0;
-        BlockBytes = 0;
-        foreach (var entry in LatestCache.Entries[..(int)(lastIndex - AppliedIndex)])
+        if (isRestoring)
         {
-            cache.Add(entry.Entry);
-            CountUnapplied(entry.Entry, sign: 1);
-            if (entry.IsVisible)
-            {
-                cache.MakeVisible(cache.Entries[^1]);
-            }
-        }
-
-        if (_incomingCache is null)
-        {
-            Publish(cache);
+            _batch.Changes.Put(ColumnFamily.Meta, MetaRow.RestoringKey, [1]);
         }
         else
         {
-            _incomingCache = cache;
+            _batch.Changes.Delete(ColumnFamily.Meta, MetaRow.RestoringKey);
         }
     }
 
-    private void Publish(StateCache cache)
+    private SnapshotChunk CreateFirstBackupChunk(LogTerms terms, long timeMs) => new()
     {
-        var previous = _cache;
-        Changes.BeginChangeAll();
-        _cache = cache;
-        previous.IsRetired = true;
-        Changes.EndChange();
-        OnVisible?.Invoke(null);
-    }
-
-    private long ReadMetaIndex(byte[] key) =>
-        _engine.Get(ColumnFamily.Meta, key) is { } value ? BinaryPrimitives.ReadInt64BigEndian(value) : 0;
-
-    private void LoadIdempotencyKeys()
-    {
-        using var meta = _engine.OpenView(ColumnFamily.Meta);
-        var rows = meta.Rows(IdempotencyKeyPrefix).TakeWhile(row => row.Key.AsSpan().StartsWith(IdempotencyKeyPrefix));
-        foreach (var (_, value) in rows)
-        {
-            Idempotency.Apply(IdempotencyRow.Parser.ParseFrom(value));
-        }
-    }
-
-    private void ApplyIdempotency(IStorageBatch batch, IdempotencyRow row)
-    {
-        batch.Put(ColumnFamily.Meta, CreateIdempotencyRowKey(row), row.ToByteArray());
-        if (Idempotency.Apply(row) is { } evicted)
-        {
-            batch.Delete(ColumnFamily.Meta, CreateIdempotencyRowKey(evicted));
-        }
-    }
-
-    private void Clear(ColumnFamily family)
-    {
-        using var view = _engine.OpenView(family);
-        if (!view.Rows().Any())
-        {
-            // A needless range tombstone would overlap the files ingested next and make the engine rewrite them.
-            return;
-        }
-
-        using var batch = _engine.CreateBatch();
-        batch.DeleteRange(family, [], MaxKey);
-        _engine.Commit(batch, sync: false);
-    }
+        Terms = { terms.Starts.SelectMany(start => new[] { start.Term, start.FirstIndex }) },
+        TimeMs = timeMs,
+        Format = Log.HardState.Format,
+    };
 }

@@ -14,7 +14,7 @@ public sealed class StoreRestorer(NodeStore store)
     private int _format;
 
     /// <summary>The index of the last entry so far, or of the snapshot.</summary>
-    public long Index => store.LastIndex;
+    public long Index => store.State.LastIndex;
 
     /// <summary>The latest cluster time so far, in Unix milliseconds.</summary>
     public long TimeMs { get; private set; }
@@ -25,7 +25,7 @@ public sealed class StoreRestorer(NodeStore store)
     {
         if (chunk.Number == 0)
         {
-            NodeStore.ThrowIfFormatUnsupported(chunk.Format, "The snapshot");
+            StoredFormat.ThrowIfTooNew(chunk.Format, "The snapshot");
             _terms = LogTerms.From(chunk.Terms.Chunk(2).Select(pair => new TermStart(pair[0], pair[1])));
             _format = chunk.Format;
             TimeMs = chunk.TimeMs;
@@ -33,7 +33,7 @@ public sealed class StoreRestorer(NodeStore store)
             store.Commit(hardState: null);
         }
 
-        store.InstallSnapshot(chunk);
+        store.Snapshots.AddChunk(chunk);
         store.Commit(hardState: null);
     }
 
@@ -45,7 +45,7 @@ public sealed class StoreRestorer(NodeStore store)
         Invariant.Check(entry.Index == Index + 1, $"Log Matching: cannot restore entry {entry.Index} after {Index}.");
         if (format > _format)
         {
-            NodeStore.ThrowIfFormatUnsupported(format, "The archived log");
+            StoredFormat.ThrowIfTooNew(format, "The archived log");
             _format = format;
         }
 
@@ -55,9 +55,9 @@ public sealed class StoreRestorer(NodeStore store)
         }
 
         TimeMs = Math.Max(TimeMs, entry.TimeMs);
-        store.Add(Defragment(entry));
-        store.MakeVisible(entry.Index);
-        if (Index - store.AppliedIndex >= MaxUnappliedEntries || store.UnappliedBytes >= MaxUnappliedBytes)
+        store.State.Add(Defragment(entry));
+        store.State.MakeVisible(entry.Index);
+        if (Index - store.State.AppliedIndex >= MaxUnappliedEntries || store.State.UnappliedBytes >= MaxUnappliedBytes)
         {
             ApplyAll();
         }
@@ -80,7 +80,7 @@ public sealed class StoreRestorer(NodeStore store)
         store.Commit(new HardState(_terms.LastTerm, ClusterTimeMs: TimeMs, Format: _format) { Terms = _terms.Starts });
     }
 
-    private void ApplyAll() => store.Apply(Index, MaxUnappliedEntries);
+    private void ApplyAll() => store.State.Apply(Index, MaxUnappliedEntries);
 
     // The store applies a run of fragments only as a whole, but a restore can end inside one, after other writes that
     // lie between the fragments. So the store sees a large write as one entry, and placeholders for its fragments.

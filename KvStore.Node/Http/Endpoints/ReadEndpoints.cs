@@ -205,7 +205,7 @@ internal static class ReadEndpoints
     {
         Caller.Authenticate(context).Authorize("dbsize");
         return streamer.WithViewAsync(
-            context, static (replica, _) => replica.Store.OpenAppliedView(), WriteDigestAsync);
+            context, static (replica, _) => replica.Store.State.OpenAppliedView(), WriteDigestAsync);
     }
 
     private static Task WriteDigestAsync(StateView view, HttpContext context)

@@ -254,7 +254,7 @@ internal sealed class WatchEndpoint(
         {
             if (!_largeWrite.TryGetTarget(out var events) || events.Position.Index != entry.Index)
             {
-                events = store.TryReadFragments(entry) ? WatchedEntry.Create(entry, CreateEvent) : null;
+                events = store.Log.TryReadFragments(entry) ? WatchedEntry.Create(entry, CreateEvent) : null;
                 _largeWrite.SetTarget(events);
             }
 

@@ -107,7 +107,7 @@ internal static class WriteReportEndpoints
     // Earlier catalogs are not kept, so the result is null once the database has been swapped or flushed.
     private static int? FindDatabase(ByteString storedKey, long index, Replica replica)
     {
-        var catalog = replica.Store.GetCatalogAt(replica.Raft.LastIndex);
+        var catalog = replica.Store.State.GetCatalogAt(replica.Raft.LastIndex);
         return catalog.Resolve(storedKey.Memory) is { Database: var database }
             && catalog.GetAssignedIndex(database) <= index
                 ? database

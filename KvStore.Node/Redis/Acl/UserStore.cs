@@ -66,7 +66,7 @@ internal sealed class UserStore(NodeStore store, ClusterTime clock, NodeOptions 
 
     /// <summary>Returns whether no user has changed since the snapshot was loaded. Thread-safe.</summary>
     public bool IsCurrent(UserSnapshot snapshot) =>
-        store.Visible.Changes.IsUnchanged(UsersHash, Volatile.Read(ref snapshot.ValidatedSequence));
+        store.State.Visible.Changes.IsUnchanged(UsersHash, Volatile.Read(ref snapshot.ValidatedSequence));
 
     /// <summary>Returns the user that the credentials identify, or null if they are wrong.</summary>
     public User? Authenticate(string name, ReadOnlySpan<byte> password)
@@ -178,7 +178,7 @@ internal sealed class UserStore(NodeStore store, ClusterTime clock, NodeOptions 
 
     private UserSnapshot Refresh(UserSnapshot? previous)
     {
-        var txn = new Transaction(store.Visible);
+        var txn = new Transaction(store.State.Visible);
         txn.Begin(clock.NowMs);
         Row[] rows = [.. OpenRows(txn).Scan(KeyRange.All)];
         if (previous is not null && previous.HasRows(rows))

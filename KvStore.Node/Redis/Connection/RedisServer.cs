@@ -41,8 +41,8 @@ internal sealed class RedisServer(
     /// <inheritdoc cref="NodeStatus.Unavailability"/>
     public string? Unavailability => status.Unavailability;
 
-    /// <inheritdoc cref="NodeStore.Visible"/>
-    public KeySource Visible => store.Visible;
+    /// <inheritdoc cref="StateMachine.Visible"/>
+    public KeySource Visible => store.State.Visible;
 
     public CommandExecutor Executor => executor;
 
@@ -71,7 +71,7 @@ internal sealed class RedisServer(
 
     public LocalScriptCache LocalScripts { get; } = new();
 
-    public InlineReadTransactions InlineReads { get; } = new(store.Visible);
+    public InlineReadTransactions InlineReads { get; } = new(store.State.Visible);
 
     /// <summary>The memory for large requests. Unread large replies can take as much again.</summary>
     public LargeRequestBudget RequestBudget { get; } =

@@ -111,7 +111,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     throw new LeadershipLostException();
                 }
 
-                if (!unread.IsEmpty && count % CacheTable.MaxPrefetchCount == 0)
+                if (!unread.IsEmpty && count % KeySource.MaxPrefetchCount == 0)
                 {
                     PrefetchKeys(unread.FirstSpan);
                 }
@@ -231,8 +231,8 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     // Looking up the keys of a pipeline together takes a fraction of the time of looking them up one by one.
     private void PrefetchKeys(ReadOnlySpan<byte> pipelined)
     {
-        Span<Range> keys = stackalloc Range[CacheTable.MaxPrefetchCount];
-        Span<int> hashes = stackalloc int[CacheTable.MaxPrefetchCount];
+        Span<Range> keys = stackalloc Range[KeySource.MaxPrefetchCount];
+        Span<int> hashes = stackalloc int[KeySource.MaxPrefetchCount];
         var count = RequestReader.PeekFirstArguments(pipelined, keys);
         var ns = _server.Visible.Catalog.GetNamespace(connection.Database);
         for (var i = 0; i < count; i++)
@@ -240,7 +240,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             hashes[i] = StoredKey.Hash(ns, pipelined[keys[i]]);
         }
 
-        _server.Visible.Cache.Prefetch(hashes[..count]);
+        _server.Visible.Prefetch(hashes[..count]);
     }
 
     // On the thread pool every request may read from disk, while other work is waiting for the thread.

@@ -30,13 +30,14 @@ internal static class KeyspaceNotifications
         }
 
         // The fragments of a large write are worth reading only if its events are among them.
-        bool TryReadEvents(Entry entry) => entry.Fragment is not { EventsBytes: > 0 } || store.TryReadFragments(entry);
+        bool TryReadEvents(Entry entry) =>
+            entry.Fragment is not { EventsBytes: > 0 } || store.Log.TryReadFragments(entry);
 
         // Without subscribers, nextIndex skips every entry, so a later subscriber does not receive old events.
         bool HasNewEvents(RaftNode raft)
         {
             var upcomingIndex = raft.ApplicableIndex + 1;
-            var isWanted = broker.MayHaveKeyspaceSubscribers && store.Visible.Cache.LastEventIndex >= nextIndex;
+            var isWanted = broker.MayHaveKeyspaceSubscribers && store.State.Visible.LastEventIndex >= nextIndex;
             nextIndex = isWanted ? Math.Min(nextIndex, upcomingIndex) : upcomingIndex;
             return nextIndex <= raft.ApplicableIndex;
         }

@@ -162,7 +162,7 @@ internal sealed class InfoReport(
     // Redis has no such section. An eviction only drops a copy of what is on disk, so evicted_keys stays 0.
     private IEnumerable<string> GetCacheSection()
     {
-        var cache = store.CacheUsage;
+        var cache = store.State.CacheUsage;
         return
         [
             .. FormatSize("cache_budget", cache.BudgetBytes),
@@ -217,7 +217,7 @@ internal sealed class InfoReport(
             $"instantaneous_input_kbps:{rates.BytesIn / 1024.0:0.00}",
             $"instantaneous_output_kbps:{rates.BytesOut / 1024.0:0.00}",
             $"rejected_connections:{statistics[Counter.RejectedConnections]}",
-            $"expired_keys:{store.ExpiredKeyCount}",
+            $"expired_keys:{store.State.ExpiredKeyCount}",
             "evicted_keys:0",
             $"keyspace_hits:{statistics[Counter.KeyspaceHits]}",
             $"keyspace_misses:{statistics[Counter.KeyspaceMisses]}",

@@ -25,7 +25,7 @@ internal sealed class TrackingTable
     private volatile bool _hasDroppedEntries;
     private long _bytes;
 
-    public TrackingTable(NodeStore store) => store.OnVisible = EnqueueVisibleEntry;
+    public TrackingTable(NodeStore store) => store.State.OnVisible = EnqueueVisibleEntry;
 
     /// <summary>Starts tracking for a client, or picks up its new options.</summary>
     public void Add(TrackingClient client)

@@ -31,7 +31,7 @@ internal sealed class ReadExecutor(
     public async Task<(ReadOutcome Outcome, T? Result)> ReadAsync<T>(
         Func<Transaction, T> read, LogPosition? after = null, bool isLinearizable = false, bool tryInline = true)
     {
-        var txn = new Transaction(isLinearizable ? store.LogTail : store.Visible);
+        var txn = new Transaction(isLinearizable ? store.State.LogTail : store.State.Visible);
         T? result = default;
         for (var attempt = tryInline ? 0 : 1; ; attempt++)
         {

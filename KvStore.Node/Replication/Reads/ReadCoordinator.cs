@@ -80,7 +80,7 @@ internal sealed class ReadCoordinator(
         if (!isLeader)
         {
             // The store's terms change with the fsync, when an installed snapshot also replaces the old entries.
-            if (reads is not null && store.Terms.TermAt(raft.CommitIndex) > reads.Term)
+            if (reads is not null && store.Log.Terms.TermAt(raft.CommitIndex) > reads.Term)
             {
                 _leaderReads = null;
             }
@@ -95,7 +95,7 @@ internal sealed class ReadCoordinator(
             {
                 if (index <= raft.PersistedIndex)
                 {
-                    store.MakeVisible(index);
+                    store.State.MakeVisible(index);
                 }
             }
 

@@ -13,7 +13,7 @@ internal sealed class StoreViews(string nodeId, NodeStore store, RaftNode raft, 
     /// </summary>
     /// <returns>
     /// A function that does the disk read, to be called off the loop. It returns null if the entries were compacted.
-    /// A large write lacks its rows until it is passed to <see cref="NodeStore.TryReadFragments"/>.
+    /// A large write lacks its rows until it is passed to <see cref="LogStore.TryReadFragments"/>.
     /// </returns>
     public Func<IReadOnlyList<Entry>?> CreateChangeReader(long from)
     {
@@ -29,7 +29,7 @@ internal sealed class StoreViews(string nodeId, NodeStore store, RaftNode raft, 
             return static () => null;
         }
 
-        var read = store.PrepareEntryRead(from);
+        var read = store.Log.PrepareEntryRead(from);
         return () => read()?.TakeWhile(entry => entry.Index <= lastIndex).ToList();
     }
 
@@ -40,7 +40,7 @@ internal sealed class StoreViews(string nodeId, NodeStore store, RaftNode raft, 
     public StateView OpenView(bool prefixOnly)
     {
         health.ThrowIfHalted();
-        return store.OpenView(raft.VisibleIndex, prefixOnly, clock.NowMs);
+        return store.State.OpenView(raft.VisibleIndex, prefixOnly, clock.NowMs);
     }
 
     /// <summary>
@@ -58,7 +58,9 @@ internal sealed class StoreViews(string nodeId, NodeStore store, RaftNode raft, 
     {
         health.ThrowIfHalted();
         var committedIndex = Math.Min(raft.CommitIndex, raft.PersistedIndex);
-        return firstIndex < raft.FirstIndex ? null : store.OpenLog(firstIndex, Math.Min(lastIndex, committedIndex));
+        return firstIndex < raft.FirstIndex
+            ? null
+            : store.Log.OpenReader(firstIndex, Math.Min(lastIndex, committedIndex));
     }
 
     /// <inheritdoc cref="NodeStore.OpenAppliedBackup"/>
@@ -80,7 +82,7 @@ internal sealed class StoreViews(string nodeId, NodeStore store, RaftNode raft, 
             return static () => TimeSpan.Zero;
         }
 
-        var readEntries = store.PrepareEntryRead(Math.Max(follower.VisibleIndex + 1, raft.FirstIndex));
+        var readEntries = store.Log.PrepareEntryRead(Math.Max(follower.VisibleIndex + 1, raft.FirstIndex));
         return () =>
         {
             try

@@ -77,7 +77,7 @@ internal sealed class StatusPublisher(
 
         var hasLogAdvanced = published.LastIndex != raft.PersistedIndex
             || published.CommitIndex != raft.CommitIndex
-            || published.AppliedIndex != store.AppliedIndex;
+            || published.AppliedIndex != store.State.AppliedIndex;
         return hasLogAdvanced ? dueAt - now : TimeSpan.MaxValue;
     }
 
@@ -102,7 +102,7 @@ internal sealed class StatusPublisher(
             StoreId: store.StoreId,
             LastIndex: raft.PersistedIndex,
             CommitIndex: raft.CommitIndex,
-            AppliedIndex: store.AppliedIndex,
+            AppliedIndex: store.State.AppliedIndex,
             FirstIndex: raft.FirstIndex,
             Settings: raft.Settings,
             Problem: StoreProblem ?? exclusion ?? _diagnosis.DescribeProblem(),

@@ -72,7 +72,7 @@ internal sealed class WatchCursor
         }
 
         // Earlier catalogs are not kept. The stream would end at the replacement anyway, if not before.
-        var catalog = replica.Store.GetCatalogAt(raft.ApplicableIndex);
+        var catalog = replica.Store.State.GetCatalogAt(raft.ApplicableIndex);
         if (catalog.GetAssignedIndex(_database) > start.Index)
         {
             throw ChangesLostException.DatabaseReplaced(_database, catalog.GetAssignedIndex(_database));

@@ -14,7 +14,7 @@ internal sealed record WatchedEntry<TEvent>(
 /// <summary>Creates instances of <see cref="WatchedEntry{TEvent}"/>.</summary>
 internal static class WatchedEntry
 {
-    /// <summary>Decodes an entry. A large write must have passed <see cref="NodeStore.TryReadFragments"/>.</summary>
+    /// <summary>Decodes an entry. A large write must have passed <see cref="LogStore.TryReadFragments"/>.</summary>
     /// <param name="createEvent">Receives each changed key and its new value, which is null for a deletion.</param>
     public static WatchedEntry<TEvent> Create<TEvent>(
         Entry entry, Func<ReadOnlyMemory<byte>, ReadResult, TEvent> createEvent)

@@ -54,7 +54,7 @@ internal sealed class LogAppender(
     {
         CheckBatchIsProposed();
         var encoded = Encode(entry);
-        store.Add(entry, MemoryMarshal.AsMemory(rows));
+        store.State.Add(entry, MemoryMarshal.AsMemory(rows));
         ProposeRow(count: 1, encoded);
     }
 
@@ -116,15 +116,15 @@ internal sealed class LogAppender(
     // The entry joins the log tail immediately, so the next command of the batch is validated against it.
     private void AddWrite(PendingCommand command, Entry entry)
     {
-        store.Add(entry);
-        blocked.SignalKeys(entry, store.LogTail.Catalog);
+        store.State.Add(entry);
+        blocked.SignalKeys(entry, store.State.LogTail.Catalog);
         command.Transaction = null; // Frees the read set while the client waits for replication.
         Track(command, new LogPosition(raft.Term, entry.Index), entry.WriteQuorum);
     }
 
     private void ProposeRow(int count, ByteString encoded)
     {
-        store.AppendRow(new LogSlice(raft.LastIndex + 1, count, encoded));
+        store.Log.Append(new LogSlice(raft.LastIndex + 1, count, encoded));
         raft.Propose(count, encoded.Length);
     }
 

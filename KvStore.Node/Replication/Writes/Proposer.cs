@@ -207,7 +207,7 @@ internal sealed class Proposer(
         }
 
         // This precedes the checks below: a retry of a write that is already in the log must not be rejected.
-        if (command.IdempotencyKey is { } key && store.Idempotency.Find(key) is { } original)
+        if (command.IdempotencyKey is { } key && store.State.Idempotency.Find(key) is { } original)
         {
             return original.Fingerprint == command.Fingerprint
                 ? new Verdict.Duplicate(original.Index)

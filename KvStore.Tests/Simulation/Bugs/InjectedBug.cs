@@ -34,7 +34,7 @@ public enum InjectedBug
 
     /// <summary>The leader counts its own copy of an entry without an fsync.</summary>
     [Mutation("[[Mutant.Flag = raft.Role == Role.Leader; ]]var isSynced = store.Commit(")]
-    [Mutation("Commit(_pendingBatch, sync: [[!(BUG && Mutant.Flag) && ]]true);")]
+    [Mutation("Commit(Changes, sync: [[!(BUG && Mutant.Flag) && ]]true);")]
     LeaderCountsBeforeFsync,
 
     /// <summary>A probe makes a follower truncate all entries above its commit index.</summary>
@@ -164,7 +164,7 @@ public enum InjectedBug
     CopiesCountAsWitnesses,
 
     /// <summary>A store keeps its own lineage when a snapshot replaces its data.</summary>
-    [Mutation("[[if (!BUG) ]]SetLineage(_incomingLineage);")]
+    [Mutation("[[if (!BUG) ]]_log.SetLineage(_lineage);")]
     SnapshotKeepsLineage,
 
     /// <summary>A new leader commits entries without waiting for its predecessor's lease.</summary>
@@ -225,7 +225,7 @@ public enum InjectedBug
         [[public void AppendWithoutClient(PendingCommand command)
         {
             _batch.Entries.Add(CreateEntry(command));
-            store.Add(_batch.Entries[^1]);
+            store.State.Add(_batch.Entries[^1]);
         } ]]public void DiscardBatch()
         """)]
     RefusedWriteIsLogged,

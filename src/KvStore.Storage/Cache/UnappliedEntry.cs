@@ -29,7 +29,7 @@ internal sealed class UnappliedEntry(
     /// <summary>The trees of the collections, and then the versions of the keys, that the entry has written.</summary>
     public CacheItem[] Items { get; set; } = [];
 
-    /// <summary>Whether <see cref="NodeStore.Visible"/> includes the entry. All its writes appear at once.</summary>
+    /// <summary>Whether local reads see the entry. All its writes appear at once.</summary>
     public bool IsVisible
     {
         get => _isVisible;

@@ -39,9 +39,37 @@ public sealed class IdempotencyKeys
         }
     }
 
-    /// <summary>Records that a row's entry has been applied to the state machine.</summary>
-    /// <returns>The oldest row if it was evicted to make room; otherwise null.</returns>
-    public IdempotencyRow? Apply(IdempotencyRow row)
+    /// <summary>Reads the rows of the applied entries at startup.</summary>
+    internal void Load(IStorageEngine engine) =>
+        MetaRow.ReadAll(engine, MetaRow.IdempotencyKeyPrefix)
+            .ForEach(row => AddApplied(IdempotencyRow.Parser.ParseFrom(row)));
+
+    /// <summary>
+    /// Stores the row of an entry that a batch applies, and deletes the oldest row if that makes room.
+    /// </summary>
+    internal void Apply(IStorageBatch batch, IdempotencyRow row)
+    {
+        batch.Put(ColumnFamily.Meta, CreateRowKey(row), row.ToByteArray());
+        if (AddApplied(row) is { } evicted)
+        {
+            batch.Delete(ColumnFamily.Meta, CreateRowKey(evicted));
+        }
+    }
+
+    /// <summary>Replaces all keys with those of a snapshot.</summary>
+    internal void Replace(IStorageBatch batch, List<IdempotencyRow> rows)
+    {
+        batch.DeleteRange(ColumnFamily.Meta, MetaRow.IdempotencyKeyPrefix, [.. MetaRow.IdempotencyKeyPrefix, 0xFF]);
+        _byKey.Clear();
+        _applied.Clear();
+        rows.ForEach(row => Apply(batch, row));
+    }
+
+    private static byte[] CreateRowKey(IdempotencyRow row) =>
+        [.. MetaRow.IdempotencyKeyPrefix, .. MetaRow.ToBigEndian(row.Index)];
+
+    // Returns the oldest row if it was evicted to make room.
+    private IdempotencyRow? AddApplied(IdempotencyRow row)
     {
         _byKey[row.Key] = row;
         _applied.Enqueue(row);
@@ -53,11 +81,5 @@ public sealed class IdempotencyKeys
         var oldest = _applied.Dequeue();
         Remove(oldest.Key, oldest.Index);
         return oldest;
-    }
-
-    public void Clear()
-    {
-        _byKey.Clear();
-        _applied.Clear();
     }
 }

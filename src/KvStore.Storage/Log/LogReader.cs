@@ -23,9 +23,9 @@ public sealed class LogReader(IStorageView log, long firstIndex, long lastIndex)
         var endOffset = output.Length + maxBytes;
         var nextIndex = firstIndex;
         Entry? last = null;
-        log.Visit(NodeStore.CreateLogKey(firstIndex, 0), (key, value) =>
+        log.Visit(LogStore.CreateLogKey(firstIndex, 0), (key, value) =>
         {
-            var (rowFirstIndex, count) = NodeStore.DecodeLogKey(key);
+            var (rowFirstIndex, count) = LogStore.DecodeLogKey(key);
             var rowLastIndex = rowFirstIndex + count - 1;
             if (rowFirstIndex > nextIndex)
             {
@@ -47,7 +47,7 @@ public sealed class LogReader(IStorageView log, long firstIndex, long lastIndex)
             nextIndex = rowLastIndex + 1;
             return !isLastRow;
         });
-        return last ?? throw NodeStore.CreateMissingEntryException(nextIndex);
+        return last ?? throw LogStore.CreateMissingEntryException(nextIndex);
     }
 
     public void Dispose() => log.Dispose();

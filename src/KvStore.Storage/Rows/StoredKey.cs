@@ -23,6 +23,9 @@ public static class StoredKey
 
     private const int MaxStackBytes = 256;
 
+    /// <summary>An upper bound for range deletions in any column family. No key starts with 0xFF.</summary>
+    internal static readonly byte[] UpperBound = [.. Enumerable.Repeat((byte)0xFF, 1100)];
+
     /// <summary>Returns whether a key is its own stored key.</summary>
     public static bool IsVerbatim(int ns, ReadOnlySpan<byte> key) =>
         ns == 0 && key is [> ExpiryIndexRow.Marker and < EscapeMarker, ..];

@@ -1,29 +1,41 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// A live, thread-safe view of the keyspace that transactions read from: either <see cref="NodeStore.Visible"/> or
-/// <see cref="NodeStore.LogTail"/>.
+/// A live, thread-safe view of the keyspace that transactions read from: either <see cref="StateMachine.Visible"/> or
+/// <see cref="StateMachine.LogTail"/>.
 /// </summary>
 /// <param name="random">The source of collection IDs.</param>
-public sealed class KeySource(NodeStore store, bool includesHidden, Random random)
+public sealed class KeySource(StateMachine state, bool includesHidden, Random random)
 {
+    /// <summary>The maximum number of hashes that <see cref="Prefetch"/> accepts.</summary>
+    public const int MaxPrefetchCount = CacheTable.MaxPrefetchCount;
+
     /// <summary>Whether the view includes the entries that are not visible yet.</summary>
     public bool IncludesHidden => includesHidden;
 
     /// <summary>Detects whether a key has changed since it was read.</summary>
-    internal KeyChangeTracker Changes { get; } = store.Changes;
+    internal KeyChangeTracker Changes { get; } = state.Changes;
 
     /// <summary>The cluster's format version, which every node can read. See <see cref="FormatVersions"/>.</summary>
-    public int Format => store.HardState.Format;
+    public int Format => state.Format;
 
-    /// <inheritdoc cref="NodeStore.Cache"/>
-    internal StateCache Cache => store.Cache;
+    /// <inheritdoc cref="StateMachine.Cache"/>
+    internal StateCache Cache => state.Cache;
 
     /// <summary>The latest catalog in the view.</summary>
-    public DatabaseCatalog Catalog => Cache.GetCatalog(includesHidden);
+    public DatabaseCatalog Catalog => Cache.Entries.GetCatalog(includesHidden);
 
-    /// <inheritdoc cref="NodeStore.DefaultKeyspaceEvents"/>
-    public KeyspaceEventFlags DefaultKeyspaceEvents => store.DefaultKeyspaceEvents;
+    /// <inheritdoc cref="StateMachine.DefaultKeyspaceEvents"/>
+    public KeyspaceEventFlags DefaultKeyspaceEvents => state.DefaultKeyspaceEvents;
+
+    /// <summary>
+    /// The index of the last unapplied entry with keyspace events, or a lower one. Read it on the loop.
+    /// </summary>
+    public long LastEventIndex => Cache.Entries.LastEventIndex;
+
+    /// <summary>Brings keys that are about to be read into the processor's cache.</summary>
+    /// <param name="hashes">The <see cref="StoredKey.Hash"/> of each key.</param>
+    public void Prefetch(ReadOnlySpan<int> hashes) => Cache.Table.Prefetch(hashes);
 
     /// <summary>Reads one <see cref="StoredKey"/>, even if it has expired.</summary>
     /// <param name="cacheOnly">

@@ -18,7 +18,7 @@ internal sealed class ReadSet(KeySource source)
     private List<KeyRead> _reads = [];
     private byte[] _keys = []; // The keys of _reads, back to back.
     private List<int>? _treeHashes;
-    private long _startAppliedIndex = source.Cache.AppliedIndex;
+    private long _startAppliedIndex = source.Cache.Entries.AppliedIndex;
 
     /// <summary>The <see cref="KeyChangeTracker.Sequence"/> against which the reads are validated.</summary>
     public long StartSequence { get; private set; } = source.Changes.Sequence;
@@ -35,7 +35,7 @@ internal sealed class ReadSet(KeySource source)
         StartSequence = source.Changes.Sequence;
         var cache = source.Cache;
         CacheIdentity = cache.Identity;
-        _startAppliedIndex = cache.AppliedIndex;
+        _startAppliedIndex = cache.Entries.AppliedIndex;
         _treeHashes = null;
         if (_reads.Count > MaxReusedReads)
         {
@@ -123,7 +123,7 @@ internal sealed class ReadSet(KeySource source)
         if (!cache.TryReadFromMemory(GetKey(read), read.Hash, source.IncludesHidden, out var current))
         {
             // A write leaves memory only when it is applied.
-            return cache.Identity == CacheIdentity && cache.AppliedIndex == _startAppliedIndex;
+            return cache.Identity == CacheIdentity && cache.Entries.AppliedIndex == _startAppliedIndex;
         }
 
         // Positions alone are not enough: a missing key can be reported at the position of the entry that creates it.

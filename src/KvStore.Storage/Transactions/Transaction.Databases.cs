@@ -24,7 +24,9 @@ public sealed partial class Transaction
     /// Valid only while the transaction has not changed the catalog.
     /// </summary>
     public LogPosition AssignedPosition =>
-        Catalog.GetAssignedIndex(Database) is > 0 and var index ? source.Cache.GetPosition(Catalog, index) : default;
+        Catalog.GetAssignedIndex(Database) is > 0 and var index
+            ? source.Cache.Entries.GetPosition(Catalog, index)
+            : default;
 
     // The catalog changes so rarely that every transaction simply conflicts with a change.
     private bool IsCatalogCurrent => source.Catalog == _startCatalog;
@@ -96,7 +98,7 @@ public sealed partial class Transaction
         ReadPosition = ReadPosition.Max(position);
         if (_startCatalog.Index > ReadPosition.Index)
         {
-            ReadPosition = source.Cache.GetPosition(_startCatalog, _startCatalog.Index);
+            ReadPosition = source.Cache.Entries.GetPosition(_startCatalog, _startCatalog.Index);
         }
     }
 

@@ -20,7 +20,7 @@ public sealed partial class Transaction
             : throw new OffloadRequiredException();
 
     /// <inheritdoc cref="CacheTable.Prefetch"/>
-    public void Prefetch(ReadOnlySpan<int> hashes) => source.Cache.Prefetch(hashes);
+    public void Prefetch(ReadOnlySpan<int> hashes) => source.Prefetch(hashes);
 
     /// <summary>Opens the elements of a collection.</summary>
     /// <param name="id">An ID from the collection's metadata, or from <see cref="CreateCollectionId"/>.</param>
@@ -102,7 +102,7 @@ public sealed partial class Transaction
     private Keyspace OpenKeyspace()
     {
         _reads.AddTree(KeyChangeTracker.KeyspaceHash);
-        var snapshot = Cache.OpenKeyspace(source.IncludesHidden);
+        var snapshot = Cache.Entries.OpenKeyspace(source.IncludesHidden);
         Observe(snapshot.Position);
         var keyspace = new Keyspace(this, snapshot);
         if (_deletesAll)

@@ -273,7 +273,7 @@ public sealed partial class Transaction(KeySource source, bool isSingleKey = fal
         _reads.Begin();
 
         // Without validation, a scan may have seen entries that arrived after it opened the keyspace.
-        ReadPosition = ReadPosition.Max(source.Cache.GetLatestPosition(source.IncludesHidden));
+        ReadPosition = ReadPosition.Max(source.Cache.Entries.GetLatestPosition(source.IncludesHidden));
     }
 
     /// <summary>Registers a collection whose metadata <see cref="SaveCollections"/> must write.</summary>

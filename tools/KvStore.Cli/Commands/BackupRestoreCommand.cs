@@ -93,8 +93,8 @@ internal sealed class BackupRestoreCommand : BackupCommand
     // The count tells the operator at once whether the point lies before or after a flush.
     private static long CountKeys(NodeStore store)
     {
-        var counts = store.Cache.OpenKeyspace(includeHidden: true).Counts;
-        var catalog = store.Cache.GetCatalog(includeHidden: true);
+        var counts = store.State.Cache.Entries.OpenKeyspace(includeHidden: true).Counts;
+        var catalog = store.State.Cache.Entries.GetCatalog(includeHidden: true);
         return counts.Namespaces.Where(ns => catalog.FindDatabase(ns) is not null).Sum(ns => counts[ns].Keys);
     }
 

@@ -47,7 +47,7 @@ internal sealed class SnapshotRestoreCommand : CliCommand
         var index = await RestoreDirectory.CreateAsync(directory, store =>
         {
             store.Restore(ReadChunks(file, cancellationToken));
-            return Task.FromResult(store.LastIndex);
+            return Task.FromResult(store.State.LastIndex);
         });
         if (parseResult.GetValue(_json))
         {

@@ -41,7 +41,7 @@ internal static class StringCommands
     private static Reply MGet(Transaction txn, Arguments request)
     {
         var values = new Reply[request.Count - 1];
-        Span<int> hashes = stackalloc int[CacheTable.MaxPrefetchCount];
+        Span<int> hashes = stackalloc int[KeySource.MaxPrefetchCount];
         for (var first = 0; first < values.Length; first += hashes.Length)
         {
             var count = Math.Min(hashes.Length, values.Length - first);

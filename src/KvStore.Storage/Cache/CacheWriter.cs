@@ -1,34 +1,25 @@
-using System.Runtime.InteropServices;
-
 namespace KvStore.Storage;
 
-/// <content>
-/// The life of an unapplied entry: it is added, made visible, and applied. Members are for the replication loop unless
-/// they are documented as thread-safe.
-/// </content>
-internal sealed partial class StateCache
+/// <summary>
+/// Takes each entry through its life in a <see cref="StateCache"/>: it is added, made visible, and applied. Members are
+/// for the replication loop unless they are documented as thread-safe.
+/// </summary>
+internal sealed class CacheWriter
 {
-    private readonly List<UnappliedEntry> _entries = []; // In log order, from the one after the applied index.
+    private readonly UnappliedEntries _entries;
+    private readonly CacheTable _table;
+    private readonly KeyChangeTracker _changes;
     private readonly List<CacheItem> _addedItems = []; // A buffer for the items of the entry that is being added.
-    private DatabaseCatalog _appliedCatalog;
 
-    /// <summary>The index of the last added entry that has keyspace events, or 0. Read it on the loop.</summary>
-    public long LastEventIndex { get; private set; }
+    public CacheWriter(StateCache cache)
+    {
+        Cache = cache;
+        _entries = cache.Entries;
+        _table = cache.Table;
+        _changes = cache.Changes;
+    }
 
-    /// <summary>The counts at the applied index.</summary>
-    public NamespaceCounts AppliedCounts { get; private set; }
-
-    public long LastIndex => AppliedIndex + _entries.Count;
-
-    /// <summary>The unapplied entries, in log order.</summary>
-    public ReadOnlySpan<UnappliedEntry> Entries => CollectionsMarshal.AsSpan(_entries);
-
-    /// <summary>Returns the entry at an index, or null if it is already applied or does not exist.</summary>
-    public UnappliedEntry? GetEntry(long index) =>
-        index > AppliedIndex && index <= LastIndex ? _entries[(int)(index - AppliedIndex - 1)] : null;
-
-    /// <summary>Returns the catalog as of the applied index or of a later entry.</summary>
-    public DatabaseCatalog GetCatalogAt(long index) => GetEntry(index)?.Catalog ?? _appliedCatalog;
+    public StateCache Cache { get; }
 
     /// <summary>Appends an entry, which stays hidden until <see cref="MakeVisible"/> is called for it.</summary>
     /// <exception cref="StorageException">
@@ -41,13 +32,9 @@ internal sealed partial class StateCache
             entry.Replaced = ReadReplaced(entry);
         }
 
-        if (!entry.Events.IsEmpty)
-        {
-            LastEventIndex = entry.Index;
-        }
-
-        var catalog = entry.FindCatalog() ?? _tail.Catalog;
-        var added = new UnappliedEntry(entry, _tail, entry.DeletesAll ? default : _tail.Counts, catalog)
+        var tail = _entries.Tail;
+        var catalog = entry.FindCatalog() ?? tail.Catalog;
+        var added = new UnappliedEntry(entry, tail, entry.DeletesAll ? default : tail.Counts, catalog)
         {
             ChangesKeyspace = entry.DeletesAll,
         };
@@ -58,15 +45,9 @@ internal sealed partial class StateCache
         added.Items = [.. _addedItems];
         _addedItems.Clear();
         MarkKeyspaceChange(added);
-        if (entry.DeletesAll)
-        {
-            _lastFlush = added;
-        }
-
+        Cache.KeyTree.Changes = added;
+        Cache.ExpiryTree.Changes = added;
         _entries.Add(added);
-        _keys.Changes = added;
-        _expiryIndex.Changes = added;
-        _tail = added;
         _changes.EndChange();
     }
 
@@ -80,30 +61,8 @@ internal sealed partial class StateCache
         }
 
         // Out of order, even an overwrite can be the first that a reader sees of a key.
-        MarkKeyspaceChange(entry, isOutOfOrder: entry.Index != _visiblePrefix.Index + 1);
-        Volatile.Write(ref _lastVisibleIndex, Math.Max(_lastVisibleIndex, entry.Index));
-
-        var prefix = _visiblePrefix;
-        if (entry.Entry.DeletesAll && entry.Index > prefix.Index)
-        {
-            _lastVisibleFlush = _nextVisibleFlush;
-            _nextVisibleFlush = entry;
-            prefix = entry;
-        }
-
-        if (entry.Catalog.Index == entry.Index && !entry.IsVisible)
-        {
-            _lastVisibleCatalog = GetCatalog(includeHidden: false);
-            _nextVisibleCatalog = entry;
-        }
-
-        entry.IsVisible = true;
-        while (GetEntry(prefix.Index + 1) is { IsVisible: true } next)
-        {
-            prefix = next;
-        }
-
-        _visiblePrefix = prefix;
+        MarkKeyspaceChange(entry, isOutOfOrder: entry.Index != _entries.VisibleIndex + 1);
+        _entries.MakeVisible(entry);
         _changes.EndChange();
     }
 
@@ -112,12 +71,12 @@ internal sealed partial class StateCache
     /// <returns>The trees to pass to <see cref="EndApply"/>.</returns>
     public HashSet<CachedTree> BeginApply(ReadOnlySpan<UnappliedEntry> entries)
     {
-        HashSet<CachedTree> trees = [_keys, _expiryIndex];
+        HashSet<CachedTree> trees = [Cache.KeyTree, Cache.ExpiryTree];
         foreach (var entry in entries)
         {
             if (entry.Entry.DeletesAll)
             {
-                Volatile.Write(ref _applyingFlushIndex, entry.Index);
+                _entries.ApplyingFlushIndex = entry.Index;
             }
 
             // The trees precede the keys.
@@ -140,11 +99,9 @@ internal sealed partial class StateCache
     {
         // Advance the applied index first. Once a deletion has left the table, readers report the applied index as the
         // position of the missing key, and that position must not precede the deletion.
-        var applied = Entries[..count];
-        var isFlushed = _applyingFlushIndex > AppliedIndex;
-        Volatile.Write(ref _appliedIndex, applied[^1].Index);
-        AppliedCounts = applied[^1].Counts;
-        _appliedCatalog = applied[^1].Catalog;
+        var applied = _entries.Items[..count];
+        var isFlushed = _entries.ApplyingFlushIndex > _entries.AppliedIndex;
+        _entries.MarkApplied(count);
         foreach (var entry in applied)
         {
             foreach (var item in entry.Items.AsSpan(^entry.Entry.KeyCount..))
@@ -160,13 +117,7 @@ internal sealed partial class StateCache
             tree.EndApply(_table);
         }
 
-        // Some applied entries stay reachable, and must not keep all earlier ones alive.
-        foreach (var entry in applied)
-        {
-            entry.Older = null;
-        }
-
-        _entries.RemoveRange(0, count);
+        _entries.RemoveApplied(count);
         if (isFlushed)
         {
             RemoveFlushedItems();
@@ -185,7 +136,7 @@ internal sealed partial class StateCache
             var hash = KeyChangeTracker.HashKey(key);
             var summary = entry.DeletesAll
                 ? KeySummary.Missing
-                : KeySummary.Of(Read(key, hash, includeHidden: true, cacheOnly: false, fillCache: false));
+                : KeySummary.Of(Cache.Read(key, hash, includeHidden: true, cacheOnly: false, fillCache: false));
             replaced.Advance(summary.WriteTo(replaced.GetSpan(summary.EncodedBytes)));
         }
 
@@ -310,7 +261,7 @@ internal sealed partial class StateCache
         }
 
         var row = version.Row;
-        if (!version.WasRead || row.Value is null || !FitsBudget(version.Key.Length, row))
+        if (!version.WasRead || row.Value is null || !Cache.FitsBudget(version.Key.Length, row))
         {
             version.Remove(_table);
             return;
@@ -332,9 +283,10 @@ internal sealed partial class StateCache
 
     private void RemoveFlushedItems()
     {
+        var flushIndex = _entries.ApplyingFlushIndex;
         foreach (var item in _table.Items)
         {
-            if (item is KeyVersion { IsCharged: true } version && version.Position.Index < _applyingFlushIndex)
+            if (item is KeyVersion { IsCharged: true } version && version.Position.Index < flushIndex)
             {
                 version.Remove(_table);
             }

@@ -1,43 +1,46 @@
 namespace KvStore.Storage;
 
-/// <content>
+/// <summary>
 /// The key counts and the expiry index on disk. Both are derived from the keys, and each apply updates them. They are
 /// computed from scratch for a snapshot, and after a crash during an ingestion.
-/// </content>
-public sealed partial class NodeStore
+/// </summary>
+internal static class StoredCounts
 {
     private const int MaxIndexRowsPerBatch = 50_000;
 
-    // The applied index followed by the NamespaceCounts at that index.
-    private static readonly byte[] CountsKey = "counts"u8.ToArray();
+    public static void Put(IStorageBatch batch, long index, NamespaceCounts counts) =>
+        batch.Put(ColumnFamily.Meta, MetaRow.CountsKey, [.. MetaRow.ToBigEndian(index), .. counts.Encode()]);
 
-    private static void PutCounts(IStorageBatch batch, long index, NamespaceCounts counts) =>
-        batch.Put(ColumnFamily.Meta, CountsKey, [.. ToBigEndian(index), .. counts.Encode()]);
-
-    private NamespaceCounts LoadCounts(ColumnFamily family) =>
-        _engine.Get(ColumnFamily.Meta, CountsKey) is { } row && BinaryPrimitives.ReadInt64BigEndian(row) == AppliedIndex
-            ? NamespaceCounts.Decode(row.AsSpan(sizeof(long)))
-            : RecomputeCounts(family);
-
-    // Scans all keys, and rebuilds the expiry index.
-    private NamespaceCounts RecomputeCounts(ColumnFamily family)
+    /// <summary>
+    /// Reads the counts at the applied index, or recomputes them if the stored ones are of another index.
+    /// </summary>
+    public static NamespaceCounts Load(IStorageEngine engine, ColumnFamily family, long appliedIndex)
     {
-        if (AppliedIndex == 0)
+        var row = engine.Get(ColumnFamily.Meta, MetaRow.CountsKey);
+        return row is not null && BinaryPrimitives.ReadInt64BigEndian(row) == appliedIndex
+            ? NamespaceCounts.Decode(row.AsSpan(sizeof(long)))
+            : Recompute(engine, family, appliedIndex);
+    }
+
+    /// <summary>Scans all keys, stores their counts, and rebuilds the expiry index.</summary>
+    public static NamespaceCounts Recompute(IStorageEngine engine, ColumnFamily family, long appliedIndex)
+    {
+        if (appliedIndex == 0)
         {
             return default;
         }
 
         var indexer = new KeyIndexer();
-        using var state = _engine.OpenView(family);
+        using var state = engine.OpenView(family);
         byte[] firstKey = [ExpiryIndexRow.Marker + 1];
         var next = firstKey;
         var hasIndexRows = state.Rows().Take(1).Any(row => row.Key[0] == ExpiryIndexRow.Marker);
         while (next is not null)
         {
-            using var batch = _engine.CreateBatch();
+            using var batch = engine.CreateBatch();
             if (next == firstKey && hasIndexRows)
             {
-                batch.Delete(ColumnFamily.Meta, CountsKey);
+                batch.Delete(ColumnFamily.Meta, MetaRow.CountsKey);
                 batch.DeleteRange(family, [], firstKey);
             }
 
@@ -51,10 +54,10 @@ public sealed partial class NodeStore
             if (next is null || ElementRow.IsElementKey(next))
             {
                 next = null;
-                PutCounts(batch, AppliedIndex, indexer.Counts);
+                Put(batch, appliedIndex, indexer.Counts);
             }
 
-            _engine.Commit(batch, sync: false);
+            engine.Commit(batch, sync: false);
         }
 
         return indexer.Counts;

@@ -1,0 +1,468 @@
+namespace KvStore.Storage;
+
+/// <summary>
+/// The keyspace: the latest version of each row up to the applied index on disk, overlaid with the entries that have
+/// not been applied yet. Each entry is added, made visible and applied, in this order.
+/// </summary>
+/// <remarks>
+/// Members are for the replication loop unless they are documented as thread-safe. Other threads read through
+/// <see cref="Visible"/> and <see cref="LogTail"/>. An entry is written to the engine before the cache lets go of it,
+/// so a concurrent apply cannot hide a row from a reader.
+/// </remarks>
+public sealed class StateMachine
+{
+    // A cached row costs the process about twice its size, because the rows that were replaced or evicted stay on the
+    // heap until a full garbage collection, and leave gaps after it.
+    private const int HeapOverheadFactor = 2;
+
+    // A batch takes several times its size in memory, and a regular one blocks the loop while it is committed.
+    private const int MaxBatchBytes = 4 << 20;
+    private const int MaxInlineRows = 2_000; // A batch with more rows is prepared off the replication loop.
+
+    // A batch with a large write can exceed MaxBatchBytes. From this size on, it is ingested.
+    private const int MinIngestBytes = 2 * MaxBatchBytes;
+
+    private readonly IStorageEngine _engine;
+    private readonly PendingBatch _batch;
+    private readonly LogStore _log;
+    private readonly long _cacheBytes;
+    private readonly CacheCounters _cacheCounters = new();
+    private volatile StateCache _cache;
+    private CacheWriter _writer; // Of _cache, or of an installed snapshot's cache until that is durable.
+    private ApplyBatch? _applying;
+    private bool _areCountsSuspect; // True while recovery finishes an apply, which must not store counts.
+
+    /// <param name="random">The source of collection IDs.</param>
+    /// <param name="cacheBytes">The memory for cached rows.</param>
+    internal StateMachine(IStorageEngine engine, PendingBatch batch, LogStore log, Random random, long cacheBytes)
+    {
+        _engine = engine;
+        _batch = batch;
+        _log = log;
+        _cacheBytes = cacheBytes;
+        Changes = new KeyChangeTracker(cacheBytes);
+        Visible = new KeySource(this, includesHidden: false, random);
+        LogTail = new KeySource(this, includesHidden: true, random);
+
+        var appliedIndex = MetaRow.ReadIndex(engine, MetaRow.AppliedIndexKey);
+        var isFamilyB = engine.Get(ColumnFamily.Meta, MetaRow.ActiveFamilyKey) is [1];
+        var family = isFamilyB ? ColumnFamily.StateB : ColumnFamily.StateA;
+        _writer = CreateWriter(family, appliedIndex, StoredCounts.Load(engine, family, appliedIndex));
+        _cache = _writer.Cache;
+        Idempotency.Load(engine);
+    }
+
+    /// <summary>The keyspace including all entries that have been made visible. Thread-safe.</summary>
+    public KeySource Visible { get; }
+
+    /// <summary>The keyspace including every entry in the log, whether visible or not. Thread-safe.</summary>
+    public KeySource LogTail { get; }
+
+    /// <summary>The index of the last entry that has been applied.</summary>
+    public long AppliedIndex => Entries.AppliedIndex;
+
+    /// <summary>The index of the last entry that has been added.</summary>
+    public long LastIndex => Entries.LastIndex;
+
+    /// <summary>The total size of the entries that have not been applied yet.</summary>
+    public long UnappliedBytes { get; private set; }
+
+    /// <summary>How much of <see cref="UnappliedBytes"/> belongs to bulk writes.</summary>
+    public long BlockBytes { get; private set; }
+
+    /// <summary>The number of keys that expiration has deleted since the store was opened. Thread-safe.</summary>
+    public long ExpiredKeyCount
+    {
+        get => Volatile.Read(ref field);
+        private set => Volatile.Write(ref field, value);
+    }
+
+    /// <summary>The size and the counters of the cache. Thread-safe.</summary>
+    public CacheUsage CacheUsage => _cacheCounters.GetUsage(
+        _cacheBytes + _engine.BlockCache.CapacityBytes,
+        (_cache.Table.UsedBytes * HeapOverheadFactor) + _engine.BlockCache.UsedBytes);
+
+    /// <summary>The idempotency keys of recent entries.</summary>
+    public IdempotencyKeys Idempotency { get; } = new();
+
+    /// <summary>What applies while <see cref="DatabaseCatalog.KeyspaceEvents"/> is null. Set at startup.</summary>
+    public KeyspaceEventFlags DefaultKeyspaceEvents { get; set; }
+
+    /// <summary>
+    /// Called on the replication loop with each entry that becomes visible, and with null when any key may have
+    /// changed because the log was truncated or a snapshot was installed.
+    /// </summary>
+    public Action<Entry?>? OnVisible { get; set; }
+
+    /// <summary>
+    /// The minimum number of rows of bulk writes for a batch to be ingested as SST files. With fewer, creating the
+    /// files costs more than it saves. Tests lower the value.
+    /// </summary>
+    internal int MinIngestRows { get; set; } = 10_000;
+
+    /// <summary>The cache that readers use. A truncation or a snapshot replaces it. Thread-safe.</summary>
+    internal StateCache Cache => _cache;
+
+    /// <summary>Tracks changes to both <see cref="Visible"/> and <see cref="LogTail"/>. Thread-safe.</summary>
+    internal KeyChangeTracker Changes { get; }
+
+    /// <summary>
+    /// The unapplied entries. The loop sees an installed snapshot before it is durable; readers do not.
+    /// </summary>
+    internal UnappliedEntries Entries => _writer.Cache.Entries;
+
+    /// <inheritdoc cref="KeySource.Format"/>
+    internal int Format => _log.HardState.Format;
+
+    /// <summary>Whether a snapshot has replaced the state machine, but has not been committed yet.</summary>
+    internal bool HasPendingSnapshot => _writer.Cache != _cache;
+
+    /// <summary>The index up to which entries have been applied or are being applied.</summary>
+    internal long ApplyingIndex => _applying is { IsObsolete: false } batch ? batch.LastIndex : AppliedIndex;
+
+    /// <summary>The column family that receives the next snapshot.</summary>
+    internal ColumnFamily InactiveFamily =>
+        _cache.Family == ColumnFamily.StateA ? ColumnFamily.StateB : ColumnFamily.StateA;
+
+    /// <summary>
+    /// Adds the next entry to <see cref="LogTail"/>. The caller then passes its encoded form to
+    /// <see cref="LogStore.Append"/>. The entry stays hidden from <see cref="Visible"/> until
+    /// <see cref="MakeVisible"/>.
+    /// </summary>
+    /// <param name="fragmentedRows">With the first fragment of a write that this node proposes, all its rows.</param>
+    public void Add(Entry entry, Memory<byte> fragmentedRows = default)
+    {
+        _log.Fragments.Add(entry, fragmentedRows);
+        entry.Fragment?.Data = ByteString.Empty; // The assembler has a copy.
+        _writer.Add(entry);
+        CountUnapplied(entry, sign: 1);
+        Idempotency.Add(entry);
+    }
+
+    /// <summary>Exposes an entry's writes through <see cref="Visible"/>. Does nothing if they are exposed.</summary>
+    public void MakeVisible(long index)
+    {
+        if (Entries.Find(index) is not { IsVisible: false } target)
+        {
+            return;
+        }
+
+        // A change of the catalog is a barrier. A later write that overtook it would appear in the wrong database, and
+        // if it overtook an earlier write, a swap would bring in keys in a state that their new database never had.
+        if (target.Catalog.Index > Entries.GetCatalog(includeHidden: false).Index)
+        {
+            for (var earlier = AppliedIndex + 1; earlier <= target.Catalog.Index; earlier++)
+            {
+                Expose(Entries.Find(earlier)!);
+            }
+        }
+
+        Expose(target);
+
+        void Expose(UnappliedEntry entry)
+        {
+            if (!entry.IsVisible)
+            {
+                _writer.MakeVisible(entry);
+                OnVisible?.Invoke(entry.Entry);
+            }
+        }
+    }
+
+    /// <summary>
+    /// Returns how far the log can be applied if all entries up to an index are committed and visible. The fragments of
+    /// a large write, and the entries among them, wait for its end.
+    /// </summary>
+    public long GetApplyTarget(long applicableIndex) => _log.Fragments.RoundDown(applicableIndex);
+
+    /// <summary>
+    /// Starts applying the next batch of entries. The caller runs the returned action on any thread and then calls
+    /// <see cref="EndApply"/> on the replication loop.
+    /// </summary>
+    /// <param name="target">The highest index to apply, from <see cref="GetApplyTarget"/>.</param>
+    /// <param name="maxEntries">The maximum number of entries in the batch, which is also limited in bytes.</param>
+    /// <param name="isBulk">True if the returned action is too slow to run on the replication loop.</param>
+    /// <returns>An action that writes the rows into the batch.</returns>
+    public Action BeginApply(long target, int maxEntries, out bool isBulk)
+    {
+        Invariant.Check(
+            target <= _log.LastIndex && target <= Entries.VisibleIndex,
+            $"Durability: entry {target} is beyond the log ({_log.LastIndex}) or hidden ({Entries.VisibleIndex}).");
+        return CreateApplyBatch(target, maxEntries, out isBulk).WriteRows;
+    }
+
+    /// <summary>Commits the batch that <see cref="BeginApply"/> started and advances the applied index.</summary>
+    public void EndApply()
+    {
+        var batch = _applying!;
+        if (!batch.IsObsolete)
+        {
+            CommitApply(batch);
+        }
+
+        batch.Dispose();
+        _applying = null;
+    }
+
+    /// <summary>Returns the catalog as of the applied index or of a later entry.</summary>
+    public DatabaseCatalog GetCatalogAt(long index) => Entries.GetCatalogAt(index);
+
+    /// <summary>Opens a point-in-time view of the visible keyspace. Call it on the replication loop.</summary>
+    /// <param name="visibleIndex">The index up to which every entry is visible.</param>
+    /// <param name="prefixOnly">Whether to exclude visible entries after <paramref name="visibleIndex"/>.</param>
+    /// <param name="nowMs">The cluster time against which the view evaluates TTLs.</param>
+    public StateView OpenView(long visibleIndex, bool prefixOnly, long nowMs)
+    {
+        var entries = _cache.Entries.Copy(entry => entry.IsVisible && (!prefixOnly || entry.Index <= visibleIndex));
+        return new StateView(_engine.OpenView(_cache.Family), entries)
+        {
+            Index = visibleIndex,
+            Terms = _log.Terms,
+            NowMs = nowMs
+        };
+    }
+
+    /// <summary>Opens a point-in-time view of the state machine alone, including expired rows.</summary>
+    public StateView OpenAppliedView() => new(OpenRows(), []) { Index = AppliedIndex };
+
+    /// <summary>Prepares to hash a range of the state machine as it is now, at the applied index.</summary>
+    /// <returns>A function that reads the range on any thread. Call it exactly once: it closes a view.</returns>
+    /// <inheritdoc cref="StateHash.Compute"/>
+    public Func<StateHash> PrepareHash(ReadOnlyMemory<byte> startKey, long rangeBytes)
+    {
+        var state = OpenRows();
+        var index = AppliedIndex;
+        return () =>
+        {
+            using (state)
+            {
+                return StateHash.Compute(state, index, startKey, rangeBytes);
+            }
+        };
+    }
+
+    /// <summary>Opens a point-in-time view of the stored rows at the applied index.</summary>
+    internal IStorageView OpenRows() => _engine.OpenView(_writer.Cache.Family);
+
+    /// <summary>
+    /// Loads the unapplied entries from the log at startup, and finishes what a crash has interrupted.
+    /// </summary>
+    internal LogBounds Recover()
+    {
+        var bounds = _log.Load(AppliedIndex, entry =>
+        {
+            Add(entry);
+            MakeVisible(entry.Index); // Simulated lag does not survive a restart.
+        });
+
+        // After a crash during ingestion, the state machine may contain rows past the applied index. Finish that apply.
+        var intendedIndex = MetaRow.ReadIndex(_engine, MetaRow.ApplyIntentKey);
+        if (AppliedIndex < intendedIndex)
+        {
+            _areCountsSuspect = true; // The entries may have been counted against such rows.
+            Apply(intendedIndex, int.MaxValue);
+            RebuildCache(LastIndex, StoredCounts.Recompute(_engine, _cache.Family, AppliedIndex));
+            _areCountsSuspect = false;
+        }
+
+        // The inactive family may hold a partial snapshot, or the state machine that a snapshot replaced.
+        ClearInactiveFamily();
+        return bounds with { AppliedIndex = AppliedIndex };
+    }
+
+    /// <summary>Applies the entries up to a target synchronously, whether or not they are in the log.</summary>
+    internal void Apply(long target, int maxEntries)
+    {
+        target = GetApplyTarget(Math.Min(target, AppliedIndex + maxEntries));
+        while (AppliedIndex < target)
+        {
+            CreateApplyBatch(target, maxEntries, out _).WriteRows();
+            EndApply();
+        }
+    }
+
+    /// <summary>Removes the entries after an index, and returns them.</summary>
+    internal List<Entry> Truncate(long lastIndex)
+    {
+        var truncated = Entries.Copy(entry => entry.Index > lastIndex);
+        RebuildCache(lastIndex, Entries.AppliedCounts);
+        truncated.ForEach(entry => Idempotency.Remove(entry.IdempotencyKey, entry.Index));
+        return truncated;
+    }
+
+    /// <summary>
+    /// Switches to the snapshot in the <see cref="InactiveFamily"/>. Readers follow once it is durable.
+    /// </summary>
+    internal void SwitchToSnapshot(long index, NamespaceCounts counts, List<IdempotencyRow> idempotencyRows)
+    {
+        var batch = _batch.Changes;
+        Idempotency.Replace(batch, idempotencyRows);
+        batch.Put(ColumnFamily.Meta, MetaRow.ActiveFamilyKey, [(byte)(InactiveFamily - ColumnFamily.StateA)]);
+        batch.Put(ColumnFamily.Meta, MetaRow.AppliedIndexKey, MetaRow.ToBigEndian(index));
+        batch.Delete(ColumnFamily.Meta, MetaRow.ApplyIntentKey);
+        StoredCounts.Put(batch, index, counts);
+        _writer = CreateWriter(InactiveFamily, index, counts);
+        _applying?.IsObsolete = true;
+        UnappliedBytes = 0;
+        BlockBytes = 0;
+    }
+
+    /// <summary>Shows readers the snapshot that a commit has made durable, if there is one.</summary>
+    internal void OnCommitted()
+    {
+        if (HasPendingSnapshot)
+        {
+            PublishCache();
+            ClearInactiveFamily();
+        }
+    }
+
+    internal void ClearInactiveFamily()
+    {
+        using var view = _engine.OpenView(InactiveFamily);
+        if (!view.Rows().Any())
+        {
+            // A needless range tombstone would overlap the files ingested next and make the engine rewrite them.
+            return;
+        }
+
+        using var batch = _engine.CreateBatch();
+        batch.DeleteRange(InactiveFamily, [], StoredKey.UpperBound);
+        _engine.Commit(batch, sync: false);
+    }
+
+    /// <summary>Discards an apply that is in progress, because the store is closing.</summary>
+    internal void Close() => _applying?.Dispose();
+
+    private ApplyBatch CreateApplyBatch(long target, int maxEntries, out bool isBulk)
+    {
+        Invariant.Check(
+            _batch.IsEmpty && _applying is null,
+            $"Durability: cannot apply up to {target} before earlier changes have been committed.");
+        Invariant.Check(
+            target > AppliedIndex && target <= LastIndex,
+            $"Log Matching: cannot apply up to {target}; the applied index is {AppliedIndex}, the last {LastIndex}.");
+
+        var batch = _engine.CreateBatch();
+
+        // A run of fragments is a batch of its own, whatever its size.
+        var isRun = Entries.Items[0].Entry.Fragment is not null;
+        var lastIndex = isRun
+            ? _log.Fragments.GetLastIndex(AppliedIndex + 1)
+            : Math.Min(target, AppliedIndex + maxEntries);
+        var candidates = Entries.Items[..(int)(lastIndex - AppliedIndex)];
+        var deletesAll = false;
+        var count = 0;
+        var bytes = 0L;
+        var rowCount = 0;
+        var bulkRowCount = 0;
+        while (count < candidates.Length && (isRun || bytes < MaxBatchBytes))
+        {
+            // The deletion of all keys must precede every row of its batch. In a run, the leader ensures that.
+            var entry = candidates[count].Entry;
+            if (!isRun && count > 0 && (entry.DeletesAll || entry.Fragment is not null))
+            {
+                break;
+            }
+
+            count++;
+            deletesAll |= entry.DeletesAll;
+            bytes += entry.DataBytes;
+            rowCount += entry.RowCount;
+            bulkRowCount += IsBulkWrite(entry) ? entry.RowCount : 0;
+            if (entry.IdempotencyKey.Length > 0)
+            {
+                Idempotency.Apply(batch, IdempotencyKeys.CreateRow(entry));
+            }
+        }
+
+        var isIngested = (bulkRowCount >= MinIngestRows || bytes >= MinIngestBytes) && !deletesAll;
+        var sortedBatch = isIngested ? _engine.CreateSortedBatch(_cache.Family, ElementRow.Marker) : null;
+        isBulk = isIngested || rowCount > MaxInlineRows || bytes >= MinIngestBytes;
+        _applying = new ApplyBatch(_writer, candidates[..count].ToArray(), batch, sortedBatch)
+        {
+            StoresCounts = !_areCountsSuspect,
+        };
+        return _applying;
+    }
+
+    private void CommitApply(ApplyBatch batch)
+    {
+        var count = batch.Entries.Length;
+        Invariant.Check(
+            batch.LastIndex == AppliedIndex + count && Entries.Find(batch.LastIndex)?.Entry == batch.Entries[^1].Entry,
+            $"Log Matching: the {count} entries up to {batch.LastIndex} do not follow the applied {AppliedIndex}.");
+
+        // A truncation of later entries may have replaced the cache. The new one must then be prepared as well.
+        var trees = batch.Writer == _writer ? batch.Trees! : _writer.BeginApply(Entries.Items[..count]);
+        batch.Commit(_engine);
+        _log.OnApplied(batch.LastIndex);
+        ExpiredKeyCount += batch.ExpiredKeyCount;
+        var unappliedBytes = UnappliedBytes;
+        var replacedBytes = 0L;
+        foreach (var entry in batch.Entries)
+        {
+            CountUnapplied(entry.Entry, sign: -1);
+            replacedBytes += entry.Entry.ReplacedBytes;
+        }
+
+        _engine.OnApplied(_cache.Family, writtenBytes: unappliedBytes - UnappliedBytes, replacedBytes);
+
+        // This must follow the commit, because readers check the cache first and the engine second.
+        _writer.EndApply(count, trees);
+    }
+
+    private bool IsBulkWrite(Entry entry) =>
+        !entry.PackedRows.IsEmpty && entry.RowCount >= Math.Min(RowBlock.MinLargeRows, MinIngestRows);
+
+    private void CountUnapplied(Entry entry, int sign)
+    {
+        var bytes = sign * entry.DataBytes;
+        UnappliedBytes += bytes;
+        BlockBytes += IsBulkWrite(entry) ? bytes : 0;
+    }
+
+    private CacheWriter CreateWriter(ColumnFamily family, long appliedIndex, NamespaceCounts counts)
+    {
+        var catalog = _engine.Get(family, DatabaseCatalog.RowKey) is { } row
+            ? DatabaseCatalog.Decode(StateRow.Decode(key: default, row))
+            : DatabaseCatalog.Initial;
+        var entries = new UnappliedEntries(appliedIndex, counts, catalog, () => _log.Terms);
+        var table = new CacheTable(_cacheBytes / HeapOverheadFactor, _cacheCounters);
+        return new CacheWriter(new StateCache(_engine, family, entries, table, Changes));
+    }
+
+    // Replaces the cache with one that holds only the unapplied entries up to an index.
+    private void RebuildCache(long lastIndex, NamespaceCounts appliedCounts)
+    {
+        var writer = CreateWriter(_writer.Cache.Family, AppliedIndex, appliedCounts);
+        UnappliedBytes = 0;
+        BlockBytes = 0;
+        foreach (var entry in Entries.Items[..(int)(lastIndex - AppliedIndex)])
+        {
+            writer.Add(entry.Entry);
+            CountUnapplied(entry.Entry, sign: 1);
+            if (entry.IsVisible)
+            {
+                writer.MakeVisible(writer.Cache.Entries.Tail);
+            }
+        }
+
+        var isPublished = !HasPendingSnapshot;
+        _writer = writer;
+        if (isPublished)
+        {
+            PublishCache();
+        }
+    }
+
+    private void PublishCache()
+    {
+        var previous = _cache;
+        Changes.BeginChangeAll();
+        _cache = _writer.Cache;
+        previous.IsRetired = true;
+        Changes.EndChange();
+        OnVisible?.Invoke(null);
+    }
+}

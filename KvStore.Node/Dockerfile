@@ -12,6 +12,8 @@ COPY src/KvStore.Storage/KvStore.Storage.csproj src/KvStore.Storage/
 COPY src/KvStore.Resp/KvStore.Resp.csproj src/KvStore.Resp/
 COPY src/KvStore.Rdb/KvStore.Rdb.csproj src/KvStore.Rdb/
 COPY src/KvStore.Scripting/KvStore.Scripting.csproj src/KvStore.Scripting/
+COPY src/KvStore.Transport/KvStore.Transport.csproj src/KvStore.Transport/
+COPY src/KvStore.Proxy/KvStore.Proxy.csproj src/KvStore.Proxy/
 COPY src/KvStore.Backup/KvStore.Backup.csproj src/KvStore.Backup/
 COPY tools/KvStore.Cli/KvStore.Cli.csproj tools/KvStore.Cli/
 COPY KvStore.Node/KvStore.Node.csproj KvStore.Node/
@@ -24,6 +26,8 @@ COPY src/KvStore.Storage src/KvStore.Storage
 COPY src/KvStore.Resp src/KvStore.Resp
 COPY src/KvStore.Rdb src/KvStore.Rdb
 COPY src/KvStore.Scripting src/KvStore.Scripting
+COPY src/KvStore.Transport src/KvStore.Transport
+COPY src/KvStore.Proxy src/KvStore.Proxy
 COPY src/KvStore.Backup src/KvStore.Backup
 COPY tools/KvStore.Cli tools/KvStore.Cli
 COPY KvStore.Node KvStore.Node

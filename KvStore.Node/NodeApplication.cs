@@ -1,4 +1,3 @@
-using System.Diagnostics.Metrics;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Serialization;
 using KvStore.Client.Configuration;
@@ -14,8 +13,9 @@ using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Redis.PubSub;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
-using KvStore.Node.Transport;
 using KvStore.Storage;
+using KvStore.Transport.Listeners;
+using KvStore.Transport.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
@@ -40,16 +40,7 @@ internal static class NodeApplication
         var builder = WebApplication.CreateSlimBuilder(["--hostBuilder:reloadConfigOnChange=false", .. args]);
         var options = NodeOptions.Read(builder.Configuration);
         builder.AddServiceDefaults();
-        builder.WebHost.ConfigureKestrel(kestrel =>
-        {
-            kestrel.AddServerHeader = false;
-            kestrel.Limits.AllowLongKeys();
-
-            // By default Kestrel rejects a non-ASCII header byte without an explanation.
-            kestrel.RequestHeaderEncodingSelector = static _ => Encoding.Latin1;
-        });
-        builder.WebHost.UseKestrelHttpsConfiguration();
-        builder.UseDefaultPort(NodeOptions.FirstDefaultPort + options.NodeIndex);
+        builder.UseApiServer(NodeOptions.FirstDefaultPort + options.NodeIndex);
         builder.Services.AddNode(options);
         configureServices?.Invoke(builder.Services);
 
@@ -57,19 +48,13 @@ internal static class NodeApplication
         app.Services.StartReplica();
         app.Logger.StoreOpened(
             options.NodeId, app.Services.GetRequiredService<NodeStatus>().Current.StoreId, options.DataDirectory);
-        app.Logger.ClientLimit(ClientConnections.MaxClients, ClientConnections.MaxOpenFiles);
+        app.Logger.ClientLimit(ClientLimits.MaxClients, ClientLimits.MaxOpenFiles);
         if (options.PeerToken is null)
         {
             app.Logger.NoClusterSecret();
         }
 
-        if (options.Certificates is { } certificates)
-        {
-            certificates.OnReloadFailed = app.Logger.CertificateReloadFailed;
-            app.Services.GetRequiredService<IMeterFactory>().ObserveCertificate(certificates);
-        }
-
-        app.Lifetime.ApplicationStarted.Register(() => app.Logger.Listening(string.Join(", ", app.Urls)));
+        app.ReportListeners(options.Certificates);
         app.UseProblemDetails();
         app.UseRequestRewriting();
         app.UseStoreAvailability();

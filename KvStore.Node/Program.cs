@@ -1,6 +1,6 @@
 using KvStore.Client.Configuration;
 using KvStore.Node;
-using KvStore.Node.Proxy;
+using KvStore.Proxy;
 using KvStore.ServiceDefaults.Hosting;
 using KvStore.Storage;
 using Microsoft.Extensions.Options;
@@ -54,7 +54,7 @@ static bool IsCommandName(string argument) => argument is [not ('-' or '/'), ..]
 
 static async Task RunProxyAsync(string[] args)
 {
-    await using var proxy = ProxyApplication.Build(args);
+    await using var proxy = ProxyApplication.Build(args, ProxyCommands.Classifier);
     await proxy.RunAsync();
 }
 

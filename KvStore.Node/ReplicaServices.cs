@@ -1,8 +1,8 @@
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
-using KvStore.Node.Transport;
 using KvStore.Storage;
+using KvStore.Transport.Sockets;
 
 namespace KvStore.Node;
 

@@ -1,5 +1,6 @@
 using KvStore.Backup.Targets;
 using KvStore.Client.Configuration;
+using KvStore.Transport.Listeners;
 
 namespace KvStore.Node.Configuration;
 

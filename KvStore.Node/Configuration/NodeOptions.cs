@@ -1,6 +1,7 @@
 using System.Net.Http.Headers;
 using KvStore.Client.Configuration;
 using KvStore.Storage;
+using KvStore.Transport.Listeners;
 
 namespace KvStore.Node.Configuration;
 

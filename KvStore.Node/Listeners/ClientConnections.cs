@@ -1,5 +1,5 @@
 using KvStore.Node.Replication;
-using KvStore.Node.Telemetry;
+using KvStore.Transport.Listeners;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 
@@ -11,16 +11,11 @@ namespace KvStore.Node.Listeners;
 /// </summary>
 internal sealed class ClientConnections
 {
-    private const int MaxClientsCeiling = 10_000;
     private const int MaxQuietPeriodWaits = 4;
-
-    // A node has about 280 files open before the first client connects, and the database opens more as it grows.
-    private const int ReservedFiles = 450;
 
     private static readonly TimeSpan FirstReadTimeout = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan ShutdownGracePeriod = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan QuietPeriod = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(10);
 
     private readonly ConcurrentDictionary<ConnectionContext, bool> _connections = []; // Used as a set.
     private readonly CommandQueue _commands;
@@ -31,57 +26,21 @@ internal sealed class ClientConnections
     /// <exception cref="IOException">The process's limit of open files is too low for a node.</exception>
     public ClientConnections(CommandQueue commands, TimeProvider time)
     {
-        if (MaxOpenFiles <= ReservedFiles)
+        if (ClientLimits.MaxOpenFiles <= ClientLimits.ReservedFiles)
         {
             throw new IOException(
-                $"The limit of open files is {MaxOpenFiles}, but a node needs more than {ReservedFiles}: "
-                + "raise the limit (ulimit -n).");
+                $"The limit of open files is {ClientLimits.MaxOpenFiles}, "
+                + $"but a node needs more than {ClientLimits.ReservedFiles}: raise the limit (ulimit -n).");
         }
 
         _commands = commands;
         _time = time;
     }
 
-    /// <summary>The process's limit of open files; <see cref="int.MaxValue"/> if the system reports none.</summary>
-    public static int MaxOpenFiles { get; } = ReadOpenFileLimit();
-
-    /// <summary>The maximum number of concurrent client connections, for both listeners together.</summary>
-    public static int MaxClients { get; } = Math.Min(MaxClientsCeiling, MaxOpenFiles - ReservedFiles);
-
-    /// <summary>The error message for a client that exceeds <see cref="MaxClients"/>.</summary>
+    /// <summary>The error message for a client that exceeds <see cref="ClientLimits.MaxClients"/>.</summary>
     public static string LimitMessage { get; } =
-        $"This node has reached its maximum of {MaxClients} clients; check its limit of open files (ulimit -n).";
-
-    /// <summary>
-    /// Accepts connections until the listener is closed or <paramref name="stopping"/> is canceled. A failure affects
-    /// at most one connection.
-    /// </summary>
-    public static async Task AcceptAsync(
-        IConnectionListener listener, Action<ConnectionContext> serve, ILogger logger, CancellationToken stopping)
-    {
-        while (true)
-        {
-            ConnectionContext? client = null;
-            try
-            {
-                client = await listener.AcceptAsync(stopping);
-                if (client is null)
-                {
-                    return;
-                }
-
-                serve(client);
-            }
-            catch (Exception e) when (!stopping.IsCancellationRequested)
-            {
-                logger.AcceptFailed(e);
-                client?.Abort();
-
-                // The usual cause is a lack of file descriptors, which lasts until another client disconnects.
-                await Task.Delay(AcceptRetryDelay, stopping);
-            }
-        }
-    }
+        $"This node has reached its maximum of {ClientLimits.MaxClients} clients; "
+        + "check its limit of open files (ulimit -n).";
 
     /// <summary>Tracks a connection while it is being served.</summary>
     /// <param name="refuse">Called instead of <paramref name="serve"/> if the connection exceeds the limit.</param>
@@ -90,7 +49,7 @@ internal sealed class ClientConnections
         _connections[connection] = true;
         try
         {
-            await (_connections.Count <= MaxClients ? serve() : refuse());
+            await (_connections.Count <= ClientLimits.MaxClients ? serve() : refuse());
         }
         finally
         {
@@ -183,15 +142,5 @@ internal sealed class ClientConnections
             + "Retry-After: 5\r\n"
             + "Connection: close\r\n"
             + $"Content-Length: {body.Length}\r\n\r\n{body}");
-    }
-
-    // Parses the soft limit from a line such as "Max open files    1024    524288    files".
-    private static int ReadOpenFileLimit()
-    {
-        const string LimitsFile = "/proc/self/limits";
-        var lines = File.Exists(LimitsFile) ? File.ReadLines(LimitsFile) : [];
-        var line = lines.FirstOrDefault(line => line.StartsWith("Max open files", StringComparison.Ordinal));
-        var softLimit = line?.Split(' ', StringSplitOptions.RemoveEmptyEntries)[3];
-        return int.TryParse(softLimit, out var limit) ? limit : int.MaxValue;
     }
 }

@@ -2,7 +2,8 @@ using System.Net;
 using System.Net.Sockets;
 using KvStore.Client;
 using KvStore.Node.Configuration;
-using KvStore.Node.Transport;
+using KvStore.Transport.Listeners;
+using KvStore.Transport.Sockets;
 using Microsoft.Extensions.ServiceDiscovery;
 
 namespace KvStore.Node.Peers;
@@ -27,7 +28,7 @@ internal sealed class NodeHttpClient(NodeOptions options, ServiceEndpointResolve
         deadline.CancelAfter(timeout);
         try
         {
-            return await ConnectionStream.ConnectAsync(endpoint, poller, deadline.Token);
+            return await TcpStreams.ConnectAsync(endpoint, poller, deadline.Token);
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {

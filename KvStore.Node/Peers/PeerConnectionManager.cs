@@ -2,8 +2,8 @@ using System.IO.Pipelines;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
-using KvStore.Node.Transport;
 using KvStore.Resp;
+using KvStore.Transport.Sockets;
 
 namespace KvStore.Node.Peers;
 

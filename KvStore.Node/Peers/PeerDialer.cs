@@ -6,7 +6,7 @@ using KvStore.Client;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
-using KvStore.Node.Transport;
+using KvStore.Transport.Sockets;
 
 namespace KvStore.Node.Peers;
 
@@ -109,7 +109,7 @@ internal sealed class PeerDialer(
             timeout.CancelAfter(HandshakeTimeout);
             var connectTimeout = isHint ? HintConnectTimeout : NodeHttpClient.ConnectTimeout;
             var stream = await NodeHttpClient.ConnectAsync(endpoint, connections.Poller, connectTimeout, timeout.Token);
-            var ip = ConnectionStream.GetRemoteIp(stream);
+            var ip = TcpStreams.GetRemoteIp(stream);
             if (resolved.Scheme == Uri.UriSchemeHttps && options.Certificates is { } certificates)
             {
                 stream = await certificates.ConnectAsync(

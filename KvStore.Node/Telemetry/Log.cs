@@ -1,8 +1,11 @@
+using KvStore.Transport.Listeners;
+
 namespace KvStore.Node.Telemetry;
 
 /// <summary>
 /// The node's log messages. Event IDs are unique: 1xx for startup and configuration, 2xx for clients and commands,
 /// 3xx for peers and membership, and 4xx for the proxy. IDs from 1000 belong to Raft events.
+/// <see cref="ListenerLog"/> has the messages of the first two ranges that a proxy also writes.
 /// </summary>
 internal static partial class Log
 {
@@ -15,27 +18,8 @@ internal static partial class Log
         "CLUSTER_SECRET is not set: anyone who can reach this node can replicate to it and administer it")]
     public static partial void NoClusterSecret(this ILogger logger);
 
-    [LoggerMessage(102, LogLevel.Information, "Listening on {Addresses}")]
-    public static partial void Listening(this ILogger logger, string addresses);
-
-    [LoggerMessage(103, LogLevel.Information, "Listening for Redis clients on {Address}")]
-    public static partial void ListeningForRedis(this ILogger logger, string address);
-
-    [LoggerMessage(
-        104, LogLevel.Information, "Accepting up to {MaxClients} clients; the limit of open files is {MaxOpenFiles}")]
-    public static partial void ClientLimit(this ILogger logger, int maxClients, int maxOpenFiles);
-
-    [LoggerMessage(105, LogLevel.Error, "Failed to reload the TLS certificates. {Reason}")]
-    public static partial void CertificateReloadFailed(this ILogger logger, string reason);
-
-    [LoggerMessage(200, LogLevel.Error, "Unhandled exception on a Redis client connection")]
-    public static partial void RedisConnectionFailed(this ILogger logger, Exception exception);
-
     [LoggerMessage(201, LogLevel.Error, "Unhandled exception in a command; nothing was written")]
     public static partial void CommandFailed(this ILogger logger, Exception exception);
-
-    [LoggerMessage(203, LogLevel.Error, "Failed to accept a client connection; the listener continues")]
-    public static partial void AcceptFailed(this ILogger logger, Exception exception);
 
     [LoggerMessage(300, LogLevel.Error, "Cannot connect to {PeerId}: {Reason}")]
     public static partial void PeerConnectionRefused(this ILogger logger, string peerId, string reason);
@@ -55,13 +39,4 @@ internal static partial class Log
 
     [LoggerMessage(305, LogLevel.Error, "{NodeId} cannot participate in the cluster: {Reason}")]
     public static partial void NodeExcluded(this ILogger logger, string nodeId, string reason);
-
-    [LoggerMessage(400, LogLevel.Information, "Relaying to {NodeId}, the leader of term {Term}")]
-    public static partial void LeaderFound(this ILogger logger, string nodeId, long term);
-
-    [LoggerMessage(401, LogLevel.Warning, "Cannot reach {NodeId} at {Address}: {Reason}")]
-    public static partial void NodeUnreachable(this ILogger logger, string nodeId, Uri address, string reason);
-
-    [LoggerMessage(402, LogLevel.Warning, "Cannot connect to the Redis listener of {NodeId}: {Reason}")]
-    public static partial void RedisListenerUnreachable(this ILogger logger, string nodeId, string reason);
 }

@@ -1,4 +1,4 @@
-using KvStore.Node.Proxy.Redis;
+using KvStore.Proxy.Redis;
 
 namespace KvStore.Tests.Proxy;
 

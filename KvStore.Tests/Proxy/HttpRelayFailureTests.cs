@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using KvStore.Node.Http;
 using KvStore.Tests.Api;
+using KvStore.Transport.Http;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http;
@@ -126,7 +127,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
     [Fact]
     public async Task The_rejection_of_an_overloaded_leader_reaches_the_client()
     {
-        _handleFirst = WriteProblems.Unavailable("The write queue is full.").ExecuteAsync;
+        _handleFirst = ApiProblem.WriteRejected("The write queue is full.").ExecuteAsync;
 
         (await _proxy.Client.PutKeyAsync("city", "Soroca")).AssertProblem(HttpStatusCode.ServiceUnavailable);
         Assert.Equal(1, _requestCount);

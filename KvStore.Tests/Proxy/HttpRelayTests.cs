@@ -1,6 +1,7 @@
 using System.Net;
 using KvStore.Node.Http;
 using KvStore.Tests.Api;
+using KvStore.Transport.Http;
 
 namespace KvStore.Tests.Proxy;
 

@@ -1,9 +1,9 @@
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
-using KvStore.Node.Transport.Tunnels;
 using KvStore.Tests.Api;
 using KvStore.Tests.Redis;
+using KvStore.Transport.Tunnels;
 
 namespace KvStore.Tests.Proxy;
 

@@ -1,4 +1,5 @@
-using KvStore.Node.Proxy.Redis;
+using KvStore.Node;
+using KvStore.Proxy.Redis;
 
 namespace KvStore.Tests.Proxy;
 
@@ -22,7 +23,7 @@ public sealed class RequestLogTests
         log.Append(Encoding.ASCII.GetBytes(answered + unanswered));
         log.Advance(answered.Length, replayPosition: 0);
 
-        Assert.Equal(canRepeat, RequestInspector.CanRepeat(log));
+        Assert.Equal(canRepeat, new RequestInspector(ProxyCommands.Classifier).CanRepeat(log));
     }
 
     [Fact]
@@ -31,7 +32,7 @@ public sealed class RequestLogTests
         using var log = new RequestLog();
         log.Append(RedisClient.Encode($"APPEND key {new string('x', 4 << 20)}"));
 
-        Assert.False(RequestInspector.CanRepeat(log));
+        Assert.False(new RequestInspector(ProxyCommands.Classifier).CanRepeat(log));
     }
 
     [Fact]

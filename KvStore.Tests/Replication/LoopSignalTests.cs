@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using KvStore.Node.Replication;
-using KvStore.Node.Transport;
+using KvStore.Transport.Sockets;
 
 namespace KvStore.Tests.Replication;
 

@@ -1,5 +1,5 @@
 using KvStore.Node.Replication;
-using KvStore.Node.Transport;
+using KvStore.Transport.Sockets;
 
 namespace KvStore.Tests.Replication;
 

@@ -4,10 +4,10 @@ using KvStore.Node;
 using KvStore.Node.Configuration;
 using KvStore.Node.Http;
 using KvStore.Node.Replication;
-using KvStore.Node.Transport;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Tests.Storage;
+using KvStore.Transport.Sockets;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 

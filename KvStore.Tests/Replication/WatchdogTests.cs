@@ -1,8 +1,8 @@
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
-using KvStore.Node.Transport;
 using KvStore.Storage;
 using KvStore.Tests.Simulation;
+using KvStore.Transport.Sockets;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 

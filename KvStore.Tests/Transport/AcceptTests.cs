@@ -1,5 +1,6 @@
 using System.Net;
 using KvStore.Node.Listeners;
+using KvStore.Transport.Listeners;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -17,7 +18,7 @@ public sealed class AcceptTests
         var served = new List<string>();
         var listener = new FakeListener([new("first"), new(FailsToAccept), new(FailsToServe), new("last")]);
 
-        await ClientConnections.AcceptAsync(listener, Serve, NullLogger.Instance, CancellationToken.None);
+        await RedisBinding.AcceptAsync(listener, Serve, NullLogger.Instance, CancellationToken.None);
 
         Assert.Equal(["first", "last"], served);
 

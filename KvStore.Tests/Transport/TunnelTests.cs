@@ -2,8 +2,8 @@ using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
 using System.Threading.Channels;
-using KvStore.Node.Transport;
-using KvStore.Node.Transport.Tunnels;
+using KvStore.Transport.Sockets;
+using KvStore.Transport.Tunnels;
 
 namespace KvStore.Tests.Transport;
 

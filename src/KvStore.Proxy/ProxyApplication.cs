@@ -1,29 +1,31 @@
-using System.Diagnostics.Metrics;
 using KvStore.Client.Configuration;
-using KvStore.Node.Configuration;
-using KvStore.Node.Listeners;
-using KvStore.Node.Proxy.Redis;
-using KvStore.Node.Telemetry;
-using KvStore.Node.Transport;
+using KvStore.Proxy.Configuration;
+using KvStore.Proxy.Http;
+using KvStore.Proxy.Leaders;
+using KvStore.Proxy.Redis;
+using KvStore.Proxy.Telemetry;
+using KvStore.Transport.Listeners;
+using KvStore.Transport.Sockets;
 
-namespace KvStore.Node.Proxy;
+namespace KvStore.Proxy;
 
 /// <summary>
 /// The composition root of a proxy, the stateless process that serves the primary endpoint: it relays Redis and HTTP
 /// clients to whichever node is the leader.
 /// </summary>
-internal static class ProxyApplication
+public static class ProxyApplication
 {
     /// <summary>Builds a proxy from environment variables and <paramref name="args"/>.</summary>
     /// <exception cref="SettingsException">A setting is missing or invalid.</exception>
-    public static WebApplication Build(string[] args)
+    public static WebApplication Build(string[] args, CommandClassifier commands)
     {
         var builder = WebApplication.CreateSlimBuilder(["--hostBuilder:reloadConfigOnChange=false", .. args]);
         var options = ProxyOptions.Read(builder.Configuration);
         builder.AddServiceDefaults();
-        builder.UseDefaultPort(ProxyOptions.DefaultHttpPort);
+        builder.UseApiServer(ProxyOptions.DefaultHttpPort);
         builder.AddHttpRelay(options);
         builder.Services.AddSingleton(options);
+        builder.Services.AddSingleton(new RequestInspector(commands));
         builder.Services.AddSingleton(TimeProvider.System);
         builder.Services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
         builder.Services.AddSingleton<ProxyMetrics>();
@@ -33,13 +35,7 @@ internal static class ProxyApplication
         builder.Services.AddHostedService<RedisEndpoint>();
 
         var app = builder.Build();
-        if (options.Certificates is { } certificates)
-        {
-            certificates.OnReloadFailed = app.Logger.CertificateReloadFailed;
-            app.Services.GetRequiredService<IMeterFactory>().ObserveCertificate(certificates);
-        }
-
-        app.Lifetime.ApplicationStarted.Register(() => app.Logger.Listening(string.Join(", ", app.Urls)));
+        app.ReportListeners(options.Certificates);
         app.UseHttpRelay();
         return app;
     }

@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 using KvStore.Client.Api;
+using KvStore.Transport.Http;
 
 namespace KvStore.Node.Http;
 

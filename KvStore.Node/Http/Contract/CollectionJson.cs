@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
+using KvStore.Transport.Http;
 
 namespace KvStore.Node.Http;
 

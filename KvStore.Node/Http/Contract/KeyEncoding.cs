@@ -1,6 +1,6 @@
 using System.Buffers.Text;
 using KvStore.Storage;
-using Microsoft.AspNetCore.Server.Kestrel.Core;
+using KvStore.Transport.Http;
 
 namespace KvStore.Node.Http;
 
@@ -13,20 +13,7 @@ internal static class KeyEncoding
     /// <summary>The query parameter that names a key in place of the path.</summary>
     public const string KeyParameter = "key_base64";
 
-    /// <summary>The limit on a request target. It fits any key in base64 with every character escaped as %XX.</summary>
-    public const int MaxTargetBytes = (4 * Limits.MaxKeyBytes) + (8 << 10);
-
     private const string CursorPrefix = "key_base64:";
-
-    /// <summary>Raises the limits that would keep a client from naming the longest key.</summary>
-    public static void AllowLongKeys(this KestrelServerLimits limits)
-    {
-        limits.MaxRequestLineSize = MaxTargetBytes;
-
-        // In HTTP/2, the target is one of the headers.
-        limits.Http2.MaxRequestHeaderFieldSize = MaxTargetBytes;
-        limits.MaxRequestHeadersTotalSize += MaxTargetBytes;
-    }
 
     /// <returns>A pair in which exactly one element is not null.</returns>
     public static (string? Text, string? Base64) ToTextOrBase64(ReadOnlySpan<byte> key) =>

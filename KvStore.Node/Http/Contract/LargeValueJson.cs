@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.Unicode;
-using KvStore.Node.Transport;
 using KvStore.Storage;
+using KvStore.Transport.Sockets;
 
 namespace KvStore.Node.Http;
 

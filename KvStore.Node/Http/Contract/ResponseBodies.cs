@@ -3,13 +3,6 @@ namespace KvStore.Node.Http;
 // The names in this file are public API: types become OpenAPI schemas and properties become JSON fields. The bodies
 // that other projects also read are in KvStore.Client.Api.
 
-/// <summary>The response of <c>GET /health</c>.</summary>
-/// <param name="Id">The node ID; null on the leader.</param>
-/// <param name="Detail">Why the node is unhealthy; null when it is healthy.</param>
-/// <param name="Reasons">Current problems, including those that leave the node healthy; null if there are none.</param>
-internal sealed record HealthInfo(
-    string Status, string Role, string? Id, string? Detail, IReadOnlyList<string>? Reasons);
-
 /// <summary>The response to <c>GET /admin/scrub</c>.</summary>
 /// <param name="Files">The verification of this node's files.</param>
 /// <param name="Comparison">The comparison of all nodes' state machines, as far as this node knows.</param>

@@ -6,6 +6,8 @@ using KvStore.Node.Peers;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
+using KvStore.Transport.Http;
+using KvStore.Transport.Sockets;
 
 namespace KvStore.Node.Http;
 

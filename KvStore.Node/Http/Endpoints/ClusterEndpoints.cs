@@ -5,6 +5,7 @@ using KvStore.Node.Peers;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
+using KvStore.Transport.Http;
 
 namespace KvStore.Node.Http;
 

@@ -1,6 +1,7 @@
 using KvStore.Client.Api;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
+using KvStore.Transport.Http;
 
 namespace KvStore.Node.Http;
 

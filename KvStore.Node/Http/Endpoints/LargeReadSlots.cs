@@ -1,3 +1,5 @@
+using KvStore.Transport.Http;
+
 namespace KvStore.Node.Http;
 
 /// <summary>Limits the number of HTTP responses that hold a large value in memory at once. Thread-safe.</summary>

@@ -2,6 +2,7 @@ using KvStore.Client.Api;
 using KvStore.Client.Configuration;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
+using KvStore.Transport.Http;
 
 namespace KvStore.Node.Http;
 

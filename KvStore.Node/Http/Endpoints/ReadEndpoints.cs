@@ -5,6 +5,8 @@ using KvStore.Client.Api;
 using KvStore.Node.Replication;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using KvStore.Transport.Http;
+using KvStore.Transport.Sockets;
 using Microsoft.AspNetCore.Mvc;
 using Microsoft.OpenApi;
 

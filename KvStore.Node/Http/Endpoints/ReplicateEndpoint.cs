@@ -1,7 +1,8 @@
 using System.IO.Pipelines;
 using KvStore.Node.Configuration;
 using KvStore.Node.Peers;
-using KvStore.Node.Transport;
+using KvStore.Transport.Http;
+using KvStore.Transport.Sockets;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http.Features;
 
@@ -58,7 +59,7 @@ internal static class ReplicateEndpoint
             await upgrade.UpgradeAsync();
 
             // The replication loop polls peer sockets itself, which saves a thread switch per message.
-            context.Features.Get<SocketConnection>()?.MoveTo(peers.Poller!);
+            context.Features.MoveToPoller(peers.Poller!);
             return context.Features.GetRequiredFeature<IConnectionTransportFeature>().Transport;
         }
     }

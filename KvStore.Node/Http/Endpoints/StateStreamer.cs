@@ -2,6 +2,8 @@ using System.Text.Json;
 using System.Text.Unicode;
 using KvStore.Node.Replication;
 using KvStore.Storage;
+using KvStore.Transport.Http;
+using KvStore.Transport.Sockets;
 
 namespace KvStore.Node.Http;
 

@@ -1,5 +1,7 @@
 using KvStore.Node.Replication;
 using KvStore.Storage;
+using KvStore.Transport.Http;
+using KvStore.Transport.Sockets;
 using Microsoft.AspNetCore.Mvc;
 using Microsoft.OpenApi;
 

@@ -2,6 +2,7 @@ using KvStore.Client.Api;
 using KvStore.Node.Listeners;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
+using KvStore.Transport.Http;
 
 namespace KvStore.Node.Http;
 
@@ -165,11 +166,11 @@ internal sealed class WriteEndpoints(
                 return WriteProblems.OutOfSpace(rejected.Reason);
 
             case WriteResult.Rejected rejected:
-                return WriteProblems.Unavailable(rejected.Reason) with { IsNotLeader = rejected.IsFinal };
+                return ApiProblem.WriteRejected(rejected.Reason) with { IsNotLeader = rejected.IsFinal };
 
             case WriteResult.NotLeader notLeader:
                 var leaderUrl = peers.Find(notLeader.LeaderId)?.Url;
-                return WriteProblems.Unavailable("This node is no longer the leader.").AsNotLeader(leaderUrl);
+                return ApiProblem.WriteRejected("This node is no longer the leader.").AsNotLeader(leaderUrl);
 
             case WriteResult.Unchanged unchanged:
                 // A request changes nothing only if it has failed or it deletes a key that does not exist.
@@ -177,7 +178,7 @@ internal sealed class WriteEndpoints(
                 return problem with { Token = CreateToken(sessionPosition, unchanged.At) };
 
             case WriteResult.SessionLost:
-                return SessionToken.SessionLost(sessionPosition) with { Outcome = WriteProblems.RejectedOutcome };
+                return SessionToken.SessionLost(sessionPosition) with { Outcome = ApiProblem.RejectedOutcome };
 
             case WriteResult.IdempotencyConflict:
                 return WriteProblems.Unprocessable(

@@ -1,6 +1,7 @@
 using KvStore.Node.Redis.Acl;
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Transport.Http;
 
 namespace KvStore.Node.Http;
 

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using KvStore.Node.Configuration;
+using KvStore.Transport.Http;
 using Microsoft.OpenApi;
 
 namespace KvStore.Node.Http;

@@ -1,6 +1,7 @@
 using System.Text.Json;
-using KvStore.Node.Transport;
 using KvStore.Storage;
+using KvStore.Transport.Http;
+using KvStore.Transport.Sockets;
 using Microsoft.Net.Http.Headers;
 
 namespace KvStore.Node.Http;

@@ -1,4 +1,5 @@
 using KvStore.Storage;
+using KvStore.Transport.Http;
 using Microsoft.AspNetCore.Mvc;
 using Microsoft.AspNetCore.OpenApi;
 using Microsoft.Net.Http.Headers;

@@ -1,5 +1,6 @@
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using KvStore.Transport.Http;
 using Microsoft.Extensions.Primitives;
 using Microsoft.Net.Http.Headers;
 

@@ -1,3 +1,5 @@
+using KvStore.Transport.Http;
+
 namespace KvStore.Node.Http;
 
 /// <summary>

@@ -1,4 +1,5 @@
 using KvStore.Node.Replication;
+using KvStore.Transport.Http;
 
 namespace KvStore.Node.Http;
 

@@ -2,6 +2,7 @@ using System.IO.Hashing;
 using System.Runtime.InteropServices;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using KvStore.Transport.Http;
 using Microsoft.AspNetCore.Http.Features;
 
 namespace KvStore.Node.Http;
@@ -83,7 +84,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
             if (!deletesMissingKey)
             {
                 Failure =
-                    Precondition.CreateFailure(write.Key, current) with { Outcome = WriteProblems.RejectedOutcome };
+                    Precondition.CreateFailure(write.Key, current) with { Outcome = ApiProblem.RejectedOutcome };
             }
 
             return;
@@ -142,7 +143,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
             // Lifting the limit lets Kestrel drain the body after responding. Otherwise it would reset the connection,
             // and a client that is still sending would never see the 413.
             context.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize = null;
-            throw new ApiException(WriteProblems.BodyTooLarge(contentLength));
+            throw new ApiException(ApiProblem.BodyTooLarge(contentLength));
         }
 
         return JsonBodyReader.ReadAsync(context, readFields);

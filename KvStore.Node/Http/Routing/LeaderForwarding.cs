@@ -3,6 +3,7 @@ using KvStore.Client;
 using KvStore.Client.Configuration;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
+using KvStore.Transport.Http;
 using Microsoft.Net.Http.Headers;
 
 namespace KvStore.Node.Http;

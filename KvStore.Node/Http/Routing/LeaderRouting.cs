@@ -1,5 +1,6 @@
 using KvStore.Node.Listeners;
 using KvStore.Node.Replication;
+using KvStore.Transport.Http;
 
 namespace KvStore.Node.Http;
 
@@ -17,9 +18,6 @@ internal static class LeaderRouting
     private static readonly ApiProblem MethodNotAllowed =
         new(StatusCodes.Status405MethodNotAllowed, "Method Not Allowed");
 
-    /// <summary>The response for an unknown path.</summary>
-    public static ApiProblem NotFound { get; } = new(StatusCodes.Status404NotFound, "Not Found");
-
     /// <summary>
     /// Restricts an endpoint to the leader. Other nodes respond with 404 and the leader's URL, or with 503 while there
     /// is no leader.
@@ -31,7 +29,7 @@ internal static class LeaderRouting
             return GetStatus(http) switch
             {
                 { IsLeader: true } => next(context),
-                { LeaderId: { } leaderId } => new(NotFound.AsNotLeader(FindUrl(http, leaderId))),
+                { LeaderId: { } leaderId } => new(ApiProblem.NotFound.AsNotLeader(FindUrl(http, leaderId))),
                 _ => new(ApiProblem.Unavailable(NoLeader).AsNotLeader()),
             };
         });
@@ -49,7 +47,7 @@ internal static class LeaderRouting
 
         var path = context.Request.Path;
         return LeaderOnlyPaths.Any(prefix => path.StartsWithSegments(prefix))
-            ? NotFound
+            ? ApiProblem.NotFound
             : MethodNotAllowed with { Allow = GetFollowerMethods(path) };
     }
 
@@ -60,7 +58,7 @@ internal static class LeaderRouting
         context.RequestServices.GetRequiredService<ClientConnections>().OnWriteRedirected(context);
         if (leaderId is null)
         {
-            return WriteProblems.Unavailable(NoLeader).AsNotLeader();
+            return ApiProblem.WriteRejected(NoLeader).AsNotLeader();
         }
 
         return MethodNotAllowed with
@@ -84,7 +82,7 @@ internal static class LeaderRouting
             return ApiProblem.Unavailable(NoLeader).AsNotLeader();
         }
 
-        _ = RequestRewriting.TryGetEncodedKey(context, out var encodedKey);
+        _ = RequestTarget.TryGetEncodedKey(context, out var encodedKey);
         return new ApiProblem(
             StatusCodes.Status307TemporaryRedirect,
             $"Only the leader serves reads with latest=true. Send the request to {leaderUrl}.")

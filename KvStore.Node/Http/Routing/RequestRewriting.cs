@@ -1,4 +1,4 @@
-using Microsoft.AspNetCore.Http.Features;
+using KvStore.Transport.Http;
 
 namespace KvStore.Node.Http;
 
@@ -10,11 +10,8 @@ namespace KvStore.Node.Http;
 /// </remarks>
 internal static class RequestRewriting
 {
-    private const string KeyPathPrefix = "/keys/";
-    private const string SchemeSeparator = "://";
-
     // Matches the route /keys/{key} regardless of the characters in the real key.
-    private const string PlaceholderPath = KeyPathPrefix + "key";
+    private const string PlaceholderPath = RequestTarget.KeyPathPrefix + "key";
 
     private static readonly object KeyItem = new();
 
@@ -24,23 +21,6 @@ internal static class RequestRewriting
     /// <exception cref="ApiException">404: the request names no key.</exception>
     public static byte[] GetKey(this HttpContext context) =>
         (byte[]?)context.Items[KeyItem] ?? throw new ApiException(ApiProblem.KeyNotFound);
-
-    /// <summary>Finds the percent-encoded key in the raw request target.</summary>
-    /// <returns>False if the raw path does not start with <c>/keys/</c>.</returns>
-    public static bool TryGetEncodedKey(HttpContext context, out ReadOnlySpan<char> encodedKey)
-    {
-        var path = GetPathAndQuery(context);
-        if (!path.StartsWith(KeyPathPrefix, StringComparison.OrdinalIgnoreCase)) // Routing ignores case too.
-        {
-            encodedKey = default;
-            return false;
-        }
-
-        var remainder = path[KeyPathPrefix.Length..];
-        var keyLength = remainder.IndexOfAny('?', '#');
-        encodedKey = keyLength < 0 ? remainder : remainder[..keyLength];
-        return true;
-    }
 
     private static Task RewriteAsync(HttpContext context, RequestDelegate next)
     {
@@ -52,7 +32,7 @@ internal static class RequestRewriting
             request.Method = HttpMethods.Get;
         }
 
-        var hasKeyPath = TryGetEncodedKey(context, out var encodedKey);
+        var hasKeyPath = RequestTarget.TryGetEncodedKey(context, out var encodedKey);
         if (request.QueryString.HasValue
             && (hasKeyPath || request.Path == "/keys")
             && (string?)request.Query[KeyEncoding.KeyParameter] is { } base64)
@@ -71,30 +51,13 @@ internal static class RequestRewriting
             // key as well.
             var matchesKeyRoute =
                 request.Path.StartsWithSegments("/keys", out var remainder) && remainder.Value is { Length: > 1 };
-            return matchesKeyRoute ? LeaderRouting.NotFound.ExecuteAsync(context) : next(context);
+            return matchesKeyRoute ? ApiProblem.NotFound.ExecuteAsync(context) : next(context);
         }
 
         // A script with an unset variable in /keys/$name must not delete the empty key of a Redis client.
         context.Items[KeyItem] = encodedKey.IsEmpty ? null : DecodeKey(encodedKey);
         request.Path = PlaceholderPath;
         return next(context);
-    }
-
-    /// <summary>
-    /// Returns the raw request target, without the scheme and authority of the absolute form (RFC 9112, section 3.2.2)
-    /// that proxies send.
-    /// </summary>
-    public static ReadOnlySpan<char> GetPathAndQuery(HttpContext context)
-    {
-        var target = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
-        var schemeLength = target.StartsWith('/') ? -1 : target.IndexOf(SchemeSeparator, StringComparison.Ordinal);
-        if (schemeLength <= 0)
-        {
-            return target;
-        }
-
-        var pathStart = target.IndexOf('/', schemeLength + SchemeSeparator.Length);
-        return pathStart < 0 ? default : target.AsSpan(pathStart);
     }
 
     private static byte[] DecodeKey(ReadOnlySpan<char> encodedKey)

@@ -1,5 +1,6 @@
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
+using KvStore.Transport.Http;
 
 namespace KvStore.Node.Http;
 
@@ -34,7 +35,7 @@ internal static class StoreAvailability
         }
 
         return leaderId is null
-            ? WriteProblems.Unavailable(reason).AsNotLeader()
+            ? ApiProblem.WriteRejected(reason).AsNotLeader()
             : LeaderRouting.RejectWrite(context, leaderId);
     }
 }

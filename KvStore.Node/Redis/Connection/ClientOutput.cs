@@ -1,8 +1,8 @@
 using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Replication;
-using KvStore.Node.Transport;
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Transport.Sockets;
 using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Redis.Connection;

@@ -2,10 +2,10 @@ using System.Net;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Redis.PubSub;
 using KvStore.Node.Redis.Tracking;
-using KvStore.Node.Transport;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using KvStore.Transport.Sockets;
 using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Redis.Connection;
@@ -383,15 +383,5 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
 
     // Unlike Wake, this never runs the connection within the call. A socket thread first serves its ready sockets, so
     // the messages that all of them publish reach a subscriber in one packet.
-    private void ScheduleWake()
-    {
-        if (_transport is INonBlockingSocket socket)
-        {
-            socket.Post(this);
-        }
-        else
-        {
-            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
-        }
-    }
+    private void ScheduleWake() => _transport.Post(this);
 }

@@ -6,10 +6,11 @@ using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Redis.PubSub;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
-using KvStore.Node.Transport;
-using KvStore.Node.Transport.Tunnels;
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Transport.Listeners;
+using KvStore.Transport.Sockets;
+using KvStore.Transport.Tunnels;
 using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Redis.Connection;
@@ -63,7 +64,7 @@ internal sealed class RedisListener(
         {
             var stopping = server.Stopping;
             var backgroundTasks = Task.WhenAll(
-                ClientConnections.AcceptAsync(listener, OnAccepted, logger, stopping),
+                RedisBinding.AcceptAsync(listener, OnAccepted, logger, stopping),
                 new FailoverNotifier(server).RunAsync(stopping),
                 new MembershipNotifier(server).RunAsync(stopping),
                 CloseUnauthorizedClientsAsync(stopping),

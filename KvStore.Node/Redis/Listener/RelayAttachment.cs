@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using KvStore.Node.Redis.PubSub;
-using KvStore.Node.Redis.Relay;
 using KvStore.Resp;
+using KvStore.Transport.Relay;
 
 namespace KvStore.Node.Redis.Connection;
 

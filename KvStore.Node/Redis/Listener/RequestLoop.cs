@@ -2,12 +2,12 @@ using System.IO.Pipelines;
 using KvStore.Node.Redis.Acl;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Redis.Monitoring;
-using KvStore.Node.Redis.Relay;
 using KvStore.Node.Replication;
-using KvStore.Node.Transport;
-using KvStore.Node.Transport.Tunnels;
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Transport.Relay;
+using KvStore.Transport.Sockets;
+using KvStore.Transport.Tunnels;
 using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Redis.Connection;

@@ -1,6 +1,6 @@
 using KvStore.Node.Redis.PubSub;
-using KvStore.Node.Redis.Relay;
 using KvStore.Resp;
+using KvStore.Transport.Relay;
 
 namespace KvStore.Node.Redis.Connection;
 

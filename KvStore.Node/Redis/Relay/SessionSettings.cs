@@ -1,5 +1,5 @@
-using KvStore.Node.Redis.Relay;
 using KvStore.Resp;
+using KvStore.Transport.Relay;
 
 namespace KvStore.Node.Redis.Connection;
 

@@ -8,6 +8,7 @@ using KvStore.Node.Telemetry;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using KvStore.Transport.Listeners;
 
 namespace KvStore.Node.Redis.Connection;
 
@@ -152,7 +153,7 @@ internal sealed class InfoReport(
         return
         [
             $"connected_clients:{connections.Count}",
-            $"maxclients:{ClientConnections.MaxClients}",
+            $"maxclients:{ClientLimits.MaxClients}",
             $"blocked_clients:{commands.Blocked.Count}",
             $"tracking_clients:{connections.Count(connection => connection.Tracking is not null)}",
             $"pubsub_clients:{connections.Count(connection => connection.HasSubscriptions)}",

@@ -1,4 +1,4 @@
-using KvStore.Node.Transport;
+using KvStore.Transport.Sockets;
 
 namespace KvStore.Node.Replication;
 

@@ -1,5 +1,7 @@
 using System.Text.RegularExpressions;
-using KvStore.Node.Proxy;
+using KvStore.Node;
+using KvStore.Proxy;
+using KvStore.Proxy.Leaders;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 
@@ -24,7 +26,8 @@ public sealed class TestProxy : InProcessHost
             ["REDIS_PORT"] = $"{FreePort.Next()}",
             ["LEADER_TIMEOUT_MS"] = "60000", // An election on a busy machine can take long.
         };
-        var app = await StartApplicationAsync(args => ProxyApplication.Build(args), defaults.Concat(variables));
+        var app = await StartApplicationAsync(
+            args => ProxyApplication.Build(args, ProxyCommands.Classifier), defaults.Concat(variables));
         return new TestProxy(app);
     }
 

@@ -1,7 +1,7 @@
 using KvStore.Client.Configuration;
-using KvStore.Node.Configuration;
+using KvStore.Transport.Listeners;
 
-namespace KvStore.Node.Proxy;
+namespace KvStore.Proxy.Configuration;
 
 /// <summary>The settings of a proxy, which are read from environment variables and validated at startup.</summary>
 internal sealed record ProxyOptions

@@ -1,7 +1,11 @@
+using System.Net.Mime;
 using System.Net.Sockets;
-using KvStore.Node.Http;
+using KvStore.Proxy.Configuration;
+using KvStore.Proxy.Leaders;
+using KvStore.Proxy.Telemetry;
+using KvStore.Transport.Http;
 
-namespace KvStore.Node.Proxy;
+namespace KvStore.Proxy.Http;
 
 /// <summary>
 /// Relays HTTP requests to the leader. A request moves on to the next leader only if it is a read, or if it provably
@@ -34,8 +38,8 @@ internal sealed class HttpRelay(
     public static IResult Unhealthy()
     {
         const string Reason = "The proxy reaches no leader. GET /replication on a node shows which nodes are missing.";
-        return JsonResponse.Create(
-            new HealthInfo("unhealthy", "proxy", Id: null, Reason, [Reason]), StatusCodes.Status503ServiceUnavailable);
+        return new HealthInfo("unhealthy", "proxy", Id: null, Reason, [Reason])
+            .ToResult(StatusCodes.Status503ServiceUnavailable);
     }
 
     /// <summary>Sends the request to the leader, and its response to the client.</summary>
@@ -88,10 +92,10 @@ internal sealed class HttpRelay(
         var detail = $"The connection to node '{leader.NodeId}' was lost before it responded. "
             + "The write may or may not take effect; read the key with latest=true, "
             + $"or repeat the write if it has an {ApiHeaders.IdempotencyKey}.";
-        return ApiProblem.Unavailable(detail) with { Outcome = WriteProblems.UnknownOutcome };
+        return ApiProblem.Unavailable(detail) with { Outcome = ApiProblem.UnknownOutcome };
     }
 
-    private ApiProblem NoLeader() => WriteProblems.Unavailable(
+    private ApiProblem NoLeader() => ApiProblem.WriteRejected(
         $"No leader was reachable for {options.LeaderTimeout.TotalSeconds:0.###} s. "
         + "Retry in a moment, and check GET /replication on a node if this persists.");
 
@@ -160,7 +164,7 @@ internal sealed class HttpRelay(
     {
         // An event stream has no end of its own. It ends with its leader or this proxy, and the client resumes it with
         // Last-Event-ID. A download continues for as long as its node keeps sending.
-        var isEventStream = context.Response.ContentType == WatchEndpoint.EventStreamMediaType;
+        var isEventStream = context.Response.ContentType == MediaTypeNames.Text.EventStream;
         using var eventsEnd = isEventStream
             ? CancellationTokenSource.CreateLinkedTokenSource(
                 context.RequestAborted, leader.Retired, lifetime.ApplicationStopping)

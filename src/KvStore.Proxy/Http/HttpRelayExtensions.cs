@@ -1,6 +1,8 @@
-using KvStore.Node.Http;
+using KvStore.Proxy.Configuration;
+using KvStore.Proxy.Leaders;
+using KvStore.Transport.Http;
 
-namespace KvStore.Node.Proxy;
+namespace KvStore.Proxy.Http;
 
 /// <summary>Sets up a proxy's HTTP server, which relays everything except the proxy's own probes and metrics.</summary>
 internal static class HttpRelayExtensions
@@ -10,25 +12,20 @@ internal static class HttpRelayExtensions
     public static void AddHttpRelay(this WebApplicationBuilder builder, ProxyOptions options)
     {
         builder.Services.AddSingleton<HttpRelay>();
-        builder.WebHost.UseKestrelHttpsConfiguration();
-        builder.WebHost.ConfigureKestrel(kestrel =>
+        if (options.Certificates is not { LocalCertificate: not null } certificates)
         {
-            kestrel.AddServerHeader = false;
-            kestrel.Limits.AllowLongKeys();
-            kestrel.RequestHeaderEncodingSelector = static _ => Encoding.Latin1; // The node explains a bad header.
-            if (options.Certificates is { LocalCertificate: not null } certificates)
+            return;
+        }
+
+        builder.WebHost.ConfigureKestrel(kestrel => kestrel.ConfigureHttpsDefaults(https =>
+        {
+            https.ServerCertificateSelector = (_, _) => certificates.LocalCertificate!.TargetCertificate;
+            https.OnAuthenticate = (_, tls) =>
             {
-                kestrel.ConfigureHttpsDefaults(https =>
-                {
-                    https.ServerCertificateSelector = (_, _) => certificates.LocalCertificate!.TargetCertificate;
-                    https.OnAuthenticate = (_, tls) =>
-                    {
-                        tls.ServerCertificateSelectionCallback = null;
-                        tls.ServerCertificateContext = certificates.LocalCertificate;
-                    };
-                });
-            }
-        });
+                tls.ServerCertificateSelectionCallback = null;
+                tls.ServerCertificateContext = certificates.LocalCertificate;
+            };
+        }));
     }
 
     public static void UseHttpRelay(this WebApplication app)
@@ -45,11 +42,11 @@ internal static class HttpRelayExtensions
     private static bool IsAboutProxy(HttpContext context) =>
         context.Request.Path.Value is "/alive" or ReadinessPath or "/metrics"
         && (HttpMethods.IsGet(context.Request.Method) || HttpMethods.IsHead(context.Request.Method))
-        && !RequestRewriting.TryGetEncodedKey(context, out _);
+        && !RequestTarget.TryGetEncodedKey(context, out _);
 
     // Unlike the leader's /health, this ignores the cluster's problems: the operator needs the proxy to fix them.
     private static async Task<IResult> CheckReadinessAsync(LeaderTracker tracker, CancellationToken aborted) =>
         await tracker.WaitForLeaderAsync(HttpRelay.ProbeTimeout, aborted) is null
             ? HttpRelay.Unhealthy()
-            : JsonResponse.Create(new HealthInfo("healthy", "proxy", Id: null, Detail: null, Reasons: null));
+            : new HealthInfo("healthy", "proxy", Id: null, Detail: null, Reasons: null).ToResult();
 }

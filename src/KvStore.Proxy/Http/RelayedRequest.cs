@@ -1,13 +1,13 @@
 using System.Net;
-using KvStore.Node.Http;
+using KvStore.Transport.Http;
 using Microsoft.AspNetCore.Http.Features;
 
-namespace KvStore.Node.Proxy;
+namespace KvStore.Proxy.Http;
 
 /// <summary>A client's HTTP request, held in memory so that it can be offered to one leader after another.</summary>
 internal sealed class RelayedRequest : IDisposable
 {
-    // A key can be any text, so dot segments and escapes must stay as they are (see RequestRewriting).
+    // A key can be any text, so dot segments and escapes must stay as they are (see RequestTarget).
     private static readonly UriCreationOptions Verbatim = new() { DangerousDisablePathAndQueryCanonicalization = true };
 
     private readonly HttpContext _context;
@@ -18,7 +18,7 @@ internal sealed class RelayedRequest : IDisposable
     {
         _context = context;
         _budget = budget;
-        Target = RequestRewriting.GetPathAndQuery(context).ToString();
+        Target = RequestTarget.GetPathAndQuery(context).ToString();
     }
 
     /// <summary>The path and query, exactly as the client sent them.</summary>
@@ -33,7 +33,7 @@ internal sealed class RelayedRequest : IDisposable
         var request = new RelayedRequest(context, budget);
         if (!request.Target.StartsWith('/') || HttpMethods.IsConnect(context.Request.Method))
         {
-            throw new ApiException(LeaderRouting.NotFound);
+            throw new ApiException(ApiProblem.NotFound);
         }
 
         try
@@ -85,7 +85,7 @@ internal sealed class RelayedRequest : IDisposable
             {
                 if ((declaredBytes ?? _body.WrittenCount + result.Buffer.Length) > ApiLimits.MaxBodyBytes)
                 {
-                    throw new ApiException(WriteProblems.BodyTooLarge(declaredBytes));
+                    throw new ApiException(ApiProblem.BodyTooLarge(declaredBytes));
                 }
 
                 Append(result.Buffer);
@@ -107,7 +107,7 @@ internal sealed class RelayedRequest : IDisposable
 
         if (!_budget.TryReserve(bytes.Length))
         {
-            throw new ApiException(WriteProblems.Unavailable(
+            throw new ApiException(ApiProblem.WriteRejected(
                 $"The proxy already holds {RequestBodyBudget.MaxBytes >> 20} MiB of requests. Retry in a moment."));
         }
 
@@ -116,7 +116,7 @@ internal sealed class RelayedRequest : IDisposable
     }
 
     /// <summary>
-    /// The body of a write. HttpClient asks for it once it has a connection, and before it flushes the headers.
+    /// The body of a write. HttpClient asks for it once it has a connection, and before it sends the headers.
     /// </summary>
     private sealed class WriteContent(ReadOnlyMemory<byte> body) : HttpContent
     {

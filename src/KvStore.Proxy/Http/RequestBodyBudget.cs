@@ -1,4 +1,4 @@
-namespace KvStore.Node.Proxy;
+namespace KvStore.Proxy.Http;
 
 /// <summary>
 /// Bounds the memory of the request bodies that a proxy holds. They pile up during an election, and arrive before a

@@ -1,6 +1,7 @@
 using System.Net;
+using KvStore.Proxy.Configuration;
 
-namespace KvStore.Node.Proxy;
+namespace KvStore.Proxy.Leaders;
 
 /// <summary>A node that has reported itself as the leader of a term, with the addresses at which to reach it.</summary>
 internal sealed class Leader(LeaderClaim claim, CancellationToken retired)

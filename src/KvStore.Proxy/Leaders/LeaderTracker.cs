@@ -1,12 +1,13 @@
 using System.Net;
 using KvStore.Client;
 using KvStore.Client.Cluster;
-using KvStore.Node.Configuration;
-using KvStore.Node.Http;
-using KvStore.Node.Telemetry;
+using KvStore.Proxy.Configuration;
+using KvStore.Proxy.Telemetry;
+using KvStore.Transport.Http;
+using KvStore.Transport.Listeners;
 using Microsoft.Extensions.ServiceDiscovery;
 
-namespace KvStore.Node.Proxy;
+namespace KvStore.Proxy.Leaders;
 
 /// <summary>
 /// Finds the leader by polling <c>GET /</c> on every member that <see cref="ClusterDiscovery"/> knows. Of the nodes
@@ -51,7 +52,7 @@ internal sealed class LeaderTracker(
 
         // The value is in KiB. It is large because a redirect repeats the request's target.
 #pragma warning disable CA2262
-        handler.MaxResponseHeadersLength = 2 * KeyEncoding.MaxTargetBytes / 1024;
+        handler.MaxResponseHeadersLength = 2 * ApiLimits.MaxTargetBytes / 1024;
 #pragma warning restore CA2262
         return handler;
     }

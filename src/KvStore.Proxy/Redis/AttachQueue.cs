@@ -1,6 +1,6 @@
 using System.Threading.RateLimiting;
 
-namespace KvStore.Node.Proxy.Redis;
+namespace KvStore.Proxy.Redis;
 
 /// <summary>
 /// Limits how many sessions attach to the leader at once. Otherwise thousands of idle sessions would delay those whose

@@ -1,29 +1,26 @@
 using System.IO.Pipelines;
-using System.Net.Sockets;
-using KvStore.Node.Redis.Relay;
+using KvStore.Proxy.Leaders;
+using KvStore.Transport.Relay;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Node.Proxy.Redis;
+namespace KvStore.Proxy.Redis;
 
 /// <summary>
-/// Relays one Redis client to the leader, and moves it to each later leader for as long as that is safe. This file has
-/// the two loops that copy bytes; ClientSession.Attach.cs finds the leader and restores the session there.
+/// Relays one Redis client to the leader, and moves it to each later leader for as long as that is safe. It copies the
+/// bytes in both directions; a <see cref="SessionAttacher"/> finds each leader and restores the session there.
 /// </summary>
-internal sealed partial class ClientSession(ConnectionContext client, long id, RedisEndpoint endpoint)
-    : IAsyncDisposable
+internal sealed class ClientSession(ConnectionContext client, long id, RedisEndpoint endpoint) : IAsyncDisposable
 {
     private static readonly TimeSpan SendTimeout = TimeSpan.FromMinutes(1);
 
     // How long a retired leader may stay silent. One that is reachable finishes its commands and says so sooner.
     private static readonly TimeSpan RetirementTimeout = TimeSpan.FromSeconds(1);
 
-    private readonly PipeReader _input = client.Transport.Input;
+    private readonly ClientInput _input = new(client.Transport.Input);
     private readonly PipeWriter _output = client.Transport.Output;
     private readonly SessionState _state = new();
 
     private volatile Leader? _leader; // The latest one that has accepted the session.
-    private volatile bool _shouldStopReading;
-    private volatile bool _isClientDone; // The client has disconnected, or has sent the end of its stream.
     private volatile bool _isLeaderSilent;
     private volatile bool _isWaitingForClient;
 
@@ -36,7 +33,7 @@ internal sealed partial class ClientSession(ConnectionContext client, long id, R
     public async Task RunAsync()
     {
         Leader? lostLeader = null;
-        while (await AttachAsync() is { } connection)
+        while (await new SessionAttacher(client, id, _input, _state, endpoint).AttachAsync() is { } connection)
         {
             RelayFrame? finalFrame;
             await using (connection)
@@ -56,7 +53,7 @@ internal sealed partial class ClientSession(ConnectionContext client, long id, R
                 finalFrame = await RelayAsync(connection);
             }
 
-            if (_isClientDone || finalFrame is not (null or RelayFrame.Detached or RelayFrame.InDoubt))
+            if (_input.IsDone || finalFrame is not (null or RelayFrame.Detached or RelayFrame.InDoubt))
             {
                 return;
             }
@@ -65,7 +62,7 @@ internal sealed partial class ClientSession(ConnectionContext client, long id, R
             endpoint.Tracker.ReportFailure(connection.Leader);
             if (!_state.CanMove
                 || finalFrame is RelayFrame.InDoubt
-                || (finalFrame is null && !RequestInspector.CanRepeat(_state.Requests)))
+                || (finalFrame is null && !endpoint.Inspector.CanRepeat(_state.Requests)))
             {
                 endpoint.Metrics.RecordRedisUnknownOutcome();
                 return;
@@ -88,15 +85,12 @@ internal sealed partial class ClientSession(ConnectionContext client, long id, R
         await closing;
     }
 
-    private static bool IsConnectionFailure(Exception e) =>
-        e is IOException or SocketException or ObjectDisposedException or OperationCanceledException;
-
     // Returns the node's final frame, or null if the connection failed.
     private async Task<RelayFrame?> RelayAsync(LeaderConnection connection)
     {
         using var finished = new CancellationTokenSource();
-        await using var stopping = endpoint.Stopping.Register(_input.CancelPendingRead);
-        _shouldStopReading = false;
+        await using var stopping = endpoint.Stopping.Register(_input.Reader.CancelPendingRead);
+        _input.Resume();
         var sending = SendRequestsAsync(connection);
         var watching = LeaveRetiredLeaderAsync(connection, sending, finished.Token);
         try
@@ -105,17 +99,11 @@ internal sealed partial class ClientSession(ConnectionContext client, long id, R
         }
         finally
         {
-            StopReading();
+            _input.Stop();
             connection.Abort();
             await finished.CancelAsync();
             await Task.WhenAll(sending, watching);
         }
-    }
-
-    private void StopReading()
-    {
-        _shouldStopReading = true;
-        _input.CancelPendingRead();
     }
 
     private async Task SendRequestsAsync(LeaderConnection connection)
@@ -124,22 +112,22 @@ internal sealed partial class ClientSession(ConnectionContext client, long id, R
         try
         {
             connection.Output.Write(_state.Requests.Unanswered.Span);
-            while (!(await connection.Output.FlushAsync()).IsCompleted && !_shouldStopReading)
+            while (!(await connection.Output.FlushAsync()).IsCompleted && !_input.IsStopped)
             {
-                if (_isClientDone || endpoint.Stopping.IsCancellationRequested)
+                if (_input.IsDone || endpoint.Stopping.IsCancellationRequested)
                 {
                     // The node answers what it has received, cancels a blocked command, and closes the session.
-                    _isClientDone = true;
+                    _input.IsDone = true;
                     await connection.ShutdownSendAsync();
                     return;
                 }
 
                 isReadingClient = true;
-                var received = await _input.ReadAsync();
+                var received = await _input.Reader.ReadAsync();
                 isReadingClient = false;
-                if (_shouldStopReading || connection.Leader.Retired.IsCancellationRequested)
+                if (_input.IsStopped || connection.Leader.Retired.IsCancellationRequested)
                 {
-                    _input.AdvanceTo(received.Buffer.Start); // These requests wait for the next leader.
+                    _input.Reader.AdvanceTo(received.Buffer.Start); // These requests wait for the next leader.
                     return;
                 }
 
@@ -149,16 +137,16 @@ internal sealed partial class ClientSession(ConnectionContext client, long id, R
                     connection.Output.Write(segment.Span);
                 }
 
-                _input.AdvanceTo(received.Buffer.End);
-                _isClientDone = received.IsCompleted;
+                _input.Reader.AdvanceTo(received.Buffer.End);
+                _input.IsDone = received.IsCompleted;
             }
         }
-        catch (Exception e) when (IsConnectionFailure(e))
+        catch (Exception e) when (ClientInput.IsConnectionFailure(e))
         {
             // If it is the node's connection that failed, its final frames may still be readable.
             if (isReadingClient)
             {
-                _isClientDone = true;
+                _input.IsDone = true;
                 connection.Abort();
             }
         }
@@ -173,7 +161,7 @@ internal sealed partial class ClientSession(ConnectionContext client, long id, R
             {
                 received = await connection.Input.ReadAsync();
             }
-            catch (Exception e) when (IsConnectionFailure(e))
+            catch (Exception e) when (ClientInput.IsConnectionFailure(e))
             {
                 return null;
             }
@@ -183,8 +171,8 @@ internal sealed partial class ClientSession(ConnectionContext client, long id, R
             var finalFrame = _state.ReadFrames(ref unread, _output);
             connection.Input.AdvanceTo(unread.Start, unread.End);
 
-            var flush = _output.FlushAsync();
-            var result = flush.IsCompletedSuccessfully ? flush.Result : await WaitForClientAsync(flush);
+            var sending = _output.FlushAsync();
+            var result = sending.IsCompletedSuccessfully ? sending.Result : await WaitForClientAsync(sending);
             if (result.IsCompleted)
             {
                 throw new IOException("The client has disconnected.");
@@ -197,10 +185,10 @@ internal sealed partial class ClientSession(ConnectionContext client, long id, R
         }
     }
 
-    private async Task<FlushResult> WaitForClientAsync(ValueTask<FlushResult> flush)
+    private async Task<FlushResult> WaitForClientAsync(ValueTask<FlushResult> sending)
     {
         _isWaitingForClient = true;
-        var result = await flush.AsTask().WaitAsync(SendTimeout);
+        var result = await sending.AsTask().WaitAsync(SendTimeout);
         _isLeaderSilent = false;
         _isWaitingForClient = false;
         return result;

@@ -1,7 +1,8 @@
 using System.IO.Pipelines;
-using KvStore.Node.Transport.Tunnels;
+using KvStore.Proxy.Leaders;
+using KvStore.Transport.Tunnels;
 
-namespace KvStore.Node.Proxy.Redis;
+namespace KvStore.Proxy.Redis;
 
 /// <summary>A stream to the leader's Redis listener, on behalf of one client.</summary>
 internal sealed class LeaderConnection(Leader leader, TunnelStream stream) : IAsyncDisposable
@@ -12,10 +13,10 @@ internal sealed class LeaderConnection(Leader leader, TunnelStream stream) : IAs
 
     public PipeWriter Output => stream.Output;
 
-    /// <summary>Tells the node that no more requests follow, after the ones that have been flushed.</summary>
+    /// <summary>Tells the node that no more requests follow, after the ones that have been written.</summary>
     public Task ShutdownSendAsync() => stream.ShutdownSendAsync();
 
-    /// <summary>Makes the pending read and flush complete. Thread-safe.</summary>
+    /// <summary>Makes the pending read and send complete. Thread-safe.</summary>
     public void Abort() => stream.Abort();
 
     public ValueTask DisposeAsync()

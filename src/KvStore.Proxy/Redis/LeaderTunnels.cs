@@ -1,11 +1,12 @@
 using System.Net;
 using System.Net.Sockets;
 using KvStore.Client.Configuration;
-using KvStore.Node.Telemetry;
-using KvStore.Node.Transport;
-using KvStore.Node.Transport.Tunnels;
+using KvStore.Proxy.Leaders;
+using KvStore.Transport.Listeners;
+using KvStore.Transport.Sockets;
+using KvStore.Transport.Tunnels;
 
-namespace KvStore.Node.Proxy.Redis;
+namespace KvStore.Proxy.Redis;
 
 /// <summary>
 /// The proxy's tunnels to the leader: one for each socket thread, so that one thread serves a client and its stream.
@@ -20,7 +21,7 @@ internal sealed class LeaderTunnels(Certificates certificates, ILogger logger)
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(5);
 
     private readonly Lock _gate = new();
-    private readonly List<Entry> _entries = [];
+    private readonly List<Slot> _slots = [];
 
     /// <summary>Returns a tunnel to a leader. Concurrent callers share one attempt to connect.</summary>
     /// <param name="poller">The client's poller; null with the runtime's sockets.</param>
@@ -28,16 +29,16 @@ internal sealed class LeaderTunnels(Certificates certificates, ILogger logger)
     {
         lock (_gate)
         {
-            var entry = _entries.Find(entry => entry.Leader == leader && entry.Poller == poller && entry.IsUsable);
-            if (entry is null)
+            var slot = _slots.Find(slot => slot.Leader == leader && slot.Poller == poller && slot.IsUsable);
+            if (slot is null)
             {
                 var opened = new TaskCompletionSource<Tunnel>(TaskCreationOptions.RunContinuationsAsynchronously);
-                entry = new Entry(leader, poller, opened.Task, Task.Run(() => RunAsync(leader, poller, opened)));
-                _entries.RemoveAll(static entry => entry.Running.IsCompleted);
-                _entries.Add(entry);
+                slot = new Slot(leader, poller, opened.Task, Task.Run(() => RunAsync(leader, poller, opened)));
+                _slots.RemoveAll(static slot => slot.Running.IsCompleted);
+                _slots.Add(slot);
             }
 
-            return entry.Opened;
+            return slot.Opened;
         }
     }
 
@@ -46,10 +47,10 @@ internal sealed class LeaderTunnels(Certificates certificates, ILogger logger)
     {
         lock (_gate)
         {
-            return Task.WhenAll(_entries.Select(static async entry =>
+            return Task.WhenAll(_slots.Select(static async slot =>
             {
-                (await entry.Opened).Drain();
-                await entry.Running;
+                (await slot.Opened).Drain();
+                await slot.Running;
             }));
         }
     }
@@ -63,7 +64,7 @@ internal sealed class LeaderTunnels(Certificates certificates, ILogger logger)
         {
             try
             {
-                return await ConnectionStream.ConnectAsync(new IPEndPoint(address, endPoint.Port), poller, timeout);
+                return await TcpStreams.ConnectAsync(new IPEndPoint(address, endPoint.Port), poller, timeout);
             }
             catch (SocketException e)
             {
@@ -98,8 +99,8 @@ internal sealed class LeaderTunnels(Certificates certificates, ILogger logger)
                 : socket;
             await RequestTunnelAsync(stream, timeout.Token);
 
-            Action abort = socket is ConnectionStream polled ? polled.Abort : socket.Dispose;
-            var tunnel = new Tunnel(new TunnelLink(stream, stream, abort) { Poller = poller }, MaxUnsentBytes);
+            var link = new TunnelLink(stream, stream, () => TcpStreams.Abort(socket)) { Poller = poller };
+            var tunnel = new Tunnel(link, MaxUnsentBytes);
             await using var retirement = leader.Retired.Register(tunnel.Drain);
             opened.SetResult(tunnel);
             await tunnel.RunAsync();
@@ -113,7 +114,7 @@ internal sealed class LeaderTunnels(Certificates certificates, ILogger logger)
         }
     }
 
-    private sealed record Entry(Leader Leader, Poller? Poller, Task<Tunnel> Opened, Task Running)
+    private sealed record Slot(Leader Leader, Poller? Poller, Task<Tunnel> Opened, Task Running)
     {
         public bool IsUsable => !Opened.IsCompleted || Opened is { IsCompletedSuccessfully: true, Result.IsOpen: true };
     }

@@ -1,16 +1,19 @@
-using KvStore.Node.Listeners;
-using KvStore.Node.Telemetry;
-using KvStore.Node.Transport;
+using KvStore.Proxy.Configuration;
+using KvStore.Proxy.Leaders;
+using KvStore.Proxy.Telemetry;
 using KvStore.Resp;
+using KvStore.Transport.Listeners;
+using KvStore.Transport.Sockets;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Node.Proxy.Redis;
+namespace KvStore.Proxy.Redis;
 
 /// <summary>Accepts the Redis clients of the primary endpoint, and holds what their sessions share.</summary>
 internal sealed class RedisEndpoint(
     ProxyOptions options,
     LeaderTracker tracker,
     RedisBinding binding,
+    RequestInspector inspector,
     ProxyMetrics metrics,
     TimeProvider time,
     IHostApplicationLifetime lifetime,
@@ -39,6 +42,8 @@ internal sealed class RedisEndpoint(
 
     public LeaderTracker Tracker => tracker;
 
+    public RequestInspector Inspector => inspector;
+
     public ProxyMetrics Metrics => metrics;
 
     public AttachQueue AttachQueue { get; } = new();
@@ -54,7 +59,7 @@ internal sealed class RedisEndpoint(
         var listener =
             await binding.BindAsync(options.RedisPort, options.UsesRuntimeSockets, MaxUnsentBytes, cancellationToken);
         logger.ListeningForRedis($"{listener.EndPoint}");
-        logger.ClientLimit(ClientConnections.MaxClients, ClientConnections.MaxOpenFiles);
+        logger.ClientLimit(ClientLimits.MaxClients, ClientLimits.MaxOpenFiles);
         _runTask = RunAsync(listener);
     }
 
@@ -111,7 +116,7 @@ internal sealed class RedisEndpoint(
         await using (listener)
         {
             const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing;
-            await ClientConnections.AcceptAsync(listener, OnAccepted, logger, Stopping).ConfigureAwait(Quietly);
+            await RedisBinding.AcceptAsync(listener, OnAccepted, logger, Stopping).ConfigureAwait(Quietly);
             await listener.UnbindAsync();
             await Task.WhenAll(_sessions.Values).WaitAsync(ShutdownTimeout, time).ConfigureAwait(Quietly);
             foreach (var session in _sessions.Keys)
@@ -145,14 +150,14 @@ internal sealed class RedisEndpoint(
         {
             try
             {
-                if (_sessions.Count <= ClientConnections.MaxClients)
+                if (_sessions.Count <= ClientLimits.MaxClients)
                 {
                     await session.RunAsync();
                 }
                 else
                 {
                     var error = Reply.Error(
-                        $"ERR max number of clients reached. This proxy accepts {ClientConnections.MaxClients}.");
+                        $"ERR max number of clients reached. This proxy accepts {ClientLimits.MaxClients}.");
                     error.WriteTo(client.Transport.Output, isResp3: false);
                 }
             }

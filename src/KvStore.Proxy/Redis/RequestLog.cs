@@ -1,4 +1,4 @@
-namespace KvStore.Node.Proxy.Redis;
+namespace KvStore.Proxy.Redis;
 
 /// <summary>
 /// The bytes of a client's requests that the next leader might have to receive: those from

@@ -1,14 +1,20 @@
+using System.IO.Pipelines;
 using System.Net;
 using System.Security.Authentication;
-using KvStore.Node.Redis.Relay;
-using KvStore.Node.Transport;
+using KvStore.Proxy.Leaders;
 using KvStore.Resp;
+using KvStore.Transport.Relay;
+using KvStore.Transport.Sockets;
+using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Node.Proxy.Redis;
+namespace KvStore.Proxy.Redis;
 
-// Finding the leader and restoring the session there. No unanswered request is sent before the leader has accepted the
-// session, so every failure in this file can be retried.
-internal sealed partial class ClientSession
+/// <summary>
+/// Finds the leader and restores a session there, once. No unanswered request is sent before the leader has accepted
+/// the session, so every failure here can be retried.
+/// </summary>
+internal sealed class SessionAttacher(
+    ConnectionContext client, long id, ClientInput input, SessionState state, RedisEndpoint endpoint)
 {
     // A restoration can fail only because another client, the target of its CLIENT TRACKING REDIRECT, moves later.
     private const int MaxRestoreAttempts = 10;
@@ -16,21 +22,23 @@ internal sealed partial class ClientSession
     private static readonly TimeSpan AttachTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(250);
 
-    private int _remainingRestoreAttempts;
+    private readonly PipeWriter _output = client.Transport.Output;
+    private int _remainingRestoreAttempts = MaxRestoreAttempts;
 
-    private static bool IsAttachFailure(Exception e) => IsConnectionFailure(e) || e is AuthenticationException;
+    private static bool IsAttachFailure(Exception e) =>
+        ClientInput.IsConnectionFailure(e) || e is AuthenticationException;
 
-    // Returns null if the client must be disconnected. An idle client waits indefinitely.
-    private async Task<LeaderConnection?> AttachAsync()
+    /// <summary>Waits until a leader has accepted the session. An idle client waits indefinitely.</summary>
+    /// <returns>Null if the client must be disconnected.</returns>
+    public async Task<LeaderConnection?> AttachAsync()
     {
-        _remainingRestoreAttempts = MaxRestoreAttempts;
-        _shouldStopReading = false;
+        input.Resume();
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(endpoint.Stopping);
         using var urgent = new CancellationTokenSource();
         var timing = StartTimeoutAtFirstRequestAsync(deadline, urgent);
         try
         {
-            return await RetryAttachAsync(_state.HasSubscriptions ? new(canceled: true) : urgent.Token, deadline.Token);
+            return await RetryAttachAsync(state.HasSubscriptions ? new(canceled: true) : urgent.Token, deadline.Token);
         }
         catch (OperationCanceledException)
         {
@@ -38,11 +46,11 @@ internal sealed partial class ClientSession
         }
         finally
         {
-            StopReading();
+            input.Stop();
             await timing;
         }
 
-        if (deadline.IsCancellationRequested && !endpoint.Stopping.IsCancellationRequested && !_isClientDone)
+        if (deadline.IsCancellationRequested && !endpoint.Stopping.IsCancellationRequested && !input.IsDone)
         {
             endpoint.Metrics.RecordRedisTimeout();
         }
@@ -81,7 +89,7 @@ internal sealed partial class ClientSession
         {
             if (leader.RedisEndPoint is not null)
             {
-                await (_state.HasSubscriptions ? Task.CompletedTask : endpoint.WaitForSubscribersAsync(leader));
+                await (state.HasSubscriptions ? Task.CompletedTask : endpoint.WaitForSubscribersAsync(leader));
                 using var turn = await endpoint.AttachQueue.WaitForTurnAsync(urgent, attempt.Token);
                 try
                 {
@@ -114,7 +122,7 @@ internal sealed partial class ClientSession
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         timeout.CancelAfter(AttachTimeout);
-        var poller = client.Features.Get<SocketConnection>()?.Poller;
+        var poller = client.GetPoller();
         var tunnel = await endpoint.Tunnels.GetAsync(leader, poller).WaitAsync(timeout.Token);
         var connection = new LeaderConnection(leader, tunnel.Open());
         var isAttached = false;
@@ -124,7 +132,7 @@ internal sealed partial class ClientSession
             {
                 var secret = endpoint.Options.ClusterSecret ?? "";
                 var handshake = new RelayHandshake(secret, id, (IPEndPoint)client.RemoteEndPoint!, 0, 0);
-                _state.WriteRestoration(connection.Output, handshake);
+                state.WriteRestoration(connection.Output, handshake);
                 await connection.Output.FlushAsync(CancellationToken.None);
                 isAttached = await ReadHandshakeResponseAsync(connection);
             }
@@ -177,14 +185,14 @@ internal sealed partial class ClientSession
 
     private async Task StartTimeoutAtFirstRequestAsync(CancellationTokenSource deadline, CancellationTokenSource urgent)
     {
-        var hasRequest = !_state.Requests.Unanswered.IsEmpty;
+        var hasRequest = !state.Requests.Unanswered.IsEmpty;
         try
         {
-            while (!hasRequest && !_shouldStopReading)
+            while (!hasRequest && !input.IsStopped)
             {
-                var received = await _input.ReadAsync();
+                var received = await input.Reader.ReadAsync();
                 hasRequest = !received.Buffer.IsEmpty || received.IsCompleted;
-                _input.AdvanceTo(received.Buffer.Start);
+                input.Reader.AdvanceTo(received.Buffer.Start);
             }
 
             if (hasRequest)
@@ -193,9 +201,9 @@ internal sealed partial class ClientSession
                 await urgent.CancelAsync();
             }
         }
-        catch (Exception e) when (IsConnectionFailure(e))
+        catch (Exception e) when (ClientInput.IsConnectionFailure(e))
         {
-            _isClientDone = true;
+            input.IsDone = true;
             deadline.CancelAfter(TimeSpan.Zero);
         }
     }
@@ -204,15 +212,15 @@ internal sealed partial class ClientSession
     // executed without it.
     private void RejectWaitingRequests(bool hasTimedOut)
     {
-        byte[] waiting = [.. _state.Requests.Unanswered.Span];
-        if (_input.TryRead(out var received))
+        byte[] waiting = [.. state.Requests.Unanswered.Span];
+        if (input.Reader.TryRead(out var received))
         {
             waiting = [.. waiting, .. received.Buffer.ToArray()];
-            _input.AdvanceTo(received.Buffer.End);
+            input.Reader.AdvanceTo(received.Buffer.End);
         }
 
         // The workers of job queues exit on an error reply to their blocking command, but reconnect without one.
-        var count = RequestInspector.Parse(waiting).TakeWhile(request => !RequestInspector.IsBlocking(request)).Count();
+        var count = endpoint.Inspector.CountUntilBlocking(waiting);
         var error = Reply.Error($"TRYAGAIN {DescribeUnavailability(hasTimedOut)} Nothing was written.");
         for (var i = 0; i < count; i++)
         {

@@ -1,7 +1,6 @@
-using KvStore.Node.Redis.Relay;
-using KvStore.Storage;
+using KvStore.Transport.Relay;
 
-namespace KvStore.Node.Proxy.Redis;
+namespace KvStore.Proxy.Redis;
 
 /// <summary>
 /// What a proxy needs to continue a client's session on another node. It is built from the leader's frames, and the
@@ -9,7 +8,16 @@ namespace KvStore.Node.Proxy.Redis;
 /// </summary>
 internal sealed class SessionState : IDisposable
 {
-    private readonly HashSet<ByteString> _subscriptions = new(KeyComparer.Instance);
+    private static readonly EqualityComparer<byte[]> ByContent = EqualityComparer<byte[]>.Create(
+        static (left, right) => left.AsSpan().SequenceEqual(right),
+        static bytes =>
+        {
+            var hash = default(HashCode);
+            hash.AddBytes(bytes);
+            return hash.ToHashCode();
+        });
+
+    private readonly HashSet<byte[]> _subscriptions = new(ByContent);
     private byte[] _settings = [];
     private int _remainingDataBytes; // Of the data frame that has arrived in part.
     private bool _isAtCheckpoint = true;
@@ -60,7 +68,7 @@ internal sealed class SessionState : IDisposable
         output.Write(_settings);
         foreach (var command in _subscriptions)
         {
-            output.Write(command.Span);
+            output.Write(command);
         }
 
         output.Write(Requests.Answered.Span);
@@ -99,10 +107,10 @@ internal sealed class SessionState : IDisposable
                 _settings = ReadPayload(ref reader, length);
                 break;
             case RelayFrame.Subscribed:
-                _subscriptions.Add(UnsafeByteOperations.UnsafeWrap(ReadPayload(ref reader, length)));
+                _subscriptions.Add(ReadPayload(ref reader, length));
                 break;
             case RelayFrame.Unsubscribed:
-                _subscriptions.Remove(UnsafeByteOperations.UnsafeWrap(ReadPayload(ref reader, length)));
+                _subscriptions.Remove(ReadPayload(ref reader, length));
                 break;
             default:
                 finalFrame = kind;

@@ -1,6 +1,6 @@
 using System.Diagnostics.Metrics;
 
-namespace KvStore.Node.Proxy;
+namespace KvStore.Proxy.Telemetry;
 
 /// <summary>A proxy's own metrics. The counters start at zero, so that an alert sees their first increase.</summary>
 internal sealed class ProxyMetrics

@@ -1,10 +1,11 @@
-namespace KvStore.Node.Http;
+namespace KvStore.Transport.Http;
 
 /// <summary>
-/// Fails a request from anywhere below its endpoint. <see cref="ErrorHandling"/> catches the exception and sends
+/// Fails a request from anywhere below its endpoint. <see cref="ExceptionProblems"/> catches the exception and sends
 /// <see cref="Problem"/> as the response.
 /// </summary>
-internal sealed class ApiException(ApiProblem problem) : Exception(problem.Detail)
+public sealed class ApiException(ApiProblem problem) : Exception(problem.Detail)
 {
+    /// <summary>The response to send.</summary>
     public ApiProblem Problem => problem;
 }

@@ -1,7 +1,7 @@
-namespace KvStore.Node.Http;
+namespace KvStore.Transport.Http;
 
 /// <summary>The headers that the HTTP API defines.</summary>
-internal static class ApiHeaders
+public static class ApiHeaders
 {
     /// <summary>The request and response header that carries a session token.</summary>
     public const string SessionToken = "KvStore-Token";

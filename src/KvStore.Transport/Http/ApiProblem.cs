@@ -1,7 +1,8 @@
+using System.Text.Json;
 using System.Text.Json.Serialization;
 using Microsoft.AspNetCore.WebUtilities;
 
-namespace KvStore.Node.Http;
+namespace KvStore.Transport.Http;
 
 /// <summary>
 /// An error response in the problem details format (RFC 9457). The nullable properties are extension members or
@@ -9,11 +10,21 @@ namespace KvStore.Node.Http;
 /// </summary>
 /// <param name="Status">The HTTP status code.</param>
 /// <param name="Detail">A plain-text explanation of what was wrong and what the client can do about it.</param>
-internal sealed record ApiProblem(int Status, string Detail) : IResult
+public sealed record ApiProblem(int Status, string Detail) : IResult
 {
+    /// <summary>The content type of the response.</summary>
     public const string MediaType = "application/problem+json";
 
+    /// <summary>The write was appended to the leader's log, and may be either committed or lost later.</summary>
+    public const string UnknownOutcome = "unknown";
+
+    /// <summary>The write was never appended to the log, so it is safe to retry.</summary>
+    public const string RejectedOutcome = "rejected";
+
     private const int MaxQuotedLength = 60;
+
+    /// <summary>The response for a path that does not exist.</summary>
+    public static ApiProblem NotFound { get; } = new(StatusCodes.Status404NotFound, "Not Found");
 
     /// <summary>The response to a read or delete of a key that does not exist.</summary>
     public static ApiProblem KeyNotFound { get; } = new(StatusCodes.Status404NotFound, "Key not found");
@@ -21,15 +32,13 @@ internal sealed record ApiProblem(int Status, string Detail) : IResult
     /// <summary>Always <c>about:blank</c>: problem types have no documentation pages of their own.</summary>
     public string Type { get; } = "about:blank";
 
+    /// <summary>The reason phrase of the status code.</summary>
     public string Title => ReasonPhrases.GetReasonPhrase(Status);
 
     /// <summary>Validation errors by field path, such as <c>writes[2].key</c>.</summary>
     public IReadOnlyDictionary<string, string[]>? Errors { get; init; }
 
-    /// <summary>
-    /// The outcome of a failed write: <see cref="WriteProblems.RejectedOutcome"/> or
-    /// <see cref="WriteProblems.UnknownOutcome"/>.
-    /// </summary>
+    /// <summary>The outcome of a failed write: <c>rejected</c> or <c>unknown</c>.</summary>
     public string? Outcome { get; init; }
 
     /// <summary>The key whose precondition failed.</summary>
@@ -78,6 +87,23 @@ internal sealed record ApiProblem(int Status, string Detail) : IResult
     /// <summary>Creates a 503 for a transient failure.</summary>
     public static ApiProblem Unavailable(string detail) => new(StatusCodes.Status503ServiceUnavailable, detail);
 
+    /// <summary>Creates a 503 for a write that was rejected for a transient reason.</summary>
+    public static ApiProblem WriteRejected(string reason) =>
+        Unavailable($"{reason} Nothing was written.") with { Outcome = RejectedOutcome };
+
+    /// <summary>Creates the 413 for a request body that exceeds <see cref="ApiLimits.MaxBodyBytes"/>.</summary>
+    /// <param name="contentLength">The body's declared length in bytes; null if it is unknown.</param>
+    public static ApiProblem BodyTooLarge(long? contentLength)
+    {
+        var size = contentLength is null ? "too large" : $"{contentLength} bytes";
+        var detail = $"The request body is {size}. The limits are {ApiLimits.MaxBodyBytes} bytes for the body, "
+            + $"{ApiLimits.MaxValueBytes} bytes (1 MiB) for a value, and {ApiLimits.MaxKeyBytes} bytes for a key.";
+        return new ApiProblem(StatusCodes.Status413PayloadTooLarge, detail)
+        {
+            Errors = new Dictionary<string, string[]> { ["body"] = [detail] },
+        };
+    }
+
     /// <summary>Shortens client input for quoting in a <see cref="Detail"/>, keeping surrogate pairs intact.</summary>
     public static string Truncate(string input)
     {
@@ -90,6 +116,7 @@ internal sealed record ApiProblem(int Status, string Detail) : IResult
         return $"{input[..length]}…";
     }
 
+    /// <summary>Writes the problem as the response.</summary>
     public Task ExecuteAsync(HttpContext httpContext)
     {
         var headers = httpContext.Response.Headers;
@@ -100,11 +127,16 @@ internal sealed record ApiProblem(int Status, string Detail) : IResult
         headers.Allow = Allow ?? headers.Allow;
 
         // Retrying a write whose outcome is unknown could apply it twice, so that response does not invite a retry.
-        if (Status == StatusCodes.Status503ServiceUnavailable && Outcome != WriteProblems.UnknownOutcome)
+        if (Status == StatusCodes.Status503ServiceUnavailable && Outcome != UnknownOutcome)
         {
             headers.RetryAfter = "1";
         }
 
-        return JsonResponse.Create(this, Status, MediaType).ExecuteAsync(httpContext);
+        var body = JsonSerializer.SerializeToUtf8Bytes(this, SharedJsonContext.Api.ApiProblem);
+        httpContext.Response.StatusCode = Status;
+        httpContext.Response.ContentType = MediaType;
+        httpContext.Response.ContentLength = body.Length;
+        httpContext.Response.BodyWriter.Write(body);
+        return Task.CompletedTask;
     }
 }

@@ -1,22 +1,55 @@
 using System.Net;
 using System.Net.Sockets;
-using KvStore.Node.Transport;
+using KvStore.Transport.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.Options;
 
-namespace KvStore.Node.Listeners;
+namespace KvStore.Transport.Listeners;
 
 /// <summary>Opens the port for Redis clients, on a node or on a proxy.</summary>
-internal sealed class RedisBinding(
+public sealed class RedisBinding(
     SocketThreads socketThreads,
     IMemoryPoolFactory<byte> memoryPools,
     IConfiguration configuration,
     ILoggerFactory loggerFactory)
 {
+    private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(10);
+
     /// <summary>The reply to a client that connects to a TLS port without TLS.</summary>
     public static byte[] PlaintextError { get; } =
         [.. "-ERR This port requires TLS: connect with rediss://, or redis-cli --tls.\r\n"u8];
+
+    /// <summary>
+    /// Accepts connections until the listener is closed or <paramref name="stopping"/> is canceled. A failure affects
+    /// at most one connection.
+    /// </summary>
+    public static async Task AcceptAsync(
+        IConnectionListener listener, Action<ConnectionContext> serve, ILogger logger, CancellationToken stopping)
+    {
+        while (true)
+        {
+            ConnectionContext? client = null;
+            try
+            {
+                client = await listener.AcceptAsync(stopping);
+                if (client is null)
+                {
+                    return;
+                }
+
+                serve(client);
+            }
+            catch (Exception e) when (!stopping.IsCancellationRequested)
+            {
+                logger.AcceptFailed(e);
+                client?.Abort();
+
+                // The usual cause is a lack of file descriptors, which lasts until another client disconnects.
+                await Task.Delay(AcceptRetryDelay, stopping);
+            }
+        }
+    }
 
     /// <summary>Starts listening on the interfaces that the HTTP listener uses.</summary>
     /// <param name="maxUnsentBytes">The number of unsent bytes on a connection above which a send waits.</param>

@@ -1,12 +1,10 @@
 using KvStore.Client.Configuration;
 
-namespace KvStore.Node.Configuration;
+namespace KvStore.Transport.Listeners;
 
 /// <summary>Reads the settings that a node and a proxy have in common.</summary>
-internal static class ServerSettings
+public static class ServerSettings
 {
-    private static readonly string[] AddressSections = ["urls", "http_ports", "https_ports", "Kestrel:Endpoints"];
-
     /// <summary>Returns an integer setting. An invalid value records an error.</summary>
     /// <param name="description">What the number means, for the error message.</param>
     public static int GetInteger(
@@ -40,16 +38,6 @@ internal static class ServerSettings
         {
             settings.AddError(
                 WebHostDefaults.ServerUrlsKey, "addresses without quotes, as in ASPNETCORE_URLS=http://localhost:8000");
-        }
-    }
-
-    /// <summary>Makes the HTTP server listen on a port of localhost, unless an address is configured.</summary>
-    public static void UseDefaultPort(this WebApplicationBuilder builder, int port)
-    {
-        var settings = AddressSections.SelectMany(name => builder.Configuration.GetSection(name).AsEnumerable());
-        if (settings.All(setting => string.IsNullOrWhiteSpace(setting.Value)))
-        {
-            builder.WebHost.UseUrls($"http://localhost:{port}");
         }
     }
 

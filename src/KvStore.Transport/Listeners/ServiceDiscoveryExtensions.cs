@@ -1,9 +1,9 @@
 using Microsoft.Extensions.ServiceDiscovery;
 
-namespace KvStore.Node.Configuration;
+namespace KvStore.Transport.Listeners;
 
 /// <summary>Resolves the addresses in <c>NODES</c>, which can be service discovery names.</summary>
-internal static class ServiceDiscoveryExtensions
+public static class ServiceDiscoveryExtensions
 {
     /// <summary>Returns the service's first endpoint, or <paramref name="configured"/> if it has none.</summary>
     public static async Task<Uri> ResolveAsync(

@@ -1,7 +1,7 @@
-namespace KvStore.Node.Redis.Relay;
+namespace KvStore.Transport.Relay;
 
 /// <summary>The kinds of frame that a node sends to a proxy. See <see cref="RelayProtocol"/>.</summary>
-internal enum RelayFrame : byte
+public enum RelayFrame : byte
 {
     /// <summary>The node is the leader and has restored the session. The proxy may now send requests.</summary>
     Attached = (byte)'A',

@@ -1,7 +1,7 @@
 using System.Net;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Relay;
+namespace KvStore.Transport.Relay;
 
 /// <summary>The first request of a relayed connection. It grants no permissions to the client.</summary>
 /// <param name="Secret">The cluster secret; empty if the proxy has none.</param>
@@ -11,13 +11,15 @@ namespace KvStore.Node.Redis.Relay;
 /// the replayed requests, so this can be negative.
 /// </param>
 /// <param name="AnsweredPosition">The requests before this position restore the session, and get no replies.</param>
-internal sealed record RelayHandshake(
+public sealed record RelayHandshake(
     string Secret, long ClientId, IPEndPoint ClientAddress, long StartPosition, long AnsweredPosition)
 {
     private const int ArgumentCount = 6;
 
+    /// <summary>Returns whether a request has the name of the handshake.</summary>
     public static bool IsHandshake(Arguments request) => Ascii.Equals(request[0].Span, RelayProtocol.Name);
 
+    /// <summary>Parses a request for which <see cref="IsHandshake"/> holds.</summary>
     /// <exception cref="CommandException">The request is malformed.</exception>
     public static RelayHandshake Parse(Arguments request)
     {
@@ -26,6 +28,7 @@ internal sealed record RelayHandshake(
         return new(request.GetString(1), request.GetInteger(2), address!, request.GetInteger(4), request.GetInteger(5));
     }
 
+    /// <summary>Writes the handshake as a RESP command.</summary>
     public void WriteTo(IBufferWriter<byte> output) => output.WriteCommand(
         RelayProtocol.Name, Secret, $"{ClientId}", $"{ClientAddress}", $"{StartPosition}", $"{AnsweredPosition}");
 

@@ -1,6 +1,6 @@
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Relay;
+namespace KvStore.Transport.Relay;
 
 /// <summary>The protocol between a proxy and the Redis listener of a node, on one tunnel stream per client.</summary>
 /// <remarks>
@@ -14,16 +14,18 @@ namespace KvStore.Node.Redis.Relay;
 /// reply, and parses requests only after a failure. A <i>position</i> counts the bytes that the client has sent.
 /// </para>
 /// </remarks>
-internal static class RelayProtocol
+public static class RelayProtocol
 {
     /// <summary>The name of the handshake request, with the protocol's version.</summary>
     public const string Name = "RELAY/1";
 
+    /// <summary>The size of a frame's kind and length.</summary>
     public const int HeaderBytes = 1 + sizeof(int);
 
+    /// <summary>The size of the payload of a <see cref="RelayFrame.Checkpoint"/>.</summary>
     public const int CheckpointBytes = 2 * sizeof(long);
 
-    public static void WriteHeader(Span<byte> buffer, RelayFrame kind, int payloadBytes)
+    internal static void WriteHeader(Span<byte> buffer, RelayFrame kind, int payloadBytes)
     {
         buffer[0] = (byte)kind;
         BinaryPrimitives.WriteInt32LittleEndian(buffer[1..], payloadBytes);

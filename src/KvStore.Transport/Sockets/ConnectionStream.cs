@@ -1,8 +1,7 @@
 using System.Net;
-using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Node.Transport;
+namespace KvStore.Transport.Sockets;
 
 /// <summary>
 /// Adapts a connection to an asynchronous-only <see cref="Stream"/>, for APIs such as <c>SslStream</c> and
@@ -10,8 +9,6 @@ namespace KvStore.Node.Transport;
 /// </summary>
 internal sealed class ConnectionStream(ConnectionContext connection) : Stream
 {
-    private const int MaxUnsentBytes = 64 << 10;
-
     private readonly Stream _input = connection.Transport.Input.AsStream();
     private readonly Stream _output = connection.Transport.Output.AsStream();
 
@@ -29,46 +26,7 @@ internal sealed class ConnectionStream(ConnectionContext connection) : Stream
         set => throw new NotSupportedException();
     }
 
-    private EndPoint? RemoteEndPoint => connection.RemoteEndPoint;
-
-    /// <summary>Opens a TCP connection to a peer.</summary>
-    /// <param name="poller">The poller that serves the socket; null to use the .NET runtime's sockets.</param>
-    public static async ValueTask<Stream> ConnectAsync(
-        EndPoint endpoint, Poller? poller, CancellationToken cancellationToken)
-    {
-        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
-        try
-        {
-            if (poller is null)
-            {
-                await socket.ConnectAsync(endpoint, cancellationToken);
-                return new NetworkStream(socket, ownsSocket: true);
-            }
-
-            // Connects synchronously, because ConnectAsync would register the socket with the runtime's own epoll.
-            await using var cancel =
-                cancellationToken.UnsafeRegister(static socket => ((Socket)socket!).Dispose(), socket);
-            await Task.Factory.StartNew(
-                () => socket.Connect(endpoint),
-                CancellationToken.None,
-                TaskCreationOptions.LongRunning,
-                TaskScheduler.Default);
-            return new ConnectionStream(new SocketConnection(socket, poller, MaxUnsentBytes));
-        }
-        catch
-        {
-            socket.Dispose();
-            cancellationToken.ThrowIfCancellationRequested();
-            throw;
-        }
-    }
-
-    /// <summary>Returns the IP address at the other end of a stream from <see cref="ConnectAsync"/>.</summary>
-    public static IPAddress? GetRemoteIp(Stream stream)
-    {
-        var endpoint = (stream as NetworkStream)?.Socket.RemoteEndPoint ?? (stream as ConnectionStream)?.RemoteEndPoint;
-        return (endpoint as IPEndPoint)?.Address;
-    }
+    public EndPoint? RemoteEndPoint => connection.RemoteEndPoint;
 
     /// <summary>Makes the pending read and write complete. Unlike disposing, this is thread-safe.</summary>
     public void Abort() => connection.Abort();

@@ -1,4 +1,4 @@
-namespace KvStore.Node.Transport;
+namespace KvStore.Transport.Sockets;
 
 /// <summary>
 /// What a <see cref="SocketReader"/> and a <see cref="SocketWriter"/> operate on: a socket of the kernel, or a stream

@@ -1,7 +1,7 @@
-namespace KvStore.Node.Transport;
+namespace KvStore.Transport.Sockets;
 
 /// <summary>A connection that reports how much of its output it has sent, and so no longer holds in memory.</summary>
-internal interface ISendProgress
+public interface ISendProgress
 {
     /// <summary>The number of bytes sent since the connection was opened. Thread-safe.</summary>
     long SentBytes { get; }

@@ -2,13 +2,13 @@ using System.ComponentModel;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
-namespace KvStore.Node.Transport;
+namespace KvStore.Transport.Sockets;
 
 /// <summary>
 /// An epoll event loop. One thread calls <see cref="Wait"/>, which runs the continuations of all ready sockets on that
 /// thread, one after another. Any other thread can wake it or post work to it. Linux only.
 /// </summary>
-internal sealed unsafe class Poller
+public sealed unsafe class Poller
 {
     private const int MaxEvents = 256;
 
@@ -25,14 +25,17 @@ internal sealed unsafe class Poller
     private readonly ConcurrentQueue<IThreadPoolWorkItem> _work = new();
     private int _state;
 
+    /// <summary>Creates an epoll instance without sockets.</summary>
     public Poller()
     {
         const uint Events = Linux.Readable | Linux.EdgeTriggered;
         ThrowIfError(Linux.EpollControl(_epoll, Linux.EpollAdd, _eventFd, Events, data: 0)); // No socket has ID 0.
     }
 
-    // A finalizer instead of Dispose: the kernel reuses descriptor numbers, so they must stay open for as long as any
-    // thread or connection references this poller.
+    /// <summary>
+    /// Closes the descriptors. The kernel reuses their numbers, so they must stay open for as long as any thread or
+    /// connection references this poller, which is why there is no <c>Dispose</c>.
+    /// </summary>
     ~Poller()
     {
         _ = Linux.Close(_epoll);
@@ -91,7 +94,7 @@ internal sealed unsafe class Poller
     }
 
     /// <summary>Registers a socket. Data that it has already received raises an event.</summary>
-    public void Add(SocketConnection socket)
+    internal void Add(SocketConnection socket)
     {
         const uint Events = Linux.Readable | Linux.Writable | Linux.HungUp | Linux.EdgeTriggered;
         _socketsById[socket.Id] = socket;
@@ -99,7 +102,7 @@ internal sealed unsafe class Poller
     }
 
     /// <summary>Unregisters a socket. An event that is already being dispatched can still reach it.</summary>
-    public void Remove(SocketConnection socket)
+    internal void Remove(SocketConnection socket)
     {
         _ = Linux.EpollControl(_epoll, Linux.EpollDelete, socket.FileDescriptor);
         _socketsById.TryRemove(socket.Id, out _);

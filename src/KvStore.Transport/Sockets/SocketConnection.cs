@@ -3,11 +3,11 @@ using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Node.Transport;
+namespace KvStore.Transport.Sockets;
 
 /// <summary>
 /// A connection of the epoll transport. Its socket is read on its poller's thread and written on the thread that
-/// flushes, without an intermediate pipe.
+/// has output, without an intermediate pipe.
 /// </summary>
 internal sealed class SocketConnection
     : DefaultConnectionContext, IDuplexPipe, INonBlockingSocket, IThreadPoolWorkItem, ISendProgress
@@ -25,7 +25,7 @@ internal sealed class SocketConnection
     /// <param name="socket">
     /// A socket on which no asynchronous operation has run. Otherwise the runtime would keep polling it as well.
     /// </param>
-    /// <param name="maxUnsentBytes">The number of unsent bytes above which a flush waits.</param>
+    /// <param name="maxUnsentBytes">The number of unsent bytes above which a send waits.</param>
     public SocketConnection(Socket socket, Poller poller, int maxUnsentBytes)
     {
         _socket = socket;
@@ -100,7 +100,7 @@ internal sealed class SocketConnection
     }
 
     /// <summary>
-    /// Shuts the socket down and discards unsent data. Pending reads and flushes complete on the poller's thread.
+    /// Shuts the socket down and discards unsent data. Pending reads and sends complete on the poller's thread.
     /// </summary>
     public override void Abort(ConnectionAbortedException abortReason)
     {

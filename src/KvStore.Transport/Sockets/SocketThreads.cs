@@ -1,10 +1,10 @@
-namespace KvStore.Node.Transport;
+namespace KvStore.Transport.Sockets;
 
 /// <summary>
 /// The threads that poll client sockets. A request is read, executed and answered on one of them. Code that runs there
 /// must be short and must not block, because the thread's other clients wait; slower work moves to the thread pool.
 /// </summary>
-internal sealed class SocketThreads : IDisposable
+public sealed class SocketThreads : IDisposable
 {
     private const int MaxThreads = 8;
     private const int MaxInlineBytes = 64 << 10; // Parsing this much takes well under a millisecond.

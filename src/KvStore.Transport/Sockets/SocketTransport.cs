@@ -3,24 +3,26 @@ using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 
-namespace KvStore.Node.Transport;
+namespace KvStore.Transport.Sockets;
 
 /// <summary>
 /// The epoll transport, which replaces the runtime's socket transport for the HTTP and Redis listeners on Linux. A
 /// request costs two system calls and no thread switch.
 /// </summary>
 /// <param name="threads">The threads that poll the accepted sockets.</param>
-/// <param name="maxUnsentBytes">The number of unsent bytes on a connection above which a flush waits.</param>
+/// <param name="maxUnsentBytes">The number of unsent bytes on a connection above which a send waits.</param>
 /// <param name="pools">Creates the memory pool that Kestrel uses for responses.</param>
-internal sealed class SocketTransport(SocketThreads threads, int maxUnsentBytes, IMemoryPoolFactory<byte> pools)
+public sealed class SocketTransport(SocketThreads threads, int maxUnsentBytes, IMemoryPoolFactory<byte> pools)
     : IConnectionListenerFactory, IConnectionListenerFactorySelector, IMemoryPoolFeature
 {
     private const int ListenBacklog = 512;
 
-    public MemoryPool<byte> MemoryPool { get; } = pools.Create(new MemoryPoolOptions { Owner = "kvstore" });
+    MemoryPool<byte> IMemoryPoolFeature.MemoryPool { get; } = pools.Create(new MemoryPoolOptions { Owner = "kvstore" });
 
+    /// <summary>Returns whether an endpoint is a TCP address.</summary>
     public bool CanBind(EndPoint endpoint) => endpoint is IPEndPoint;
 
+    /// <summary>Starts listening. The accepted connections are spread over the socket threads.</summary>
     /// <exception cref="AddressInUseException">Another socket is already bound to the endpoint.</exception>
     public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default)
     {

@@ -2,14 +2,14 @@ using System.IO.Pipelines;
 using System.Threading.Tasks.Sources;
 using KvStore.Resp;
 
-namespace KvStore.Node.Transport;
+namespace KvStore.Transport.Sockets;
 
 /// <summary>
-/// A <see cref="PipeWriter"/> that sends to a non-blocking socket on the thread that flushes. Data that the kernel does
+/// A <see cref="PipeWriter"/> that sends to a non-blocking socket on the thread that writes. Data that the kernel does
 /// not accept immediately is queued, and sent when the socket becomes writable.
 /// </summary>
 /// <param name="maxUnsentBytes">
-/// The number of queued bytes above which a flush waits. It resumes when the queue has drained to half of that.
+/// The number of queued bytes above which a send waits. It resumes when the queue has drained to half of that.
 /// </param>
 internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes)
     : PipeWriter, IValueTaskSource<FlushResult>, ISharingWriter
@@ -24,14 +24,14 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
     // Owned by the writing thread.
     private byte[]? _buffer;
     private int _written;
-    private long _unflushed;
+    private long _newBytes; // Written since the last send.
 
     // Protected by _gate, like _unsent.
-    private ManualResetValueTaskSourceCore<FlushResult> _pendingFlush;
+    private ManualResetValueTaskSourceCore<FlushResult> _pendingSend;
     private long _unsentBytes;
     private long _sentBytes;
     private int _firstSegmentOffset;
-    private bool _isFlushPending;
+    private bool _isSendPending;
     private bool _isCanceled;
     private bool _isComplete;
     private bool _isBroken;
@@ -44,7 +44,7 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
 
     public override bool CanGetUnflushedBytes => true;
 
-    public override long UnflushedBytes => _unflushed;
+    public override long UnflushedBytes => _newBytes;
 
     public override Memory<byte> GetMemory(int sizeHint = 0) => Reserve(sizeHint).AsMemory(_written);
 
@@ -53,7 +53,7 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
     public override void Advance(int bytes)
     {
         _written += bytes;
-        _unflushed += bytes;
+        _newBytes += bytes;
     }
 
     public void WriteShared(ReadOnlyMemory<byte> bytes)
@@ -63,7 +63,7 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
             EnqueueBuffer();
             _unsent.Enqueue(new Segment(bytes, PooledArray: null));
             _unsentBytes += bytes.Length;
-            _unflushed += bytes.Length;
+            _newBytes += bytes.Length;
         }
     }
 
@@ -71,15 +71,15 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
     {
         lock (_gate)
         {
-            Flush();
+            SendWritten();
             if (_unsentBytes <= maxUnsentBytes || _isCanceled)
             {
                 return new(CreateResult());
             }
 
-            _pendingFlush.Reset();
-            _isFlushPending = true;
-            return new(this, _pendingFlush.Version);
+            _pendingSend.Reset();
+            _isSendPending = true;
+            return new(this, _pendingSend.Version);
         }
     }
 
@@ -94,20 +94,20 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
                 Send();
             }
 
-            if (!_isFlushPending || _unsentBytes > maxUnsentBytes / 2)
+            if (!_isSendPending || _unsentBytes > maxUnsentBytes / 2)
             {
                 return;
             }
 
-            _isFlushPending = false;
+            _isSendPending = false;
             result = CreateResult();
         }
 
-        _pendingFlush.SetResult(result);
+        _pendingSend.SetResult(result);
     }
 
     /// <summary>
-    /// Discards unsent data and stops sending. A pending flush completes with the epoll event that the socket's
+    /// Discards unsent data and stops sending. A pending send completes with the epoll event that the socket's
     /// shutdown raises.
     /// </summary>
     public void Abort()
@@ -123,15 +123,15 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
         lock (_gate)
         {
             _isCanceled = true;
-            if (!_isFlushPending)
+            if (!_isSendPending)
             {
                 return;
             }
 
-            _isFlushPending = false;
+            _isSendPending = false;
         }
 
-        _pendingFlush.SetResult(CreateResult());
+        _pendingSend.SetResult(CreateResult());
     }
 
     public override void Complete(Exception? exception = null)
@@ -141,18 +141,18 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
             if (!_isComplete)
             {
                 _isComplete = true;
-                Flush();
+                SendWritten();
             }
         }
     }
 
-    FlushResult IValueTaskSource<FlushResult>.GetResult(short token) => _pendingFlush.GetResult(token);
+    FlushResult IValueTaskSource<FlushResult>.GetResult(short token) => _pendingSend.GetResult(token);
 
-    ValueTaskSourceStatus IValueTaskSource<FlushResult>.GetStatus(short token) => _pendingFlush.GetStatus(token);
+    ValueTaskSourceStatus IValueTaskSource<FlushResult>.GetStatus(short token) => _pendingSend.GetStatus(token);
 
     void IValueTaskSource<FlushResult>.OnCompleted(
         Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
-        _pendingFlush.OnCompleted(continuation, state, token, flags);
+        _pendingSend.OnCompleted(continuation, state, token, flags);
 
     // Returns the current buffer, after making sure that it has room for that many bytes, and for at least one.
     private byte[] Reserve(int bytes)
@@ -195,9 +195,9 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
         return result;
     }
 
-    private void Flush()
+    private void SendWritten()
     {
-        _unflushed = 0;
+        _newBytes = 0;
         EnqueueBuffer();
         Send();
         if (_isBroken)

@@ -2,18 +2,18 @@ using System.IO.Pipelines;
 using System.Net.Security;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Node.Transport;
+namespace KvStore.Transport.Sockets;
 
 /// <summary>Server-side TLS over another connection, for Redis clients.</summary>
 /// <remarks>
 /// Decrypted input is read ahead into a pipe. A Redis connection cancels its pending read whenever it has a reply to
 /// send; that is cheap on a pipe, but costs an exception on an <see cref="SslStream"/>.
 /// </remarks>
-internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe, ISendProgress
+public sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe, ISendProgress
 {
     /// <summary>
     /// The limit on unsent bytes that the underlying connection should have. What it buffers counts as
-    /// <see cref="SentBytes"/>, so the backlog of a slow client must stay in this class.
+    /// <see cref="ISendProgress.SentBytes"/>, so the backlog of a slow client must stay in this class.
     /// </summary>
     public const int SocketBytes = 256 << 10;
 
@@ -35,7 +35,7 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe, ISe
     /// <summary>Starts the TLS handshake on a connection, and takes ownership of that connection.</summary>
     /// <param name="certificate">The server certificate.</param>
     /// <param name="plaintextError">The reply that is sent, unencrypted, to a client that does not use TLS.</param>
-    /// <param name="maxUnsentBytes">The number of unsent bytes above which a flush waits.</param>
+    /// <param name="maxUnsentBytes">The number of unsent bytes above which a send waits.</param>
     public TlsConnection(
         ConnectionContext connection,
         SslStreamCertificateContext certificate,
@@ -52,19 +52,20 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe, ISe
         _sending = HandshakeAndSendAsync(certificate, plaintextError);
     }
 
-    public PipeReader Input => _received.Reader;
+    PipeReader IDuplexPipe.Input => _received.Reader;
 
-    public PipeWriter Output => _sent.Writer;
+    PipeWriter IDuplexPipe.Output => _sent.Writer;
 
-    public long SentBytes => Volatile.Read(ref _sentBytes);
+    long ISendProgress.SentBytes => Volatile.Read(ref _sentBytes);
 
+    /// <summary>Closes the underlying connection, and discards unsent data.</summary>
     public override void Abort(ConnectionAbortedException abortReason) => _connection.Abort(abortReason);
 
     /// <summary>Closes the connection after all written data has been sent.</summary>
     public override async ValueTask DisposeAsync()
     {
-        await Input.CompleteAsync();
-        await Output.CompleteAsync();
+        await _received.Reader.CompleteAsync();
+        await _sent.Writer.CompleteAsync();
         await _sending;
         await _connection.DisposeAsync();
         await _receiving;

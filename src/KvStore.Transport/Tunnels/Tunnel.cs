@@ -1,6 +1,6 @@
 using System.Net.Sockets;
 
-namespace KvStore.Node.Transport.Tunnels;
+namespace KvStore.Transport.Tunnels;
 
 /// <summary>
 /// Carries many <see cref="TunnelStream"/>s over one connection. What they write during one iteration of a poller is
@@ -10,9 +10,9 @@ namespace KvStore.Node.Transport.Tunnels;
 /// The tunnel never stops reading: each stream has room for all the data that it has given credit for. When the
 /// connection breaks, or the other side violates the protocol (<see cref="TunnelFrame"/>), every stream is closed.
 /// </remarks>
-/// <param name="maxUnsentBytes">The number of unsent bytes on a stream above which a flush waits.</param>
+/// <param name="maxUnsentBytes">The number of unsent bytes on a stream above which a send waits.</param>
 /// <param name="accept">Starts serving a stream that the other side has opened. Null if this side opens them.</param>
-internal sealed class Tunnel(TunnelLink link, int maxUnsentBytes, Action<TunnelStream>? accept = null)
+public sealed class Tunnel(TunnelLink link, int maxUnsentBytes, Action<TunnelStream>? accept = null)
     : IThreadPoolWorkItem
 {
     /// <summary>The inline command that turns a Redis connection into a tunnel, after the reply.</summary>
@@ -40,13 +40,14 @@ internal sealed class Tunnel(TunnelLink link, int maxUnsentBytes, Action<TunnelS
     private int _dataStreamId;
     private int _remainingDataBytes;
 
+    /// <summary>The connection that carries the tunnel. Aborting it closes every stream.</summary>
     public TunnelLink Link => link;
 
     /// <summary>Whether <see cref="Open"/> can succeed.</summary>
     public bool IsOpen => !Volatile.Read(ref _isDraining) && !Volatile.Read(ref _isClosed);
 
     /// <summary>Protects the tunnel and its streams. No reader or writer is called while it is held.</summary>
-    public Lock Gate { get; } = new();
+    internal Lock Gate { get; } = new();
 
     /// <summary>Moves data until the connection ends, and then closes every stream.</summary>
     /// <exception cref="InvalidDataException">The other side has violated the protocol.</exception>
@@ -85,7 +86,7 @@ internal sealed class Tunnel(TunnelLink link, int maxUnsentBytes, Action<TunnelS
     }
 
     /// <summary>Queues work for the thread that reads the tunnel, or for the thread pool.</summary>
-    public void Post(IThreadPoolWorkItem work)
+    internal void Post(IThreadPoolWorkItem work)
     {
         if (link.Poller is { } poller)
         {
@@ -98,7 +99,7 @@ internal sealed class Tunnel(TunnelLink link, int maxUnsentBytes, Action<TunnelS
     }
 
     /// <summary>Adds a frame to the next batch. The caller holds <see cref="Gate"/>.</summary>
-    public void Write(TunnelFrame kind, int streamId, int count = 0)
+    internal void Write(TunnelFrame kind, int streamId, int count = 0)
     {
         if (_batch.WrittenCount == 0)
         {
@@ -114,7 +115,7 @@ internal sealed class Tunnel(TunnelLink link, int maxUnsentBytes, Action<TunnelS
 
     /// <summary>Adds as much data as fits to the next batch. The caller holds <see cref="Gate"/>.</summary>
     /// <returns>The number of bytes added. If it is 0, the stream is notified when there is room.</returns>
-    public int WriteData(TunnelStream stream, ReadOnlySpan<byte> bytes)
+    internal int WriteData(TunnelStream stream, ReadOnlySpan<byte> bytes)
     {
         var count = Math.Clamp(FullBatchBytes - _batch.WrittenCount, 0, bytes.Length);
         if (count > 0)
@@ -132,7 +133,7 @@ internal sealed class Tunnel(TunnelLink link, int maxUnsentBytes, Action<TunnelS
     }
 
     /// <summary>Forgets a stream that either side has closed. The caller holds <see cref="Gate"/>.</summary>
-    public void Remove(TunnelStream stream)
+    internal void Remove(TunnelStream stream)
     {
         _streams.TryRemove(stream.Id, out _);
         if (stream.IsWaitingForRoom)

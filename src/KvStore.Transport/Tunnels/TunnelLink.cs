@@ -1,13 +1,14 @@
 using System.Net;
 using System.Net.Sockets;
+using KvStore.Transport.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 
-namespace KvStore.Node.Transport.Tunnels;
+namespace KvStore.Transport.Tunnels;
 
 /// <summary>The connection beneath a <see cref="Tunnel"/>. The caller disposes that connection.</summary>
 /// <param name="abort">Makes the pending read and write complete or fail. Called on any thread.</param>
-internal sealed class TunnelLink(Stream input, Stream output, Action abort)
+public sealed class TunnelLink(Stream input, Stream output, Action abort)
 {
     private const int MaxUnsentBytes = 512 << 10;
 
@@ -19,9 +20,9 @@ internal sealed class TunnelLink(Stream input, Stream output, Action abort)
     /// <summary>The poller whose thread reads the connection; null with the runtime's sockets.</summary>
     public Poller? Poller { get; init; }
 
-    public EndPoint? LocalEndPoint { get; private init; }
+    internal EndPoint? LocalEndPoint { get; private init; }
 
-    public EndPoint? RemoteEndPoint { get; private init; }
+    internal EndPoint? RemoteEndPoint { get; private init; }
 
     private ISendProgress? Progress { get; init; }
 
@@ -37,17 +38,17 @@ internal sealed class TunnelLink(Stream input, Stream output, Action abort)
             : connection.Transport.Output.AsStream();
         return new TunnelLink(connection.Transport.Input.AsStream(), output, connection.Abort)
         {
-            Poller = connection.Features.Get<SocketConnection>()?.Poller,
+            Poller = connection.GetPoller(),
             LocalEndPoint = connection.LocalEndPoint,
             RemoteEndPoint = connection.RemoteEndPoint,
             Progress = connection as ISendProgress,
         };
     }
 
-    public ValueTask<int> ReceiveAsync(Memory<byte> buffer) => input.ReadAsync(buffer);
+    internal ValueTask<int> ReceiveAsync(Memory<byte> buffer) => input.ReadAsync(buffer);
 
     /// <summary>Sends bytes, and waits while the other side does not read.</summary>
-    public async ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
+    internal async ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
     {
         await output.WriteAsync(bytes);
         _writtenBytes += bytes.Length;

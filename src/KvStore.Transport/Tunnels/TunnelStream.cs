@@ -1,17 +1,18 @@
 using System.IO.Pipelines;
+using KvStore.Transport.Sockets;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Node.Transport.Tunnels;
+namespace KvStore.Transport.Tunnels;
 
 /// <summary>
 /// One connection within a <see cref="Tunnel"/>. It stands in for the kernel's socket beneath the usual reader and
 /// writer, so it has their threading, buffering and backpressure.
 /// </summary>
-internal sealed class TunnelStream
+public sealed class TunnelStream
     : DefaultConnectionContext, IDuplexPipe, INonBlockingSocket, IThreadPoolWorkItem, ISendProgress
 {
     /// <summary>The credit that each side starts with, and so the most that the receiver holds unread.</summary>
-    public const int WindowBytes = 256 << 10;
+    internal const int WindowBytes = 256 << 10;
 
     private readonly Tunnel _tunnel;
     private readonly SocketReader _input;
@@ -28,7 +29,7 @@ internal sealed class TunnelStream
     private volatile bool _isDisposing; // No more data is read.
     private volatile bool _isHungUp; // No more data arrives.
 
-    public TunnelStream(Tunnel tunnel, int id, int maxUnsentBytes)
+    internal TunnelStream(Tunnel tunnel, int id, int maxUnsentBytes)
     {
         _tunnel = tunnel;
         _input = new SocketReader(this);
@@ -40,24 +41,28 @@ internal sealed class TunnelStream
         Transport = this;
     }
 
-    public int Id { get; }
+    internal int Id { get; }
 
+    /// <summary>What the other side sends. Reading it gives that side credit for more.</summary>
     public PipeReader Input => _input;
 
+    /// <summary>What is sent to the other side, as far as its credit allows.</summary>
     public PipeWriter Output => _output;
 
+    /// <inheritdoc/>
     public long SentBytes => _output.SentBytes;
 
     /// <summary>Whether the stream is in line for the tunnel's next batch. Only the tunnel uses it.</summary>
-    public bool IsWaitingForRoom { get; set; }
+    internal bool IsWaitingForRoom { get; set; }
 
-    public bool CanContinueInline => Poller.Current is not { } current || current == _tunnel.Link.Poller;
+    bool INonBlockingSocket.CanContinueInline =>
+        Poller.Current is not { } current || current == _tunnel.Link.Poller;
 
-    public void Post(IThreadPoolWorkItem work) => _tunnel.Post(work);
+    void INonBlockingSocket.Post(IThreadPoolWorkItem work) => _tunnel.Post(work);
 
-    public void ScheduleRead() => Post(this);
+    void INonBlockingSocket.ScheduleRead() => _tunnel.Post(this);
 
-    public int Receive(Span<byte> buffer)
+    int INonBlockingSocket.Receive(Span<byte> buffer)
     {
         lock (_tunnel.Gate)
         {
@@ -85,7 +90,7 @@ internal sealed class TunnelStream
         }
     }
 
-    public int Send(ReadOnlySpan<byte> bytes)
+    int INonBlockingSocket.Send(ReadOnlySpan<byte> bytes)
     {
         lock (_tunnel.Gate)
         {
@@ -114,7 +119,7 @@ internal sealed class TunnelStream
         }
     }
 
-    /// <summary>Closes the stream and discards unsent data. Pending reads and flushes complete later.</summary>
+    /// <summary>Closes the stream and discards unsent data. Pending reads and sends complete later.</summary>
     public override void Abort(ConnectionAbortedException abortReason)
     {
         lock (_tunnel.Gate)
@@ -127,7 +132,7 @@ internal sealed class TunnelStream
             _tunnel.Write(TunnelFrame.Close, Id);
         }
 
-        Post(this);
+        _tunnel.Post(this);
     }
 
     /// <summary>Closes the stream after all written data has been sent.</summary>
@@ -143,7 +148,7 @@ internal sealed class TunnelStream
     }
 
     /// <exception cref="InvalidDataException">The other side had no credit for the data.</exception>
-    public void OnData(ReadOnlySpan<byte> data)
+    internal void OnData(ReadOnlySpan<byte> data)
     {
         if (_isDisposing)
         {
@@ -171,7 +176,7 @@ internal sealed class TunnelStream
     }
 
     /// <exception cref="InvalidDataException">The other side has returned more credit than was used.</exception>
-    public void OnCredit(int bytes)
+    internal void OnCredit(int bytes)
     {
         lock (_tunnel.Gate)
         {
@@ -187,7 +192,7 @@ internal sealed class TunnelStream
     }
 
     /// <summary>Handles the end of the other side's data.</summary>
-    public void OnEnd()
+    internal void OnEnd()
     {
         lock (_tunnel.Gate)
         {
@@ -198,7 +203,7 @@ internal sealed class TunnelStream
     }
 
     /// <summary>Handles the other side's close, or the end of the tunnel.</summary>
-    public void OnClosed()
+    internal void OnClosed()
     {
         lock (_tunnel.Gate)
         {
@@ -209,22 +214,22 @@ internal sealed class TunnelStream
     }
 
     /// <summary>
-    /// Continues the pending read and flush. That happens inline only on the poller's thread, where code never blocks.
+    /// Continues the pending read and send. That happens inline only on the poller's thread, where code never blocks.
     /// On the thread pool it may, which would hold up the tunnel's other streams.
     /// </summary>
-    public void Notify()
+    internal void Notify()
     {
         if (Poller.Current is { } current && current == _tunnel.Link.Poller)
         {
-            Execute();
+            ((IThreadPoolWorkItem)this).Execute();
         }
         else
         {
-            Post(this);
+            _tunnel.Post(this);
         }
     }
 
-    public void Execute()
+    void IThreadPoolWorkItem.Execute()
     {
         _output.OnWritable();
         _input.OnReadable(_isHungUp);

@@ -5,6 +5,7 @@ using KvStore.Node.Redis.Monitoring;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using KvStore.Transport.Listeners;
 using static KvStore.Node.Redis.Connection.AsyncCommand;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
 
@@ -21,7 +22,7 @@ internal static class ConfigCommands
         ["appendonly"] = "yes",
         ["databases"] = $"{DatabaseCatalog.DatabaseCount}",
         ["latency-monitor-threshold"] = "0",
-        ["maxclients"] = $"{ClientConnections.MaxClients}",
+        ["maxclients"] = $"{ClientLimits.MaxClients}",
         ["maxmemory"] = "0",
         ["maxmemory-policy"] = "noeviction",
         ["proto-max-bulk-len"] = $"{Limits.MaxValueBytes}",

@@ -1,0 +1,39 @@
+using System.IO.Pipelines;
+using System.Net.Sockets;
+
+namespace KvStore.Proxy.Redis;
+
+/// <summary>
+/// A client's input, which is read first while its session attaches to a leader, and then while it is relayed there.
+/// The flags are thread-safe.
+/// </summary>
+internal sealed class ClientInput(PipeReader reader)
+{
+    private volatile bool _isStopped;
+    private volatile bool _isDone;
+
+    public PipeReader Reader => reader;
+
+    /// <summary>Whether the task that is reading must return, and leave the rest to the next one.</summary>
+    public bool IsStopped => _isStopped;
+
+    /// <summary>Whether the client has disconnected, or has sent the end of its stream.</summary>
+    public bool IsDone
+    {
+        get => _isDone;
+        set => _isDone = value;
+    }
+
+    /// <summary>Returns whether an exception means that a connection, to the client or the leader, has ended.</summary>
+    public static bool IsConnectionFailure(Exception e) =>
+        e is IOException or SocketException or ObjectDisposedException or OperationCanceledException;
+
+    /// <summary>Lets the next task read. The previous one must have returned.</summary>
+    public void Resume() => _isStopped = false;
+
+    public void Stop()
+    {
+        _isStopped = true;
+        reader.CancelPendingRead();
+    }
+}

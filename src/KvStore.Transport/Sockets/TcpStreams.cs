@@ -1,0 +1,63 @@
+using System.Net;
+using System.Net.Sockets;
+
+namespace KvStore.Transport.Sockets;
+
+/// <summary>Outgoing TCP connections as streams, on either the epoll transport or the runtime's sockets.</summary>
+public static class TcpStreams
+{
+    private const int MaxUnsentBytes = 64 << 10;
+
+    /// <summary>Opens a TCP connection to a peer.</summary>
+    /// <param name="poller">The poller that serves the socket; null to use the .NET runtime's sockets.</param>
+    /// <exception cref="SocketException">The connection cannot be established.</exception>
+    public static async ValueTask<Stream> ConnectAsync(
+        EndPoint endpoint, Poller? poller, CancellationToken cancellationToken)
+    {
+        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        try
+        {
+            if (poller is null)
+            {
+                await socket.ConnectAsync(endpoint, cancellationToken);
+                return new NetworkStream(socket, ownsSocket: true);
+            }
+
+            // Connects synchronously, because ConnectAsync would register the socket with the runtime's own epoll.
+            await using var cancel =
+                cancellationToken.UnsafeRegister(static socket => ((Socket)socket!).Dispose(), socket);
+            await Task.Factory.StartNew(
+                () => socket.Connect(endpoint),
+                CancellationToken.None,
+                TaskCreationOptions.LongRunning,
+                TaskScheduler.Default);
+            return new ConnectionStream(new SocketConnection(socket, poller, MaxUnsentBytes));
+        }
+        catch
+        {
+            socket.Dispose();
+            cancellationToken.ThrowIfCancellationRequested();
+            throw;
+        }
+    }
+
+    /// <summary>Returns the IP address at the other end of a stream from <see cref="ConnectAsync"/>.</summary>
+    public static IPAddress? GetRemoteIp(Stream stream)
+    {
+        var endpoint = (stream as NetworkStream)?.Socket.RemoteEndPoint ?? (stream as ConnectionStream)?.RemoteEndPoint;
+        return (endpoint as IPEndPoint)?.Address;
+    }
+
+    /// <summary>Makes the pending operations on a stream from <see cref="ConnectAsync"/> end. Thread-safe.</summary>
+    public static void Abort(Stream stream)
+    {
+        if (stream is ConnectionStream polled)
+        {
+            polled.Abort();
+        }
+        else
+        {
+            stream.Dispose();
+        }
+    }
+}

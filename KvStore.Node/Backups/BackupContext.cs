@@ -61,7 +61,7 @@ internal sealed class BackupContext(
     }
 
     /// <summary>Tells all nodes that their logs need not keep the entries up to an index for the archive.</summary>
-    public void ReleaseLog(long index) => replica.Post(_ => replica.Raft.ArchivedIndex = index);
+    public void ReleaseLog(long index) => replica.Post(_ => replica.Policies.Retention.ArchivedIndex = index);
 
     /// <summary>Waits for a duration, unless it is not positive.</summary>
     public Task DelayAsync(TimeSpan duration, CancellationToken cancellationToken) =>

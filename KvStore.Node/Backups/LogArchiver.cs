@@ -181,7 +181,7 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
     // Continues after the last segment or, if the log no longer reaches back to that, after the last snapshot.
     private async Task ResumeAsync(CancellationToken cancellationToken)
     {
-        var expectedIndex = await context.QueryAsync(static replica => replica.Raft.ArchivedIndex);
+        var expectedIndex = await context.QueryAsync(static replica => replica.Policies.Retention.ArchivedIndex);
         var endIndex = await FindEndAsync(await ListRecentSegmentsAsync(cancellationToken), cancellationToken);
         if (!await CanContinueAfterAsync(endIndex))
         {

@@ -115,7 +115,7 @@ internal sealed partial class ComparisonCoordinator(
     {
         var rangeBytes = Math.Min(options.ScrubBytesPerSecond, MaxRangeBytes);
         var request = new HashRequest(++_roundCount, raft.LastIndex, Known.NextKey ?? [], rangeBytes);
-        Progress[] participants = [.. raft.Followers!.Where(follower => raft.IsActive(follower.Peer))];
+        Progress[] participants = [.. raft.Followers.Where(follower => raft.IsActive(follower.Peer))];
         _round = new Round(request, Known.StartedPassMs, clock.Elapsed, participants);
         var pause = TimeSpan.FromSeconds((double)rangeBytes / options.ScrubBytesPerSecond);
         var isBusy = _load.IsBusy(clock.Elapsed, raft.CommitIndex);

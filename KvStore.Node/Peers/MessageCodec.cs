@@ -259,11 +259,11 @@ internal static class MessageCodec
             Round = response.Round,
             WallClockMs = response.WallClockMs,
             HasActiveMajority = response.HasActiveMajority,
-            IsDiskSlow = response.IsDiskSlow,
+            IsDiskSlow = response.Health.IsDiskSlow,
             IsDamaged = response.IsDamaged,
             IsStopping = response.IsStopping,
             LeaseRequestMs = response.LeaseRequestMs,
-            HeadroomBytesPlusOne = response.HeadroomBytes + 1 ?? 0,
+            HeadroomBytesPlusOne = response.Health.HeadroomBytes + 1 ?? 0,
         },
         _ => null,
     };
@@ -304,10 +304,10 @@ internal static class MessageCodec
             Round = fields.Round,
             WallClockMs = fields.WallClockMs,
             HasActiveMajority = fields.HasActiveMajority,
-            IsDiskSlow = fields.IsDiskSlow,
             IsDamaged = fields.IsDamaged,
             IsStopping = fields.IsStopping,
-            HeadroomBytes = fields.HeadroomBytesPlusOne > 0 ? fields.HeadroomBytesPlusOne - 1 : null,
+            Health = new NodeHealth(
+                fields.IsDiskSlow, fields.HeadroomBytesPlusOne > 0 ? fields.HeadroomBytesPlusOne - 1 : null),
             LeaseRequestMs = fields.LeaseRequestMs,
         };
 }

@@ -12,6 +12,7 @@ internal sealed class Applier(
     ReplicaOptions options,
     StateMachine state,
     RaftNode raft,
+    SlowDiskDetector disk,
     RangeHasher hasher,
     ClusterTime clock,
     Random random,
@@ -37,7 +38,7 @@ internal sealed class Applier(
         var backlog = targetIndex - state.AppliedIndex;
 
         // Applying bulk writes takes fsyncs, during which the target of a leadership transfer could not catch up.
-        var isLeavingSlowDisk = raft.IsTransferringLeadership && raft.IsDiskSlow;
+        var isLeavingSlowDisk = raft.IsTransferringLeadership && disk.IsSlow;
         if (backlog <= 0 || _isApplyingOnWorker || isLeavingSlowDisk)
         {
             return TimeSpan.MaxValue;

@@ -12,6 +12,9 @@ internal static partial class RaftEventLog
             case RaftEvent.CampaignStarted e:
                 CampaignStarted(logger, e.Term);
                 break;
+            case RaftEvent.VoteRequested e:
+                VoteRequested(logger, e.CandidateId, e.Term);
+                break;
             case RaftEvent.BecameLeader e:
                 BecameLeader(logger, e.Term);
                 break;
@@ -104,6 +107,9 @@ internal static partial class RaftEventLog
     [LoggerMessage(1005, LogLevel.Warning,
         "The leadership transfer to {PeerId} timed out; this node remains leader in term {Term}.")]
     private static partial void LeadershipTransferFailed(ILogger logger, string peerId, long term);
+
+    [LoggerMessage(1006, LogLevel.Debug, "{CandidateId} requests this node's vote in term {Term}.")]
+    private static partial void VoteRequested(ILogger logger, string candidateId, long term);
 
     [LoggerMessage(1020, LogLevel.Warning,
         "Truncated the uncommitted entries after index {Index}, which {PeerId} does not have. "

@@ -69,7 +69,7 @@ internal sealed class Replica
         _writes = new PendingWrites(_raft, Commands, Statistics);
         _reads = new PendingReads(_raft, options.WriteTimeout);
         _scheduler = new CommandScheduler(Commands, Executor, _clock, threads);
-        Quota = new DiskQuota(options, store, _raft, Alarms);
+        Policies = new ReplicaPolicies(options, store, _raft, Alarms);
         var appender = new LogAppender(options, store, _raft, Commands.Blocked, _writes, _clock);
         _proposer = new Proposer(
             options, store, _raft, Commands, _scheduler, Executor, appender, _reads, Quota, _clock);
@@ -80,7 +80,8 @@ internal sealed class Replica
         Views = new StoreViews(options.NodeId, store, _raft, _clock, health);
         LogWriter = new LogWriter(store, _writes, Statistics, Comparison.Hasher, _clock, time);
         Sender = new MessageSender(options.Limits, store, _raft, Statistics, output, RunOnWorker);
-        _applier = new Applier(options, store.State, _raft, Comparison.Hasher, _clock, random, RunOnWorker);
+        _applier = new Applier(
+            options, store.State, _raft, Policies.Disk, Comparison.Hasher, _clock, random, RunOnWorker);
         Tick();
         PublishMembers();
         health.Damaged += threads.Wake;
@@ -133,8 +134,11 @@ internal sealed class Replica
     /// <summary>The commands that are waiting for the loop.</summary>
     public CommandQueue Commands { get; }
 
+    /// <summary>The decisions that Raft leaves to its driver.</summary>
+    public ReplicaPolicies Policies { get; }
+
     /// <summary>The node's quota, with its latest measurement of the disk.</summary>
-    public DiskQuota Quota { get; }
+    public DiskQuota Quota => Policies.Quota;
 
     /// <summary>The sweeper of expired keys, which the owner of the loop calls periodically.</summary>
     public ExpirationSweeper Expiration { get; }
@@ -227,15 +231,16 @@ internal sealed class Replica
 
         // During a leadership transfer, commands stay queued so that the target can catch up, unless the queue is full.
         // With a slow disk it is full after every fsync, and the target would never catch up.
-        var mustDrain = Commands.QueuedCount >= _options.Limits.MaxPendingEntries && !_raft.IsDiskSlow;
+        var mustDrain = Commands.QueuedCount >= _options.Limits.MaxPendingEntries && !Policies.Disk.IsSlow;
         var shouldPropose = _proposer.HasStrandedClients
             || (batchDelay == TimeSpan.Zero && (!_raft.IsTransferringLeadership || mustDrain));
-        if (shouldPropose && !_raft.IsAwaitingHeadroom)
+        if (shouldPropose && !Quota.IsAwaitingReports)
         {
             _proposer.ProposePending();
         }
 
         DeliverRaftInputs();
+        Policies.BeforeReady();
         ProcessReady(_raft.Ready());
         PublishHealth();
 
@@ -247,7 +252,7 @@ internal sealed class Replica
 
         var untilApply = _applier.ApplyIfDue();
         var untilStatus = StatusPublisher.PublishIfDue();
-        if (!_posted.IsEmpty || (shouldPropose && _proposer.HasPending && !_raft.IsAwaitingHeadroom))
+        if (!_posted.IsEmpty || (shouldPropose && _proposer.HasPending && !Quota.IsAwaitingReports))
         {
             return TimeSpan.Zero;
         }
@@ -345,7 +350,8 @@ internal sealed class Replica
             _output.Send(to, message);
         }
 
-        _raft.Advance(fsyncTime, _store.Log.GetCompactionLimit(Quota.IsTrimmingLog ? 0 : _raft.RetainedLogBytes));
+        _raft.Advance(fsyncTime ?? TimeSpan.Zero);
+        Policies.AfterAdvance(fsyncTime);
         Reads.PublishLeaderReads(ready); // The fsync can have advanced the commit index.
         PublishMembers();
         Sender.CloseFinishedSnapshots();
@@ -360,6 +366,7 @@ internal sealed class Replica
                 StatusPublisher.OnLeaderKnown();
             }
 
+            Policies.OnEvent(raftEvent);
             RaftEventLog.Write(_log, raftEvent);
         }
     }

@@ -16,7 +16,7 @@ public sealed class SpareFollowersTests
 
     public SpareFollowersTests()
     {
-        while (Leader.Followers?.All(IsUpToDate) != true)
+        while (Leader.Role != Role.Leader || !Leader.Followers.All(IsUpToDate))
         {
             AdvanceTime(TimeSpan.FromMilliseconds(100));
         }
@@ -49,13 +49,13 @@ public sealed class SpareFollowersTests
 
         Write();
 
-        Assert.Equal(["c", "d", "e"], Leader.Followers!.Where(IsUpToDate).Select(follower => follower.Peer.Id));
+        Assert.Equal(["c", "d", "e"], Leader.Followers.Where(IsUpToDate).Select(follower => follower.Peer.Id));
     }
 
     [Fact]
     public void Batched_entries_are_sent_after_the_batching_interval_without_waiting_for_a_response()
     {
-        var follower = Leader.Followers![0];
+        var follower = Leader.Followers[0];
         _isolated.Add(follower.Peer.Id);
         while (follower.NextIndex > Leader.LastIndex)
         {
@@ -70,7 +70,7 @@ public sealed class SpareFollowersTests
 
     private bool IsUpToDate(Progress follower) => follower.MatchIndex == Leader.LastIndex;
 
-    private int CountUpToDateFollowers() => Leader.Followers!.Count(IsUpToDate);
+    private int CountUpToDateFollowers() => Leader.Followers.Count(IsUpToDate);
 
     private void Write()
     {

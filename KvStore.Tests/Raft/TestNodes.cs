@@ -47,7 +47,7 @@ internal static class TestNodes
             .Concat(ready.MessagesAfterSync)
             .ToList();
         var logChanges = ready.LogChanges.ToList();
-        node.Advance(syncTime: TimeSpan.Zero, compactionLimit: 1);
+        node.Advance(syncTime: TimeSpan.Zero);
         return (sent, logChanges);
     }
 

@@ -37,7 +37,7 @@ public sealed class ElectionCostTests
     {
         var oldLeader = cluster.World.Leader!;
         var oldTerm = oldLeader.Replica!.Raft.Term;
-        oldLeader.Post(replica => replica.Raft.TransferLeadership());
+        oldLeader.Post(replica => replica.Policies.Leadership.Resign());
         while (!HasCommittedInNewTerm(cluster.World.Leader?.Replica!.Raft))
         {
             cluster.Wait(0.1);

@@ -129,7 +129,7 @@ public sealed class LeaseTests
         cluster.Crash("follower5");
         cluster.WaitForLeaseRenewal();
 
-        cluster.World.GetMachine("leader").Post(replica => replica.Raft.TransferLeadership());
+        cluster.World.GetMachine("leader").Post(replica => replica.Policies.Leadership.Resign());
         cluster.Wait(0.05);
 
         Assert.NotEqual("leader", cluster.Leader);

@@ -164,7 +164,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
     public void BeginShutdown() => Post(replica =>
     {
         replica.Raft.MarkStopping();
-        replica.Raft.TransferLeadership();
+        replica.Policies.Leadership.Resign();
     });
 
     /// <summary>Crashes the process and starts it again.</summary>

@@ -153,7 +153,7 @@ public sealed class ScenarioTests
         cluster.Wait(15);
         Assert.NotEqual("leader", cluster.Leader);
 
-        cluster.World.Leader!.Post(replica => replica.Raft.ResetFailbackBackoff());
+        cluster.World.Leader!.Post(replica => replica.Policies.Leadership.ResetFailbackBackoff());
         cluster.Wait(2);
         Assert.Equal("leader", cluster.Leader);
     }
@@ -178,7 +178,7 @@ public sealed class ScenarioTests
             return !unresponsive.Contains(to);
         };
 
-        cluster.World.GetMachine("leader").Post(replica => replica.Raft.TransferLeadership());
+        cluster.World.GetMachine("leader").Post(replica => replica.Policies.Leadership.Resign());
         cluster.Wait(2.5);
 
         Assert.Equal(2, unresponsive.Count);
@@ -393,7 +393,7 @@ public sealed class ScenarioTests
         var counts = cluster.World.Counts;
         cluster.Write("leader", count: 5);
         Assert.InRange(counts.Get("write Success"), 0, 5);
-        cluster.World.GetMachine("leader").Post(replica => replica.Raft.TransferLeadership());
+        cluster.World.GetMachine("leader").Post(replica => replica.Policies.Leadership.Resign());
         cluster.Wait(0.5);
 
         Assert.NotEqual("leader", cluster.Leader);

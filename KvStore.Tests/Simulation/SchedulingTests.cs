@@ -133,7 +133,7 @@ public sealed class SchedulingTests
     {
         StartExclusiveExecution(TimeSpan.FromSeconds(4));
 
-        _leader.Post(replica => replica.Raft.TransferLeadership());
+        _leader.Post(replica => replica.Policies.Leadership.Resign());
         _cluster.Wait(1);
 
         Assert.IsType<WriteResult.NotLeader>(FindResult("held"));

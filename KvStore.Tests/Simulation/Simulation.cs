@@ -186,7 +186,7 @@ internal static class Simulation
         Heal(world);
 
         // After many failbacks, Rule 13 delays the next one by up to 10 minutes unless the operator asks for it.
-        world.Machines.ForEach(machine => machine.Post(replica => replica.Raft.ResetFailbackBackoff()));
+        world.Machines.ForEach(machine => machine.Post(replica => replica.Policies.Leadership.ResetFailbackBackoff()));
         AssertConvergence(world);
 
         // The removed nodes that have stayed down return.

@@ -142,8 +142,16 @@ public sealed record AppendEntries(
     /// <summary>Asks for a lease from this time on the leader's monotonic clock; 0 for no request (Rule 17).</summary>
     public long LeaseRequestMs { get; init; }
 
-    /// <inheritdoc cref="RaftState.ArchivedIndex"/>
-    public long ArchivedIndex { get; init; }
+    /// <summary>The leader's <see cref="RaftNode.Health"/>.</summary>
+    [JsonIgnore]
+    public NodeHealth Health { get; init; }
+
+    /// <summary>The part of <see cref="Health"/> that the wire format has.</summary>
+    public long ArchivedIndex
+    {
+        get => Health.ArchivedIndex;
+        init => Health = Health with { ArchivedIndex = value };
+    }
 }
 
 /// <summary>
@@ -177,10 +185,6 @@ public sealed record AppendResponse(long MatchIndex, long VisibleIndex, IReadOnl
     [JsonPropertyName("HearsMajority")]
     public bool HasActiveMajority { get; init; }
 
-    /// <summary>Whether the follower's disk is too slow for it to become leader.</summary>
-    [JsonPropertyName("IsSlow")]
-    public bool IsDiskSlow { get; init; }
-
     /// <summary>The latest <see cref="AppendEntries.LeaseRequestMs"/> that the follower has granted.</summary>
     public long LeaseRequestMs { get; init; }
 
@@ -190,11 +194,8 @@ public sealed record AppendResponse(long MatchIndex, long VisibleIndex, IReadOnl
     /// <summary>Whether the follower is shutting down, and so must not become leader.</summary>
     public bool IsStopping { get; init; }
 
-    /// <summary>
-    /// The size of the entries after <c>MatchIndex</c> that the follower has space for (Rule 19); null if it has no
-    /// limit.
-    /// </summary>
-    public long? HeadroomBytes { get; init; }
+    /// <summary>The follower's <see cref="RaftNode.Health"/>.</summary>
+    public NodeHealth Health { get; init; }
 }
 
 /// <summary>The leader's permission for a follower to replace its damaged store with an empty one (Rule 20).</summary>

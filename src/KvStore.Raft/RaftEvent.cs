@@ -6,6 +6,9 @@ public abstract record RaftEvent
     /// <summary>This node has become a candidate.</summary>
     public sealed record CampaignStarted(long Term) : RaftEvent;
 
+    /// <summary>This node has no active leader, and a candidate has asked for its vote.</summary>
+    public sealed record VoteRequested(string CandidateId, long Term) : RaftEvent;
+
     /// <summary>This node has won an election.</summary>
     public sealed record BecameLeader(long Term) : RaftEvent;
 

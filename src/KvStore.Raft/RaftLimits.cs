@@ -47,7 +47,7 @@ public sealed record RaftLimits
     public long RetainedLogBytes { get; init; } = 64 << 20;
 
     /// <summary>
-    /// The size up to which compaction keeps the entries after <see cref="RaftState.ArchivedIndex"/>; 0 without
+    /// The size up to which compaction keeps the entries after <see cref="NodeHealth.ArchivedIndex"/>; 0 without
     /// backups. A higher value uses more disk while the backup target is down; a lower value causes a gap sooner.
     /// </summary>
     public long MaxUnarchivedLogBytes { get; init; }

@@ -18,10 +18,6 @@ namespace KvStore.Raft;
 public sealed class RaftNode : RaftState
 {
     private static readonly TimeSpan MaxTickInterval = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan SlowSyncThreshold = TimeSpan.FromSeconds(1.5);
-
-    // An idle node does not sync, so it would never find out that its disk has recovered.
-    private static readonly TimeSpan SyncTimeMaxAge = TimeSpan.FromSeconds(30);
 
     private static readonly MemberChangeRefusal NotLeader =
         new(RefusalKind.NotLeader, "Only the leader changes the membership, and this node is not the leader.");
@@ -30,9 +26,7 @@ public sealed class RaftNode : RaftState
     private readonly SnapshotTransfer _snapshots;
     private readonly Election _election;
     private readonly LogFetch _logFetch;
-    private long _compactionLimit; // At most the applied index as of the last fsync.
-    private TimeSpan _averageSyncTime; // An exponential moving average.
-    private TimeSpan _lastSyncAt;
+    private bool _isCompacted; // In this step.
     private bool _hasTicked;
 
     /// <summary>Creates a follower from the persisted state.</summary>
@@ -61,31 +55,6 @@ public sealed class RaftNode : RaftState
         }
     }
 
-    /// <summary>
-    /// Whether this node has just become leader, and new proposals must wait until its followers have reported their
-    /// headroom (Rule 19). No entry could be committed before those responses anyway.
-    /// </summary>
-    public bool IsAwaitingHeadroom => Leader?.Headroom.IsAwaitingReports ?? false;
-
-    /// <summary>The size of the log that compaction leaves in place. A small disk has less than the limit.</summary>
-    public long RetainedLogBytes
-    {
-        get => Math.Min(field, Options.Limits.RetainedLogBytes);
-        set;
-    } = long.MaxValue;
-
-    /// <summary>
-    /// The index up to which compaction leaves only a sixteenth of <see cref="RetainedLogBytes"/> in place, because the
-    /// data that those entries wrote is gone.
-    /// </summary>
-    public long ObsoleteIndex { get; set; }
-
-    /// <summary>
-    /// Whether the disk is nearly full. The log then does not grow for backups that are behind, because a backup target
-    /// that is down must not stop writes.
-    /// </summary>
-    public bool IsDiskLow { get; set; }
-
     /// <summary>Starts a step by setting the current time.</summary>
     /// <param name="now">The monotonic time, measured from any fixed instant.</param>
     /// <param name="wallClockMs">The wall clock in Unix milliseconds, one of many inputs to the cluster time.</param>
@@ -103,7 +72,7 @@ public sealed class RaftNode : RaftState
         if (WasProcessPaused)
         {
             _election.OnProcessPause(elapsed);
-            Leader?.Transfer.OnProcessPause(now);
+            Leader?.Transfer.OnProcessPause();
         }
 
         Now = now;
@@ -191,8 +160,14 @@ public sealed class RaftNode : RaftState
     /// </summary>
     public bool IsTermConfirmed(long round) => Leader?.IsTermConfirmed(round) ?? false;
 
-    /// <summary>On the leader, transfers leadership to the most up-to-date follower before a shutdown.</summary>
-    public void TransferLeadership() => Leader?.Transfer.StartForShutdown();
+    /// <summary>
+    /// Starts to transfer leadership (Rule 13), unless this node is not the leader or is already transferring it. The
+    /// driver decides when and to whom, and proposes nothing meanwhile. An event reports the outcome.
+    /// </summary>
+    /// <param name="targetId">One of the followers.</param>
+    /// <param name="catchUpTimeout">How long the target may take to get the whole log.</param>
+    public void TransferLeadership(string targetId, TimeSpan catchUpTimeout) =>
+        Leader?.Transfer.Start(Leader.FindFollower(targetId)!, catchUpTimeout);
 
     /// <summary>Reports that the process is shutting down. The node neither seeks nor accepts leadership.</summary>
     public void MarkStopping()
@@ -224,26 +199,16 @@ public sealed class RaftNode : RaftState
         }
     }
 
-    /// <summary>Resets the failback delay to its minimum, at the operator's request (Rule 13).</summary>
-    public void ResetFailbackBackoff() => FailbackBackoff.Reset();
-
-    /// <summary>Reports how much more data this node has space for (Rule 19).</summary>
-    /// <param name="bytes">The size of the entries that can follow the last one; 0 if the node is full.</param>
-    /// <param name="ampleBytes">The headroom that other nodes need to take over when this one is full.</param>
-    public void SetHeadroom(long bytes, long ampleBytes)
-    {
-        MaxLogOffset = Log.EndOffset + bytes;
-        AmpleHeadroomBytes = ampleBytes;
-    }
-
-    /// <summary>
-    /// Returns the size of the further entries that enough followers have space for (Rule 19);
-    /// <see cref="long.MaxValue"/> if they have no limit, or if this node is not the leader.
-    /// </summary>
-    public long GetQuorumHeadroomBytes() => Leader?.Headroom.GetQuorumBytes() ?? long.MaxValue;
-
     /// <summary>Reports the state machine's applied index, at which later snapshots are taken.</summary>
     public void AppliedTo(long index) => Log.AppliedIndex = index;
+
+    /// <summary>
+    /// Discards the oldest entries (Rule 12), and reports it in <see cref="Ready.FirstIndex"/>. To amortize the cost,
+    /// it does nothing if only a small part of the log could go.
+    /// </summary>
+    /// <param name="upTo">The highest index that may be discarded. Its application must have been persisted.</param>
+    /// <param name="retainedBytes">The minimum size of the remaining log.</param>
+    public void CompactLog(long upTo, long retainedBytes) => _isCompacted |= Log.Compact(retainedBytes, upTo);
 
     /// <summary>Processes a message from a connected node, which need not be a member.</summary>
     public void Step(string from, Message message)
@@ -272,7 +237,6 @@ public sealed class RaftNode : RaftState
     public Ready Ready()
     {
         _membership.MaybeCompleteRebuild();
-        var isCompacted = CompactLog();
         if (_election.HasWonAlone)
         {
             BecomeLeader();
@@ -289,27 +253,15 @@ public sealed class RaftNode : RaftState
         var hasLagElapsed = Visibility.MakeDueEntriesVisible(NewlyVisible, Now);
         Leader?.BroadcastEntries();
         Follower?.CommitAndRespond(hasLagElapsed);
-        return CreateReady(isCompacted ? FirstIndex : null);
+        return CreateReady(_isCompacted ? FirstIndex : null);
     }
 
     /// <summary>Ends a step by reporting that the last <see cref="Raft.Ready"/> is processed and persisted.</summary>
-    /// <param name="syncTime">The duration of the fsync, used to detect a slow disk; null if there was none.</param>
-    /// <param name="compactionLimit">The index up to which the log is no longer needed by the store.</param>
-    public void Advance(TimeSpan? syncTime, long compactionLimit)
+    /// <param name="syncTime">The duration of the fsync, which does not count against a leadership transfer.</param>
+    public void Advance(TimeSpan syncTime)
     {
-        if (syncTime is { } sample)
-        {
-            _averageSyncTime += (sample - _averageSyncTime) / 4;
-            _lastSyncAt = Now;
-            Leader?.Transfer.OnSynced(sample);
-        }
-        else if (Now - _lastSyncAt > SyncTimeMaxAge)
-        {
-            _averageSyncTime = TimeSpan.Zero;
-        }
-
-        IsDiskSlow = _averageSyncTime > SlowSyncThreshold;
-        _compactionLimit = Math.Min(compactionLimit, GetArchiveCompactionLimit());
+        Leader?.Transfer.OnSynced(syncTime);
+        _isCompacted = false;
         CompleteStep();
         Leader?.MaybeCommit(); // Rule 6: the leader's own copy counts only now that it is persisted.
     }
@@ -431,32 +383,9 @@ public sealed class RaftNode : RaftState
         if (Follower is null)
         {
             Follower = new FollowerState(this, leader, _election, _snapshots);
-            OnLeaderElected(leader.Id);
             Emit(new RaftEvent.LeaderDiscovered(leader.Id, Term));
         }
 
         return Follower;
-    }
-
-    // Discards old entries to keep the log bounded (Rule 12). Returns whether any were discarded.
-    private bool CompactLog()
-    {
-        var retainedBytes = RetainedLogBytes;
-        var isOverSize = Log.ShouldCompact(retainedBytes);
-        if (!isOverSize && FirstIndex > ObsoleteIndex)
-        {
-            return false;
-        }
-
-        var upTo = Math.Min(_compactionLimit, CatchUpRetention.GetCompactionLimit(this, retainedBytes, IsDiskLow));
-        return (FirstIndex <= ObsoleteIndex && Log.Compact(retainedBytes / 16, Math.Min(upTo, ObsoleteIndex)))
-            || (isOverSize && Log.Compact(retainedBytes, upTo));
-    }
-
-    // Keeps the entries that are not archived yet, within a bound (the Bounded Resources invariant).
-    private long GetArchiveCompactionLimit()
-    {
-        var maxBytes = Math.Min(Options.Limits.MaxUnarchivedLogBytes, IsDiskLow ? RetainedLogBytes : long.MaxValue);
-        return maxBytes > 0 && Log.BytesBetween(ArchivedIndex, LastIndex) <= maxBytes ? ArchivedIndex : long.MaxValue;
     }
 }

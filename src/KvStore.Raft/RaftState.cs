@@ -1,3 +1,6 @@
+using System.Collections.Immutable;
+using System.Runtime.InteropServices;
+
 namespace KvStore.Raft;
 
 /// <summary>
@@ -70,8 +73,14 @@ public abstract class RaftState(
     /// <summary>Whether a leadership transfer is in progress, during which new proposals must wait.</summary>
     public bool IsTransferringLeadership => Leader?.Transfer.IsInProgress ?? false;
 
-    /// <summary>Whether this node's fsyncs are so slow that another node should be leader.</summary>
-    public bool IsDiskSlow { get; internal set; }
+    /// <summary>Whether this node is being removed, so that it must transfer any leadership (Rule 22).</summary>
+    public bool IsLeaving => Quorum.OwnRole == MemberRole.Outgoing && !Roster.HasUncommittedChange;
+
+    /// <summary>Whether this node is the leader, and sends a heartbeat at the end of this step.</summary>
+    public bool IsHeartbeatDue => Leader?.IsHeartbeatDue ?? false;
+
+    /// <summary>The quorums of the voters that remain after the current membership change, if any.</summary>
+    public Quorums Quorums => Quorum.New;
 
     /// <summary>Why this node cannot participate and what the operator should do; null if it can.</summary>
     public string? ExclusionReason { get; internal set; }
@@ -150,20 +159,17 @@ public abstract class RaftState(
     /// <summary>The highest index that this node knows to be committed. Never decreases.</summary>
     public long CommitIndex => Log.CommitIndex;
 
-    /// <summary>
-    /// The index up to which the backups no longer need the log; 0 if that is unknown. The driver sets it on the
-    /// leader, which passes it on, so that the next leader still has the entries that follow. It is not persisted.
-    /// </summary>
-    public long ArchivedIndex { get; set; }
+    /// <summary>What the driver passes to this node's peers; see <see cref="NodeHealth"/>.</summary>
+    public NodeHealth Health { get; set; }
+
+    /// <summary>The health in the last message from the current term's leader; the default if there is none.</summary>
+    public NodeHealth LeaderHealth => Follower?.LeaderHealth ?? default;
 
     /// <summary>The approximate size of the entries after <see cref="CommitIndex"/>.</summary>
     public long UncommittedBytes => Log.BytesBetween(CommitIndex, LastIndex);
 
-    /// <summary>
-    /// The size of the further entries that this node has space for (Rule 19); null if it has no limit. Every appended
-    /// entry reduces it until the driver calls <see cref="RaftNode.SetHeadroom"/> again.
-    /// </summary>
-    public long? HeadroomBytes => MaxLogOffset is { } offset ? Math.Max(0, offset - Log.EndOffset) : null;
+    /// <summary>The total size of the entries in the log and of those that this process has compacted.</summary>
+    public long AppendedBytes => Log.EndOffset;
 
     /// <summary>The index up to which all entries are committed and visible, and may therefore be applied.</summary>
     public long ApplicableIndex => Math.Min(CommitIndex, VisibleIndex);
@@ -176,15 +182,14 @@ public abstract class RaftState(
     /// </summary>
     public ReadOnlyList<Peer> Peers => Roster.Peers;
 
-    /// <summary>The connected nodes that are not <see cref="Peers"/>. They prevent a bootstrap (Rule 11).</summary>
-    public IEnumerable<string> ConnectedNonMemberIds =>
-        Roster.All.Where(peer => peer is { IsMember: false, IsConnected: true }).Select(peer => peer.Id);
+    /// <summary>The <see cref="Peers"/>, and the other nodes that are connected or were the last leader.</summary>
+    public ReadOnlyList<Peer> KnownNodes => Roster.All;
 
     /// <summary>The addresses and roles of the <see cref="Peers"/>. The list is replaced when they change.</summary>
     public IReadOnlyList<Member> PeerMembers => Roster.PeerMembers;
 
-    /// <summary>The progress of each of the <see cref="Peers"/>; null unless this node is the leader.</summary>
-    public IReadOnlyList<Progress>? Followers => Leader?.Followers;
+    /// <summary>The progress of each of the <see cref="Peers"/>; empty unless this node is the leader.</summary>
+    public ImmutableArray<Progress> Followers => ImmutableCollectionsMarshal.AsImmutableArray(Leader?.Followers ?? []);
 
     /// <summary>The cluster time since the Unix epoch, minus the time passed to <see cref="RaftNode.Tick"/>.</summary>
     public TimeSpan ClockOffset => Clock.Offset;
@@ -206,8 +211,6 @@ public abstract class RaftState(
     internal List<long> NewlyVisible { get; } = [];
 
     internal ClusterClock Clock { get; } = new(Math.Max(hardState.ClusterTimeMs, bounds.TimeMs));
-
-    internal FailbackBackoff FailbackBackoff { get; } = new();
 
     /// <summary>This node's leader state; null unless it is the leader.</summary>
     internal LeaderState? Leader { get; set; }
@@ -242,19 +245,13 @@ public abstract class RaftState(
     internal ClusterSettings? StartupSettings { get; set; } = hardState.StartupSettings;
 
     /// <summary>The monotonic time of the current step.</summary>
-    internal TimeSpan Now { get; set; }
+    public TimeSpan Now { get; internal set; }
 
     /// <summary>The wall clock of the current step, in Unix milliseconds.</summary>
     internal long WallClockMs { get; set; }
 
     /// <summary>Whether a process pause preceded this step, so that its messages may be old.</summary>
     internal bool WasProcessPaused { get; set; }
-
-    /// <summary>The <see cref="RaftLog.EndOffset"/> at which this node's space is used up; null for none.</summary>
-    internal long? MaxLogOffset { get; set; }
-
-    /// <summary>The headroom from which a follower should lead, if this node has no space left.</summary>
-    internal long AmpleHeadroomBytes { get; set; } = 1;
 
     /// <summary>Whether the next <see cref="Ready"/> must include the <see cref="HardState"/>.</summary>
     internal bool IsHardStateDirty { get; set; }
@@ -281,6 +278,12 @@ public abstract class RaftState(
 
     /// <summary>Whether a peer is connected and has sent a message within the response timeout.</summary>
     public bool IsActive(Peer peer) => peer.IsConnected && Now - peer.LastContactAt < ResponseTimeout;
+
+    /// <summary>Whether a follower has every entry that this leader had at its previous heartbeat.</summary>
+    public bool IsKeepingUp(Progress follower) => Leader?.IsKeepingUp(follower) ?? false;
+
+    /// <summary>Returns the size of the entries after an index, rounded to whole batches.</summary>
+    public long GetLogBytesAfter(long index) => Log.BytesBetween(index, LastIndex);
 
     /// <summary>Returns a member or a connected node; null for any other ID.</summary>
     public Peer? FindPeer(string id) => Roster.Find(id);
@@ -358,22 +361,6 @@ public abstract class RaftState(
         _progressUpdates.Add(new ProgressUpdate(followerId, firstIndex, lastIndex, isVisible));
 
     internal void AddLogChange(LogChange change) => _logChanges.Add(change);
-
-    /// <summary>Records a failback if a candidate or the leader of the current term is the preferred leader.</summary>
-    internal void OnLeadershipClaimed(string nodeId)
-    {
-        if (nodeId == LatestSettings?.PreferredLeader)
-        {
-            FailbackBackoff.RecordCampaign(nodeId, Now);
-        }
-    }
-
-    /// <summary>Notes the current term's leader for the failback delay.</summary>
-    internal void OnLeaderElected(string leaderId)
-    {
-        OnLeadershipClaimed(leaderId);
-        FailbackBackoff.OnLeaderElected();
-    }
 
     /// <summary>Appends new entries of the current term.</summary>
     /// <param name="config">The configuration, if the first entry is a configuration entry.</param>

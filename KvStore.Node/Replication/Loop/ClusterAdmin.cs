@@ -39,7 +39,7 @@ internal sealed class ClusterAdmin(ReplicationLoop loop, NodeStatus status, Comm
             return error;
         }
 
-        loop.Post(static replica => replica.Raft.ResetFailbackBackoff());
+        loop.Post(static replica => replica.Policies.Leadership.ResetFailbackBackoff());
         var leaderId = await loop.ReadWhenAsync(
             raft => raft.ActiveLeaderId == to, timeout, replica => replica.Raft.ActiveLeaderId);
         if (leaderId == to)
@@ -64,7 +64,7 @@ internal sealed class ClusterAdmin(ReplicationLoop loop, NodeStatus status, Comm
         await loop.InvokeAsync(static replica =>
         {
             replica.Raft.MarkStopping();
-            replica.Raft.TransferLeadership();
+            replica.Policies.Leadership.Resign();
         });
         return await loop.ReadWhenAsync(
             raft => !raft.IsTransferringLeadership && (raft.ActiveLeaderId is not null || raft.Peers.Count == 0),

@@ -9,7 +9,8 @@ namespace KvStore.Node.Replication;
 /// Raft reports to the leader. On the leader, it decides whether a write may grow the data. Used only on the
 /// replication loop, except where documented.
 /// </summary>
-internal sealed class DiskQuota(ReplicaOptions options, NodeStore store, RaftNode raft, Alarms alarms)
+internal sealed class DiskQuota(
+    ReplicaOptions options, NodeStore store, RaftNode raft, LogRetention retention, Alarms alarms)
 {
     /// <summary>The most free space that is reserved unless <c>MIN_FREE_DISK_MB</c> is set.</summary>
     public const long MaxReserveBytes = 1024 * BytesPerMb;
@@ -26,7 +27,7 @@ internal sealed class DiskQuota(ReplicaOptions options, NodeStore store, RaftNod
 
     private static readonly TimeSpan MeasurementInterval = TimeSpan.FromMilliseconds(250);
 
-    private readonly LogTrimmer _logTrimmer = new(raft);
+    private long? _maxAppendedBytes; // At which this node's space is used up; null before the first measurement.
     private TimeSpan _nextMeasurementAt;
     private long _remeasureBelowBytes;
     private string? _shortage; // Why this node is full; null if it is not.
@@ -39,8 +40,20 @@ internal sealed class DiskQuota(ReplicaOptions options, NodeStore store, RaftNod
     /// <summary>The number of writes that this node has refused for lack of space. Thread-safe.</summary>
     public long RejectionCount => Volatile.Read(ref _rejectionCount);
 
-    /// <inheritdoc cref="LogTrimmer.IsTrimming"/>
-    public bool IsTrimmingLog => _logTrimmer.IsTrimming;
+    /// <summary>The size of the further entries that this node has space for; null if it has no limit.</summary>
+    public long? OwnHeadroomBytes => _maxAppendedBytes is { } max ? Math.Max(0, max - raft.AppendedBytes) : null;
+
+    /// <summary>What the followers have reported, if this node is the leader.</summary>
+    public QuorumHeadroom Followers { get; } = new(raft);
+
+    /// <summary>
+    /// Whether new writes must wait until the followers of a new leader have reported their headroom. No entry could be
+    /// committed before those responses anyway.
+    /// </summary>
+    public bool IsAwaitingReports => _maxAppendedBytes is not null && Followers.IsAwaitingReports;
+
+    /// <summary>Whether this leader is out of space, and the others could accept writes without it.</summary>
+    public bool ShouldTransferLeadership => OwnHeadroomBytes == 0 && Followers.CanWriteWithoutLeader;
 
     /// <summary>
     /// Measures the disk at intervals, and whenever a sixteenth of the headroom has been used. Other nodes can share
@@ -48,7 +61,7 @@ internal sealed class DiskQuota(ReplicaOptions options, NodeStore store, RaftNod
     /// </summary>
     public void MeasureIfDue(TimeSpan now)
     {
-        if (now < _nextMeasurementAt && !(raft.HeadroomBytes < _remeasureBelowBytes))
+        if (now < _nextMeasurementAt && !(OwnHeadroomBytes < _remeasureBelowBytes))
         {
             return;
         }
@@ -56,15 +69,14 @@ internal sealed class DiskQuota(ReplicaOptions options, NodeStore store, RaftNod
         _nextMeasurementAt = now + MeasurementInterval;
         if (store.MeasureDisk() is { } usage)
         {
-            UpdateHeadroom(usage);
-            _logTrimmer.Update(usage, options.QuotaBytes, now);
+            OnMeasured(usage, now);
         }
 
         UpdateAlarm();
     }
 
     /// <summary>On the leader, returns the size of the further entries that it and a quorum have space for.</summary>
-    public long GetHeadroomBytes() => Math.Min(raft.HeadroomBytes ?? long.MaxValue, raft.GetQuorumHeadroomBytes());
+    public long GetHeadroomBytes() => Math.Min(OwnHeadroomBytes ?? long.MaxValue, Followers.GetQuorumBytes());
 
     /// <summary>Counts a write that does not fit into <see cref="GetHeadroomBytes"/>, and returns its result.</summary>
     public WriteResult.Rejected Refuse()
@@ -75,7 +87,7 @@ internal sealed class DiskQuota(ReplicaOptions options, NodeStore store, RaftNod
         return new WriteResult.Rejected(reason) { IsOutOfSpace = true };
     }
 
-    private void UpdateHeadroom(DiskUsage usage)
+    private void OnMeasured(DiskUsage usage, TimeSpan now)
     {
         var usedBytes = usage.StateBytes + store.State.UnappliedBytes;
         var baseReserveBytes = Math.Min(usage.CapacityBytes / 4, BaseReserveBytes);
@@ -106,10 +118,11 @@ internal sealed class DiskQuota(ReplicaOptions options, NodeStore store, RaftNod
         }
 
         var headroomBytes = _shortage is null ? Math.Min(disk.HeadroomBytes, quota.HeadroomBytes) : 0;
-        var ampleBytes = Math.Clamp(usedBytes / 4, 1, MaxReserveBytes) + quota.MarginBytes;
-        raft.SetHeadroom(headroomBytes, ampleBytes);
-        raft.IsDiskLow = disk.IsWithin(margins: 3);
-        store.SetShortOfSpace(raft.IsDiskLow || quota.IsWithin(margins: 3));
+        Followers.AmpleBytes = Math.Clamp(usedBytes / 4, 1, MaxReserveBytes) + quota.MarginBytes;
+        _maxAppendedBytes = raft.AppendedBytes + headroomBytes;
+        var isDiskLow = disk.IsWithin(margins: 3);
+        retention.OnDiskMeasured(usage, options.QuotaBytes, isDiskLow, now);
+        store.SetShortOfSpace(isDiskLow || quota.IsWithin(margins: 3));
         _remeasureBelowBytes = headroomBytes - (headroomBytes / 16);
 
         var diskLimitBytes = usedBytes + Math.Clamp(spareBytes, 0, long.MaxValue - usedBytes);
@@ -130,12 +143,12 @@ internal sealed class DiskQuota(ReplicaOptions options, NodeStore store, RaftNod
 
     private string? DescribeQuorumShortage()
     {
-        if (raft.GetQuorumHeadroomBytes() > 0)
+        if (Followers.GetQuorumBytes() > 0)
         {
             return null;
         }
 
-        var full = raft.Followers!.Where(static follower => follower.IsFull).Select(follower => follower.Peer.Id);
+        var full = raft.Followers.Where(QuorumHeadroom.IsFull).Select(follower => follower.Peer.Id);
         return string.Join(", ", full) is { Length: > 0 } names
             ? $"Too few followers have space for more data: {names} reached the quota or the end of the disk. "
                 + $"{Remedy} Delete data, or add space."

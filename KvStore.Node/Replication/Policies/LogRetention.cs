@@ -3,40 +3,91 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// Keeps the log in proportion to the disk and to the data. After most data has been deleted, the old entries take more
-/// space than the snapshot that can replace them. Used only on the replication loop.
+/// Decides how much of the log to keep (Rule 12): an amount in proportion to the disk, more for peers and backups that
+/// are behind, and less once most data has been deleted, because the old entries then take more space than the snapshot
+/// that can replace them.
 /// </summary>
-internal sealed class LogTrimmer(RaftNode raft)
+internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode raft)
 {
     // Followers and watchers have this long to read the deletes.
     private static readonly TimeSpan GracePeriod = TimeSpan.FromSeconds(10);
 
+    private long _retainedBytes = limits.RetainedLogBytes;
+    private long _compactionLimit; // At most the applied index as of the last fsync.
+    private bool _isDiskLow; // The log then grows neither for a large snapshot nor for backups that are behind.
     private long _peakStateBytes; // Since the last trim.
-    private (long Index, TimeSpan DueAt)? _scheduled;
+    private (long Index, TimeSpan DueAt)? _scheduledTrim;
+    private long _obsoleteIndex; // The data that the entries up to it wrote is gone.
+    private bool _isTrimming; // Entries have just become obsolete, so large writes among them need not be kept.
 
-    /// <summary>Whether entries have just become obsolete, so that large writes among them need not be kept.</summary>
-    public bool IsTrimming { get; private set; }
+    /// <summary>
+    /// The index up to which the backups no longer need the log; 0 if that is unknown. The leader's archiver sets it,
+    /// and the followers adopt it, so that the next leader still has the entries that follow. It is not persisted.
+    /// </summary>
+    public long ArchivedIndex { get; set; }
 
-    /// <summary>Adjusts the log's retention to a measurement of the disk.</summary>
-    public void Update(DiskUsage usage, long? quotaBytes, TimeSpan now)
+    /// <summary>Adjusts the retention to a measurement of the disk.</summary>
+    /// <param name="isDiskLow">Whether the disk is nearly full.</param>
+    public void OnDiskMeasured(DiskUsage usage, long? quotaBytes, bool isDiskLow, TimeSpan now)
     {
-        raft.RetainedLogBytes = DiskUsage.GetBudgetBytes(usage.CapacityBytes, quotaBytes) / 16;
-        IsTrimming = now >= _scheduled?.DueAt;
-        if (IsTrimming)
+        var budgetBytes = DiskUsage.GetBudgetBytes(usage.CapacityBytes, quotaBytes);
+        _retainedBytes = Math.Min(budgetBytes / 16, limits.RetainedLogBytes);
+        _isDiskLow = isDiskLow;
+        _isTrimming = now >= _scheduledTrim?.DueAt;
+        if (_isTrimming)
         {
-            raft.ObsoleteIndex = _scheduled!.Value.Index;
-            _scheduled = null;
+            _obsoleteIndex = _scheduledTrim!.Value.Index;
+            _scheduledTrim = null;
         }
 
         _peakStateBytes = Math.Max(_peakStateBytes, usage.StateBytes);
         var freedBytes = _peakStateBytes - usage.StateBytes;
-        var retainedBytes = raft.RetainedLogBytes;
 
-        // A flush of the memtable or a routine compaction frees less.
-        if (freedBytes >= retainedBytes / 2 && freedBytes >= 3 * usage.StateBytes && _scheduled is null)
+        // Persisting the memtables or a routine compaction frees less.
+        if (freedBytes >= _retainedBytes / 2 && freedBytes >= 3 * usage.StateBytes && _scheduledTrim is null)
         {
             _peakStateBytes = usage.StateBytes;
-            _scheduled = (raft.ApplicableIndex, now + GracePeriod);
+            _scheduledTrim = (raft.ApplicableIndex, now + GracePeriod);
+        }
+    }
+
+    /// <summary>Notes which entries the store and the backups still need after a step has been persisted.</summary>
+    public void OnPersisted()
+    {
+        if (raft.LeaderHealth.ArchivedIndex > 0)
+        {
+            ArchivedIndex = raft.LeaderHealth.ArchivedIndex;
+        }
+
+        // A backup target that is down must not stop writes (the Bounded Resources invariant).
+        var maxBytes = Math.Min(limits.MaxUnarchivedLogBytes, _isDiskLow ? _retainedBytes : long.MaxValue);
+        var keepsUnarchived = maxBytes > 0 && raft.GetLogBytesAfter(ArchivedIndex) <= maxBytes;
+        var storeLimit = store.Log.GetCompactionLimit(_isTrimming ? 0 : _retainedBytes);
+        _compactionLimit = keepsUnarchived ? Math.Min(storeLimit, ArchivedIndex) : storeLimit;
+    }
+
+    /// <summary>Discards the entries that need not be kept.</summary>
+    public void CompactIfDue()
+    {
+        // The margin amortizes compaction, which costs the same for many entries as for one.
+        var marginBytes = _retainedBytes / 16;
+        var isOverSize = raft.GetLogBytesAfter(0) >= _retainedBytes + marginBytes;
+        var hasObsoleteEntries = raft.FirstIndex <= _obsoleteIndex;
+        if (!isOverSize && !hasObsoleteEntries)
+        {
+            return;
+        }
+
+        var catchUpLimit = CatchUpRetention.GetCompactionLimit(raft, limits, _retainedBytes, _isDiskLow);
+        var upTo = Math.Min(_compactionLimit, catchUpLimit);
+        if (hasObsoleteEntries)
+        {
+            raft.CompactLog(Math.Min(upTo, _obsoleteIndex), marginBytes);
+        }
+
+        if (isOverSize)
+        {
+            raft.CompactLog(upTo, _retainedBytes);
         }
     }
 }

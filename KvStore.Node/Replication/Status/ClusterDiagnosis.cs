@@ -57,7 +57,7 @@ internal sealed class ClusterDiagnosis(RaftNode raft, IReplicaOutput output)
         for (var i = 0; i < statuses.Length; i++)
         {
             var peer = raft.Peers[i];
-            var progress = followers?[i];
+            var progress = followers.IsEmpty ? null : followers[i];
             statuses[i] = new PeerStatus(
                 NodeId: peer.Id,
                 Role: peer.Role,
@@ -117,7 +117,8 @@ internal sealed class ClusterDiagnosis(RaftNode raft, IReplicaOutput output)
                 + $"Start {ListDisconnectedPeers()}.";
         }
 
-        if (raft.ClusterId.Length == 0 && raft.ConnectedNonMemberIds.ToList() is [_, ..] others)
+        var nonMembers = raft.KnownNodes.Where(peer => peer is { IsMember: false, IsConnected: true });
+        if (raft.ClusterId.Length == 0 && nonMembers.Select(peer => peer.Id).ToList() is [_, ..] others)
         {
             var ids = string.Join(", ", others);
             return $"NODES lacks {ids}, which connected to this node, so a cluster exists already, and this node waits "
@@ -141,7 +142,7 @@ internal sealed class ClusterDiagnosis(RaftNode raft, IReplicaOutput output)
     private int CountFollowersWithoutStore()
     {
         var count = 0;
-        foreach (var follower in raft.Followers!)
+        foreach (var follower in raft.Followers)
         {
             count += follower is { Peer.IsConnected: true, IsDamaged: true, IsVoter: false } && IsVoting(follower.Peer)
                 ? 1

@@ -92,7 +92,7 @@ internal sealed class FragmentedWrite(
     // The write timeout starts with the last entry, so the followers that the write will wait for must keep up.
     private long GetReplicatedIndex()
     {
-        var writeQuorumIndex = raft.Followers!
+        var writeQuorumIndex = raft.Followers
             .Where(follower => !follower.IsPaused && raft.IsActive(follower.Peer))
             .Select(follower => follower.MatchIndex)
             .OrderDescending()

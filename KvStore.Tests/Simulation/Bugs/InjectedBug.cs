@@ -231,7 +231,7 @@ public enum InjectedBug
     RefusedWriteIsLogged,
 
     /// <summary>The leader accepts writes while it has space itself, whatever its followers report.</summary>
-    [Mutation("raft.HeadroomBytes ?? long.MaxValue, [[BUG ? long.MaxValue : ]]raft.GetQuorumHeadroomBytes()")]
+    [Mutation("OwnHeadroomBytes ?? long.MaxValue, [[BUG ? long.MaxValue : ]]Followers.GetQuorumBytes()")]
     QuotaIgnoresFollowers,
 
     /// <summary>A voter is added or removed by a single entry, which is safe only with majority quorums.</summary>

@@ -260,7 +260,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     {
         if (!state.HasActiveLeader)
         {
-            state.OnLeadershipClaimed(peer.Id); // A failback interrupts writes even if its election fails (Rule 13).
+            state.Emit(new RaftEvent.VoteRequested(peer.Id, state.Term));
         }
 
         var hasVoted = state.VotedFor.Length > 0;
@@ -359,7 +359,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         var preVotes = GetRecentPreVotes().ToList();
         if (preVotes.Count == state.Peers.Count
             && preVotes.TrueForAll(preVote => !preVote.Response.BelongsToCluster)
-            && !state.ConnectedNonMemberIds.Any())
+            && !state.KnownNodes.Any(static peer => peer is { IsMember: false, IsConnected: true }))
         {
             membership.Bootstrap(peer => _preVotes[peer].Response.StoreId);
 

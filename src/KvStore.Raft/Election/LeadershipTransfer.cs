@@ -1,64 +1,39 @@
 namespace KvStore.Raft;
 
 /// <summary>
-/// Transfers leadership (Rule 13; section 3.10 of Ongaro's thesis): to the preferred leader when that node is ready,
-/// and to the most up-to-date follower when this node is shutting down, its disk is slow or full, its store is
-/// damaged, or it is being removed.
+/// Hands leadership to a follower that the driver has chosen (Rule 13; section 3.10 of Ongaro's thesis). The leader
+/// waits until the target has the whole log, and then tells it to campaign.
 /// </summary>
 internal sealed class LeadershipTransfer(RaftState state)
 {
-    private const int MaxShutdownAttempts = 3;
-
-    // Applies first to the target catching up, and then again to its election. Writes wait during both phases.
-    private static readonly TimeSpan PhaseTimeout = TimeSpan.FromSeconds(1);
-
-    // With a slow disk the target can be far behind, because no entries are sent during an fsync.
-    private static readonly TimeSpan SlowDiskCatchUpTimeout = TimeSpan.FromSeconds(5);
+    // The target's time to win its election. Writes wait meanwhile.
+    private static readonly TimeSpan CampaignTimeout = TimeSpan.FromSeconds(1);
 
     private Progress? _target;
-    private List<Progress>? _failedShutdownTargets; // Null unless this node is shutting down.
-    private TimeSpan _deadline = TimeSpan.MaxValue;
-    private TimeSpan _startedAt;
+    private TimeSpan _catchUpTimeout;
+    private TimeSpan? _deadline; // Null until the next Tick starts the timeout.
+    private bool _isFirstStep;
     private bool _hasSentTimeoutNow;
 
     public bool IsInProgress => _target is not null;
 
-    /// <summary>The leader's last index at the previous heartbeat. A follower that has it is keeping up.</summary>
-    public long LastIndexAtPreviousHeartbeat { get; private set; }
-
     /// <summary>When the current phase times out; <see cref="TimeSpan.MaxValue"/> if there is no transfer.</summary>
-    public TimeSpan NextTimer => _deadline;
+    public TimeSpan NextTimer => IsInProgress ? _deadline ?? state.Now : TimeSpan.MaxValue;
 
-    // Rule 22: the successor finds the removal committed, and completes it.
-    private bool IsLeaving => state.Quorum.OwnRole == MemberRole.Outgoing && !state.Roster.HasUncommittedChange;
-
-    /// <summary>Starts a transfer before a shutdown. If the target does not take over, others are tried.</summary>
-    public void StartForShutdown()
+    /// <inheritdoc cref="RaftNode.TransferLeadership"/>
+    public void Start(Progress target, TimeSpan catchUpTimeout)
     {
-        _failedShutdownTargets = [];
-        StartToMostUpToDateFollower();
-    }
-
-    /// <summary>Transfers if the preferred leader is ready or this node is unfit. Called per heartbeat.</summary>
-    public void MaybeStart()
-    {
-        var preferredId = state.Settings?.PreferredLeader;
-        if (state.Leader!.FindFollower(preferredId ?? "") is { } preferred)
+        if (IsInProgress)
         {
-            MaybeFailBack(preferred);
+            return;
         }
 
-        if (state.IsDiskSlow)
-        {
-            StartToMostUpToDateFollower();
-        }
-        else if (state.IsDamaged || IsLeaving || state.Leader.Headroom.ShouldTransferLeadership())
-        {
-            // A follower that needs a snapshot cannot catch up with this node, and each attempt would hold up writes.
-            StartToMostUpToDateFollower(minMatchIndex: LastIndexAtPreviousHeartbeat);
-        }
-
-        LastIndexAtPreviousHeartbeat = state.LastIndex;
+        _target = target;
+        _catchUpTimeout = catchUpTimeout;
+        _deadline = null;
+        _isFirstStep = true;
+        _hasSentTimeoutNow = false;
+        state.Emit(new RaftEvent.LeadershipTransferStarted(target.Peer.Id, state.Term));
     }
 
     /// <summary>Sends <see cref="TimeoutNow"/> once the target has the whole log, or aborts at the deadline.</summary>
@@ -69,6 +44,7 @@ internal sealed class LeadershipTransfer(RaftState state)
             return;
         }
 
+        _deadline ??= state.Now + _catchUpTimeout;
         if (_target.LastResponse is { IsStopping: true })
         {
             Abort(_target);
@@ -76,7 +52,7 @@ internal sealed class LeadershipTransfer(RaftState state)
         else if (!_hasSentTimeoutNow && _target.IsProbed && _target.MatchIndex == state.LastIndex)
         {
             _hasSentTimeoutNow = true;
-            _deadline = state.Now + PhaseTimeout;
+            _deadline = state.Now + CampaignTimeout;
             state.Send(_target.Peer, new TimeoutNow());
         }
         else if (state.Now >= _deadline)
@@ -91,82 +67,19 @@ internal sealed class LeadershipTransfer(RaftState state)
     /// </summary>
     public void OnSynced(TimeSpan syncTime)
     {
-        if (IsInProgress && _startedAt == state.Now)
+        if (_isFirstStep)
         {
+            _isFirstStep = false;
             _deadline += syncTime;
         }
     }
 
-    /// <summary>Restarts the target's time to catch up if a slow disk has blocked this node until now.</summary>
-    public void OnProcessPause(TimeSpan now)
-    {
-        if (IsInProgress && !_hasSentTimeoutNow && state.IsDiskSlow)
-        {
-            _deadline = now + SlowDiskCatchUpTimeout;
-        }
-    }
-
-    private void MaybeFailBack(Progress preferred)
-    {
-        var isReady = IsEligible(preferred)
-            && !(preferred.IsFull && state.Leader!.Headroom.GetQuorumBytes() >= state.AmpleHeadroomBytes)
-            && preferred.LastResponse?.HasActiveMajority == true
-            && preferred.MatchIndex >= LastIndexAtPreviousHeartbeat;
-        if (!isReady)
-        {
-            preferred.ReadyToLeadSince = null;
-            return;
-        }
-
-        preferred.ReadyToLeadSince ??= state.Now;
-        var delay = state.FailbackBackoff.GetDelay(preferred.Peer.Id);
-        if (state.Now - preferred.ReadyToLeadSince >= delay && state.HasActiveLeader)
-        {
-            Start(preferred);
-        }
-    }
-
-    private void StartToMostUpToDateFollower(long minMatchIndex = 0)
-    {
-        var target = state.Followers!
-            .Where(follower => IsEligible(follower) && _failedShutdownTargets?.Contains(follower) != true)
-            .MaxBy(follower => (state.Leader!.Headroom.HasAmpleHeadroom(follower), follower.MatchIndex));
-        if (target?.MatchIndex >= minMatchIndex && state.HasActiveLeader)
-        {
-            Start(target);
-        }
-    }
-
-    private bool IsEligible(Progress follower) =>
-        follower is { IsProbed: true, IsVoter: true, IsPaused: false, IsDamaged: false, Peer.Role.IsInNewConfig: true }
-        && follower.LastResponse is not ({ IsDiskSlow: true } or { IsStopping: true })
-        && state.IsActive(follower.Peer);
-
-    private void Start(Progress target)
-    {
-        if (IsInProgress)
-        {
-            return;
-        }
-
-        _target = target;
-        _startedAt = state.Now;
-        _hasSentTimeoutNow = false;
-        _deadline = state.Now + (state.IsDiskSlow ? SlowDiskCatchUpTimeout : PhaseTimeout);
-        state.Emit(new RaftEvent.LeadershipTransferStarted(target.Peer.Id, state.Term));
-    }
+    /// <summary>Restarts the target's time to catch up, because this node has sent it nothing for a while.</summary>
+    public void OnProcessPause() => _deadline = _hasSentTimeoutNow ? _deadline : null;
 
     private void Abort(Progress target)
     {
         state.Emit(new RaftEvent.LeadershipTransferFailed(target.Peer.Id, state.Term));
-        state.FailbackBackoff.RecordAttempt(target.Peer.Id, state.Now);
-        target.ReadyToLeadSince = null;
-        _failedShutdownTargets?.Add(target);
         _target = null;
-        _deadline = TimeSpan.MaxValue;
-        if (_failedShutdownTargets is { Count: < MaxShutdownAttempts })
-        {
-            StartToMostUpToDateFollower();
-        }
     }
 }

@@ -158,13 +158,6 @@ internal sealed class RaftLog
         return _batches[batch].LastIndex;
     }
 
-    /// <summary>
-    /// Whether the log exceeds its retained size by a sixteenth. The margin amortizes compaction, which costs the same
-    /// for many batches as for one.
-    /// </summary>
-    public bool ShouldCompact(long retainedBytes) =>
-        _batches.Count > 0 && EndOffset - _batches[0].EndOffset >= retainedBytes + (retainedBytes / 16);
-
     /// <summary>Discards the oldest batches.</summary>
     /// <param name="retainedBytes">The minimum size of the remaining log.</param>
     /// <param name="upTo">The highest index that may be discarded.</param>
@@ -221,8 +214,15 @@ internal sealed class RaftLog
     private void AddBatch(long lastIndex, int bytes) => _batches.Add((lastIndex, EndOffset + bytes));
 
     // Returns the end offset of the batch that contains an index.
-    private long OffsetAfter(long index) =>
-        index < FirstIndex ? _startOffset : StartOffsetOf(Math.Min(FindBatch(index) + 1, _batches.Count));
+    private long OffsetAfter(long index)
+    {
+        if (index < FirstIndex)
+        {
+            return _startOffset;
+        }
+
+        return index >= LastIndex ? EndOffset : _batches[FindBatch(index)].EndOffset;
+    }
 
     private long StartOffsetOf(int batch) => batch > 0 ? _batches[batch - 1].EndOffset : _startOffset;
 

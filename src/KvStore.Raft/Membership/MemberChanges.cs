@@ -32,7 +32,7 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
         if (_request is { } request)
         {
             _request = null;
-            if (Check(request) is null) // The settings can have changed within the step.
+            if (Check(request, isAccepted: true) is null) // The settings can have changed within the step.
             {
                 Start(request);
             }
@@ -49,13 +49,13 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
     private MemberChangeRefusal? Accept(Request request)
     {
         var refusal = _request is null
-            ? Check(request)
+            ? Check(request, isAccepted: false)
             : new MemberChangeRefusal(RefusalKind.Busy, "Another membership change is starting. Try again.");
         _request ??= refusal is null ? request : null;
         return refusal;
     }
 
-    private MemberChangeRefusal? Check(Request request)
+    private MemberChangeRefusal? Check(Request request, bool isAccepted)
     {
         if (leader.HasLostQuorum)
         {
@@ -63,7 +63,8 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
                 + "down first.");
         }
 
-        if (!IsConfigCommitted || leader.Transfer.IsInProgress)
+        // A transfer that starts in the same step does not revoke the acceptance.
+        if (!IsConfigCommitted || (leader.Transfer.IsInProgress && !isAccepted))
         {
             return new(RefusalKind.Busy, "An election or another configuration change is in progress. Try again.");
         }
@@ -201,7 +202,7 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
         foreach (var follower in leader.Followers)
         {
             if (follower is { Peer.Role: MemberRole.Learner, IsPaused: false }
-                && follower.MatchIndex >= leader.Transfer.LastIndexAtPreviousHeartbeat
+                && leader.IsKeepingUp(follower)
                 && rebuildGrants.IsHealthy(follower)
                 && HasHealthyMajorityWithOneMore())
             {

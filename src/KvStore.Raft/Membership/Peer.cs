@@ -35,6 +35,9 @@ public sealed class Peer(string id)
     /// <summary>The index of the snapshot that is being sent to the peer; 0 for none.</summary>
     public long SnapshotIndex { get; internal set; }
 
+    /// <summary>The number of the last snapshot chunk that the driver was asked to send to the peer.</summary>
+    public int LastChunkNumber { get; internal set; }
+
     /// <summary>The commit index in the peer's last message.</summary>
     internal long CommitIndex { get; set; }
 
@@ -43,9 +46,6 @@ public sealed class Peer(string id)
 
     /// <inheritdoc cref="InstallSnapshot.SnapshotId"/>
     internal long SnapshotId { get; set; }
-
-    /// <summary>The number of the last snapshot chunk that the driver was asked to send to the peer.</summary>
-    internal int LastChunkNumber { get; set; }
 
     /// <summary>When a snapshot chunk was last sent to the peer or acknowledged by it.</summary>
     internal TimeSpan LastSnapshotActivityAt { get; set; }

@@ -16,6 +16,8 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
 
     public Peer Leader => leader;
 
+    public NodeHealth LeaderHealth { get; private set; }
+
     /// <summary>Whether the last <see cref="AppendEntries"/> started right after the end of the local log.</summary>
     public bool IsCaughtUp { get; private set; }
 
@@ -87,7 +89,7 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
         _leaderCommitIndex = Math.Max(_leaderCommitIndex, message.CommitIndex);
         _readIndexRound = Math.Max(_readIndexRound, message.Round);
         _followerVisibleIndexes = message.VisibleIndexes;
-        state.ArchivedIndex = message.ArchivedIndex > 0 ? message.ArchivedIndex : state.ArchivedIndex;
+        LeaderHealth = message.Health;
         _needsResponse |= message.Count == 0 || !_isProbed;
         IsCaughtUp = message.FirstIndex == state.LastIndex + 1;
         if (!_isProbed || message.FirstIndex > state.LastIndex + 1)
@@ -146,11 +148,10 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
             Round = _readIndexRound,
             WallClockMs = state.WallClockMs,
             HasActiveMajority = state.IsPreferredLeader && election.HasActiveMajority,
-            IsDiskSlow = state.IsDiskSlow,
             IsDamaged = state.IsDamaged,
             IsStopping = state.IsStopping,
             LeaseRequestMs = _leaseRequestMs,
-            HeadroomBytes = state.HeadroomBytes,
+            Health = state.Health,
         });
         _needsResponse = false;
         _pendingProbeNumber = 0;

@@ -38,6 +38,7 @@ internal sealed class LeaderState(
     private TimeSpan _lastCommitQuorumAt = state.Now;
     private TimeSpan _nextHeartbeatAt = state.Now;
     private TimeSpan _nextBatchAt = TimeSpan.MaxValue;
+    private long _lastIndexAtPreviousHeartbeat;
     private long _lastProbeNumber;
     private long _readIndexRound;
 
@@ -46,14 +47,14 @@ internal sealed class LeaderState(
 
     public LeadershipTransfer Transfer { get; } = new(state);
 
-    public QuorumHeadroom Headroom => field ??= new(state, this, _electedAt);
-
     public LeaderLease Lease => field ??= new(state, this, previousLeases);
 
     public MemberChanges MemberChanges => field ??= new(state, this, _rebuildGrants);
 
     /// <summary>Whether an entry of this term is committed, and with it all entries of earlier terms.</summary>
     public bool HasCommittedInTerm => state.CommitIndex >= _termStartIndex;
+
+    public bool IsHeartbeatDue => state.Now >= _nextHeartbeatAt;
 
     /// <summary>When the next heartbeat, batch of entries, transfer deadline or lease expiry is due.</summary>
     public TimeSpan NextTimer => TimeSpans.Min(
@@ -116,7 +117,6 @@ internal sealed class LeaderState(
         state.ExclusionReason = null;
         state.Visibility.CancelLags();
         state.Emit(new RaftEvent.BecameLeader(state.Term));
-        state.OnLeaderElected(state.Options.NodeId);
         membership.AppendInitialConfig();
         foreach (var follower in _followers)
         {
@@ -127,6 +127,9 @@ internal sealed class LeaderState(
     /// <summary>Returns the progress of a peer; null for any other node.</summary>
     public Progress? FindFollower(string id) =>
         state.FindPeer(id) is { IsMember: true } peer ? GetProgress(peer) : null;
+
+    /// <summary>Whether a follower has every entry that this leader had at its previous heartbeat.</summary>
+    public bool IsKeepingUp(Progress follower) => follower.MatchIndex >= _lastIndexAtPreviousHeartbeat;
 
     /// <summary>Follows a change of the latest or the committed configuration.</summary>
     /// <param name="isChangeCommitted">Whether the next step of a membership change waits for this news.</param>
@@ -318,7 +321,7 @@ internal sealed class LeaderState(
             _lastCommitQuorumAt = state.Now;
         }
 
-        var isHeartbeatDue = state.Now >= _nextHeartbeatAt;
+        var isHeartbeatDue = IsHeartbeatDue;
         MemberChanges.Tick(isHeartbeatDue);
         if (isHeartbeatDue)
         {
@@ -331,7 +334,7 @@ internal sealed class LeaderState(
                 _rebuildGrants.Send(_followers); // Only now is the leader certain to know the current voters.
             }
 
-            Transfer.MaybeStart();
+            _lastIndexAtPreviousHeartbeat = state.LastIndex;
             BroadcastHeartbeat();
         }
 
@@ -379,7 +382,7 @@ internal sealed class LeaderState(
             VisibleIndexes = Array.ConvertAll(
                 _followers, static follower => follower.Peer.Role == MemberRole.Learner ? 0 : follower.Visible.UpTo),
             LeaseRequestMs = Lease.RequestMs,
-            ArchivedIndex = state.ArchivedIndex,
+            Health = state.Health,
         };
     }
 

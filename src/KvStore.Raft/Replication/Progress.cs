@@ -29,11 +29,11 @@ public sealed class Progress(Peer peer)
     /// <summary>The entries that are visible to readers on the follower.</summary>
     public VisibleEntries Visible { get; } = new();
 
+    /// <summary>The follower's last response in this term, with its health; null before the first.</summary>
+    public AppendResponse? LastResponse { get; internal set; }
+
     /// <summary>Whether the follower's last response reported a damaged store (Rule 20).</summary>
     public bool IsDamaged => LastResponse is { IsDamaged: true };
-
-    /// <summary>Whether the follower has reported that it has no space for more data (Rule 19).</summary>
-    public bool IsFull => LastResponse?.HeadroomBytes == 0;
 
     /// <summary>The store that <see cref="MatchIndex"/> refers to.</summary>
     internal string StoreId { get; set; } = "";
@@ -59,14 +59,8 @@ public sealed class Progress(Peer peer)
     /// <summary>Whether the follower has responded in this term, and so no longer leads an earlier one.</summary>
     internal bool HasResponded { get; set; }
 
-    /// <summary>The follower's last response; null before the first.</summary>
-    internal AppendResponse? LastResponse { get; set; }
-
     /// <summary>The follower's wall clock minus the leader's monotonic time; null before the first response.</summary>
     internal long? WallClockOffsetMs { get; set; }
-
-    /// <summary>When the preferred leader became ready to take over; null while it is not ready.</summary>
-    internal TimeSpan? ReadyToLeadSince { get; set; }
 
     /// <summary>Makes the leader resend everything after <see cref="MatchIndex"/>.</summary>
     internal void Rewind()

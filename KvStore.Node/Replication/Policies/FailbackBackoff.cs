@@ -1,4 +1,4 @@
-namespace KvStore.Raft;
+namespace KvStore.Node.Replication;
 
 /// <summary>
 /// Computes how long the preferred leader must keep up with the log before leadership returns to it (Rule 13). Each
@@ -43,7 +43,7 @@ internal sealed class FailbackBackoff
     public void RecordAttempt(string nodeId, TimeSpan now)
     {
         var isRepeated = nodeId == _nodeId && now - _lastAttemptAt < ResetInterval;
-        _delay = isRepeated ? TimeSpans.Min(2 * _delay, MaxDelay) : MinDelay;
+        _delay = isRepeated ? TimeSpan.FromTicks(Math.Min(2 * _delay.Ticks, MaxDelay.Ticks)) : MinDelay;
         _nodeId = nodeId;
         _lastAttemptAt = now;
     }

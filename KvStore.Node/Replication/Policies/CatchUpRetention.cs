@@ -1,4 +1,4 @@
-namespace KvStore.Raft;
+namespace KvStore.Node.Replication;
 
 /// <summary>
 /// Decides which entries compaction keeps for peers that are behind, so that they do not need one snapshot after
@@ -16,10 +16,10 @@ internal static class CatchUpRetention
     /// <summary>Returns the highest index that may be discarded; <see cref="long.MaxValue"/> for any.</summary>
     /// <param name="retainedBytes">The size of the log that is kept regardless of peers.</param>
     /// <param name="isDiskLow">Whether space is too short to keep more for the sake of a large snapshot.</param>
-    public static long GetCompactionLimit(RaftState state, long retainedBytes, bool isDiskLow)
+    public static long GetCompactionLimit(RaftNode raft, RaftLimits limits, long retainedBytes, bool isDiskLow)
     {
         var limit = long.MaxValue;
-        foreach (var peer in state.Roster.All)
+        foreach (var peer in raft.KnownNodes)
         {
             if (peer.SnapshotIndex > 0)
             {
@@ -27,7 +27,7 @@ internal static class CatchUpRetention
             }
         }
 
-        foreach (var follower in state.Leader?.Followers ?? [])
+        foreach (var follower in raft.Followers)
         {
             if (follower is { IsProbed: true, IsPaused: false, Peer.SnapshotIndex: 0 })
             {
@@ -39,9 +39,9 @@ internal static class CatchUpRetention
 
         void KeepEntriesAfter(long index, Peer peer)
         {
-            var snapshotBytes = isDiskLow ? 0 : (long)peer.LastChunkNumber * state.Options.Limits.MaxMessageBytes;
+            var snapshotBytes = isDiskLow ? 0 : (long)peer.LastChunkNumber * limits.MaxMessageBytes;
             var maxBytes = (RetainedSizeFactor * retainedBytes) + snapshotBytes;
-            if (index >= state.FirstIndex - 1 && state.Log.BytesBetween(index, state.LastIndex) <= maxBytes)
+            if (index >= raft.FirstIndex - 1 && raft.GetLogBytesAfter(index) <= maxBytes)
             {
                 limit = Math.Min(limit, index);
             }

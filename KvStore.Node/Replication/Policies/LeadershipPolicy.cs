@@ -1,0 +1,144 @@
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// Decides when the leader transfers leadership, and to whom (Rule 13): to the preferred leader when that node is
+/// ready, and to the most up-to-date follower when this node is shutting down, its disk is slow or full, its store is
+/// damaged, or it is being removed.
+/// </summary>
+internal sealed class LeadershipPolicy(string nodeId, RaftNode raft, DiskQuota quota, SlowDiskDetector disk)
+{
+    private const int MaxShutdownAttempts = 3;
+
+    // Writes wait while the target catches up.
+    private static readonly TimeSpan CatchUpTimeout = TimeSpan.FromSeconds(1);
+
+    // With a slow disk the target can be far behind, because no entries are sent during an fsync.
+    private static readonly TimeSpan SlowDiskCatchUpTimeout = TimeSpan.FromSeconds(5);
+
+    private readonly FailbackBackoff _backoff = new();
+    private (Progress Follower, TimeSpan Since)? _readyToLead; // The preferred leader, while it could take over.
+    private List<string>? _failedShutdownTargets; // Null unless this leader is shutting down.
+    private bool _isRetryDue;
+
+    /// <summary>Starts a transfer before a shutdown. If the target does not take over, others are tried.</summary>
+    public void Resign()
+    {
+        _failedShutdownTargets = [];
+        TransferToBestFollower(mustKeepUp: false);
+    }
+
+    /// <summary>Resets the failback delay to its minimum, at the operator's request.</summary>
+    public void ResetFailbackBackoff() => _backoff.Reset();
+
+    /// <summary>At each heartbeat, starts a transfer if the preferred leader is ready or this node is unfit.</summary>
+    public void TransferIfDue()
+    {
+        if (!raft.IsHeartbeatDue)
+        {
+            return;
+        }
+
+        MaybeFailBack();
+        if (disk.IsSlow)
+        {
+            TransferToBestFollower(mustKeepUp: false);
+        }
+        else if (raft.IsDamaged || raft.IsLeaving || quota.ShouldTransferLeadership)
+        {
+            // A follower that needs a snapshot cannot catch up with this node, and each attempt would hold up writes.
+            TransferToBestFollower(mustKeepUp: true);
+        }
+    }
+
+    /// <summary>Tries the next follower if a transfer before a shutdown has failed in the last step.</summary>
+    public void RetryIfDue()
+    {
+        if (_isRetryDue)
+        {
+            _isRetryDue = false;
+            TransferToBestFollower(mustKeepUp: false);
+        }
+    }
+
+    /// <summary>Follows the elections and the failed transfers, on every node, for the failback delay.</summary>
+    public void OnEvent(RaftEvent raftEvent)
+    {
+        switch (raftEvent)
+        {
+            case RaftEvent.VoteRequested requested:
+                OnLeadershipClaimed(requested.CandidateId); // A failback interrupts writes even if its election fails.
+                break;
+            case RaftEvent.BecameLeader:
+                _failedShutdownTargets = null;
+                OnLeadershipClaimed(nodeId);
+                _backoff.OnLeaderElected();
+                break;
+            case RaftEvent.LeaderDiscovered discovered:
+                OnLeadershipClaimed(discovered.LeaderId);
+                _backoff.OnLeaderElected();
+                break;
+            case RaftEvent.LeadershipTransferFailed failed:
+                _backoff.RecordAttempt(failed.PeerId, raft.Now);
+                _readyToLead = _readyToLead?.Follower.Peer.Id == failed.PeerId ? null : _readyToLead;
+                _failedShutdownTargets?.Add(failed.PeerId);
+                _isRetryDue = _failedShutdownTargets is { Count: < MaxShutdownAttempts };
+                break;
+        }
+    }
+
+    private void OnLeadershipClaimed(string claimantId)
+    {
+        if (claimantId == raft.LatestSettings?.PreferredLeader)
+        {
+            _backoff.RecordCampaign(claimantId, raft.Now);
+        }
+    }
+
+    private void MaybeFailBack()
+    {
+        var preferredId = raft.Settings?.PreferredLeader;
+        var preferred = raft.Followers.FirstOrDefault(follower => follower.Peer.Id == preferredId);
+        if (preferred is null || !IsReadyToLead(preferred))
+        {
+            _readyToLead = null;
+            return;
+        }
+
+        var since = _readyToLead?.Follower == preferred ? _readyToLead.Value.Since : raft.Now;
+        _readyToLead = (preferred, since);
+        if (raft.Now - since >= _backoff.GetDelay(preferred.Peer.Id))
+        {
+            TransferTo(preferred);
+        }
+    }
+
+    private bool IsReadyToLead(Progress preferred) => IsEligible(preferred)
+        && !(QuorumHeadroom.IsFull(preferred) && quota.Followers.GetQuorumBytes() >= quota.Followers.AmpleBytes)
+        && preferred.LastResponse?.HasActiveMajority == true
+        && raft.IsKeepingUp(preferred);
+
+    private void TransferToBestFollower(bool mustKeepUp)
+    {
+        var target = raft.Followers
+            .Where(follower => IsEligible(follower) && _failedShutdownTargets?.Contains(follower.Peer.Id) != true)
+            .MaxBy(follower => (quota.Followers.HasAmpleHeadroom(follower), follower.MatchIndex));
+        if (target is not null && (!mustKeepUp || raft.IsKeepingUp(target)))
+        {
+            TransferTo(target);
+        }
+    }
+
+    private bool IsEligible(Progress follower) =>
+        follower is { IsProbed: true, IsVoter: true, IsPaused: false, IsDamaged: false, Peer.Role.IsInNewConfig: true }
+        && follower.LastResponse is not ({ Health.IsDiskSlow: true } or { IsStopping: true })
+        && raft.IsActive(follower.Peer);
+
+    private void TransferTo(Progress target)
+    {
+        // Without a majority the target would only depose this node, and lose its election.
+        if (raft.HasActiveLeader)
+        {
+            raft.TransferLeadership(target.Peer.Id, disk.IsSlow ? SlowDiskCatchUpTimeout : CatchUpTimeout);
+        }
+    }
+}

@@ -8,7 +8,7 @@ namespace KvStore.Node.Replication;
 /// </summary>
 internal sealed partial class ComparisonCoordinator(
     ReplicaOptions options,
-    RaftNode raft,
+    RaftStatus raft,
     ClusterTime clock,
     ComparisonProgressStore progress,
     ScrubSender sender,

@@ -9,7 +9,7 @@ namespace KvStore.Node.Replication;
 /// <param name="runOnWorker">Runs its first argument on a worker thread, and then its second on the loop.</param>
 internal sealed partial class RangeHasher(
     NodeStore store,
-    RaftNode raft,
+    RaftStatus raft,
     ComparisonProgressStore progress,
     ScrubSender sender,
     Action<Action, Action> runOnWorker,

@@ -14,7 +14,7 @@ namespace KvStore.Node.Replication;
 internal sealed class StateComparison
 {
     private readonly ReplicaOptions _options;
-    private readonly RaftNode _raft;
+    private readonly RaftStatus _raft;
     private readonly ClusterTime _clock;
     private readonly ILogger _log;
     private readonly ComparisonProgressStore _progress;
@@ -27,7 +27,7 @@ internal sealed class StateComparison
     public StateComparison(
         ReplicaOptions options,
         NodeStore store,
-        RaftNode raft,
+        RaftStatus raft,
         ClusterTime clock,
         IReplicaOutput output,
         Action<Action, Action> runOnWorker,

@@ -99,11 +99,11 @@ internal sealed class StoreHealth(ReplicaOptions options, string? damage = null,
         }
 
         Invariant.Check(
-            !raft.MayRebuild || Damage is not null || options.StoreState == StoreState.Placeholder,
+            !raft.Status.MayRebuild || Damage is not null || options.StoreState == StoreState.Placeholder,
             $"Durability: {options.NodeId} may discard a store that is not damaged.");
-        _storeState = raft.StoreState;
-        _mayRebuild = raft.MayRebuild;
-        var corruption = DescribeCorruption(raft.Members);
+        _storeState = raft.Status.StoreState;
+        _mayRebuild = raft.Status.MayRebuild;
+        var corruption = DescribeCorruption(raft.Status.Members);
         var problem = DescribeFullDisk() ?? corruption;
         if (problem == Problem)
         {

@@ -34,11 +34,11 @@ internal sealed class Applier(
     /// <returns>The time until the next apply is due; <see cref="TimeSpan.MaxValue"/> if none is scheduled.</returns>
     public TimeSpan ApplyIfDue()
     {
-        var targetIndex = Math.Min(state.GetApplyTarget(raft.ApplicableIndex), hasher.ApplyLimit);
+        var targetIndex = Math.Min(state.GetApplyTarget(raft.Status.ApplicableIndex), hasher.ApplyLimit);
         var backlog = targetIndex - state.AppliedIndex;
 
         // Applying bulk writes takes fsyncs, during which the target of a leadership transfer could not catch up.
-        var isLeavingSlowDisk = raft.IsTransferringLeadership && disk.IsSlow;
+        var isLeavingSlowDisk = raft.Status.IsTransferringLeadership && disk.IsSlow;
         if (backlog <= 0 || _isApplyingOnWorker || isLeavingSlowDisk)
         {
             return TimeSpan.MaxValue;
@@ -57,8 +57,8 @@ internal sealed class Applier(
         _lastAppliedAt = now;
 
         Invariant.Check(
-            targetIndex <= raft.CommitIndex,
-            $"Convergence: entry {targetIndex} would be applied, but the commit index is {raft.CommitIndex}.");
+            targetIndex <= raft.Status.CommitIndex,
+            $"Convergence: entry {targetIndex} would be applied, but the commit index is {raft.Status.CommitIndex}.");
         var write = state.BeginApply(targetIndex, options.MaxApplyEntries, out var isBulk);
         if (isBulk)
         {
@@ -69,7 +69,7 @@ internal sealed class Applier(
 
         write();
         EndApply();
-        var hasMore = state.AppliedIndex < state.GetApplyTarget(raft.ApplicableIndex);
+        var hasMore = state.AppliedIndex < state.GetApplyTarget(raft.Status.ApplicableIndex);
         return hasMore ? TimeSpan.Zero : TimeSpan.MaxValue;
     }
 

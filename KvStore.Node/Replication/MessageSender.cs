@@ -10,7 +10,7 @@ namespace KvStore.Node.Replication;
 internal sealed class MessageSender(
     RaftLimits limits,
     NodeStore store,
-    RaftNode raft,
+    RaftStatus raft,
     WriteStatistics statistics,
     IReplicaOutput output,
     Action<Action, Action> runOnWorker)

@@ -28,7 +28,6 @@ internal sealed class Replica
     private readonly INodeThreads _threads;
     private readonly TimeProvider _time;
     private readonly ILogger _log;
-    private readonly RaftNode _raft;
     private readonly ClusterTime _clock;
     private readonly CommandScheduler _scheduler;
     private readonly Proposer _proposer;
@@ -60,28 +59,28 @@ internal sealed class Replica
         _time = time;
         _log = log;
         Alarms = alarms ?? new Alarms(time, log);
-        _raft = new RaftNode(options, store.StoreId, store.Log.HardState, store.Bounds, random);
+        RaftNode = new RaftNode(options, store.StoreId, store.Log.HardState, store.Bounds, random);
         _clock = new ClusterTime(time);
         Statistics = new WriteStatistics(time);
         Commands = new CommandQueue(options.Limits, store.State.LogTail, _clock, time, threads);
         Executor = new CommandExecutor(store.State.LogTail, Commands, _clock, threads, log);
         Expiration = new ExpirationSweeper(store, Executor, _clock);
-        _writes = new PendingWrites(_raft, Commands, Statistics);
-        _reads = new PendingReads(_raft, options.WriteTimeout);
+        _writes = new PendingWrites(Raft, Commands, Statistics);
+        _reads = new PendingReads(RaftNode, options.WriteTimeout);
         _scheduler = new CommandScheduler(Commands, Executor, _clock, threads);
-        Policies = new ReplicaPolicies(options, store, _raft, Alarms);
-        var appender = new LogAppender(options, store, _raft, Commands.Blocked, _writes, _clock);
+        Policies = new ReplicaPolicies(options, store, RaftNode, Alarms);
+        var appender = new LogAppender(options, store, RaftNode, Commands.Blocked, _writes, _clock);
         _proposer = new Proposer(
-            options, store, _raft, Commands, _scheduler, Executor, appender, _reads, Quota, _clock);
-        Comparison = new StateComparison(options, store, _raft, _clock, output, RunOnWorker, health, Alarms, log);
-        Membership = new MembershipPublisher(options.NodeId, _raft, output);
-        StatusPublisher = new StatusPublisher(options.NodeId, store, _raft, Membership, output, _clock, time, log);
-        Reads = new ReadCoordinator(store, _raft, _reads, StatusPublisher, _clock, threads);
-        Views = new StoreViews(options.NodeId, store, _raft, _clock, health);
+            options, store, Raft, Commands, _scheduler, Executor, appender, _reads, Quota, _clock);
+        Comparison = new StateComparison(options, store, Raft, _clock, output, RunOnWorker, health, Alarms, log);
+        Membership = new MembershipPublisher(options.NodeId, Raft, output);
+        StatusPublisher = new StatusPublisher(options.NodeId, store, Raft, Membership, output, _clock, time, log);
+        Reads = new ReadCoordinator(store, Raft, _reads, StatusPublisher, _clock, threads);
+        Views = new StoreViews(options.NodeId, store, Raft, _clock, health);
         LogWriter = new LogWriter(store, _writes, Statistics, Comparison.Hasher, _clock, time);
-        Sender = new MessageSender(options.Limits, store, _raft, Statistics, output, RunOnWorker);
+        Sender = new MessageSender(options.Limits, store, Raft, Statistics, output, RunOnWorker);
         _applier = new Applier(
-            options, store.State, _raft, Policies.Disk, Comparison.Hasher, _clock, random, RunOnWorker);
+            options, store.State, RaftNode, Policies.Disk, Comparison.Hasher, _clock, random, RunOnWorker);
         Tick();
         PublishMembers();
         health.Damaged += threads.Wake;
@@ -94,8 +93,11 @@ internal sealed class Replica
         PublishHealth();
     }
 
-    /// <summary>The Raft core, for inspection and for operator requests such as a leadership transfer.</summary>
-    public RaftNode Raft => _raft;
+    /// <summary>The Raft core, for operator requests such as a membership change.</summary>
+    public RaftNode RaftNode { get; }
+
+    /// <inheritdoc cref="RaftNode.Status"/>
+    public RaftStatus Raft => RaftNode.Status;
 
     public NodeStore Store => _store;
 
@@ -233,7 +235,7 @@ internal sealed class Replica
         // With a slow disk it is full after every fsync, and the target would never catch up.
         var mustDrain = Commands.QueuedCount >= _options.Limits.MaxPendingEntries && !Policies.Disk.IsSlow;
         var shouldPropose = _proposer.HasStrandedClients
-            || (batchDelay == TimeSpan.Zero && (!_raft.IsTransferringLeadership || mustDrain));
+            || (batchDelay == TimeSpan.Zero && (!Raft.IsTransferringLeadership || mustDrain));
         if (shouldPropose && !Quota.IsAwaitingReports)
         {
             _proposer.ProposePending();
@@ -241,7 +243,7 @@ internal sealed class Replica
 
         DeliverRaftInputs();
         Policies.BeforeReady();
-        ProcessReady(_raft.Ready());
+        ProcessReady(RaftNode.Ready());
         PublishHealth();
 
         _proposer.CheckExclusiveExecution();
@@ -258,7 +260,7 @@ internal sealed class Replica
         }
 
         var requestDeadline = Min(_scheduler.ExclusiveDeadline, Min(_writes.NextDeadline, _reads.NextDeadline));
-        var nextDeadline = Min(Min(_raft.NextTimer, Comparison.NextTimer), requestDeadline);
+        var nextDeadline = Min(Min(RaftNode.NextTimer, Comparison.NextTimer), requestDeadline);
         var wait = Min(nextDeadline - Now, Min(untilApply, untilStatus));
         if (batchDelay > TimeSpan.Zero)
         {
@@ -295,7 +297,7 @@ internal sealed class Replica
         var reason = Health.Failure is DiskFullException
             ? $"The disk of {_options.NodeId} is full."
             : $"The data of {_options.NodeId} is damaged.";
-        _raft.Halt();
+        RaftNode.Halt();
         PublishHealth();
         StatusPublisher.Refresh();
         Reads.Depose();
@@ -307,7 +309,7 @@ internal sealed class Replica
 
     private void PublishHealth()
     {
-        if (Health.Update(_raft, Alarms))
+        if (Health.Update(RaftNode, Alarms))
         {
             StatusPublisher.StoreProblem = Health.Problem;
             StatusPublisher.Refresh();
@@ -318,7 +320,7 @@ internal sealed class Replica
     // leader. Messages that claim that something is on disk are sent only after the fsync (Durability).
     private void ProcessReady(in Ready ready)
     {
-        _clock.Offset = _raft.ClockOffset;
+        _clock.Offset = Raft.ClockOffset;
         ReportEvents(ready.Events);
         foreach (var change in ready.LogChanges)
         {
@@ -350,7 +352,7 @@ internal sealed class Replica
             _output.Send(to, message);
         }
 
-        _raft.Advance(fsyncTime ?? TimeSpan.Zero);
+        RaftNode.Advance(fsyncTime ?? TimeSpan.Zero);
         Policies.AfterAdvance(fsyncTime);
         Reads.PublishLeaderReads(ready); // The fsync can have advanced the commit index.
         PublishMembers();
@@ -427,7 +429,7 @@ internal sealed class Replica
         {
             if (message is null)
             {
-                _raft.SetConnected(peer, isConnected, format, url);
+                RaftNode.SetConnected(peer, isConnected, format, url);
             }
             else if (message is ScrubMessage scrub)
             {
@@ -435,7 +437,7 @@ internal sealed class Replica
             }
             else
             {
-                _raft.Step(peer, message);
+                RaftNode.Step(peer, message);
             }
         }
 
@@ -444,8 +446,8 @@ internal sealed class Replica
 
     private void Tick()
     {
-        _raft.Tick(Now, _time.GetUtcNow().ToUnixTimeMilliseconds());
-        _clock.Offset = _raft.ClockOffset;
+        RaftNode.Tick(Now, _time.GetUtcNow().ToUnixTimeMilliseconds());
+        _clock.Offset = Raft.ClockOffset;
         Quota.MeasureIfDue(Now);
     }
 

@@ -17,7 +17,7 @@ internal sealed class ClusterTime(TimeProvider time)
     /// <summary>The cluster time, in milliseconds since the Unix epoch.</summary>
     public long NowMs => ToClusterTimeMs(Elapsed);
 
-    /// <inheritdoc cref="RaftNode.ClockOffset"/>
+    /// <inheritdoc cref="RaftStatus.ClockOffset"/>
     public TimeSpan Offset
     {
         get => new(Volatile.Read(ref _offsetTicks));

@@ -13,8 +13,10 @@ public sealed class ExclusionTests
         node.Receive("b", term: 4, probe);
 
         Assert.Contains(
-            "b lacks committed entries that a has, up to index 5", node.ExclusionReason, StringComparison.Ordinal);
-        Assert.Equal(5, node.LastIndex);
+            "b lacks committed entries that a has, up to index 5",
+            node.Status.ExclusionReason,
+            StringComparison.Ordinal);
+        Assert.Equal(5, node.Status.LastIndex);
         Assert.Empty(node.Ready().MessagesAfterSync);
     }
 }

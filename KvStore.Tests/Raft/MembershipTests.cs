@@ -18,7 +18,7 @@ public sealed class MembershipTests
         node.Receive("x", term: 9, new Rejected("The current term is 9."));
         var sent = node.FinishStep().Sent.ConvertAll(envelope => envelope.Message);
 
-        Assert.Equal(1, node.Term);
+        Assert.Equal(1, node.Status.Term);
         Assert.True(sent.OfType<PreVoteResponse>().Single() is { IsGranted: false, HasNewerLog: false });
         Assert.Equal(new LogPosition(1, 5), sent.OfType<NotMember>().Single().Position);
     }
@@ -43,9 +43,9 @@ public sealed class MembershipTests
 
         node.Receive("c", term: 1, new NotMember(new LogPosition(1, index)));
 
-        Assert.Equal(isRemoved, node.IsRemoved);
+        Assert.Equal(isRemoved, node.Status.IsRemoved);
         Assert.Equal(isRemoved, node.Ready().HardState?.RemovedAt is not null);
-        Assert.Equal(isRemoved ? 0 : 2, node.Peers.Count);
+        Assert.Equal(isRemoved ? 0 : 2, node.Status.Peers.Count);
     }
 
     [Fact]
@@ -69,12 +69,12 @@ public sealed class MembershipTests
         var node = CreateFollower("a", CreateConfig(["a"], writeQuorum: 0));
 
         node.FinishStep();
-        Assert.Equal(Role.Candidate, node.Role);
+        Assert.Equal(Role.Candidate, node.Status.Role);
         Assert.Equal(TimeSpan.Zero, node.NextTimer);
 
         node.FinishStep();
-        Assert.Equal(Role.Leader, node.Role);
-        Assert.Equal(node.Term, node.Terms.TermAt(node.CommitIndex));
+        Assert.Equal(Role.Leader, node.Status.Role);
+        Assert.Equal(node.Status.Term, node.Status.Terms.TermAt(node.Status.CommitIndex));
     }
 
     [Fact]
@@ -88,6 +88,6 @@ public sealed class MembershipTests
         node.Receive("a", term: 1, new TimeoutNow());
 
         Assert.True(Assert.Single(node.FinishStep().Sent) is ("a", AppendResponse { IsStopping: true }));
-        Assert.Equal(Role.Follower, node.Role);
+        Assert.Equal(Role.Follower, node.Status.Role);
     }
 }

@@ -16,10 +16,10 @@ public sealed class NewLeaderTests
         RunStep(TimeSpan.Zero);
         foreach (var voter in new[] { "a", "c", "d" })
         {
-            _node.Receive(voter, _node.Term, new VoteResponse(IsGranted: true, IsLearner: false));
+            _node.Receive(voter, _node.Status.Term, new VoteResponse(IsGranted: true, IsLearner: false));
         }
 
-        Assert.Equal(Role.Leader, _node.Role);
+        Assert.Equal(Role.Leader, _node.Status.Role);
     }
 
     [Fact]
@@ -43,7 +43,7 @@ public sealed class NewLeaderTests
 
         RunStep(RaftState.ResponseTimeout);
 
-        Assert.False(_node.HasActiveLeader);
+        Assert.False(_node.Status.HasActiveLeader);
     }
 
     private List<Message> RunStep(TimeSpan now)

@@ -16,7 +16,7 @@ public sealed class SpareFollowersTests
 
     public SpareFollowersTests()
     {
-        while (Leader.Role != Role.Leader || !Leader.Followers.All(IsUpToDate))
+        while (Leader.Status.Role != Role.Leader || !Leader.Status.Followers.All(IsUpToDate))
         {
             AdvanceTime(TimeSpan.FromMilliseconds(100));
         }
@@ -49,28 +49,28 @@ public sealed class SpareFollowersTests
 
         Write();
 
-        Assert.Equal(["c", "d", "e"], Leader.Followers.Where(IsUpToDate).Select(follower => follower.Peer.Id));
+        Assert.Equal(["c", "d", "e"], Leader.Status.Followers.Where(IsUpToDate).Select(follower => follower.Peer.Id));
     }
 
     [Fact]
     public void Batched_entries_are_sent_after_the_batching_interval_without_waiting_for_a_response()
     {
-        var follower = Leader.Followers[0];
+        var follower = Leader.Status.Followers[0];
         _isolated.Add(follower.Peer.Id);
-        while (follower.NextIndex > Leader.LastIndex)
+        while (follower.NextIndex > Leader.Status.LastIndex)
         {
             Write();
-            Assert.InRange(Leader.LastIndex, 0, 100);
+            Assert.InRange(Leader.Status.LastIndex, 0, 100);
         }
 
         AdvanceTime(LeaderState.BatchingInterval);
 
-        Assert.Equal(Leader.LastIndex + 1, follower.NextIndex);
+        Assert.Equal(Leader.Status.LastIndex + 1, follower.NextIndex);
     }
 
-    private bool IsUpToDate(Progress follower) => follower.MatchIndex == Leader.LastIndex;
+    private bool IsUpToDate(Progress follower) => follower.MatchIndex == Leader.Status.LastIndex;
 
-    private int CountUpToDateFollowers() => Leader.Followers.Count(IsUpToDate);
+    private int CountUpToDateFollowers() => Leader.Status.Followers.Count(IsUpToDate);
 
     private void Write()
     {

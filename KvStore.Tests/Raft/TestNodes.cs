@@ -25,7 +25,7 @@ internal static class TestNodes
         var bounds = new LogBounds(FirstIndex: 1, lastIndex, AppliedIndex: lastIndex, TimeMs: 0, [(lastIndex, 100)]);
         var node = new RaftNode(options, StoreIdOf(nodeId), hardState, bounds, new Random(1));
         node.Tick(TimeSpan.Zero, wallClockMs: 0);
-        foreach (var peer in node.Peers)
+        foreach (var peer in node.Status.Peers)
         {
             node.SetConnected(peer.Id, isConnected: true);
         }

@@ -142,7 +142,7 @@ public sealed class BackupScenarioTests
         foreach (var raft in _cluster.World.Machines.Select(machine => machine.Replica!.Raft))
         {
             Assert.Equal(LastIndex, raft.LastIndex);
-            Assert.InRange(raft.Log.BytesBetween(0, raft.LastIndex), 0, MaxUnarchivedLogBytes + 200);
+            Assert.InRange(raft.State.Log.BytesBetween(0, raft.LastIndex), 0, MaxUnarchivedLogBytes + 200);
         }
 
         Backups.Storage.Fault = BackupStorageFault.None;

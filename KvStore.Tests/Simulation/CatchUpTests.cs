@@ -60,7 +60,7 @@ public sealed class CatchUpTests
         Assert.Equal(isKept, _snapshotIds.Count == 0);
     }
 
-    private static int CountEntries(RaftNode node) => (int)(node.LastIndex - node.FirstIndex + 1);
+    private static int CountEntries(RaftStatus node) => (int)(node.LastIndex - node.FirstIndex + 1);
 
     private Scenario CreateCluster(int keyCount, RaftLimits limits)
     {

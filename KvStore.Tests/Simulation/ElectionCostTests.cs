@@ -43,7 +43,7 @@ public sealed class ElectionCostTests
             cluster.Wait(0.1);
         }
 
-        bool HasCommittedInNewTerm(RaftNode? leader) =>
+        bool HasCommittedInNewTerm(RaftStatus? leader) =>
             leader is not null && leader.Term != oldTerm && leader.CommitIndex >= leader.LastIndex;
     }
 

@@ -68,10 +68,10 @@ public sealed class LeaseTests
     {
         var cluster = new Scenario();
         var deposed = cluster.World.GetMachine("leader").Replica!;
-        var committed = deposed.Raft.Log.LastPosition;
+        var committed = deposed.Raft.State.Log.LastPosition;
         cluster.Partition(LeaderIsolated);
         cluster.Write("leader");
-        var uncommitted = deposed.Raft.Log.LastPosition;
+        var uncommitted = deposed.Raft.State.Log.LastPosition;
         cluster.Wait(10);
 
         cluster.Heal();

@@ -163,7 +163,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
     /// <summary>Does what a node does between SIGTERM and its exit: it gives up leadership for good.</summary>
     public void BeginShutdown() => Post(replica =>
     {
-        replica.Raft.MarkStopping();
+        replica.RaftNode.MarkStopping();
         replica.Policies.Leadership.Resign();
     });
 
@@ -439,7 +439,9 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
             world.Count("step");
             world.Oracle.CheckAfterStep(this);
             var raft = replica.Raft;
-            if (IsAwaitingPromotion && raft.IsVoter && !raft.IsHardStateDirty && raft.ClusterId == world.ClusterId
+            if (IsAwaitingPromotion
+                && raft.State is { IsVoter: true, IsHardStateDirty: false }
+                && raft.ClusterId == world.ClusterId
                 && raft.CommitIndex >= _staleUntilIndex)
             {
                 IsAwaitingPromotion = false;

@@ -11,7 +11,7 @@ internal static class OperatorActions
         return $"the operator pauses replication to {followerId}";
 
         void SetPaused(bool isPaused) =>
-            fault.World.Leader?.Post(replica => replica.Raft.SetReplicationPaused(followerId, isPaused));
+            fault.World.Leader?.Post(replica => replica.RaftNode.SetReplicationPaused(followerId, isPaused));
     }
 
     public static string? ChangeWriteQuorumAndLag(FaultContext fault)

@@ -232,7 +232,7 @@ internal sealed partial class Oracle
         world.GetMachine(name).Replica?.Raft is { } raft
         && raft.PersistedIndex >= position.Index
         && raft.Terms.TermAt(position.Index) == position.Term
-        && !raft.IsVisible(position.Index);
+        && !raft.State.Visibility.Entries.Contains(position.Index);
 
     // Checks that the entry is the command's, and that no other write came between the command's reads and its writes.
     private void CheckEntryMatchesCommand(SimulatedCommand command, WriteResult.Success success)

@@ -34,16 +34,16 @@ internal sealed partial class Oracle
     }
 
     // The log on disk has only a placeholder for a configuration, so its content is taken from the nodes.
-    private void TrackConfigs(Machine machine, RaftNode raft)
+    private void TrackConfigs(Machine machine, RaftStatus raft)
     {
-        if (raft.Log.Configs is not [.., var latest]
+        if (raft.State.Log.Configs is not [.., var latest]
             || ReferenceEquals(latest, _lastCheckedConfigs.GetValueOrDefault(machine)))
         {
             return;
         }
 
         _lastCheckedConfigs[machine] = latest;
-        foreach (var (index, appended) in raft.Log.Configs.Where(entry => entry.Index > CommitIndex))
+        foreach (var (index, appended) in raft.State.Log.Configs.Where(entry => entry.Index > CommitIndex))
         {
             var position = raft.Terms.PositionAt(index);
             if (position.Term < _committedTerms[^1] || _pendingConfigs.Exists(pending => pending.Position == position))
@@ -91,7 +91,7 @@ internal sealed partial class Oracle
     }
 
     // This finds a quorum that is too small even if no second leader happens to be elected.
-    private void CheckElectionQuorum(Machine machine, RaftNode raft)
+    private void CheckElectionQuorum(Machine machine, RaftStatus raft)
     {
         var termStart = raft.LastIndex;
         while (raft.Terms.TermAt(termStart - 1) == raft.Term)
@@ -99,7 +99,8 @@ internal sealed partial class Oracle
             termStart--;
         }
 
-        var config = new ExpectedConfig((raft.Log.ConfigAt(termStart) ?? raft.Log.Configs[0].Config).Members);
+        var log = raft.State.Log;
+        var config = new ExpectedConfig((log.ConfigAt(termStart) ?? log.Configs[0].Config).Members);
         if (!config.IsElectionQuorum(HasVoted))
         {
             var voters = world.Machines.Select(other => other.Name).Where(HasVoted);
@@ -110,7 +111,7 @@ internal sealed partial class Oracle
     }
 
     // This finds a quorum that is too small even if no election happens to miss the entry.
-    private void CheckCommitQuorum(LogPosition position, RaftNode raft)
+    private void CheckCommitQuorum(LogPosition position, RaftStatus raft)
     {
         var holders = _holders.GetValueOrDefault(position) ?? [];
         var previous = CommittedConfig;
@@ -179,7 +180,7 @@ internal sealed partial class Oracle
         _challenges.Clear();
     }
 
-    private void CheckRemoved(Machine machine, RaftNode raft)
+    private void CheckRemoved(Machine machine, RaftStatus raft)
     {
         if (!raft.IsRemoved)
         {

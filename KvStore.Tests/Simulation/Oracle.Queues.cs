@@ -49,7 +49,7 @@ internal sealed partial class Oracle
             _strandedSince.TryAdd(pop, raft.Now);
 
             // After a process pause, the first iteration may be the one that finds out.
-            _strandedSince[pop] = raft.WasProcessPaused ? raft.Now : _strandedSince[pop];
+            _strandedSince[pop] = raft.State.WasProcessPaused ? raft.Now : _strandedSince[pop];
             if (raft.Now - _strandedSince[pop] > MaxBlockedWithoutLeadership)
             {
                 Fail($"Blocking: {pop} is still blocked on {machine.Name}, which cannot accept writes.");
@@ -63,7 +63,7 @@ internal sealed partial class Oracle
 
         // Slewing moves the cluster time back in small steps, so a list that the pop saw expire can briefly return.
         var nowMs = Math.Max(replica.NowMs, pop.ExecutedAtMs);
-        if (!replica.Commands.Blocked.HasReadyKeys && _entries.TryGetValue(raft.Log.LastPosition, out var last)
+        if (!replica.Commands.Blocked.HasReadyKeys && _entries.TryGetValue(raft.State.Log.LastPosition, out var last)
             && FindHead(last.State, pop.Keys, Math.Max(nowMs, last.Entry.TimeMs)) is { } head)
         {
             Fail($"Blocking: {pop} is blocked on {machine.Name}, and is not woken although {head.Key} has an element.");

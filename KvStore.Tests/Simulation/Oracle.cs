@@ -232,7 +232,7 @@ internal sealed partial class Oracle(World world)
     }
 
     // Checks Election Safety, and Leader Completeness for the entries that were committed before the election.
-    private void CheckLeader(Machine machine, RaftNode raft)
+    private void CheckLeader(Machine machine, RaftStatus raft)
     {
         if (_leaders.TryGetValue(raft.Term, out var leader))
         {
@@ -261,7 +261,7 @@ internal sealed partial class Oracle(World world)
     }
 
     // Checks that all nodes commit the same entries, and that the leaders of later terms were elected with them.
-    private void CheckNewlyCommitted(Machine machine, RaftNode raft)
+    private void CheckNewlyCommitted(Machine machine, RaftStatus raft)
     {
         var lastChecked = _lastChecked.GetValueOrDefault(machine);
         var checkedIndex = lastChecked.Incarnation == machine.Incarnation ? lastChecked.CommitIndex : 0;
@@ -285,7 +285,7 @@ internal sealed partial class Oracle(World world)
         }
     }
 
-    private void OnFirstCommitted(LogPosition position, RaftNode raft)
+    private void OnFirstCommitted(LogPosition position, RaftStatus raft)
     {
         _committedTerms.Add(position.Term);
         _committedInTerms.Add(raft.Term);
@@ -347,7 +347,7 @@ internal sealed partial class Oracle(World world)
 
         var isWrong = errorMs > maxErrorMs + world.Machines.Max(other => other.TimeAheadOnDisk.TotalMilliseconds)
             || (machine.IsLeader && errorMs < -maxErrorMs - _inheritedLagMs);
-        if (isWrong && machine.Replica.Raft.Clock.IsSynchronized && _restoredIndex == 0)
+        if (isWrong && machine.Replica.Raft.State.Clock.IsSynchronized && _restoredIndex == 0)
         {
             Fail($"Expiration Accuracy: the cluster time on {machine.Name} is off by {errorMs} ms.");
         }
@@ -355,7 +355,7 @@ internal sealed partial class Oracle(World world)
 
     // If every node that knows the cluster time has received it late, a new leader inherits that delay (Rule 15).
     private long GetLagOfBestFollowerClockMs() => world.Members
-        .Where(machine => machine is { IsLeader: false, Replica.Raft.Clock.IsSynchronized: true })
+        .Where(machine => machine is { IsLeader: false, Replica.Raft.State.Clock.IsSynchronized: true })
         .Min(machine => (long?)(world.Time.NowMs - machine.Replica!.NowMs)) ?? 0;
 
     private ExpectedState GetState(LogPosition position) =>

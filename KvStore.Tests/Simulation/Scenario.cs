@@ -67,7 +67,7 @@ internal sealed class Scenario
     public string Leader => World.Leader?.Name ?? throw new InvalidOperationException("There is no leader.");
 
     /// <summary>Returns the protocol state of a running node.</summary>
-    public RaftNode GetRaft(string name) => World.GetMachine(name).Replica!.Raft;
+    public RaftStatus GetRaft(string name) => World.GetMachine(name).Replica!.Raft;
 
     /// <summary>Returns the last log index of a running node.</summary>
     public long LastIndexOf(string name) => GetRaft(name).LastIndex;

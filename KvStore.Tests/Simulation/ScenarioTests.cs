@@ -66,7 +66,7 @@ public sealed class ScenarioTests
 
         Assert.NotEqual(oldStoreId, follower.Replica!.Status.StoreId);
         Assert.Equal(cluster.LastIndexOf("leader"), cluster.LastIndexOf("follower1"));
-        Assert.True(follower.Replica.Raft.IsVoter);
+        Assert.True(follower.Replica.Raft.State.IsVoter);
         Assert.Null(follower.Replica.Status.Problem);
     }
 
@@ -98,12 +98,12 @@ public sealed class ScenarioTests
         var cluster = new Scenario();
         cluster.Crash("follower1");
         cluster.Start("follower1");
-        var raft = cluster.GetRaft("follower1");
+        var raft = cluster.World.GetMachine("follower1").Replica!.RaftNode;
 
         raft.Tick(TimeSpan.Zero, cluster.World.Time.NowMs);
         raft.Tick(TimeSpan.FromSeconds(5), cluster.World.Time.NowMs + 5_000);
 
-        Assert.True(raft.WasProcessPaused);
+        Assert.True(raft.Status.State.WasProcessPaused);
     }
 
     [Fact]

@@ -176,7 +176,7 @@ internal static class Simulation
         world.Network.DuplicationRate = 0;
         world.Machines.ForEach(machine => machine.Start());
         world.Network.Heal();
-        world.Machines.ForEach(machine => machine.Post(replica => ResumeReplication(replica.Raft)));
+        world.Machines.ForEach(machine => machine.Post(replica => ResumeReplication(replica.RaftNode)));
     }
 
     private static void RunRecoveryPhase(World world)
@@ -205,7 +205,7 @@ internal static class Simulation
 
     private static void ResumeReplication(RaftNode raft)
     {
-        foreach (var peer in raft.Peers)
+        foreach (var peer in raft.Status.Peers)
         {
             raft.SetReplicationPaused(peer.Id, isPaused: false);
         }
@@ -269,7 +269,7 @@ internal static class Simulation
         var members = world.Members;
         var uninformed = world.Machines.Except(members).FirstOrDefault(
             machine => machine.Replica?.Raft is { IsRemoved: false } raft
-                && (raft.BelongsToCluster || raft.MemberStatus == MemberStatus.Active)
+                && (raft.State.BelongsToCluster || raft.MemberStatus == MemberStatus.Active)
                 && members.Exists(member => machine.PeerIds.Contains(member.Name)));
         return uninformed is null ? null : $"{uninformed.Name} does not know that it is no member";
     }
@@ -341,9 +341,9 @@ internal static class Simulation
 
     private static int GetRowsPerElement(DataType type) => type == DataType.SortedSet ? 2 : 1;
 
-    private static string DescribeLeader(RaftNode node) =>
-        $"{node.LeaderId ?? "no leader"} (last entry {node.Log.LastPosition}, commit index {node.CommitIndex}"
-        + (node.IsVoter ? ")" : ", learner)");
+    private static string DescribeLeader(RaftStatus node) =>
+        $"{node.LeaderId ?? "no leader"} (last entry {node.State.Log.LastPosition}, commit index {node.CommitIndex}"
+        + (node.State.IsVoter ? ")" : ", learner)");
 
     private static string DescribeKey(StateRow row) =>
         $"{KeyName.ToText(row.Key.Span)}={Encoding.UTF8.GetString(row.Value.Span)}@{row.Index}";

@@ -37,7 +37,8 @@ internal static class StaleDiskFault
         }
 
         // A node that has no entry of its current term may still have voted in it.
-        var forgotten = raft.Log.LastPosition.Term == raft.Term ? raft.Log.LastPosition : new LogPosition(raft.Term, 1);
+        var last = raft.State.Log.LastPosition;
+        var forgotten = last.Term == raft.Term ? last : new LogPosition(raft.Term, 1);
         var incarnation = machine.Incarnation;
         machine.Crash();
         fault.ScheduleRepair(() =>

@@ -146,12 +146,12 @@ internal sealed class World
     /// <summary>Asks a leader, on its loop, to add a machine.</summary>
     /// <returns>Whether the request was accepted.</returns>
     public bool AddMember(Replica leader, Machine machine) =>
-        OnChangeRequested($"add {machine.Name}", leader, leader.Raft.AddMember(machine.Name, machine.Url));
+        OnChangeRequested($"add {machine.Name}", leader, leader.RaftNode.AddMember(machine.Name, machine.Url));
 
     /// <summary>Asks a leader, on its loop, to remove a machine.</summary>
     /// <returns>Whether the request was accepted.</returns>
     public bool RemoveMember(Replica leader, Machine machine) =>
-        OnChangeRequested($"remove {machine.Name}", leader, leader.Raft.RemoveMember(machine.Name));
+        OnChangeRequested($"remove {machine.Name}", leader, leader.RaftNode.RemoveMember(machine.Name));
 
     /// <summary>Returns one of the choices at random.</summary>
     public T Pick<T>(params ReadOnlySpan<T> choices) => Random.Pick(choices);

@@ -88,7 +88,7 @@ public sealed class OlderFormatTests
     {
         var config = TestNodes.CreateConfig(["a", "b"], writeQuorum: 1) with { Format = 1 };
 
-        Assert.Equal(FormatVersions.Oldest, TestNodes.CreateFollower("b", config).Format);
+        Assert.Equal(FormatVersions.Oldest, TestNodes.CreateFollower("b", config).Status.Format);
     }
 
     [Fact]

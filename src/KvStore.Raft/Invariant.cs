@@ -27,16 +27,19 @@ public static class Invariant
     {
         private DefaultInterpolatedStringHandler _text;
 
+        /// <summary>Creates a handler, which the compiler fills only if the condition is false.</summary>
         public MessageHandler(int literalLength, int formattedCount, bool condition, out bool shouldAppend)
         {
             shouldAppend = !condition;
             _text = shouldAppend ? new DefaultInterpolatedStringHandler(literalLength, formattedCount) : default;
         }
 
+        /// <summary>Appends a literal part of the message.</summary>
         public void AppendLiteral(string text) => _text.AppendLiteral(text);
 
+        /// <summary>Appends an interpolated value.</summary>
         public void AppendFormatted<T>(T value) => _text.AppendFormatted(value);
 
-        public string ToStringAndClear() => _text.ToStringAndClear();
+        internal string ToStringAndClear() => _text.ToStringAndClear();
     }
 }

@@ -47,8 +47,8 @@ public sealed record PreVote(
 /// </param>
 /// <param name="LastPosition">The last entry in the responder's log.</param>
 /// <param name="BelongsToCluster">
-/// The responder's log is not empty, so the requester must not bootstrap a new cluster. Unlike in
-/// <see cref="RaftState.BelongsToCluster"/>, a bootstrap configuration alone counts.
+/// The responder's log is not empty, so the requester must not bootstrap a new cluster. A store that replaces a
+/// damaged one counts too, however empty it is.
 /// </param>
 /// <param name="RequestId">The ID of the request.</param>
 /// <param name="Clock">The responder's estimate of the current time.</param>

@@ -74,7 +74,7 @@ internal static class AdminEndpoints
             return UnknownFollower(follower, current);
         }
 
-        await loop.InvokeAsync(replica => replica.Raft.SetReplicationPaused(follower, isPaused));
+        await loop.InvokeAsync(replica => replica.RaftNode.SetReplicationPaused(follower, isPaused));
         var status = isPaused ? "paused" : "resumed";
         logger.ReplicationPauseChanged(follower, status);
         return JsonResponse.Create(new AdminInfo(status, follower));

@@ -104,7 +104,7 @@ internal static class LeaderForwarding
         await cancellation.CancelAsync();
         return isReplaced;
 
-        bool IsReplaced(RaftNode raft) =>
+        bool IsReplaced(RaftStatus raft) =>
             raft.LeaderId != leaderId && raft.FindPeer(leaderId) is { IsMember: true } peer && !raft.IsActive(peer);
     }
 

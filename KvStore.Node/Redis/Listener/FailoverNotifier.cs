@@ -47,10 +47,10 @@ internal sealed class FailoverNotifier(RedisServer server)
         }
     }
 
-    private static string? GetLeaderId(RaftNode raft) => raft.HasLostQuorum ? null : raft.ActiveLeaderId;
+    private static string? GetLeaderId(RaftStatus raft) => raft.HasLostQuorum ? null : raft.ActiveLeaderId;
 
     // A follower that has merely lost its leader keeps its clients, because they can still read.
-    private bool HasLeaderChanged(RaftNode raft)
+    private bool HasLeaderChanged(RaftStatus raft)
     {
         var leaderId = GetLeaderId(raft);
         return leaderId != _leaderId && (leaderId is not null || _leaderId == _nodeId);

@@ -33,7 +33,7 @@ internal sealed class MembershipNotifier(RedisServer server)
             await server.Loop.ReadWhenAsync(IsActive, static _ => true, stopping);
         }
 
-        static bool IsActive(RaftNode raft) => raft.MemberStatus == MemberStatus.Active;
+        static bool IsActive(RaftStatus raft) => raft.MemberStatus == MemberStatus.Active;
     }
 
     // A new member's Redis address is known only once it has connected, which the log does not show.

@@ -34,7 +34,7 @@ internal static class KeyspaceNotifications
             entry.Fragment is not { EventsBytes: > 0 } || store.Log.TryReadFragments(entry);
 
         // Without subscribers, nextIndex skips every entry, so a later subscriber does not receive old events.
-        bool HasNewEvents(RaftNode raft)
+        bool HasNewEvents(RaftStatus raft)
         {
             var upcomingIndex = raft.ApplicableIndex + 1;
             var isWanted = broker.MayHaveKeyspaceSubscribers && store.State.Visible.LastEventIndex >= nextIndex;

@@ -63,7 +63,7 @@ internal sealed class ClusterAdmin(ReplicationLoop loop, NodeStatus status, Comm
         var wasLeader = status.Current.IsLeader;
         await loop.InvokeAsync(static replica =>
         {
-            replica.Raft.MarkStopping();
+            replica.RaftNode.MarkStopping();
             replica.Policies.Leadership.Resign();
         });
         return await loop.ReadWhenAsync(
@@ -86,10 +86,10 @@ internal sealed class ClusterAdmin(ReplicationLoop loop, NodeStatus status, Comm
             || (raft.IsRemoved && nodeId == status.Current.NodeId));
 
     private async Task<MemberChangeRefusal?> ChangeMembersAsync(
-        Func<RaftNode, MemberChangeRefusal?> start, Func<RaftNode, bool> isComplete)
+        Func<RaftNode, MemberChangeRefusal?> start, Func<RaftStatus, bool> isComplete)
     {
         var startedAt = time.GetTimestamp();
-        while (await loop.QueryAsync(replica => start(replica.Raft)) is { } refusal)
+        while (await loop.QueryAsync(replica => start(replica.RaftNode)) is { } refusal)
         {
             if (refusal.Kind != RefusalKind.Busy || time.GetElapsedTime(startedAt) > BusyTimeout)
             {

@@ -41,14 +41,14 @@ internal sealed class ReplicationLoop(Replica replica, NodeThreads workers, Loop
 
     /// <summary>Waits until a condition is true or a timeout elapses, then evaluates a function on the loop.</summary>
     /// <param name="condition">Evaluated on the loop after each iteration.</param>
-    public Task<T> ReadWhenAsync<T>(Func<RaftNode, bool> condition, TimeSpan timeout, Func<Replica, T> read) =>
+    public Task<T> ReadWhenAsync<T>(Func<RaftStatus, bool> condition, TimeSpan timeout, Func<Replica, T> read) =>
         RunOnLoopAsync<T>(
             (replica, complete) => replica.Reads.WaitUntil(condition, timeout, () => complete(() => read(replica))));
 
     /// <summary>Waits without a timeout until a condition is true, then evaluates a function on the loop.</summary>
     /// <param name="condition">Evaluated on the loop after each iteration.</param>
     public Task<T> ReadWhenAsync<T>(
-        Func<RaftNode, bool> condition, Func<Replica, T> read, CancellationToken cancellationToken) =>
+        Func<RaftStatus, bool> condition, Func<Replica, T> read, CancellationToken cancellationToken) =>
         ReadWhenAsync(condition, NoTimeout, read).WaitAsync(cancellationToken);
 
     /// <summary>Starts an operation on the loop that can complete in a later iteration.</summary>

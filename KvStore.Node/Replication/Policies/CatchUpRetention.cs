@@ -16,7 +16,7 @@ internal static class CatchUpRetention
     /// <summary>Returns the highest index that may be discarded; <see cref="long.MaxValue"/> for any.</summary>
     /// <param name="retainedBytes">The size of the log that is kept regardless of peers.</param>
     /// <param name="isDiskLow">Whether space is too short to keep more for the sake of a large snapshot.</param>
-    public static long GetCompactionLimit(RaftNode raft, RaftLimits limits, long retainedBytes, bool isDiskLow)
+    public static long GetCompactionLimit(RaftStatus raft, RaftLimits limits, long retainedBytes, bool isDiskLow)
     {
         var limit = long.MaxValue;
         foreach (var peer in raft.KnownNodes)

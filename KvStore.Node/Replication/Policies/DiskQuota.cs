@@ -10,7 +10,7 @@ namespace KvStore.Node.Replication;
 /// replication loop, except where documented.
 /// </summary>
 internal sealed class DiskQuota(
-    ReplicaOptions options, NodeStore store, RaftNode raft, LogRetention retention, Alarms alarms)
+    ReplicaOptions options, NodeStore store, RaftStatus raft, LogRetention retention, Alarms alarms)
 {
     /// <summary>The most free space that is reserved unless <c>MIN_FREE_DISK_MB</c> is set.</summary>
     public const long MaxReserveBytes = 1024 * BytesPerMb;

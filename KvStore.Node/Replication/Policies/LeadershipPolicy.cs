@@ -5,7 +5,7 @@ namespace KvStore.Node.Replication;
 /// ready, and to the most up-to-date follower when this node is shutting down, its disk is slow or full, its store is
 /// damaged, or it is being removed.
 /// </summary>
-internal sealed class LeadershipPolicy(string nodeId, RaftNode raft, DiskQuota quota, SlowDiskDetector disk)
+internal sealed class LeadershipPolicy(string nodeId, RaftNode raftNode, DiskQuota quota, SlowDiskDetector disk)
 {
     private const int MaxShutdownAttempts = 3;
 
@@ -15,6 +15,7 @@ internal sealed class LeadershipPolicy(string nodeId, RaftNode raft, DiskQuota q
     // With a slow disk the target can be far behind, because no entries are sent during an fsync.
     private static readonly TimeSpan SlowDiskCatchUpTimeout = TimeSpan.FromSeconds(5);
 
+    private readonly RaftStatus _raft = raftNode.Status;
     private readonly FailbackBackoff _backoff = new();
     private (Progress Follower, TimeSpan Since)? _readyToLead; // The preferred leader, while it could take over.
     private List<string>? _failedShutdownTargets; // Null unless this leader is shutting down.
@@ -33,7 +34,7 @@ internal sealed class LeadershipPolicy(string nodeId, RaftNode raft, DiskQuota q
     /// <summary>At each heartbeat, starts a transfer if the preferred leader is ready or this node is unfit.</summary>
     public void TransferIfDue()
     {
-        if (!raft.IsHeartbeatDue)
+        if (!_raft.IsHeartbeatDue)
         {
             return;
         }
@@ -43,7 +44,7 @@ internal sealed class LeadershipPolicy(string nodeId, RaftNode raft, DiskQuota q
         {
             TransferToBestFollower(mustKeepUp: false);
         }
-        else if (raft.IsDamaged || raft.IsLeaving || quota.ShouldTransferLeadership)
+        else if (_raft.IsDamaged || _raft.IsLeaving || quota.ShouldTransferLeadership)
         {
             // A follower that needs a snapshot cannot catch up with this node, and each attempt would hold up writes.
             TransferToBestFollower(mustKeepUp: true);
@@ -78,7 +79,7 @@ internal sealed class LeadershipPolicy(string nodeId, RaftNode raft, DiskQuota q
                 _backoff.OnLeaderElected();
                 break;
             case RaftEvent.LeadershipTransferFailed failed:
-                _backoff.RecordAttempt(failed.PeerId, raft.Now);
+                _backoff.RecordAttempt(failed.PeerId, _raft.Now);
                 _readyToLead = _readyToLead?.Follower.Peer.Id == failed.PeerId ? null : _readyToLead;
                 _failedShutdownTargets?.Add(failed.PeerId);
                 _isRetryDue = _failedShutdownTargets is { Count: < MaxShutdownAttempts };
@@ -88,25 +89,25 @@ internal sealed class LeadershipPolicy(string nodeId, RaftNode raft, DiskQuota q
 
     private void OnLeadershipClaimed(string claimantId)
     {
-        if (claimantId == raft.LatestSettings?.PreferredLeader)
+        if (claimantId == _raft.LatestSettings?.PreferredLeader)
         {
-            _backoff.RecordCampaign(claimantId, raft.Now);
+            _backoff.RecordCampaign(claimantId, _raft.Now);
         }
     }
 
     private void MaybeFailBack()
     {
-        var preferredId = raft.Settings?.PreferredLeader;
-        var preferred = raft.Followers.FirstOrDefault(follower => follower.Peer.Id == preferredId);
+        var preferredId = _raft.Settings?.PreferredLeader;
+        var preferred = _raft.Followers.FirstOrDefault(follower => follower.Peer.Id == preferredId);
         if (preferred is null || !IsReadyToLead(preferred))
         {
             _readyToLead = null;
             return;
         }
 
-        var since = _readyToLead?.Follower == preferred ? _readyToLead.Value.Since : raft.Now;
+        var since = _readyToLead?.Follower == preferred ? _readyToLead.Value.Since : _raft.Now;
         _readyToLead = (preferred, since);
-        if (raft.Now - since >= _backoff.GetDelay(preferred.Peer.Id))
+        if (_raft.Now - since >= _backoff.GetDelay(preferred.Peer.Id))
         {
             TransferTo(preferred);
         }
@@ -115,14 +116,14 @@ internal sealed class LeadershipPolicy(string nodeId, RaftNode raft, DiskQuota q
     private bool IsReadyToLead(Progress preferred) => IsEligible(preferred)
         && !(QuorumHeadroom.IsFull(preferred) && quota.Followers.GetQuorumBytes() >= quota.Followers.AmpleBytes)
         && preferred.LastResponse?.HasActiveMajority == true
-        && raft.IsKeepingUp(preferred);
+        && _raft.IsKeepingUp(preferred);
 
     private void TransferToBestFollower(bool mustKeepUp)
     {
-        var target = raft.Followers
+        var target = _raft.Followers
             .Where(follower => IsEligible(follower) && _failedShutdownTargets?.Contains(follower.Peer.Id) != true)
             .MaxBy(follower => (quota.Followers.HasAmpleHeadroom(follower), follower.MatchIndex));
-        if (target is not null && (!mustKeepUp || raft.IsKeepingUp(target)))
+        if (target is not null && (!mustKeepUp || _raft.IsKeepingUp(target)))
         {
             TransferTo(target);
         }
@@ -131,14 +132,14 @@ internal sealed class LeadershipPolicy(string nodeId, RaftNode raft, DiskQuota q
     private bool IsEligible(Progress follower) =>
         follower is { IsProbed: true, IsVoter: true, IsPaused: false, IsDamaged: false, Peer.Role.IsInNewConfig: true }
         && follower.LastResponse is not ({ Health.IsDiskSlow: true } or { IsStopping: true })
-        && raft.IsActive(follower.Peer);
+        && _raft.IsActive(follower.Peer);
 
     private void TransferTo(Progress target)
     {
         // Without a majority the target would only depose this node, and lose its election.
-        if (raft.HasActiveLeader)
+        if (_raft.HasActiveLeader)
         {
-            raft.TransferLeadership(target.Peer.Id, disk.IsSlow ? SlowDiskCatchUpTimeout : CatchUpTimeout);
+            raftNode.TransferLeadership(target.Peer.Id, disk.IsSlow ? SlowDiskCatchUpTimeout : CatchUpTimeout);
         }
     }
 }

@@ -47,21 +47,21 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
         if (freedBytes >= _retainedBytes / 2 && freedBytes >= 3 * usage.StateBytes && _scheduledTrim is null)
         {
             _peakStateBytes = usage.StateBytes;
-            _scheduledTrim = (raft.ApplicableIndex, now + GracePeriod);
+            _scheduledTrim = (raft.Status.ApplicableIndex, now + GracePeriod);
         }
     }
 
     /// <summary>Notes which entries the store and the backups still need after a step has been persisted.</summary>
     public void OnPersisted()
     {
-        if (raft.LeaderHealth.ArchivedIndex > 0)
+        if (raft.Status.LeaderHealth.ArchivedIndex > 0)
         {
-            ArchivedIndex = raft.LeaderHealth.ArchivedIndex;
+            ArchivedIndex = raft.Status.LeaderHealth.ArchivedIndex;
         }
 
         // A backup target that is down must not stop writes (the Bounded Resources invariant).
         var maxBytes = Math.Min(limits.MaxUnarchivedLogBytes, _isDiskLow ? _retainedBytes : long.MaxValue);
-        var keepsUnarchived = maxBytes > 0 && raft.GetLogBytesAfter(ArchivedIndex) <= maxBytes;
+        var keepsUnarchived = maxBytes > 0 && raft.Status.GetLogBytesAfter(ArchivedIndex) <= maxBytes;
         var storeLimit = store.Log.GetCompactionLimit(_isTrimming ? 0 : _retainedBytes);
         _compactionLimit = keepsUnarchived ? Math.Min(storeLimit, ArchivedIndex) : storeLimit;
     }
@@ -71,14 +71,14 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
     {
         // The margin amortizes compaction, which costs the same for many entries as for one.
         var marginBytes = _retainedBytes / 16;
-        var isOverSize = raft.GetLogBytesAfter(0) >= _retainedBytes + marginBytes;
-        var hasObsoleteEntries = raft.FirstIndex <= _obsoleteIndex;
+        var isOverSize = raft.Status.GetLogBytesAfter(0) >= _retainedBytes + marginBytes;
+        var hasObsoleteEntries = raft.Status.FirstIndex <= _obsoleteIndex;
         if (!isOverSize && !hasObsoleteEntries)
         {
             return;
         }
 
-        var catchUpLimit = CatchUpRetention.GetCompactionLimit(raft, limits, _retainedBytes, _isDiskLow);
+        var catchUpLimit = CatchUpRetention.GetCompactionLimit(raft.Status, limits, _retainedBytes, _isDiskLow);
         var upTo = Math.Min(_compactionLimit, catchUpLimit);
         if (hasObsoleteEntries)
         {

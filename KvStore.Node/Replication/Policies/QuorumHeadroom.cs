@@ -4,7 +4,7 @@ namespace KvStore.Node.Replication;
 /// The leader's view of how much more data its followers have space for (Rule 19). Each report refers to the follower's
 /// match index, so subtracting the entries after that index also covers a burst of writes since the report.
 /// </summary>
-internal sealed class QuorumHeadroom(RaftNode raft)
+internal sealed class QuorumHeadroom(RaftStatus raft)
 {
     // A follower that is connected but silent must not hold up a new leader for long.
     private static readonly TimeSpan ReportTimeout = TimeSpan.FromSeconds(1);

@@ -17,7 +17,7 @@ internal sealed class ReplicaPolicies
     {
         _raft = raft;
         Retention = new LogRetention(options.Limits, store, raft);
-        Quota = new DiskQuota(options, store, raft, Retention, alarms);
+        Quota = new DiskQuota(options, store, raft.Status, Retention, alarms);
         Leadership = new LeadershipPolicy(options.NodeId, raft, Quota, Disk);
     }
 
@@ -52,7 +52,7 @@ internal sealed class ReplicaPolicies
     /// <param name="syncTime">The duration of the step's fsync; null if there was none.</param>
     public void AfterAdvance(TimeSpan? syncTime)
     {
-        Disk.Record(syncTime, _raft.Now);
+        Disk.Record(syncTime, _raft.Status.Now);
         Retention.OnPersisted();
         Leadership.RetryIfDue();
     }

@@ -4,8 +4,9 @@ namespace KvStore.Node.Replication;
 /// The reads that wait for a consistency condition (Rule 14 in docs/replication.md). Used only on the replication loop.
 /// </summary>
 /// <param name="timeout">How long a session read or a linearizable read waits.</param>
-internal sealed class PendingReads(RaftNode raft, TimeSpan timeout)
+internal sealed class PendingReads(RaftNode raftNode, TimeSpan timeout)
 {
+    private readonly RaftStatus _raft = raftNode.Status;
     private readonly List<Waiter> _waiters = [];
     private readonly List<Waiter> _linearizable = []; // In the order of their deadlines.
     private long? _readIndexRound; // Shared by all linearizable reads of the current iteration.
@@ -37,7 +38,7 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan timeout)
     public void AddLinearizableRead(long index, TimeSpan now, Action<ReadOutcome> complete)
     {
         var round = StartReadIndexRound();
-        var term = raft.Term;
+        var term = _raft.Term;
         _linearizable.Add(new Waiter(() => CheckLinearizableRead(index, term, round), now + timeout, complete));
     }
 
@@ -48,16 +49,16 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan timeout)
     /// <param name="now">A time that is not earlier than the start of the read.</param>
     public void AddLeaseRead(long index, TimeSpan now, Action<ReadOutcome> complete)
     {
-        long? round = now < raft.LeaseExpiresAt ? null : StartReadIndexRound();
-        var term = raft.Term;
+        long? round = now < _raft.LeaseExpiresAt ? null : StartReadIndexRound();
+        var term = _raft.Term;
 
         // A new leader's first commit also settles the writes that it lacks: they can no longer take effect. A client
         // can therefore read to learn the fate of a write with an unknown outcome.
-        index = raft.Terms.TermAt(raft.CommitIndex) == term ? index : Math.Max(index, raft.LastIndex);
+        index = _raft.Terms.TermAt(_raft.CommitIndex) == term ? index : Math.Max(index, _raft.LastIndex);
         _linearizable.Add(new Waiter(Check, now + timeout, complete));
 
         ReadOutcome? Check() =>
-            CheckLinearizableRead(index, term, round) ?? (raft.HasLostQuorum ? ReadOutcome.TimedOut : null);
+            CheckLinearizableRead(index, term, round) ?? (_raft.HasLostQuorum ? ReadOutcome.TimedOut : null);
     }
 
     /// <summary>Waits for an arbitrary condition.</summary>
@@ -70,13 +71,13 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan timeout)
     public ReadOutcome? CheckLeaderAccess(LogPosition after)
     {
         // A session that has seen a later term proves that another node has been elected.
-        if (raft.Role != Role.Leader || after.Term > raft.Term)
+        if (_raft.Role != Role.Leader || after.Term > _raft.Term)
         {
             return ReadOutcome.NotLeader;
         }
 
         // The leader never receives more entries of earlier terms, so an entry that its log lacks is lost.
-        return raft.ContainsEntry(after) == true ? null : ReadOutcome.SessionLost;
+        return _raft.ContainsEntry(after) == true ? null : ReadOutcome.SessionLost;
     }
 
     /// <summary>Makes reads time out instead of waiting from now on, because the node is stopping.</summary>
@@ -96,7 +97,7 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan timeout)
     /// </summary>
     public void CompleteLinearizable(TimeSpan now) => RemoveCompleted(_linearizable, now);
 
-    private long StartReadIndexRound() => _readIndexRound ??= raft.ReadIndex();
+    private long StartReadIndexRound() => _readIndexRound ??= raftNode.ReadIndex();
 
     // Unlike RemoveAll with a closure, this allocates nothing. A callback may append further waiters.
     private void RemoveCompleted(List<Waiter> waiters, TimeSpan now)
@@ -126,22 +127,22 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan timeout)
         return true;
     }
 
-    private ReadOutcome? CheckSessionRead(LogPosition after) => raft.ContainsEntry(after) switch
+    private ReadOutcome? CheckSessionRead(LogPosition after) => _raft.ContainsEntry(after) switch
     {
-        _ when raft.IsHalted && after.Index > 0 => ReadOutcome.TimedOut,
-        true when after.Index <= raft.VisibleIndex => ReadOutcome.Ready,
+        _ when _raft.IsHalted && after.Index > 0 => ReadOutcome.TimedOut,
+        true when after.Index <= _raft.VisibleIndex => ReadOutcome.Ready,
         false => ReadOutcome.SessionLost,
         _ => null,
     };
 
     private ReadOutcome? CheckLinearizableRead(long index, long term, long? round)
     {
-        if (raft.Role != Role.Leader || raft.Term != term)
+        if (_raft.Role != Role.Leader || _raft.Term != term)
         {
             return ReadOutcome.NotLeader;
         }
 
-        var isConfirmed = index <= raft.CommitIndex && (round is null || raft.IsTermConfirmed(round.Value));
+        var isConfirmed = index <= _raft.CommitIndex && (round is null || _raft.IsTermConfirmed(round.Value));
         return isConfirmed ? ReadOutcome.Ready : null;
     }
 

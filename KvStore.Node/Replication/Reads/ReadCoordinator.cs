@@ -8,7 +8,7 @@ namespace KvStore.Node.Replication;
 /// </summary>
 internal sealed class ReadCoordinator(
     NodeStore store,
-    RaftNode raft,
+    RaftStatus raft,
     PendingReads pending,
     StatusPublisher status,
     ClusterTime clock,
@@ -54,7 +54,7 @@ internal sealed class ReadCoordinator(
 
     /// <summary>Calls <paramref name="complete"/> once a condition is true or a timeout has elapsed.</summary>
     /// <param name="condition">Evaluated after each iteration.</param>
-    public void WaitUntil(Func<RaftNode, bool> condition, TimeSpan timeout, Action complete) =>
+    public void WaitUntil(Func<RaftStatus, bool> condition, TimeSpan timeout, Action complete) =>
         pending.Add(() => condition(raft) ? ReadOutcome.Ready : null, clock.Elapsed + timeout, _ => complete());
 
     /// <summary>Starts to confirm the reads that other threads have queued since the last iteration.</summary>

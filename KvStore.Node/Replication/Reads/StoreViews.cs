@@ -6,7 +6,7 @@ namespace KvStore.Node.Replication;
 /// Opens the views of the store that depend on how far the log is committed or visible, for scans, watchers and
 /// backups. Members must be called on the replication loop; what they return is read off the loop.
 /// </summary>
-internal sealed class StoreViews(string nodeId, NodeStore store, RaftNode raft, ClusterTime clock, StoreHealth health)
+internal sealed class StoreViews(string nodeId, NodeStore store, RaftStatus raft, ClusterTime clock, StoreHealth health)
 {
     /// <summary>
     /// Prepares to read a batch of committed, visible log entries that starts at <paramref name="from"/>.

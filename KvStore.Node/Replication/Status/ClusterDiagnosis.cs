@@ -3,10 +3,10 @@ namespace KvStore.Node.Replication;
 /// <summary>
 /// Explains to the operator what the Raft core knows about the cluster's health. Used only on the replication loop.
 /// </summary>
-internal sealed class ClusterDiagnosis(RaftNode raft, IReplicaOutput output)
+internal sealed class ClusterDiagnosis(RaftStatus raft, IReplicaOutput output)
 {
     /// <summary>Formats the error of a leader that reaches too few followers to confirm its leadership.</summary>
-    public static string DescribeLostQuorum(RaftNode raft)
+    public static string DescribeLostQuorum(RaftStatus raft)
     {
         var followers = raft.Peers.Where(peer => peer.Role != MemberRole.Learner).ToList();
         var inactive = followers.Where(peer => !raft.IsActive(peer)).Select(peer => peer.Id).ToList();

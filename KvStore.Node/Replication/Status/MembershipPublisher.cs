@@ -4,7 +4,7 @@ namespace KvStore.Node.Replication;
 /// Passes membership changes on to the network and to clients (Rule 22 in docs/replication.md). Members must be used on
 /// the replication loop unless they are documented as thread-safe.
 /// </summary>
-internal sealed class MembershipPublisher(string nodeId, RaftNode raft, IReplicaOutput output)
+internal sealed class MembershipPublisher(string nodeId, RaftStatus raft, IReplicaOutput output)
 {
     private IReadOnlyList<Member>? _peers; // The list that the output was last given.
     private volatile MemberStatus _status;

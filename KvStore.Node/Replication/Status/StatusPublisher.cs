@@ -10,7 +10,7 @@ namespace KvStore.Node.Replication;
 internal sealed class StatusPublisher(
     string nodeId,
     NodeStore store,
-    RaftNode raft,
+    RaftStatus raft,
     MembershipPublisher membership,
     IReplicaOutput output,
     ClusterTime clock,

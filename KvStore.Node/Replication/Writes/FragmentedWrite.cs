@@ -10,7 +10,7 @@ namespace KvStore.Node.Replication;
 /// <param name="command">An executed command whose entry has packed rows.</param>
 /// <param name="firstIndex">The index that the first fragment will get.</param>
 internal sealed class FragmentedWrite(
-    PendingCommand command, long firstIndex, RaftNode raft, RaftLimits limits, ClusterTime clock)
+    PendingCommand command, long firstIndex, RaftStatus raft, RaftLimits limits, ClusterTime clock)
 {
     private readonly Entry _write = command.Transaction!.Entry!;
     private readonly ReadOnlyMemory<byte> _rows = command.Transaction!.Entry!.PackedRows.Memory;

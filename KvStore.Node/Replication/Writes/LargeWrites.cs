@@ -11,7 +11,7 @@ namespace KvStore.Node.Replication;
 /// </summary>
 internal sealed class LargeWrites(
     ReplicaOptions options,
-    RaftNode raft,
+    RaftStatus raft,
     CommandQueue commands,
     CommandScheduler scheduler,
     LogAppender appender,

@@ -12,18 +12,19 @@ namespace KvStore.Node.Replication;
 internal sealed class LogAppender(
     ReplicaOptions options,
     NodeStore store,
-    RaftNode raft,
+    RaftNode raftNode,
     BlockedCommands blocked,
     PendingWrites writes,
     ClusterTime clock)
 {
+    private readonly RaftStatus _raft = raftNode.Status;
     private readonly EntryBatch _batch = new();
 
     /// <summary>Whether writes have been appended that <see cref="ProposeBatch"/> has yet to propose.</summary>
     public bool HasBatch => _batch.Entries.Count > 0;
 
     /// <summary>The index that the next entry will get.</summary>
-    public long NextIndex => raft.LastIndex + 1 + _batch.Entries.Count;
+    public long NextIndex => _raft.LastIndex + 1 + _batch.Entries.Count;
 
     /// <summary>Adds a validated command's writes to the batch.</summary>
     /// <returns>The size of the entry's data, in bytes.</returns>
@@ -72,18 +73,18 @@ internal sealed class LogAppender(
     public void ProposeSettings(PendingCommand command)
     {
         CheckBatchIsProposed();
-        var index = raft.Propose(command.UpdateSettings!(raft.LatestSettings!));
-        store.AppendConfig(index, raft.Term, clock.NowMs);
-        Track(command, new LogPosition(raft.Term, index), writeQuorum: 0);
+        var index = raftNode.Propose(command.UpdateSettings!(_raft.LatestSettings!));
+        store.AppendConfig(index, _raft.Term, clock.NowMs);
+        Track(command, new LogPosition(_raft.Term, index), writeQuorum: 0);
     }
 
     /// <summary>Makes a retried command wait for the entry that has its idempotency key.</summary>
     public void TrackDuplicate(PendingCommand command, long index)
     {
-        var writeQuorum = raft.Settings!.WriteQuorum;
+        var writeQuorum = _raft.Settings!.WriteQuorum;
         try
         {
-            writeQuorum = index < raft.FirstIndex ? writeQuorum : store.ReadEntry(index)!.WriteQuorum;
+            writeQuorum = index < _raft.FirstIndex ? writeQuorum : store.ReadEntry(index)!.WriteQuorum;
         }
         catch (CorruptionException)
         {
@@ -91,21 +92,21 @@ internal sealed class LogAppender(
         }
 
         // If members have been removed since, the original quorum could never be reached.
-        writeQuorum = Math.Min(writeQuorum, raft.FollowerCount);
-        Track(command, new LogPosition(raft.Terms.TermAt(index), index), writeQuorum, isDuplicate: true);
+        writeQuorum = Math.Min(writeQuorum, _raft.FollowerCount);
+        Track(command, new LogPosition(_raft.Terms.TermAt(index), index), writeQuorum, isDuplicate: true);
     }
 
     private static ByteString Encode(Entry entry) => new EntryBatch { Entries = { entry } }.ToByteString();
 
     private void CheckBatchIsProposed() =>
-        Invariant.Check(!HasBatch, $"Log Matching: an entry would overtake the batch after index {raft.LastIndex}.");
+        Invariant.Check(!HasBatch, $"Log Matching: an entry would overtake the batch after index {_raft.LastIndex}.");
 
     private Entry CreateEntry(PendingCommand command)
     {
         var txn = command.Transaction!;
         var entry = txn.Entry!;
-        entry.SetPosition(raft.Term, NextIndex);
-        entry.WriteQuorum = raft.Settings!.WriteQuorum;
+        entry.SetPosition(_raft.Term, NextIndex);
+        entry.WriteQuorum = _raft.Settings!.WriteQuorum;
         entry.TimeMs = Math.Max(clock.NowMs, txn.NowMs); // A clock correction can move time back after execution.
         entry.IdempotencyKey = command.IdempotencyKey ?? "";
         entry.Fingerprint = command.Fingerprint;
@@ -119,13 +120,13 @@ internal sealed class LogAppender(
         store.State.Add(entry);
         blocked.SignalKeys(entry, store.State.LogTail.Catalog);
         command.Transaction = null; // Frees the read set while the client waits for replication.
-        Track(command, new LogPosition(raft.Term, entry.Index), entry.WriteQuorum);
+        Track(command, new LogPosition(_raft.Term, entry.Index), entry.WriteQuorum);
     }
 
     private void ProposeRow(int count, ByteString encoded)
     {
-        store.Log.Append(new LogSlice(raft.LastIndex + 1, count, encoded));
-        raft.Propose(count, encoded.Length);
+        store.Log.Append(new LogSlice(_raft.LastIndex + 1, count, encoded));
+        raftNode.Propose(count, encoded.Length);
     }
 
     private void Track(PendingCommand command, LogPosition position, int writeQuorum, bool isDuplicate = false) =>

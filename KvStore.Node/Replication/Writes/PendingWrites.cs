@@ -10,7 +10,7 @@ namespace KvStore.Node.Replication;
 /// progress of the followers. Used only on the replication loop.
 /// </remarks>
 /// <param name="commands">Receives the results.</param>
-internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteStatistics statistics)
+internal sealed class PendingWrites(RaftStatus raft, CommandQueue commands, WriteStatistics statistics)
 {
     private readonly Dictionary<long, LoggedWrite> _byIndex = []; // The most recent request for each log index.
     private readonly Queue<LoggedWrite> _byDeadline = new(); // Sorted, because all writes have the same timeout.

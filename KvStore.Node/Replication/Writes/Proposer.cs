@@ -14,7 +14,7 @@ namespace KvStore.Node.Replication;
 internal sealed class Proposer(
     ReplicaOptions options,
     NodeStore store,
-    RaftNode raft,
+    RaftStatus raft,
     CommandQueue commands,
     CommandScheduler scheduler,
     CommandExecutor executor,

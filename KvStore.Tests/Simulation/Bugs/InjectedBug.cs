@@ -67,8 +67,9 @@ public enum InjectedBug
 
     /// <summary>A restarted leader resumes its term without an election.</summary>
     [Mutation("""
-        new LogFetch(this, _election, _snapshots); Roster.Update();
-        [[if (BUG && VotedFor == options.NodeId && Terms.LastTerm == Term) BecomeLeader();]]
+        Status = new RaftStatus(_state);
+        [[if (BUG && _state.VotedFor == options.NodeId && _state.Terms.LastTerm == _state.Term)
+            _election.BecomeLeader();]]
         """)]
     LeaderResumesTerm,
 
@@ -192,7 +193,7 @@ public enum InjectedBug
     DamagedVotersCountAsHealthy,
 
     /// <summary>A node whose store cannot be opened acknowledges entries, which its placeholder discards.</summary>
-    [Mutation("or InstallSnapshot when [[!BUG && ]]StoreState == StoreState.Placeholder")]
+    [Mutation("or InstallSnapshot when [[!BUG && ]]state.StoreState == StoreState.Placeholder")]
     [Mutation("&& [[(BUG || ]]follower is { IsStoreListed: true } or { IsDamaged: false }[[)]]")]
     PlaceholderAcceptsEntries,
 

@@ -11,7 +11,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
 
     private readonly Dictionary<Peer, PreVoteResult> _preVotes = [];
     private readonly Dictionary<Peer, VoteResponse> _votes = [];
-    private readonly List<GrantedLease> _previousLeases = [];
+    private readonly List<GrantedLease> _previousLeases = []; // Of this node and its voters, when they voted.
     private readonly CrashLoopDetector _crashLoops = new();
 
     // A pre-vote's request ID is this base plus the send time in milliseconds. The base is random, so that a response
@@ -25,9 +25,6 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
 
     /// <summary>Whether enough nodes have recently responded to pre-votes to form an election quorum.</summary>
     public bool HasActiveMajority => state.Quorum.CanElect(GetRecentPreVotes().Select(preVote => preVote.Peer));
-
-    /// <summary>The leases that this node and its voters had granted when they voted in the latest campaign.</summary>
-    public IReadOnlyList<GrantedLease> PreviousLeases => _previousLeases;
 
     /// <summary>When <see cref="Tick"/> next has work to do.</summary>
     public TimeSpan NextTimer => state switch
@@ -115,7 +112,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         Invariant.Check(term > state.Term, $"Election Safety: cannot move from term {state.Term} to term {term}.");
         if (state.Leader is not null)
         {
-            state.Emit(new RaftEvent.SteppedDown(term));
+            state.Output.Emit(new RaftEvent.SteppedDown(term));
         }
 
         state.Term = term;
@@ -228,7 +225,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
             && !_crashLoops.IsCrashLooping(peer, state.Now)
             && !membership.IsFormerMember(peer, request.LastPosition);
         var isUpToDate = IsUpToDate(request.LastPosition);
-        state.Send(peer, new PreVoteResponse(
+        state.Output.Send(peer, new PreVoteResponse(
             IsGranted: couldVote && isUpToDate,
             HasNewerLog: couldVote && !isUpToDate,
             state.Log.LastPosition,
@@ -260,7 +257,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     {
         if (!state.HasActiveLeader)
         {
-            state.Emit(new RaftEvent.VoteRequested(peer.Id, state.Term));
+            state.Output.Emit(new RaftEvent.VoteRequested(peer.Id, state.Term));
         }
 
         var hasVoted = state.VotedFor.Length > 0;
@@ -275,20 +272,19 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
 
         // Rule 17: having moved to the candidate's term, this node grants nothing more to earlier leaders.
         var leaseRemainingMs = (long)Math.Ceiling((state.GrantedLease.ExpiresAt - state.Now).TotalMilliseconds);
-        state.SendAfterSync(peer, new VoteResponse(isGranted, IsLearner: !state.IsVoter)
+        state.Output.SendAfterSync(peer, new VoteResponse(isGranted, IsLearner: !state.IsVoter)
         {
             LeaseRemainingMs = Math.Max(leaseRemainingMs, 0),
             LeaseHolderId = state.GrantedLease.HolderId,
         });
     }
 
-    /// <summary>Counts a vote, and abandons the campaign if it can no longer succeed.</summary>
-    /// <returns>Whether this node has won the election.</returns>
-    public bool HandleVoteResponse(Peer peer, VoteResponse response)
+    /// <summary>Counts a vote, and ends the campaign if it is won or can no longer succeed.</summary>
+    public void HandleVoteResponse(Peer peer, VoteResponse response)
     {
         if (!state.IsCandidate)
         {
-            return false;
+            return;
         }
 
         _votes[peer] = response;
@@ -304,7 +300,8 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
             .ToList();
         if (state.Quorum.CanElect(granted))
         {
-            return true;
+            BecomeLeader();
+            return;
         }
 
         var outstanding = state.Peers.Where(other => !_votes.ContainsKey(other));
@@ -312,8 +309,14 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         {
             AbandonCampaign();
         }
+    }
 
-        return false;
+    /// <summary>Starts to lead the term that this node has won.</summary>
+    public void BecomeLeader()
+    {
+        state.IsCandidate = false;
+        state.Leader = new LeaderState(state, membership, snapshots, [.. _previousLeases]);
+        state.Leader.Start(EstimatePeerClocks());
     }
 
     /// <summary>Becomes a candidate in a new term, and requests votes once its own vote is persisted.</summary>
@@ -327,11 +330,11 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         _votes.Clear();
         _previousLeases.Clear();
         _previousLeases.Add(state.GrantedLease);
-        state.Emit(new RaftEvent.CampaignStarted(state.Term));
+        state.Output.Emit(new RaftEvent.CampaignStarted(state.Term));
         var bootstrapConfig = state.LastIndex == state.BootstrapIndex ? state.Log.Configs[0].Config : null;
         foreach (var peer in state.Peers)
         {
-            state.SendAfterSync(peer, new RequestVote(state.Log.LastPosition, bootstrapConfig));
+            state.Output.SendAfterSync(peer, new RequestVote(state.Log.LastPosition, bootstrapConfig));
         }
     }
 
@@ -359,7 +362,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         var preVotes = GetRecentPreVotes().ToList();
         if (preVotes.Count == state.Peers.Count
             && preVotes.TrueForAll(preVote => !preVote.Response.BelongsToCluster)
-            && !state.KnownNodes.Any(static peer => peer is { IsMember: false, IsConnected: true }))
+            && !state.Roster.All.Any(static peer => peer is { IsMember: false, IsConnected: true }))
         {
             membership.Bootstrap(peer => _preVotes[peer].Response.StoreId);
 
@@ -388,8 +391,8 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         {
             var (source, _) = newerLogs.MaxBy(
                 preVote => (preVote.Response.LastPosition.Term, preVote.Response.LastPosition.Index));
-            state.Emit(new RaftEvent.LogFetchStarted(source.Id, state.LastIndex));
-            state.Send(source, new FetchRequest(state.Terms.StartsSince(state.CommitIndex), state.LastIndex));
+            state.Output.Emit(new RaftEvent.LogFetchStarted(source.Id, state.LastIndex));
+            state.Output.Send(source, new FetchRequest(state.Terms.StartsSince(state.CommitIndex), state.LastIndex));
             _isPreCandidate = false; // Until the next pre-vote round, which starts early when the fetch completes.
         }
     }
@@ -410,7 +413,8 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     {
         if (peer.IsConnected)
         {
-            state.Send(peer, new PreVote(state.Log.LastPosition, _requestIdBase + (long)state.Now.TotalMilliseconds));
+            var requestId = _requestIdBase + (long)state.Now.TotalMilliseconds;
+            state.Output.Send(peer, new PreVote(state.Log.LastPosition, requestId));
         }
     }
 

@@ -40,7 +40,7 @@ internal sealed class LeaderLease(RaftState state, LeaderState leader, List<Gran
     /// </remarks>
     public long RequestMs => leader.HasCommittedInTerm ? (long)state.Now.TotalMilliseconds : 0;
 
-    /// <inheritdoc cref="RaftState.LeaseExpiresAt"/>
+    /// <inheritdoc cref="RaftStatus.LeaseExpiresAt"/>
     public TimeSpan ExpiresAt
     {
         get

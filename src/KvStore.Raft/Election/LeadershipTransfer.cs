@@ -33,7 +33,7 @@ internal sealed class LeadershipTransfer(RaftState state)
         _deadline = null;
         _isFirstStep = true;
         _hasSentTimeoutNow = false;
-        state.Emit(new RaftEvent.LeadershipTransferStarted(target.Peer.Id, state.Term));
+        state.Output.Emit(new RaftEvent.LeadershipTransferStarted(target.Peer.Id, state.Term));
     }
 
     /// <summary>Sends <see cref="TimeoutNow"/> once the target has the whole log, or aborts at the deadline.</summary>
@@ -53,7 +53,7 @@ internal sealed class LeadershipTransfer(RaftState state)
         {
             _hasSentTimeoutNow = true;
             _deadline = state.Now + CampaignTimeout;
-            state.Send(_target.Peer, new TimeoutNow());
+            state.Output.Send(_target.Peer, new TimeoutNow());
         }
         else if (state.Now >= _deadline)
         {
@@ -79,7 +79,7 @@ internal sealed class LeadershipTransfer(RaftState state)
 
     private void Abort(Progress target)
     {
-        state.Emit(new RaftEvent.LeadershipTransferFailed(target.Peer.Id, state.Term));
+        state.Output.Emit(new RaftEvent.LeadershipTransferFailed(target.Peer.Id, state.Term));
         _target = null;
     }
 }

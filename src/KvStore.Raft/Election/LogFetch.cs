@@ -46,7 +46,8 @@ internal sealed class LogFetch(RaftState state, Election election, SnapshotTrans
         state.CommitTo(Math.Min(response.CommitIndex, state.LastIndex));
         if (state.LastIndex < response.LastPosition.Index)
         {
-            state.SendAfterSync(peer, new FetchRequest(state.Terms.StartsSince(state.CommitIndex), state.LastIndex));
+            var terms = state.Terms.StartsSince(state.CommitIndex);
+            state.Output.SendAfterSync(peer, new FetchRequest(terms, state.LastIndex));
         }
         else
         {
@@ -96,7 +97,7 @@ internal sealed class LogFetch(RaftState state, Election election, SnapshotTrans
         {
             var lastIndex = Math.Min(
                 state.PersistedIndex, state.Log.LastIndexOfMessage(firstIndex, state.Options.Limits.MaxMessageBytes));
-            state.SendEntries(peer, new FetchResponse(
+            state.Output.SendEntries(peer, new FetchResponse(
                 firstIndex,
                 Count: (int)(lastIndex - matchIndex),
                 state.Terms.StartsBetween(firstIndex, lastIndex),

@@ -66,14 +66,14 @@ public sealed class LogTerms
     }
 
     /// <summary>Returns the start of the term that contains an index, and the starts of all later terms.</summary>
-    public IReadOnlyList<TermStart> StartsSince(long index) =>
+    internal IReadOnlyList<TermStart> StartsSince(long index) =>
         StartsBetween(FindStart(index).FirstIndex, long.MaxValue)!;
 
     /// <summary>
     /// Returns the terms that start within an inclusive index range, or null in the common case that the last term
     /// starts before the range.
     /// </summary>
-    public IReadOnlyList<TermStart>? StartsBetween(long firstIndex, long lastIndex)
+    internal IReadOnlyList<TermStart>? StartsBetween(long firstIndex, long lastIndex)
     {
         if (_last.FirstIndex < firstIndex)
         {
@@ -91,7 +91,7 @@ public sealed class LogTerms
     /// The other log's terms, possibly only the most recent ones. If <c>other.TermAt(result)</c> is 0, the match index
     /// precedes those terms, and the result is only an upper bound.
     /// </param>
-    public long FindMatchIndex(LogTerms other, long lastIndex, long otherLastIndex)
+    internal long FindMatchIndex(LogTerms other, long lastIndex, long otherLastIndex)
     {
         var index = Math.Min(lastIndex, otherLastIndex);
         while (true)

@@ -161,7 +161,7 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
         {
             var learner = new Member(request.NodeId, StoreId: "", request.Url, MemberRole.Learner, WasAdded: true);
             var index = state.AppendConfig(Config with { Members = [.. Config.Members, learner] });
-            state.Emit(new RaftEvent.LearnerAdded(learner.NodeId, request.Url, index));
+            state.Output.Emit(new RaftEvent.LearnerAdded(learner.NodeId, request.Url, index));
         }
         else if (request.Url is null && member!.Role == MemberRole.Learner)
         {
@@ -184,7 +184,7 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
                 && member.StoreId != follower.StoreId)
             {
                 var index = state.AppendConfig(Config.With(member with { StoreId = follower.StoreId }));
-                state.Emit(new RaftEvent.LearnerPromoted(member.NodeId, index));
+                state.Output.Emit(new RaftEvent.LearnerPromoted(member.NodeId, index));
                 return true;
             }
         }
@@ -223,7 +223,7 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
     private void EnterJointConfig(Member member)
     {
         var index = state.AppendConfig(Config.With(member).WithFittedSettings());
-        state.Emit(new RaftEvent.JointConfigurationEntered(member.NodeId, member.Role, index));
+        state.Output.Emit(new RaftEvent.JointConfigurationEntered(member.NodeId, member.Role, index));
     }
 
     // An outgoing leader transfers leadership instead, so that a leader is always in its own configuration.
@@ -267,7 +267,7 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
         var isAdded = member.Role == MemberRole.Incoming;
         var config = isAdded ? Config.With(member with { Role = MemberRole.Voter }) : Config.Without(member.NodeId);
         var index = state.AppendConfig(config.WithFittedSettings());
-        state.Emit(isAdded
+        state.Output.Emit(isAdded
             ? new RaftEvent.MemberAdded(member.NodeId, index)
             : new RaftEvent.MemberRemoved(member.NodeId, index));
     }

@@ -31,7 +31,7 @@ internal sealed class Membership(RaftState state)
         state.IsHardStateDirty = true;
         state.Log.ResetConfig(state.BootstrapIndex, new ClusterConfig(state.ClusterId, settings, [.. members], format));
         state.Roster.Update();
-        state.Emit(new RaftEvent.ClusterBootstrapped(state.BootstrapIndex));
+        state.Output.Emit(new RaftEvent.ClusterBootstrapped(state.BootstrapIndex));
     }
 
     /// <summary>
@@ -40,9 +40,9 @@ internal sealed class Membership(RaftState state)
     /// </summary>
     public void OnStaleStore()
     {
-        state.NewStoreId = CreateId();
+        state.Output.NewStoreId = CreateId();
         state.Follower!.RequestProbe();
-        state.Emit(new RaftEvent.StaleStoreDetected());
+        state.Output.Emit(new RaftEvent.StaleStoreDetected());
     }
 
     /// <summary>Ends a rebuild once the store's promotion is committed, persisted and visible (Rule 20).</summary>
@@ -57,7 +57,7 @@ internal sealed class Membership(RaftState state)
         if (state.Log.ConfigAt(index)?.GetStoreId(state.Options.NodeId) == state.StoreId)
         {
             state.StoreState = StoreState.Normal;
-            state.Emit(new RaftEvent.RebuildCompleted(index));
+            state.Output.Emit(new RaftEvent.RebuildCompleted(index));
         }
     }
 
@@ -128,7 +128,7 @@ internal sealed class Membership(RaftState state)
                 && state.Roster.IsUnlisted(peer))
             {
                 peer.NextNoticeAt = state.Now + NoticeInterval;
-                state.Send(peer, new NotMember(state.CommitPosition));
+                state.Output.Send(peer, new NotMember(state.CommitPosition));
             }
         }
     }
@@ -154,7 +154,7 @@ internal sealed class Membership(RaftState state)
         if (_uncommittedStartupSettings is not null)
         {
             var writeQuorum = keepsWriteQuorum ? config.Settings.WriteQuorum : current.WriteQuorum;
-            state.Emit(new RaftEvent.StartupSettingsChanged(writeQuorum));
+            state.Output.Emit(new RaftEvent.StartupSettingsChanged(writeQuorum));
 
             // The first time that a node leads, its startup settings are only recorded for later comparison.
             if (previous is not null)
@@ -194,7 +194,7 @@ internal sealed class Membership(RaftState state)
         if (CommonFormat > state.Format)
         {
             state.AppendConfig(state.Log.ConfigAt(state.LastIndex)! with { Format = CommonFormat });
-            state.Emit(new RaftEvent.FormatUpgraded(state.Format));
+            state.Output.Emit(new RaftEvent.FormatUpgraded(state.Format));
         }
     }
 
@@ -228,7 +228,7 @@ internal sealed class Membership(RaftState state)
             state.ExclusionReason = reason;
         }
 
-        state.SendAfterSync(peer, new Rejected(reason));
+        state.Output.SendAfterSync(peer, new Rejected(reason));
     }
 
     // Draws from the injected generator instead of calling Guid.NewGuid, so that simulations are deterministic.

@@ -1,12 +1,14 @@
 namespace KvStore.Raft;
 
 /// <summary>What a node knows about another node, regardless of role and term.</summary>
-public sealed class Peer(string id)
+public sealed class Peer
 {
-    /// <summary>The peer's node ID.</summary>
-    public string Id => id;
+    internal Peer(string id) => Id = id;
 
-    /// <summary>Whether the peer is one of <see cref="RaftState.Peers"/>, and not just a connected node.</summary>
+    /// <summary>The peer's node ID.</summary>
+    public string Id { get; }
+
+    /// <summary>Whether the peer is one of <see cref="RaftStatus.Peers"/>, and not just a connected node.</summary>
     public bool IsMember { get; internal set; }
 
     /// <summary>The peer's role in the latest configuration; a learner if that does not list it.</summary>

@@ -35,10 +35,10 @@ internal sealed class RebuildGrants(RaftState state)
         {
             if (_grantedStoreIds.Add(follower.StoreId))
             {
-                state.Emit(new RaftEvent.RebuildGranted(follower.Peer.Id, healthy.Length + 1));
+                state.Output.Emit(new RaftEvent.RebuildGranted(follower.Peer.Id, healthy.Length + 1));
             }
 
-            state.Send(follower.Peer, new RebuildGrant(follower.StoreId));
+            state.Output.Send(follower.Peer, new RebuildGrant(follower.StoreId));
         }
     }
 

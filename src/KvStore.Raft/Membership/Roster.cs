@@ -11,13 +11,13 @@ internal sealed class Roster(RaftState state, LogPosition? removedAt)
     private ClusterConfig? _committed;
     private bool _isInitialized;
 
-    /// <inheritdoc cref="RaftState.Members"/>
+    /// <inheritdoc cref="RaftStatus.Members"/>
     public IReadOnlyList<Member> Members { get; private set; } = [];
 
-    /// <inheritdoc cref="RaftState.PeerMembers"/>
+    /// <inheritdoc cref="RaftStatus.PeerMembers"/>
     public IReadOnlyList<Member> PeerMembers { get; private set; } = [];
 
-    /// <inheritdoc cref="RaftState.Peers"/>
+    /// <inheritdoc cref="RaftStatus.Peers"/>
     public ReadOnlyList<Peer> Peers { get; private set; } = new([]);
 
     /// <summary>The <see cref="Peers"/>, and the other nodes that are connected or were the last leader.</summary>
@@ -26,7 +26,7 @@ internal sealed class Roster(RaftState state, LogPosition? removedAt)
     /// <summary>The quorums of the latest configuration, committed or not.</summary>
     public JointQuorum Quorum { get; private set; } = new([], "");
 
-    /// <inheritdoc cref="RaftState.MemberStatus"/>
+    /// <inheritdoc cref="RaftStatus.MemberStatus"/>
     public MemberStatus Status { get; private set; }
 
     /// <inheritdoc cref="HardState.RemovedAt"/>
@@ -137,7 +137,7 @@ internal sealed class Roster(RaftState state, LogPosition? removedAt)
         Status = GetStatus();
         if (Status == MemberStatus.Removed && previous != MemberStatus.Removed)
         {
-            state.Emit(new RaftEvent.RemovedFromCluster(RemovedAt!.Value.Index));
+            state.Output.Emit(new RaftEvent.RemovedFromCluster(RemovedAt!.Value.Index));
         }
     }
 

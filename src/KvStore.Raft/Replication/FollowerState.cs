@@ -140,7 +140,7 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
         var matchIndex = _isProbed ? state.LastIndex : 0;
         var visibleIndex = _isProbed ? state.VisibleIndex : 0;
         var visibleAbove = _isProbed ? GetVisibleAbove() : null;
-        state.SendAfterSync(leader, new AppendResponse(matchIndex, visibleIndex, visibleAbove)
+        state.Output.SendAfterSync(leader, new AppendResponse(matchIndex, visibleIndex, visibleAbove)
         {
             ProbeNumber = _pendingProbeNumber,
             NeedsProbe = !_isProbed,
@@ -166,6 +166,6 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
             return [.. above];
         }
 
-        return above.Count > 0 ? state.NewlyVisible.FindAll(index => index > state.VisibleIndex) : null;
+        return above.Count > 0 ? state.Output.NewlyVisible.FindAll(index => index > state.VisibleIndex) : null;
     }
 }

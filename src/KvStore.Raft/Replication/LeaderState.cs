@@ -111,12 +111,12 @@ internal sealed class LeaderState(
         if (!wasClusterTimeKnown)
         {
             var time = DateTimeOffset.FromUnixTimeMilliseconds(state.Clock.GetTimeMs(state.Now));
-            state.Emit(new RaftEvent.ClusterTimeInitialized(time));
+            state.Output.Emit(new RaftEvent.ClusterTimeInitialized(time));
         }
 
         state.ExclusionReason = null;
         state.Visibility.CancelLags();
-        state.Emit(new RaftEvent.BecameLeader(state.Term));
+        state.Output.Emit(new RaftEvent.BecameLeader(state.Term));
         membership.AppendInitialConfig();
         foreach (var follower in _followers)
         {
@@ -126,7 +126,7 @@ internal sealed class LeaderState(
 
     /// <summary>Returns the progress of a peer; null for any other node.</summary>
     public Progress? FindFollower(string id) =>
-        state.FindPeer(id) is { IsMember: true } peer ? GetProgress(peer) : null;
+        state.Roster.Find(id) is { IsMember: true } peer ? GetProgress(peer) : null;
 
     /// <summary>Whether a follower has every entry that this leader had at its previous heartbeat.</summary>
     public bool IsKeepingUp(Progress follower) => follower.MatchIndex >= _lastIndexAtPreviousHeartbeat;
@@ -176,7 +176,7 @@ internal sealed class LeaderState(
         return _readIndexRound;
     }
 
-    /// <inheritdoc cref="RaftNode.IsTermConfirmed"/>
+    /// <inheritdoc cref="RaftStatus.IsTermConfirmed"/>
     public bool IsTermConfirmed(long round) =>
         round <= state.Quorum.GetCommitQuorumValue(_followers, static follower => follower.LastResponse?.Round ?? 0);
 
@@ -185,7 +185,7 @@ internal sealed class LeaderState(
     {
         if (follower.IsProbed)
         {
-            state.Send(follower.Peer, CreateAppendEntries(follower.NextIndex, count: 0, lagMs: null));
+            state.Output.Send(follower.Peer, CreateAppendEntries(follower.NextIndex, count: 0, lagMs: null));
         }
     }
 
@@ -217,7 +217,7 @@ internal sealed class LeaderState(
         // Committed entries are identical on all nodes, so earlier terms need no comparison.
         var terms = state.Terms.StartsSince(peer.CommitIndex);
         var config = state.Log.ConfigAt(state.CommitIndex);
-        state.Send(peer, new Probe(terms, state.LastIndex, _lastProbeNumber, HasMajority, config));
+        state.Output.Send(peer, new Probe(terms, state.LastIndex, _lastProbeNumber, HasMajority, config));
     }
 
     /// <summary>Updates a follower's progress, and with it the commit index.</summary>
@@ -402,7 +402,8 @@ internal sealed class LeaderState(
         if (follower.IsStaleStore)
         {
             membership.UpdateVoters(_followers);
-            state.Send(follower.Peer, new Rejected("The store is a stale copy.", IsStaleStore: true, follower.StoreId));
+            var rejection = new Rejected("The store is a stale copy.", IsStaleStore: true, follower.StoreId);
+            state.Output.Send(follower.Peer, rejection);
             return;
         }
 
@@ -480,7 +481,8 @@ internal sealed class LeaderState(
         var lagMs = DrawLags(follower, firstIndex, lastIndex);
         follower.NextIndex = lastIndex + 1;
         follower.EntriesSentAt = state.Now;
-        state.SendEntries(follower.Peer, CreateAppendEntries(firstIndex, (int)(lastIndex - firstIndex + 1), lagMs));
+        var count = (int)(lastIndex - firstIndex + 1);
+        state.Output.SendEntries(follower.Peer, CreateAppendEntries(firstIndex, count, lagMs));
     }
 
     // Rule 7: draws a random simulated lag for each entry, except for those that the follower is catching up on.
@@ -523,7 +525,7 @@ internal sealed class LeaderState(
 
         if (firstNewIndex <= matchIndex)
         {
-            state.ReportProgress(peer.Id, firstNewIndex, matchIndex, isVisible: false);
+            state.Output.ReportProgress(peer.Id, firstNewIndex, matchIndex, isVisible: false);
         }
 
         MaybeCommit();
@@ -535,14 +537,14 @@ internal sealed class LeaderState(
         follower.Visible.AddUpTo(response.VisibleIndex);
         if (firstNewIndex <= follower.Visible.UpTo)
         {
-            state.ReportProgress(follower.Peer.Id, firstNewIndex, follower.Visible.UpTo, isVisible: true);
+            state.Output.ReportProgress(follower.Peer.Id, firstNewIndex, follower.Visible.UpTo, isVisible: true);
         }
 
         foreach (var index in response.VisibleAbove ?? [])
         {
             if (follower.Visible.Add(index))
             {
-                state.ReportProgress(follower.Peer.Id, index, index, isVisible: true);
+                state.Output.ReportProgress(follower.Peer.Id, index, index, isVisible: true);
             }
         }
     }

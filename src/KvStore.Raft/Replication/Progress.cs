@@ -1,16 +1,18 @@
 namespace KvStore.Raft;
 
 /// <summary>The leader's view of one follower's replication progress in the current term.</summary>
-public sealed class Progress(Peer peer)
+public sealed class Progress
 {
+    internal Progress(Peer peer) => Peer = peer;
+
     /// <summary>The follower.</summary>
-    public Peer Peer => peer;
+    public Peer Peer { get; }
 
     /// <summary>Whether the follower has responded to a probe, so that it can be sent entries (Rule 8).</summary>
     public bool IsProbed { get; internal set; }
 
     /// <summary>Whether the follower counts towards quorums, by its store (Rule 11) and its role (Rule 22).</summary>
-    public bool IsVoter => IsStoreListed && peer.Role != MemberRole.Learner;
+    public bool IsVoter => IsStoreListed && Peer.Role != MemberRole.Learner;
 
     /// <summary>Whether the operator has paused replication to the follower.</summary>
     public bool IsPaused { get; internal set; }

@@ -31,7 +31,7 @@ internal sealed class SnapshotTransfer(RaftState state)
         var index = state.Log.AppliedIndex;
         peer.SnapshotIndex = index;
         peer.SnapshotId = state.Random.NextInt64();
-        state.Emit(new RaftEvent.SnapshotSendStarted(peer.Id, index));
+        state.Output.Emit(new RaftEvent.SnapshotSendStarted(peer.Id, index));
         var config = state.Log.ConfigAt(index) ?? state.Log.ConfigAt(state.CommitIndex);
         SendChunk(peer, new InstallSnapshot(index, ChunkNumber: 0, state.Terms.Truncate(index).Starts, config)
         {
@@ -104,7 +104,7 @@ internal sealed class SnapshotTransfer(RaftState state)
             _incoming.NextChunkNumber++;
             _incoming.LastChunkAt = state.Now;
             LastFetchedChunkAt = chunk is { RequesterPosition: not null, IsLast: false } ? state.Now : null;
-            state.AddLogChange(new LogChange.InstallChunk(chunk));
+            state.Output.AddLogChange(new LogChange.InstallChunk(chunk));
             if (chunk.IsLast)
             {
                 Install(peer, _incoming.FirstChunk);
@@ -113,7 +113,7 @@ internal sealed class SnapshotTransfer(RaftState state)
             }
         }
 
-        state.SendAfterSync(peer, new SnapshotResponse(chunk.Index, _incoming.NextChunkNumber));
+        state.Output.SendAfterSync(peer, new SnapshotResponse(chunk.Index, _incoming.NextChunkNumber));
         return false;
     }
 
@@ -133,14 +133,14 @@ internal sealed class SnapshotTransfer(RaftState state)
         state.Visibility.Restore(firstChunk.Index);
         state.Roster.Update();
         state.IsHardStateDirty = true;
-        state.Emit(new RaftEvent.SnapshotInstalled(peer.Id, firstChunk.Index));
+        state.Output.Emit(new RaftEvent.SnapshotInstalled(peer.Id, firstChunk.Index));
     }
 
     private void SendChunk(Peer peer, InstallSnapshot template)
     {
         peer.LastChunkNumber = template.ChunkNumber;
         peer.LastSnapshotActivityAt = state.Now;
-        state.SendChunk(peer, template);
+        state.Output.SendChunk(peer, template);
     }
 
     /// <summary>A snapshot that is partly received.</summary>

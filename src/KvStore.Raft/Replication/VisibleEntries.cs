@@ -12,14 +12,14 @@ public sealed class VisibleEntries
     public long UpTo { get; private set; }
 
     /// <summary>The visible entries after the first hidden one.</summary>
-    public IReadOnlyCollection<long> Above => _above;
+    internal IReadOnlyCollection<long> Above => _above;
 
     /// <summary>Whether an entry is visible.</summary>
     public bool Contains(long index) => index <= UpTo || _above.Contains(index);
 
     /// <summary>Marks an entry as visible.</summary>
     /// <returns>False if it was already visible.</returns>
-    public bool Add(long index)
+    internal bool Add(long index)
     {
         if (index == UpTo + 1)
         {
@@ -31,7 +31,7 @@ public sealed class VisibleEntries
     }
 
     /// <summary>Marks all entries up to an index as visible.</summary>
-    public void AddUpTo(long index)
+    internal void AddUpTo(long index)
     {
         if (index <= UpTo)
         {
@@ -51,14 +51,14 @@ public sealed class VisibleEntries
     }
 
     /// <summary>Makes exactly the entries up to an index visible.</summary>
-    public void Reset(long upTo)
+    internal void Reset(long upTo)
     {
         UpTo = upTo;
         _above.Clear();
     }
 
     /// <summary>Removes all entries after an index.</summary>
-    public void Truncate(long lastIndex)
+    internal void Truncate(long lastIndex)
     {
         UpTo = Math.Min(UpTo, lastIndex);
         _above.RemoveWhere(index => index > lastIndex);

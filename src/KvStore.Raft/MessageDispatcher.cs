@@ -1,0 +1,143 @@
+namespace KvStore.Raft;
+
+/// <summary>Checks the format, cluster and term of each received message, and passes it to its handler.</summary>
+internal sealed class MessageDispatcher(
+    RaftState state, Membership membership, Election election, SnapshotTransfer snapshots, LogFetch logFetch)
+{
+    /// <inheritdoc cref="RaftNode.Step"/>
+    public void Step(string from, Message message)
+    {
+        if (state.Roster.Find(from) is not { } peer || peer.Format < state.Format)
+        {
+            return; // Rule 16: a peer that cannot read the cluster's format is ignored.
+        }
+
+        // Rule 4: a peer that does not receive the leader's messages sends these, and is of no use to the leader.
+        if (state.Leader is null || message is not (PreVote or FetchRequest))
+        {
+            peer.LastContactAt = state.Now;
+        }
+
+        peer.StoreId = message.StoreId;
+        peer.CommitIndex = message.CommitIndex;
+        if (membership.Admit(peer, message) && (IsExemptFromTermCheck(message) || CheckTerm(peer, message)))
+        {
+            Dispatch(peer, message);
+        }
+    }
+
+    // Pre-vote and log fetch work across terms, so that a node that cannot be elected never deposes a leader.
+    private static bool IsExemptFromTermCheck(Message message) => message
+        is PreVote or PreVoteResponse or FetchRequest or FetchResponse or SnapshotResponse or NotMember
+        or InstallSnapshot { RequesterPosition: not null };
+
+    // Rule 1: adopts a higher term and rejects a lower one. Returns whether the message belongs to the current term.
+    private bool CheckTerm(Peer peer, Message message)
+    {
+        if (message.Term > state.Term)
+        {
+            election.BecomeFollower(message.Term);
+        }
+        else if (message.Term < state.Term)
+        {
+            state.Output.SendAfterSync(peer, new Rejected($"The current term is {state.Term}."));
+        }
+
+        return message.Term == state.Term;
+    }
+
+    private void Dispatch(Peer peer, Message message)
+    {
+        switch (message)
+        {
+            case EntriesMessage { Count: > 0 } or InstallSnapshot when state.StoreState == StoreState.Placeholder:
+                break;
+            case RebuildGrant grant:
+                state.MayRebuild |= state.IsDamaged
+                    && state.Options.CanRebuild
+                    && grant.DamagedStoreId == state.StoreId;
+                break;
+            case NotMember notice when IsCurrentLeader(peer) || !state.HasActiveLeader:
+                OnNotMember(notice);
+                break;
+            case PreVote request:
+                election.HandlePreVote(peer, request);
+                break;
+            case PreVoteResponse response:
+                election.HandlePreVoteResponse(peer, response);
+                break;
+            case RequestVote request:
+                election.HandleRequestVote(peer, request);
+                break;
+            case VoteResponse response:
+                election.HandleVoteResponse(peer, response);
+                break;
+            case TimeoutNow when IsCurrentLeader(peer) && state.CanCampaign:
+                election.Campaign();
+                break;
+            case Probe probe:
+                Follow(peer).HandleProbe(probe);
+                break;
+            case AppendEntries entries:
+                Follow(peer).HandleAppendEntries(entries);
+                break;
+            case AppendResponse response:
+                state.Leader?.HandleAppendResponse(peer, response);
+                break;
+            case FetchRequest request:
+                logFetch.HandleFetchRequest(peer, request);
+                break;
+            case FetchResponse response:
+                logFetch.HandleFetchResponse(peer, response);
+                break;
+            case InstallSnapshot { RequesterPosition: not null } chunk:
+                logFetch.HandleInstallSnapshot(peer, chunk);
+                break;
+            case InstallSnapshot chunk:
+                Follow(peer).HandleInstallSnapshot(chunk);
+                break;
+            case SnapshotResponse response:
+                snapshots.HandleSnapshotResponse(peer, response);
+                break;
+            case Rejected { IsStaleStore: true } rejected
+                when IsCurrentLeader(peer) && rejected.StaleStoreId == state.StoreId:
+                membership.OnStaleStore();
+                break;
+        }
+    }
+
+    private bool IsCurrentLeader(Peer peer) => state.Follower?.Leader == peer;
+
+    // A leader that was cut off while it was removed learns of its successor's term only here.
+    private void OnNotMember(NotMember notice)
+    {
+        if (state.Leader is not null && notice.Term <= state.Term)
+        {
+            return; // The sender lags behind.
+        }
+
+        if (state.Leader is not null)
+        {
+            election.BecomeFollower(notice.Term);
+        }
+
+        state.Roster.OnNotMember(notice.Position);
+        state.IsCandidate &= !state.IsRemoved;
+    }
+
+    // Returns the follower state, creating it on the first message from the current term's leader.
+    private FollowerState Follow(Peer leader)
+    {
+        var knownLeaderId = state.Follower?.Leader.Id ?? state.Options.NodeId;
+        Invariant.Check(
+            state.Leader is null && (state.Follower is null || IsCurrentLeader(leader)),
+            $"Election Safety: both {knownLeaderId} and {leader.Id} are leader of term {state.Term}.");
+        if (state.Follower is null)
+        {
+            state.Follower = new FollowerState(state, leader, election, snapshots);
+            state.Output.Emit(new RaftEvent.LeaderDiscovered(leader.Id, state.Term));
+        }
+
+        return state.Follower;
+    }
+}

@@ -33,7 +33,7 @@ public enum InjectedBug
     WipedStoreVotes,
 
     /// <summary>The leader counts its own copy of an entry without an fsync.</summary>
-    [Mutation("[[Mutant.Flag = raft.Role == Role.Leader; ]]var isSynced = store.Commit(")]
+    [Mutation("[[Mutant.Flag = Raft.Role == Role.Leader; ]]var fsyncTime = LogWriter.Persist(")]
     [Mutation("Commit(Changes, sync: [[!(BUG && Mutant.Flag) && ]]true);")]
     LeaderCountsBeforeFsync,
 

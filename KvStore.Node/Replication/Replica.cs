@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using System.Runtime.ExceptionServices;
 using KvStore.Node.Configuration;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
@@ -16,26 +15,19 @@ namespace KvStore.Node.Replication;
 /// </remarks>
 internal sealed class Replica
 {
-    // A backlog of posted actions must not keep the leader from sending heartbeats.
-    private static readonly TimeSpan MaxPostedActionTime = TimeSpan.FromMilliseconds(100);
-
     // A halted replica has no timers. This bounds the delay of a wait that times out.
     private static readonly TimeSpan HaltedIterationInterval = TimeSpan.FromMilliseconds(250);
 
     private readonly ReplicaOptions _options;
-    private readonly NodeStore _store;
     private readonly IReplicaOutput _output;
-    private readonly INodeThreads _threads;
     private readonly TimeProvider _time;
     private readonly ILogger _log;
-    private readonly ClusterTime _clock;
     private readonly CommandScheduler _scheduler;
     private readonly Proposer _proposer;
     private readonly PendingWrites _writes;
     private readonly PendingReads _reads;
     private readonly Applier _applier;
-    private readonly ConcurrentQueue<Action<Replica>> _posted = new();
-    private readonly List<RaftInput> _raftInputs = []; // For the next iteration.
+    private readonly ReplicaInbox _inbox;
     private Thread? _iteratingThread; // Null between iterations.
 
     /// <summary>Restores the replica from the state in a store.</summary>
@@ -52,35 +44,35 @@ internal sealed class Replica
         Alarms? alarms = null)
     {
         _options = options;
-        _store = store;
+        Store = store;
         Health = health;
         _output = output;
-        _threads = threads;
         _time = time;
         _log = log;
         Alarms = alarms ?? new Alarms(time, log);
         RaftNode = new RaftNode(options, store.StoreId, store.Log.HardState, store.Bounds, random);
-        _clock = new ClusterTime(time);
+        Clock = new ClusterTime(time);
+        _inbox = new ReplicaInbox(threads, health, Clock);
         Statistics = new WriteStatistics(time);
-        Commands = new CommandQueue(options.Limits, store.State.LogTail, _clock, time, threads);
-        Executor = new CommandExecutor(store.State.LogTail, Commands, _clock, threads, log);
-        Expiration = new ExpirationSweeper(store, Executor, _clock);
+        Commands = new CommandQueue(options.Limits, store.State.LogTail, Clock, time, threads);
+        Executor = new CommandExecutor(store.State.LogTail, Commands, Clock, threads, log);
+        Expiration = new ExpirationSweeper(store, Executor, Clock);
         _writes = new PendingWrites(Raft, Commands, Statistics);
         _reads = new PendingReads(RaftNode, options.WriteTimeout);
-        _scheduler = new CommandScheduler(Commands, Executor, _clock, threads);
+        _scheduler = new CommandScheduler(Commands, Executor, Clock, threads);
         Policies = new ReplicaPolicies(options, store, RaftNode, Alarms);
-        var appender = new LogAppender(options, store, RaftNode, Commands.Blocked, _writes, _clock);
-        _proposer = new Proposer(
-            options, store, Raft, Commands, _scheduler, Executor, appender, _reads, Quota, _clock);
-        Comparison = new StateComparison(options, store, Raft, _clock, output, RunOnWorker, health, Alarms, log);
+        var appender = new LogAppender(options, store, RaftNode, Commands.Blocked, _writes, Clock);
+        _proposer = new Proposer(options, store, Raft, Commands, _scheduler, Executor, appender, _reads, Quota, Clock);
+        Comparison = new StateComparison(
+            options, store, Raft, Clock, output, _inbox.RunOnWorker, health, Alarms, log);
         Membership = new MembershipPublisher(options.NodeId, Raft, output);
-        StatusPublisher = new StatusPublisher(options.NodeId, store, Raft, Membership, output, _clock, time, log);
-        Reads = new ReadCoordinator(store, Raft, _reads, StatusPublisher, _clock, threads);
-        Views = new StoreViews(options.NodeId, store, Raft, _clock, health);
-        LogWriter = new LogWriter(store, _writes, Statistics, Comparison.Hasher, _clock, time);
-        Sender = new MessageSender(options.Limits, store, Raft, Statistics, output, RunOnWorker);
+        StatusPublisher = new StatusPublisher(options.NodeId, store, Raft, Membership, output, Clock, time, log);
+        Reads = new ReadCoordinator(store, Raft, _reads, StatusPublisher, Clock, threads);
+        Views = new StoreViews(options.NodeId, store, Raft, Clock, health);
+        LogWriter = new LogWriter(store, _writes, Statistics, Comparison.Hasher, Clock, time);
+        Sender = new MessageSender(options.Limits, store, Raft, Statistics, output, _inbox.RunOnWorker);
         _applier = new Applier(
-            options, store.State, RaftNode, Policies.Disk, Comparison.Hasher, _clock, random, RunOnWorker);
+            options, store.State, RaftNode, Policies.Disk, Comparison.Hasher, Clock, random, _inbox.RunOnWorker);
         Tick();
         PublishMembers();
         health.Damaged += threads.Wake;
@@ -99,9 +91,9 @@ internal sealed class Replica
     /// <inheritdoc cref="RaftNode.Status"/>
     public RaftStatus Raft => RaftNode.Status;
 
-    public NodeStore Store => _store;
+    public NodeStore Store { get; }
 
-    public ClusterTime Clock => _clock;
+    public ClusterTime Clock { get; }
 
     public StoreHealth Health { get; }
 
@@ -152,26 +144,29 @@ internal sealed class Replica
     public WriteStatistics Statistics { get; }
 
     /// <summary>The cluster time, in milliseconds since the Unix epoch. Thread-safe.</summary>
-    public long NowMs => _clock.NowMs;
+    public long NowMs => Clock.NowMs;
 
-    private TimeSpan Now => _clock.Elapsed;
+    private TimeSpan Now => Clock.Elapsed;
 
     /// <summary>
     /// Queues an action to run on the loop at the start of an iteration. An exception from the action kills the
     /// process. Thread-safe.
     /// </summary>
-    public void Post(Action<Replica> action)
-    {
-        _posted.Enqueue(action);
-        _threads.Wake();
-    }
+    public void Post(Action<Replica> action) => _inbox.Post(action);
 
     /// <summary>Queues a peer's message for the Raft core, which <see cref="RunIteration"/> delivers.</summary>
-    public void Receive(string from, Message message) => AddRaftInput(new RaftInput(from, message));
+    public void Receive(string from, Message message)
+    {
+        CheckOnLoop();
+        _inbox.AddMessage(from, message);
+    }
 
     /// <inheritdoc cref="RaftNode.SetConnected"/>
-    public void SetConnected(string peer, bool isConnected, int? format = null, string? url = null) =>
-        AddRaftInput(new RaftInput(peer, Message: null, isConnected, format, url));
+    public void SetConnected(string peer, bool isConnected, int? format = null, string? url = null)
+    {
+        CheckOnLoop();
+        _inbox.AddConnectionChange(peer, isConnected, format, url);
+    }
 
     /// <summary>Processes all pending input with at most one fsync, and sends the messages and results.</summary>
     /// <returns>
@@ -224,7 +219,7 @@ internal sealed class Replica
 
     private TimeSpan RunStep()
     {
-        RunPostedActions();
+        _inbox.RunPostedActions(this);
         PublishHealth();
         Tick();
         Reads.StartConfirmation();
@@ -241,7 +236,7 @@ internal sealed class Replica
             _proposer.ProposePending();
         }
 
-        DeliverRaftInputs();
+        _inbox.DeliverMessages(RaftNode, Comparison);
         Policies.BeforeReady();
         ProcessReady(RaftNode.Ready());
         PublishHealth();
@@ -254,7 +249,7 @@ internal sealed class Replica
 
         var untilApply = _applier.ApplyIfDue();
         var untilStatus = StatusPublisher.PublishIfDue();
-        if (!_posted.IsEmpty || (shouldPropose && _proposer.HasPending && !Quota.IsAwaitingReports))
+        if (_inbox.HasPostedActions || (shouldPropose && _proposer.HasPending && !Quota.IsAwaitingReports))
         {
             return TimeSpan.Zero;
         }
@@ -272,13 +267,13 @@ internal sealed class Replica
 
     private TimeSpan RunHaltedIteration()
     {
-        RunPostedActions();
-        _raftInputs.Clear();
+        _inbox.RunPostedActions(this);
+        _inbox.DiscardMessages();
         _proposer.CheckExclusiveExecution();
         _proposer.ProposePending(); // Rejects the commands.
         _reads.CompleteReady(Now);
         Commands.DispatchResults();
-        return _posted.IsEmpty && !_proposer.HasPending ? HaltedIterationInterval : TimeSpan.Zero;
+        return _inbox.HasPostedActions || _proposer.HasPending ? TimeSpan.Zero : HaltedIterationInterval;
     }
 
     private void Fail(StorageException failure)
@@ -320,7 +315,7 @@ internal sealed class Replica
     // leader. Messages that claim that something is on disk are sent only after the fsync (Durability).
     private void ProcessReady(in Ready ready)
     {
-        _clock.Offset = Raft.ClockOffset;
+        Clock.Offset = Raft.ClockOffset;
         ReportEvents(ready.Events);
         foreach (var change in ready.LogChanges)
         {
@@ -334,7 +329,7 @@ internal sealed class Replica
 
         if (ready.FirstIndex is { } firstIndex)
         {
-            _store.Log.Compact(firstIndex);
+            Store.Log.Compact(firstIndex);
         }
 
         HandleFollowerProgress(ready.ProgressUpdates);
@@ -405,49 +400,13 @@ internal sealed class Replica
         }
     }
 
-    private void RunPostedActions()
-    {
-        var deadline = Now + MaxPostedActionTime;
-        while (Now < deadline && _posted.TryDequeue(out var action))
-        {
-            action(this);
-        }
-    }
-
     private void CheckOnLoop([CallerMemberName] string member = "") => Invariant.Check(
         _iteratingThread == Thread.CurrentThread, $"{member} was called off the replication loop; use Post.");
-
-    private void AddRaftInput(RaftInput input)
-    {
-        CheckOnLoop();
-        _raftInputs.Add(input);
-    }
-
-    private void DeliverRaftInputs()
-    {
-        foreach (var (peer, message, isConnected, format, url) in _raftInputs)
-        {
-            if (message is null)
-            {
-                RaftNode.SetConnected(peer, isConnected, format, url);
-            }
-            else if (message is ScrubMessage scrub)
-            {
-                Comparison.Receive(peer, scrub);
-            }
-            else
-            {
-                RaftNode.Step(peer, message);
-            }
-        }
-
-        _raftInputs.Clear();
-    }
 
     private void Tick()
     {
         RaftNode.Tick(Now, _time.GetUtcNow().ToUnixTimeMilliseconds());
-        _clock.Offset = Raft.ClockOffset;
+        Clock.Offset = Raft.ClockOffset;
         Quota.MeasureIfDue(Now);
     }
 
@@ -456,36 +415,4 @@ internal sealed class Replica
         _output.SendBuffered();
         Commands.DispatchResults();
     }
-
-    // Runs disk work on the thread pool and its continuation on the loop. A failure is rethrown on the loop, which
-    // handles it like one of its own.
-    private void RunOnWorker(Action work, Action continuation)
-    {
-        _ = _threads.RunOnWorkerAsync(Run, isLongRunning: false);
-
-        void Run()
-        {
-            try
-            {
-                work();
-                Post(Continue);
-            }
-            catch (Exception e)
-            {
-                Post(_ => ExceptionDispatchInfo.Throw(e));
-            }
-        }
-
-        void Continue(Replica replica)
-        {
-            if (Health.Failure is null)
-            {
-                continuation();
-            }
-        }
-    }
-
-    /// <summary>A peer's message or, without one, a change of the connection to the peer.</summary>
-    private readonly record struct RaftInput(
-        string Peer, Message? Message, bool IsConnected = false, int? Format = null, string? Url = null);
 }

@@ -8,7 +8,7 @@ namespace KvStore.Node.Replication;
 /// </summary>
 /// <param name="receive">Processes a message that this node has sent to itself, before the call returns.</param>
 internal sealed class ScrubSender(
-    string nodeId, NodeStore store, RaftStatus raft, IReplicaOutput output, Action<string, ScrubMessage> receive)
+    string nodeId, NodeStore store, RaftStatus raft, IPeerNetwork network, Action<string, ScrubMessage> receive)
 {
     /// <summary>Sends a message to all members, including this node.</summary>
     public void Broadcast(ScrubMessage message)
@@ -30,7 +30,7 @@ internal sealed class ScrubSender(
         }
         else
         {
-            output.Send(to, message);
+            network.Send(to, message);
         }
     }
 }

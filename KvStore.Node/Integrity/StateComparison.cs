@@ -29,7 +29,7 @@ internal sealed class StateComparison
         NodeStore store,
         RaftStatus raft,
         ClusterTime clock,
-        IReplicaOutput output,
+        IPeerNetwork network,
         Action<Action, Action> runOnWorker,
         StoreHealth health,
         Alarms alarms,
@@ -40,7 +40,7 @@ internal sealed class StateComparison
         _clock = clock;
         _log = log;
         _progress = new ComparisonProgressStore(store, alarms);
-        _sender = new ScrubSender(options.NodeId, store, raft, output, Receive);
+        _sender = new ScrubSender(options.NodeId, store, raft, network, Receive);
         Hasher = new RangeHasher(store, raft, _progress, _sender, runOnWorker, health, log);
     }
 

@@ -1,7 +1,7 @@
 namespace KvStore.Node.Replication;
 
 /// <summary>Sends the replica's messages over the connections that the peers have at the moment.</summary>
-internal sealed class PeerNetwork(PeerDirectory peers) : IReplicaOutput
+internal sealed class PeerNetwork(PeerDirectory peers) : IPeerNetwork
 {
     public void SetPeers(IReadOnlyList<Member> members) => peers.SetMembers(members);
 

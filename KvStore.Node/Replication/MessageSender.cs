@@ -12,7 +12,7 @@ internal sealed class MessageSender(
     NodeStore store,
     RaftStatus raft,
     WriteStatistics statistics,
-    IReplicaOutput output,
+    IPeerNetwork network,
     Action<Action, Action> runOnWorker)
 {
     private readonly Dictionary<string, SnapshotSender> _snapshotSenders = []; // By peer ID.
@@ -23,7 +23,7 @@ internal sealed class MessageSender(
         switch (request)
         {
             case SendRequest.WithoutPayload plain:
-                output.Send(plain.To, plain.Message);
+                network.Send(plain.To, plain.Message);
                 break;
             case SendRequest.Entries entries:
                 SendEntries(entries);
@@ -64,7 +64,7 @@ internal sealed class MessageSender(
         var batch = store.Log.Read(request.Template.FirstIndex, request.Template.LastIndex);
         var traced = request.Template is AppendEntries append ? statistics.OnSent(request.To, append) : [];
         var payload = new EntriesPayload { Batch = batch, Traced = { traced } };
-        output.Send(request.To, request.CreateMessage(payload, batch.Length));
+        network.Send(request.To, request.CreateMessage(payload, batch.Length));
     }
 
     private void SendChunk(SendRequest.Chunk request)
@@ -74,7 +74,7 @@ internal sealed class MessageSender(
         {
             CloseSnapshot(to);
             var reader = store.OpenSnapshot(limits.MaxMessageBytes, limits.MaxEntryBytes);
-            _snapshotSenders[to] = new SnapshotSender(reader, runOnWorker, chunk => output.Send(to, chunk));
+            _snapshotSenders[to] = new SnapshotSender(reader, runOnWorker, chunk => network.Send(to, chunk));
         }
 
         _snapshotSenders[to].Send(request);

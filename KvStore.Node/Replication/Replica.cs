@@ -19,7 +19,7 @@ internal sealed class Replica
     private static readonly TimeSpan HaltedIterationInterval = TimeSpan.FromMilliseconds(250);
 
     private readonly ReplicaOptions _options;
-    private readonly IReplicaOutput _output;
+    private readonly IPeerNetwork _network;
     private readonly TimeProvider _time;
     private readonly ILogger _log;
     private readonly CommandScheduler _scheduler;
@@ -36,7 +36,7 @@ internal sealed class Replica
         ReplicaOptions options,
         NodeStore store,
         StoreHealth health,
-        IReplicaOutput output,
+        IPeerNetwork network,
         INodeThreads threads,
         TimeProvider time,
         Random random,
@@ -46,7 +46,7 @@ internal sealed class Replica
         _options = options;
         Store = store;
         Health = health;
-        _output = output;
+        _network = network;
         _time = time;
         _log = log;
         Alarms = alarms ?? new Alarms(time, log);
@@ -64,13 +64,13 @@ internal sealed class Replica
         var appender = new LogAppender(options, store, RaftNode, Commands.Blocked, _writes, Clock);
         _proposer = new Proposer(options, store, Raft, Commands, _scheduler, Executor, appender, _reads, Quota, Clock);
         Comparison = new StateComparison(
-            options, store, Raft, Clock, output, _inbox.RunOnWorker, health, Alarms, log);
-        Membership = new MembershipPublisher(options.NodeId, Raft, output);
-        StatusPublisher = new StatusPublisher(options.NodeId, store, Raft, Membership, output, Clock, time, log);
+            options, store, Raft, Clock, network, _inbox.RunOnWorker, health, Alarms, log);
+        Membership = new MembershipPublisher(options.NodeId, Raft, network);
+        StatusPublisher = new StatusPublisher(options.NodeId, store, Raft, Membership, network, Clock, time, log);
         Reads = new ReadCoordinator(store, Raft, _reads, StatusPublisher, Clock, threads);
         Views = new StoreViews(options.NodeId, store, Raft, Clock, health);
         LogWriter = new LogWriter(store, _writes, Statistics, Comparison.Hasher, Clock, time);
-        Sender = new MessageSender(options.Limits, store, Raft, Statistics, output, _inbox.RunOnWorker);
+        Sender = new MessageSender(options.Limits, store, Raft, Statistics, network, _inbox.RunOnWorker);
         _applier = new Applier(
             options, store.State, RaftNode, Policies.Disk, Comparison.Hasher, Clock, random, _inbox.RunOnWorker);
         Tick();
@@ -299,7 +299,7 @@ internal sealed class Replica
         _proposer.Stop(WriteResult.Rejected.Stopping with { Reason = reason });
         _writes.CompleteAllAsUnknown(reason);
         Sender.CloseSnapshots();
-        _output.DisconnectPeers();
+        _network.DisconnectPeers();
     }
 
     private void PublishHealth()
@@ -344,7 +344,7 @@ internal sealed class Replica
         LogWriter.MakeVisible(ready.NewlyVisible);
         foreach (var (to, message) in ready.MessagesAfterSync)
         {
-            _output.Send(to, message);
+            _network.Send(to, message);
         }
 
         RaftNode.Advance(fsyncTime ?? TimeSpan.Zero);
@@ -412,7 +412,7 @@ internal sealed class Replica
 
     private void SendOutput()
     {
-        _output.SendBuffered();
+        _network.SendBuffered();
         Commands.DispatchResults();
     }
 }

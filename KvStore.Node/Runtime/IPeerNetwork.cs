@@ -5,7 +5,7 @@ namespace KvStore.Node.Replication;
 /// the simulation with a virtual network.
 /// </summary>
 /// <remarks>No member blocks. Members are called on the replication loop unless documented as thread-safe.</remarks>
-internal interface IReplicaOutput
+internal interface IPeerNetwork
 {
     /// <summary>
     /// Sets the nodes to stay connected to. Any other node may still connect, and be sent messages: it can be a member

@@ -14,7 +14,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace KvStore.Tests.Replication;
 
 /// <summary>Tests which thread runs a read. Socket threads and the loop must never wait for the disk.</summary>
-public sealed class ReplicationLoopReadTests : IDisposable
+public sealed class ReadExecutorTests : IDisposable
 {
     private readonly TemporaryFolder _folder = new();
 

@@ -8,7 +8,7 @@ namespace KvStore.Tests.Simulation;
 /// A simulated machine: a disk, and a node process that can crash and restart. It runs the real
 /// <see cref="Node.Replication.Replica"/> in virtual time, in place of the replication loop's thread.
 /// </summary>
-internal sealed partial class Machine(World world, string name, int index) : IReplicaOutput, INodeThreads, ILogger
+internal sealed partial class Machine(World world, string name, int index) : IPeerNetwork, INodeThreads, ILogger
 {
     private static readonly TimeSpan ExpirationSweepInterval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan RedialInterval = TimeSpan.FromMilliseconds(100);

@@ -3,7 +3,7 @@ namespace KvStore.Node.Replication;
 /// <summary>
 /// Explains to the operator what the Raft core knows about the cluster's health. Used only on the replication loop.
 /// </summary>
-internal sealed class ClusterDiagnosis(RaftStatus raft, IReplicaOutput output)
+internal sealed class ClusterDiagnosis(RaftStatus raft, IPeerNetwork network)
 {
     /// <summary>Formats the error of a leader that reaches too few followers to confirm its leadership.</summary>
     public static string DescribeLostQuorum(RaftStatus raft)
@@ -29,7 +29,7 @@ internal sealed class ClusterDiagnosis(RaftStatus raft, IReplicaOutput output)
         string? refusals = null;
         foreach (var peer in raft.Peers)
         {
-            if (IsVoting(peer) && output.GetHandshakeError(peer.Id) is { } refusal)
+            if (IsVoting(peer) && network.GetHandshakeError(peer.Id) is { } refusal)
             {
                 refusals = refusals is null ? refusal : $"{refusals} {refusal}";
             }

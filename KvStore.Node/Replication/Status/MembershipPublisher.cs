@@ -4,9 +4,9 @@ namespace KvStore.Node.Replication;
 /// Passes membership changes on to the network and to clients (Rule 22 in docs/replication.md). Members must be used on
 /// the replication loop unless they are documented as thread-safe.
 /// </summary>
-internal sealed class MembershipPublisher(string nodeId, RaftStatus raft, IReplicaOutput output)
+internal sealed class MembershipPublisher(string nodeId, RaftStatus raft, IPeerNetwork network)
 {
-    private IReadOnlyList<Member>? _peers; // The list that the output was last given.
+    private IReadOnlyList<Member>? _peers; // The list that the network was last given.
     private volatile MemberStatus _status;
 
     /// <summary>Whether this node is part of its cluster. Thread-safe.</summary>
@@ -44,10 +44,10 @@ internal sealed class MembershipPublisher(string nodeId, RaftStatus raft, IRepli
         _status = raft.MemberStatus;
         _peers = raft.PeerMembers;
         VotingPeerIds = [.. _peers.Where(peer => peer.Role != MemberRole.Learner).Select(peer => peer.NodeId)];
-        output.SetPeers(_peers);
+        network.SetPeers(_peers);
         if (hasJustBeenRemoved)
         {
-            output.DisconnectPeers();
+            network.DisconnectPeers();
         }
 
         return true;

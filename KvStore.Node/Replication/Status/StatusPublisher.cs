@@ -12,7 +12,7 @@ internal sealed class StatusPublisher(
     NodeStore store,
     RaftStatus raft,
     MembershipPublisher membership,
-    IReplicaOutput output,
+    IPeerNetwork network,
     ClusterTime clock,
     TimeProvider time,
     ILogger log)
@@ -20,7 +20,7 @@ internal sealed class StatusPublisher(
     private static readonly string[] RoleNames = ["follower", "candidate", "leader"]; // Indexed by Role.
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(20);
 
-    private readonly ClusterDiagnosis _diagnosis = new(raft, output);
+    private readonly ClusterDiagnosis _diagnosis = new(raft, network);
     private volatile ReplicaStatus _current = null!; // The replica's constructor publishes the first one.
     private volatile string? _joinProblem;
     private TimeSpan _publishedAt;

@@ -35,7 +35,9 @@ public sealed class ReadExecutorTests : IDisposable
                 Value = ByteString.CopyFromUtf8(key == "key" ? "value" : new string('v', 10_000)),
                 Index = 1,
             });
-            store.Restore([new SnapshotChunk { Index = 1, Terms = { 1, 1 }, Rows = { rows }, IsLast = true }]);
+            var chunk = new SnapshotChunk { Index = 1, Terms = { 1, 1 }, Rows = { rows }, IsLast = true };
+            chunk.Format = FormatVersions.Latest;
+            store.Restore([chunk]);
         }
 
         using var threads = new SocketThreads(isEnabled: false);

@@ -111,7 +111,7 @@ internal static class NodeApplication
         services.AddSingleton<RedisBinding>();
         services.AddSingleton<RedisListener>();
         services.AddHostedService(provider => provider.GetRequiredService<RedisListener>());
-        services.AddSingleton<FileScrubber>();
+        services.AddSingleton(CreateScrubber);
         services.AddHostedService(provider => provider.GetRequiredService<FileScrubber>());
         services.AddSingleton<StateStreamer>();
         services.AddSingleton<LargeReadSlots>();
@@ -126,6 +126,12 @@ internal static class NodeApplication
 
         // Leaves enough time for the writes in flight to complete before the process exits.
         services.Configure<HostOptions>(host => host.ShutdownTimeout = options.WriteTimeout + TimeSpan.FromSeconds(5));
+    }
+
+    private static FileScrubber CreateScrubber(IServiceProvider provider)
+    {
+        var status = provider.GetRequiredService<NodeStatus>();
+        return ActivatorUtilities.CreateInstance<FileScrubber>(provider, () => status.Current.CommitIndex);
     }
 
     private static void UseClientLimit(KestrelServerOptions kestrel, ClientConnections clients)

@@ -9,11 +9,12 @@ namespace KvStore.Node.Replication;
 /// Verifies the checksums of this node's files in the background, at a limited rate, so that damage is found in data
 /// that no client reads. It needs neither a leader nor peers. A pass that a restart interrupts continues afterwards.
 /// </summary>
+/// <param name="getCommitIndex">Tells how busy the cluster is.</param>
 internal sealed partial class FileScrubber(
     NodeOptions options,
     NodeStore store,
     StateComparison comparison,
-    StatusPublisher status,
+    Func<long> getCommitIndex,
     StoreHealth health,
     ClusterTime clock,
     Alarms alarms,
@@ -125,7 +126,7 @@ internal sealed partial class FileScrubber(
                 owedPause += TimeSpan.FromSeconds((double)chunkBytes / options.ScrubBytesPerSecond);
                 if (owedPause >= MinPause)
                 {
-                    var isBusy = load.IsBusy(time.GetElapsedTime(0), status.Current.CommitIndex);
+                    var isBusy = load.IsBusy(time.GetElapsedTime(0), getCommitIndex());
                     await Task.Delay(isBusy ? owedPause * WriteLoad.ScrubSlowdown : owedPause, time, cancellationToken);
                     owedPause = TimeSpan.Zero;
                 }

@@ -42,7 +42,7 @@ internal sealed class CommandExecutor(
     KeySource logTail, CommandQueue queue, ClusterTime clock, INodeThreads threads, ILogger log)
 {
     /// <summary>
-    /// The budget, in <see cref="Transaction.Steps"/>, of a command on a shared thread: a few milliseconds of work.
+    /// The budget, in <see cref="ExecutionBudget.Steps"/>, of a command on a shared thread: a few milliseconds of work.
     /// </summary>
     public const int MaxSharedThreadSteps = 5_000;
 
@@ -72,8 +72,8 @@ internal sealed class CommandExecutor(
     {
         // Re-execution on the loop is allowed to read the disk but almost never does: the first execution has brought
         // its keys into the cache, and a handler rarely reads different keys the second time.
-        txn.IsCacheOnly = thread == ExecutionThread.Inline;
-        txn.StepBudget = thread switch
+        txn.Budget.IsCacheOnly = thread == ExecutionThread.Inline;
+        txn.Budget.MaxSteps = thread switch
         {
             ExecutionThread.Inline or ExecutionThread.ThreadPool => MaxSharedThreadSteps,
             ExecutionThread.Loop => MaxReexecutionSteps,

@@ -54,7 +54,7 @@ internal sealed class CommandQueue(
             return;
         }
 
-        if (HasLargeWrite && command.Transaction?.WrittenBytes > Limits.LargeBytes)
+        if (HasLargeWrite && command.Transaction?.Budget.WrittenBytes > Limits.LargeBytes)
         {
             command.DiscardExecution();
         }
@@ -138,7 +138,7 @@ internal sealed class CommandQueue(
     // One large write must not fill the queue for everyone. Large requests have a memory budget of their own.
     private static long GetQueuedBytes(PendingCommand command)
     {
-        var bytes = command.Transaction?.WrittenBytes ?? command.RequestBytes;
+        var bytes = command.Transaction?.Budget.WrittenBytes ?? command.RequestBytes;
         return command.IsLongRunning ? Math.Min(bytes, Limits.LargeBytes) : bytes;
     }
 }

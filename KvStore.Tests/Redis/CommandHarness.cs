@@ -57,8 +57,8 @@ internal sealed class CommandHarness : IDisposable
     public int EntryBytes => LastEntry?.CalculateSize() ?? 0;
 
     /// <summary>
-    /// The cost of the last command; see <see cref="Transaction.Steps"/>. It includes the rows loaded from disk, and so
-    /// depends on the size of the cache.
+    /// The cost of the last command; see <see cref="ExecutionBudget.Steps"/>. It includes the rows loaded from disk,
+    /// and so depends on the size of the cache.
     /// </summary>
     public long Steps { get; private set; }
 
@@ -259,10 +259,10 @@ internal sealed class CommandHarness : IDisposable
         }
 
         Database = reply.Kind == ReplyKind.Error ? Database : txn.Database;
-        Steps = txn.Steps;
+        Steps = txn.Budget.Steps;
         GrowsData = txn.GrowsData;
-        RowsRead = txn.RowsRead;
-        RemainingReadBytes = txn.RemainingReadBytes;
+        RowsRead = txn.Budget.RowsRead;
+        RemainingReadBytes = txn.Budget.RemainingReadBytes;
         RowsLoaded = CacheUsage.RowsLoaded - rowsLoadedBefore;
         AppendToLog(txn);
         LastEntry = txn.Entry;
@@ -272,7 +272,7 @@ internal sealed class CommandHarness : IDisposable
     private void AppendToLog(Transaction txn)
     {
         // A real leader packs only large writes to several keys.
-        txn.CreateEntry(txn.WriteCount > 0 && _random.Next(3) == 0 ? 1 : RowBlock.MinLargeRows);
+        txn.CreateEntry(txn.Budget.WriteCount > 0 && _random.Next(3) == 0 ? 1 : RowBlock.MinLargeRows);
         if (txn.Entry is { } entry && !DiscardsWrites)
         {
             Append(entry);

@@ -89,7 +89,7 @@ public sealed class LargeReplyTests
         static Reply Read(Transaction txn, Arguments request)
         {
             var value = new byte[ReplyQueue.MaxPendingBytes + 1];
-            txn.ChargeRead(value.Length);
+            txn.Budget.ChargeRead(value.Length);
             return value;
         }
     }

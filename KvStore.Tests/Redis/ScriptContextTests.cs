@@ -13,13 +13,14 @@ public sealed class ScriptContextTests
     public void A_script_is_not_charged_while_its_thread_is_descheduled()
     {
         using var store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", new Random(1));
-        var txn = new Transaction(store.State.LogTail) { StepBudget = 20_000 }; // 80 ms of CPU time.
+        var txn = new Transaction(store.State.LogTail);
+        txn.Budget.MaxSteps = 20_000; // 80 ms of CPU time.
         var context = new ScriptContext(txn, static (_, _, _) => 0) { Globals = new LuaTable() };
 
         Thread.Sleep(200); // Simulates a thread that the scheduler does not run.
         context.Charge(1);
 
-        Assert.InRange(txn.Steps, 1, 20_000);
+        Assert.InRange(txn.Budget.Steps, 1, 20_000);
         Assert.Throws<OffloadRequiredException>(() => context.Charge(20_000));
     }
 }

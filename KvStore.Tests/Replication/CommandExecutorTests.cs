@@ -52,7 +52,7 @@ public sealed class CommandExecutorTests : IDisposable
     {
         await _executor.SubmitAsync(new PendingCommand([], arrivedAt: 1)
         {
-            Execute = txn => txn.Steps += CommandExecutor.MaxSharedThreadSteps,
+            Execute = txn => txn.Budget.Steps += CommandExecutor.MaxSharedThreadSteps,
         });
 
         Assert.Empty(_threads.Workers);
@@ -64,7 +64,7 @@ public sealed class CommandExecutorTests : IDisposable
     {
         var command = new PendingCommand([], arrivedAt: 1)
         {
-            Execute = txn => txn.Steps += CommandExecutor.MaxSharedThreadSteps + 1,
+            Execute = txn => txn.Budget.Steps += CommandExecutor.MaxSharedThreadSteps + 1,
         };
 
         await _executor.SubmitAsync(command);
@@ -126,7 +126,7 @@ public sealed class CommandExecutorTests : IDisposable
     public async Task Reexecution_on_the_loop_has_a_larger_but_limited_budget(int budgets, bool completes)
     {
         var steps = 0;
-        var command = new PendingCommand([], arrivedAt: 1) { Execute = txn => txn.Steps += steps };
+        var command = new PendingCommand([], arrivedAt: 1) { Execute = txn => txn.Budget.Steps += steps };
         await _executor.SubmitAsync(command);
 
         steps = budgets * CommandExecutor.MaxSharedThreadSteps;
@@ -169,7 +169,7 @@ public sealed class CommandExecutorTests : IDisposable
         {
             if (txn.Read(UncachedKey.Span).Value is null)
             {
-                txn.RemainingReadBytes -= int.MaxValue;
+                txn.Budget.RemainingReadBytes -= int.MaxValue;
             }
 
             return Reply.Ok;

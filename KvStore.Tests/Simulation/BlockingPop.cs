@@ -47,7 +47,7 @@ internal sealed class BlockingPop
     {
         Popped = null;
         ExecutedAtMs = txn.NowMs;
-        txn.Steps += _isExpensive ? CommandExecutor.MaxSharedThreadSteps + 1 : 0;
+        txn.Budget.Steps += _isExpensive ? CommandExecutor.MaxSharedThreadSteps + 1 : 0;
         foreach (var key in Keys)
         {
             if (RedisList.Find(txn, KeyName.Select(txn, key)) is { } list)

@@ -81,7 +81,12 @@ public sealed class SchedulingTests
         var pipeline = new CommandPipeline();
         var executions = 0;
         Submit("first", HotKey);
-        Submit("growing", HotKey, pipeline, txn => txn.Steps += executions++ == 0 ? 0 : 1_000_000, declaresKey: false);
+        Submit(
+            "growing",
+            HotKey,
+            pipeline,
+            txn => txn.Budget.Steps += executions++ == 0 ? 0 : 1_000_000,
+            declaresKey: false);
         Submit("last", HotKey, pipeline);
 
         _cluster.Wait(3);
@@ -141,7 +146,7 @@ public sealed class SchedulingTests
     }
 
     private static void ExceedSharedThreadBudget(Transaction txn) =>
-        txn.Steps += CommandExecutor.MaxSharedThreadSteps + 1;
+        txn.Budget.Steps += CommandExecutor.MaxSharedThreadSteps + 1;
 
     // Submits a command whose first execution on a dedicated thread fails validation, and whose second one is
     // interrupted. Once the third one has started, submits another write.

@@ -87,7 +87,7 @@ internal sealed record SimulatedCommand(
         ExecutedAtMs = txn.NowMs;
         if (IsExpensive)
         {
-            txn.Steps += CommandExecutor.MaxSharedThreadSteps + 1;
+            txn.Budget.Steps += CommandExecutor.MaxSharedThreadSteps + 1;
         }
 
         foreach (var (key, operation) in Operations)
@@ -104,7 +104,7 @@ internal sealed record SimulatedCommand(
     private void ExecuteOperation(Transaction txn, string key, KeyOperation operation)
     {
         var keyBytes = KeyName.Select(txn, key);
-        txn.IsAddingData = IsAddition(operation);
+        txn.Growth.IsAddingData = IsAddition(operation);
         string? current = null;
         if (operation is not
             (KeyOperation.Put or KeyOperation.DeleteAll or KeyOperation.SwapDatabase or KeyOperation.FlushDatabase))

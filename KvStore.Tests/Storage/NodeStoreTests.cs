@@ -532,7 +532,8 @@ public sealed class NodeStoreTests : IDisposable
 
         List<Row> ScanElements(bool cacheOnly)
         {
-            var txn = new Transaction(reopened.State.Visible) { IsCacheOnly = cacheOnly };
+            var txn = new Transaction(reopened.State.Visible);
+            txn.Budget.IsCacheOnly = cacheOnly;
             txn.Begin(nowMs: 0);
             return [.. txn.OpenRows(id, version: 4).Scan(KeyRange.All)];
         }

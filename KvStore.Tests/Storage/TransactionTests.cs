@@ -33,17 +33,18 @@ public sealed class TransactionTests : IDisposable
         txn.Begin(nowMs: 10_000);
         var rows = CreateRows(txn, count: 1_000);
         Assert.Equal(1_000, rows.Count(KeyRange.All));
-        var rowsReadBefore = txn.RowsRead;
-        txn.StepBudget = txn.Steps + 10;
+        var rowsReadBefore = txn.Budget.RowsRead;
+        txn.Budget.MaxSteps = txn.Budget.Steps + 10;
 
         Assert.Throws<OffloadRequiredException>(() => rows.Scan(KeyRange.All).ToList());
-        Assert.Equal(11, txn.RowsRead - rowsReadBefore);
+        Assert.Equal(11, txn.Budget.RowsRead - rowsReadBefore);
     }
 
     [Fact]
     public void Reading_own_writes_counts_against_the_step_budget()
     {
-        var txn = new Transaction(Source) { StepBudget = 100 };
+        var txn = new Transaction(Source);
+        txn.Budget.MaxSteps = 100;
         txn.Begin(nowMs: 10_000);
         txn.Put("k"u8.ToArray(), new byte[1 << 20]);
         Assert.Throws<OffloadRequiredException>(() => txn.Read("k"u8, DataType.String));
@@ -57,7 +58,8 @@ public sealed class TransactionTests : IDisposable
     [Fact]
     public void A_single_key_cache_miss_fails_validation_instead_of_throwing()
     {
-        var txn = new Transaction(Source, isSingleKey: true) { IsCacheOnly = true };
+        var txn = new Transaction(Source, isSingleKey: true);
+        txn.Budget.IsCacheOnly = true;
         txn.Begin(nowMs: 10_000);
 
         // MemoryEngine reports a cache miss for every key of even length.

@@ -53,7 +53,7 @@ public sealed class Script
             return script;
         }
 
-        txn.Steps += source.Length / LuaCompiler.SourceBytesPerStep;
+        txn.Budget.Steps += source.Length / LuaCompiler.SourceBytesPerStep;
         try
         {
             script = isLibrary ? CompileLibrary(source) : CompileScript(source);

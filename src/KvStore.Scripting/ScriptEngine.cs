@@ -17,7 +17,7 @@ namespace KvStore.Scripting;
 public sealed class ScriptEngine
 {
     private const int InstructionsPerHook = 500;
-    private const int StepsPerHook = 5; // The cost of those instructions in Transaction.Steps (about 1 µs each).
+    private const int StepsPerHook = 5; // The cost of those instructions in ExecutionBudget.Steps (about 1 µs each).
     private const int MaxPooledStackSlots = 10_000;
 
     // EVAL and FCALL requests have the form: command, script, key count, keys..., arguments...
@@ -63,7 +63,7 @@ public sealed class ScriptEngine
         bool isReadOnly,
         string? functionName = null)
     {
-        txn.RequireDedicatedThreadIfLarge(request.ByteCount);
+        txn.Budget.RequireDedicatedThreadIfLarge(request.ByteCount);
         var firstArgumentIndex = FirstKeyIndex + keyCount;
         var keys = ToLuaArray(request, FirstKeyIndex, keyCount);
         var arguments = ToLuaArray(request, firstArgumentIndex, request.Count - firstArgumentIndex);
@@ -76,7 +76,7 @@ public sealed class ScriptEngine
 
         context.AllowMemoryFor(request.ByteCount);
         var database = txn.Database;
-        var hadAddedData = txn.HasAddedData;
+        var hadAddedData = txn.Growth.HasAddedData;
         Reply reply;
         try
         {
@@ -95,7 +95,7 @@ public sealed class ScriptEngine
 
         if (context.AllowsOom)
         {
-            txn.HasAddedData = hadAddedData;
+            txn.Growth.HasAddedData = hadAddedData;
         }
 
         txn.Select(database); // As in Redis, SELECT in a script lasts until the script ends.

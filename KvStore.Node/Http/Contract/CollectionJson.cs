@@ -41,16 +41,16 @@ internal static class CollectionJson
                 : (result with { Value = txn.GetString(result), Type = DataType.String }, null);
         }
 
-        txn.RemainingReadBytes = allowLarge ? MaxCollectionBytes : Limits.LargeBytes;
+        txn.Budget.RemainingReadBytes = allowLarge ? MaxCollectionBytes : Limits.LargeBytes;
         var elements = result.Value is null ? null : RenderElements(txn, key, result.Type);
-        if (txn.IsTooLarge && allowLarge)
+        if (txn.Budget.IsTooLarge && allowLarge)
         {
             throw new ApiException(ApiProblem.Unprocessable(
                 $"The {GetTypeName(result.Type)} is larger than {MaxCollectionBytes} bytes. "
                 + "Read it incrementally with a Redis client."));
         }
 
-        return txn.IsTooLarge ? null : (result, elements);
+        return txn.Budget.IsTooLarge ? null : (result, elements);
     }
 
     private static JsonNode? RenderElements(Transaction txn, byte[] key, DataType type) => type switch

@@ -92,7 +92,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
 
         foreach (var write in Writes)
         {
-            txn.IsAddingData = write.Value is not null;
+            txn.Growth.IsAddingData = write.Value is not null;
             if (write.Value is null)
             {
                 txn.Delete(write.Key);
@@ -106,7 +106,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
 
         // A batch that only deletes missing keys still succeeds, and its response needs a version. A redundant delete
         // gives it a log entry.
-        if (IsBatch && txn.WriteCount == 0)
+        if (IsBatch && txn.Budget.WriteCount == 0)
         {
             txn.DeleteRow(Writes[0].Key);
         }

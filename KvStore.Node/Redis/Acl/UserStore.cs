@@ -23,7 +23,7 @@ internal sealed class UserStore(NodeStore store, ClusterTime clock, NodeOptions 
 
     // Holds the number of users.
     private static readonly byte[] CountRowKey = [];
-    private static readonly int UsersHash = TreeId.OfCollection(ElementRow.UsersId).Hash;
+    private static readonly int UsersHash = KeySource.HashCollection(ElementRow.UsersId);
 
     private readonly Lock _lock = new();
     private volatile UserSnapshot? _snapshot;
@@ -66,7 +66,7 @@ internal sealed class UserStore(NodeStore store, ClusterTime clock, NodeOptions 
 
     /// <summary>Returns whether no user has changed since the snapshot was loaded. Thread-safe.</summary>
     public bool IsCurrent(UserSnapshot snapshot) =>
-        store.State.Visible.Changes.IsUnchanged(UsersHash, Volatile.Read(ref snapshot.ValidatedSequence));
+        !store.State.Visible.MayHaveChanged(UsersHash, Volatile.Read(ref snapshot.ValidatedSequence));
 
     /// <summary>Returns the user that the credentials identify, or null if they are wrong.</summary>
     public User? Authenticate(string name, ReadOnlySpan<byte> password)

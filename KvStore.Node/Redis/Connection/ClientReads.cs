@@ -27,7 +27,7 @@ internal sealed class ClientReads(RedisConnection connection)
         // right there, without a thread switch and a separate packet for each.
         using var diskPermit = _server.Reads.TryAcquireDiskReadPermit();
         var txn = _server.InlineReads.Get(isSingleKey);
-        txn.IsCacheOnly = !diskPermit.IsAcquired;
+        txn.Budget.IsCacheOnly = !diskPermit.IsAcquired;
         var ticket = _server.Reads.BeginRead();
         Reply reply;
         try

@@ -12,7 +12,7 @@ internal static class HandlerLimits
     /// <summary>The reply to a command that has met damaged data.</summary>
     public const string DamagedDataError = $"TRYAGAIN {StoreHealth.DamagedDataMessage}";
 
-    private const long MaxReadBytes = Transaction.MaxWrittenBytes;
+    private const long MaxReadBytes = ExecutionBudget.MaxWrittenBytes;
 
     /// <summary>
     /// Runs a handler. If it exceeds a limit on reads, writes or script execution, or meets damaged data, discards
@@ -20,12 +20,12 @@ internal static class HandlerLimits
     /// </summary>
     public static Reply Run(DataHandler handler, Transaction txn, Arguments request)
     {
-        txn.RemainingReadBytes = MaxReadBytes;
+        txn.Budget.RemainingReadBytes = MaxReadBytes;
         string error;
         try
         {
             var reply = handler(txn, request);
-            if (!txn.IsTooLarge)
+            if (!txn.Budget.IsTooLarge)
             {
                 return reply;
             }
@@ -50,25 +50,26 @@ internal static class HandlerLimits
     }
 
     /// <summary>Returns how many bytes a handler has read within <see cref="Run"/>.</summary>
-    public static long GetReadBytes(Transaction txn) => MaxReadBytes - txn.RemainingReadBytes;
+    public static long GetReadBytes(Transaction txn) => MaxReadBytes - txn.Budget.RemainingReadBytes;
 
     private static string DescribeViolation(Transaction txn)
     {
-        if (txn.OversizedMemberBytes > 0)
+        if (txn.Budget.OversizedMemberBytes > 0)
         {
             return CommandException.DescribeLimit(
-                "ERR the member or field name is too long", txn.OversizedMemberBytes, Limits.MaxMemberBytes);
+                "ERR the member or field name is too long", txn.Budget.OversizedMemberBytes, Limits.MaxMemberBytes);
         }
 
         // The command stops at a limit, so it is unknown how much more it would have needed.
         const string TooManyWrites = "ERR the transaction writes too much";
-        if (txn.WriteCount > Transaction.MaxWrites)
+        if (txn.Budget.WriteCount > ExecutionBudget.MaxWrites)
         {
-            return CommandException.DescribeLimit(TooManyWrites, txn.WriteCount, Transaction.MaxWrites, "rows or more");
+            return CommandException.DescribeLimit(
+                TooManyWrites, txn.Budget.WriteCount, ExecutionBudget.MaxWrites, "rows or more");
         }
 
-        var (problem, bytes, limit) = txn.ExceedsWriteLimit
-            ? (TooManyWrites, txn.WrittenBytes, Transaction.MaxWrittenBytes)
+        var (problem, bytes, limit) = txn.Budget.ExceedsWriteLimit
+            ? (TooManyWrites, txn.Budget.WrittenBytes, ExecutionBudget.MaxWrittenBytes)
             : ("ERR the command reads too much", GetReadBytes(txn), MaxReadBytes);
         return CommandException.DescribeLimit(problem, bytes, limit, "bytes or more");
     }

@@ -22,6 +22,10 @@ internal sealed class InlineReadTransactions(KeySource visible) : IDisposable
         _multiKey.Dispose();
     }
 
-    private static Transaction Create(KeySource visible, bool isSingleKey) =>
-        new(visible, isSingleKey) { StepBudget = CommandExecutor.MaxSharedThreadSteps };
+    private static Transaction Create(KeySource visible, bool isSingleKey)
+    {
+        var txn = new Transaction(visible, isSingleKey);
+        txn.Budget.MaxSteps = CommandExecutor.MaxSharedThreadSteps;
+        return txn;
+    }
 }

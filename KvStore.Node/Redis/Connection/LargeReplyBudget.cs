@@ -32,7 +32,7 @@ internal sealed class LargeReplyBudget
         var startedAt = server.Time.GetTimestamp();
         while (bytes > Limits.LargeBytes && !TryAdmit(connection, bytes))
         {
-            txn.RequireDedicatedThreadIfLarge(bytes);
+            txn.Budget.RequireDedicatedThreadIfLarge(bytes);
             if (server.Time.GetElapsedTime(startedAt) > ReplyWaitTimeout
                 || server.Stopping.WaitHandle.WaitOne(ReplyPollInterval))
             {

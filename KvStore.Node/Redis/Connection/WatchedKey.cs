@@ -56,5 +56,6 @@ internal readonly record struct WatchedKey(
 
     // SWAPDB or FLUSHDB can have taken the key away together with the database's earlier namespace.
     private bool WasCreated(Transaction txn) =>
-        txn.WasCreated(Namespace, Key.Key.Span, Sequence) || txn.WasCreated(txn.Namespace, Key.Key.Span, Sequence);
+        txn.Source.WasCreated(Namespace, Key.Key.Span, Sequence)
+        || txn.Source.WasCreated(txn.Namespace, Key.Key.Span, Sequence);
 }

@@ -38,12 +38,12 @@ internal class DataCommand : ExecutableCommand
     /// modified; without it, those changes would be incomplete. After a failure, it turns the exception into an error
     /// reply, so that the other commands of a <c>MULTI</c> still take effect.
     /// </summary>
-    /// <param name="addsData">The <see cref="Transaction.IsAddingData"/> with which the handler starts.</param>
+    /// <param name="addsData">The <see cref="DataGrowth.IsAddingData"/> with which the handler starts.</param>
     public static DataHandler WithSaveAndErrorReplies(DataHandler handler, bool addsData = false) => (txn, request) =>
     {
         try
         {
-            txn.IsAddingData = addsData;
+            txn.Growth.IsAddingData = addsData;
             var reply = handler(txn, request);
             txn.SaveCollections();
             return reply;

@@ -101,7 +101,7 @@ internal sealed class MultiTransaction
     public Reply Execute(Transaction txn)
     {
         var replies = Reply.Array(_dataCommands
-            .TakeWhile(_ => !txn.ExceedsWriteLimit)
+            .TakeWhile(_ => !txn.Budget.ExceedsWriteLimit)
             .Select(queued => Execute(txn, queued.Command, queued.Request)));
         if (replies.Kind == ReplyKind.Error && !txn.HasCacheMiss)
         {

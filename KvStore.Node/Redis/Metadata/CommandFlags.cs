@@ -17,7 +17,7 @@ internal enum CommandFlags
 
     /// <summary>
     /// The command adds data, so the quota applies to it. A handler can exempt a case that adds none by clearing
-    /// <c>Transaction.IsAddingData</c>.
+    /// <c>DataGrowth.IsAddingData</c>.
     /// </summary>
     DenyOom = 1 << 2,
 

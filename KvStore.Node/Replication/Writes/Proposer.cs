@@ -233,7 +233,7 @@ internal sealed class Proposer(
     /// <param name="headroomBytes">What the batch has left of the headroom. An accepted write reduces it.</param>
     private Verdict CheckQuota(PendingCommand command, ref long headroomBytes)
     {
-        if (command.Transaction is not { HasAddedData: true } txn)
+        if (command.Transaction is not { Growth.HasAddedData: true } txn)
         {
             return Verdict.Append.Instance;
         }

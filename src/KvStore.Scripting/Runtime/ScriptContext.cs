@@ -7,8 +7,8 @@ namespace KvStore.Scripting;
 
 /// <summary>The state of one execution of a script: its transaction, its settings and its resource usage.</summary>
 /// <remarks>
-/// Time is measured in the steps of <see cref="Transaction.Steps"/>, each roughly a microsecond of work. CPU time and
-/// allocations are read per thread, so a context must be created and used on a single thread.
+/// Time is measured in the steps of <see cref="ExecutionBudget.Steps"/>, each roughly a microsecond of work. CPU time
+/// and allocations are read per thread, so a context must be created and used on a single thread.
 /// </remarks>
 internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor executor)
 {
@@ -76,18 +76,18 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     /// <exception cref="OffloadRequiredException">The script has exceeded this thread's step budget.</exception>
     public void Charge(long steps)
     {
-        txn.Steps += steps;
+        txn.Budget.Steps += steps;
         _estimatedSteps += steps;
         var cpuTime = ThreadCpuTime.Now;
         if (cpuTime != _chargedCpuTime)
         {
             var measuredSteps = (long)(cpuTime - _chargedCpuTime).TotalMicroseconds / CpuMicrosecondsPerStep;
-            txn.Steps += Math.Max(measuredSteps - _estimatedSteps, 0);
+            txn.Budget.Steps += Math.Max(measuredSteps - _estimatedSteps, 0);
             _chargedCpuTime = cpuTime;
             _estimatedSteps = 0;
         }
 
-        if (txn.Steps > MaxSteps)
+        if (txn.Budget.Steps > MaxSteps)
         {
             throw new ScriptLimitException(
                 "ERR script exceeded the time limit of about a second. Nothing was changed.");
@@ -123,15 +123,16 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
                 reply = reply.Number; // Delivery has not happened yet, so these are the current subscribers.
             }
 
-            var writeCount = txn.WriteCount + (Publications?.Count ?? 0);
+            var writeCount = txn.Budget.WriteCount + (Publications?.Count ?? 0);
             if (writeCount > MaxWrites)
             {
                 throw CreateLimitException(WriteLimitExceeded, writeCount, MaxWrites, "rows");
             }
 
-            if (txn.ExceedsWriteLimit)
+            if (txn.Budget.ExceedsWriteLimit)
             {
-                throw CreateLimitException(WriteLimitExceeded, txn.WrittenBytes, Transaction.MaxWrittenBytes);
+                throw CreateLimitException(
+                    WriteLimitExceeded, txn.Budget.WrittenBytes, ExecutionBudget.MaxWrittenBytes);
             }
 
             AllowMemoryFor(reply.CountTextBytes());

@@ -33,6 +33,9 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// </summary>
     public long LastEventIndex => Cache.Entries.LastEventIndex;
 
+    /// <summary>Computes the hash by which <see cref="MayHaveChanged"/> identifies a collection.</summary>
+    public static int HashCollection(ByteString id) => TreeId.OfCollection(id).Hash;
+
     /// <summary>Brings keys that are about to be read into the processor's cache.</summary>
     /// <param name="hashes">The <see cref="StoredKey.Hash"/> of each key.</param>
     public void Prefetch(ReadOnlySpan<int> hashes) => Cache.Table.Prefetch(hashes);
@@ -58,6 +61,18 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
             }
         }
     }
+
+    /// <summary>
+    /// Returns whether a key may have been created in a namespace after a change sequence number, even if it was then
+    /// deleted again. False positives are possible.
+    /// </summary>
+    public bool WasCreated(int ns, ReadOnlySpan<byte> key, long since) =>
+        !Changes.IsUnchanged(KeyChangeTracker.HashCreation(StoredKey.Hash(ns, key)), since);
+
+    /// <summary>Returns whether a reserved collection may have changed after a change sequence number.</summary>
+    /// <param name="hash">The collection's <see cref="HashCollection"/>.</param>
+    /// <param name="since">The start sequence of the transaction that has read the collection.</param>
+    public bool MayHaveChanged(int hash, long since) => !Changes.IsUnchanged(hash, since);
 
     /// <summary>Fills a buffer with the random bytes that make a new collection's ID unique.</summary>
     public void GenerateId(Span<byte> id) => random.NextBytes(id);

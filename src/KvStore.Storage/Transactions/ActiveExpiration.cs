@@ -66,7 +66,7 @@ public static class ActiveExpiration
                 txn.DeleteRow(key);
             }
 
-            if (remainingFields == 0 || txn.WrittenBytes >= MaxBytesPerEntry)
+            if (remainingFields == 0 || txn.Budget.WrittenBytes >= MaxBytesPerEntry)
             {
                 return true;
             }
@@ -126,7 +126,7 @@ public static class ActiveExpiration
         var expiryIndex = txn.OpenRows(hash.ExpiryIndexId, row.Position.Index);
         var range = FieldExpiryRow.GetExpiredRange(hash.NextFieldExpiryMs, txn.StartTimeMs);
         var expired = new List<Row>();
-        var bytes = txn.WrittenBytes;
+        var bytes = txn.Budget.WrittenBytes;
         foreach (var indexRow in expiryIndex.Scan(range, limit: maxCount))
         {
             expired.Add(indexRow);

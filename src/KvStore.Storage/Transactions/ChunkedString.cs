@@ -49,7 +49,7 @@ internal sealed class ChunkedString
     /// <summary>Returns a range of the string, and counts it toward the transaction's limits.</summary>
     public ReadOnlyMemory<byte> Read(int offset, int count)
     {
-        _txn.ChargeRead(count);
+        _txn.Budget.ChargeRead(count);
         var offsetInExtent = offset % ExtentBytes;
         var isInOneExtent = offsetInExtent + count <= ExtentBytes && offset + count <= Metadata.ExtentBytes;
         if (isInOneExtent && !Metadata.HasPages && FindRow(ExtentKind, offset / ExtentBytes) is { } extent)
@@ -85,12 +85,12 @@ internal sealed class ChunkedString
 
         if (Metadata.HasPages && firstPage < lastPage)
         {
-            var remainingReadBytes = _txn.RemainingReadBytes;
+            var remainingReadBytes = _txn.Budget.RemainingReadBytes;
             var range = new KeyRange(CreateName(PageKind, firstPage), CreateName(PageKind, lastPage + 1));
             foreach (var page in _rows.Scan(range))
             {
                 CopyRow(page.Key.Span, page.Value.Span, offset, destination);
-                _txn.RemainingReadBytes = remainingReadBytes; // Read has already counted these bytes.
+                _txn.Budget.RemainingReadBytes = remainingReadBytes; // Read has already counted these bytes.
             }
         }
     }
@@ -115,7 +115,7 @@ internal sealed class ChunkedString
     {
         var extentCount = (Metadata.ExtentBytes + ExtentBytes - 1) / ExtentBytes;
         var pageCount = Metadata.HasPages ? (Metadata.StringBytes + PageBytes - 1) / PageBytes : 0;
-        if (_rows.IsDetached || extentCount + pageCount > Transaction.MaxPointDeletes)
+        if (_rows.IsDetached || extentCount + pageCount > KeyOperations.MaxPointDeletes)
         {
             _txn.DeleteRows(_rows, isLarge: true);
             return;

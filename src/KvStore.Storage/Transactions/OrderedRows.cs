@@ -41,6 +41,9 @@ public sealed class OrderedRows
 
     internal TreeId Id => _id;
 
+    /// <summary>A hash that tells these rows from those of other collections, within one process.</summary>
+    public int IdHash => _id.Hash;
+
     public long Version { get; }
 
     /// <summary>Whether the rows on disk do not matter, because the collection is new or was cleared.</summary>
@@ -61,20 +64,20 @@ public sealed class OrderedRows
     public Row? Find(ReadOnlySpan<byte> key)
     {
         var row = Peek(key);
-        _txn.ChargeRead(row?.Value.Length ?? 0);
+        _txn.Budget.ChargeRead(row?.Value.Length ?? 0);
         return row;
     }
 
     /// <summary>Looks up a row like <see cref="Find"/>, without counting its value toward the read limit.</summary>
     public Row? Peek(ReadOnlySpan<byte> key)
     {
-        _txn.CountLookup();
+        _txn.Budget.CountLookup();
         if (_writes is not null && _writes.TryFind(key, out var write))
         {
             return write.IsDeleted ? null : write;
         }
 
-        if (IsDetached || _txn.IsTooLarge)
+        if (IsDetached || _txn.Budget.IsTooLarge)
         {
             return null;
         }
@@ -115,10 +118,10 @@ public sealed class OrderedRows
     /// <summary>Enumerates the keys of a <see cref="Scan"/>, without counting toward the read limit.</summary>
     public IEnumerable<ReadOnlyMemory<byte>> ScanKeys(KeyRange range, long skip = 0, long limit = long.MaxValue)
     {
-        var remainingReadBytes = _txn.RemainingReadBytes;
+        var remainingReadBytes = _txn.Budget.RemainingReadBytes;
         foreach (var row in Scan(range, isReverse: false, skip, limit))
         {
-            _txn.RemainingReadBytes = remainingReadBytes;
+            _txn.Budget.RemainingReadBytes = remainingReadBytes;
             yield return row.Key;
         }
     }
@@ -170,7 +173,8 @@ public sealed class OrderedRows
         if (_id.IsCollection)
         {
             var bytes = ElementRow.PrefixBytes + row.Key.Length + row.Value.Length;
-            if (!_txn.TryChargeWrite(bytes))
+            _txn.Growth.CountWrite();
+            if (!_txn.Budget.TryChargeWrite(bytes))
             {
                 return;
             }
@@ -178,7 +182,7 @@ public sealed class OrderedRows
             // Reserved rows are left out: the first EVAL of a script stores its source, even above the quota.
             if (!_id.IsReserved)
             {
-                _txn.CountElementWrite(bytes, row.IsDeleted);
+                _txn.Growth.CountElementWrite(bytes, row.IsDeleted);
             }
         }
 
@@ -189,7 +193,7 @@ public sealed class OrderedRows
 
     private RankWalk Walk(KeyRange range, bool isReverse, long limit)
     {
-        _txn.CountLookup();
+        _txn.Budget.CountLookup();
         _loadBytes = FirstLoadBytes;
         var walk = new RankWalk(range, isReverse, limit);
         MergeWrites();
@@ -206,7 +210,10 @@ public sealed class OrderedRows
     {
         if (!_isOpen)
         {
-            _snapshot = _txn.OpenTree(_id, Version);
+            // A collection's version can be too old to be read.
+            _snapshot = _id.IsCollection
+                ? _txn.Cache.OpenCollection(_id, Version, _txn.StartSequence) ?? throw new OffloadRequiredException()
+                : _txn.Cache.OpenKeyspaceTree(_id, Version, _txn.Source.IncludesHidden);
             _tree = _snapshot.Tree;
             _treeBeforeLoads = _tree;
             _unmergedWrites = null;
@@ -226,7 +233,7 @@ public sealed class OrderedRows
         _unmergedWrites ??= [.. _writes.Items];
         if (_unmergedWrites.Count > 0)
         {
-            _txn.Steps += _unmergedWrites.Count;
+            _txn.Budget.Steps += _unmergedWrites.Count;
             _tree = _tree.Write(_unmergedWrites, version: 0);
             _treeBeforeLoads = _tree;
             _unmergedWrites.Clear();
@@ -239,8 +246,10 @@ public sealed class OrderedRows
         var retained = _tree.Bytes - _treeBeforeLoads.Bytes > MaxRetainedBytes ? _treeBeforeLoads : _tree;
         var request = LoadRequest.Create(_tree, range, isReverse, _loadBytes);
         _loadBytes = Math.Min(2 * _loadBytes, MaxLoadBytes);
-        if (_txn.TryLoad(_id, _snapshot, request, ref retained))
+        var cacheOnly = _txn.Budget.IsCacheOnly;
+        if (_txn.Cache.Load(_id, _snapshot, _txn.StartSequence, request, cacheOnly, ref retained) is { } rowCount)
         {
+            _txn.Budget.Steps += rowCount;
             _tree = retained;
         }
         else if (_id.IsCollection)

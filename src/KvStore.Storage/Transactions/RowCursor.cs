@@ -36,7 +36,7 @@ public struct RowCursor(OrderedRows rows, Transaction txn, KeyRange range, bool 
         _leftInLeaf--;
         _position += isReverse ? -1 : 1;
         var offsets = _leaf!.Offsets;
-        txn.ChargeScannedRow(_isCollection ? offsets[(2 * _position) + 2] - offsets[2 * _position] : 0);
+        txn.Budget.ChargeScannedRow(_isCollection ? offsets[(2 * _position) + 2] - offsets[2 * _position] : 0);
         return true;
     }
 
@@ -52,7 +52,7 @@ public struct RowCursor(OrderedRows rows, Transaction txn, KeyRange range, bool 
 
     private bool MoveToNextLeaf()
     {
-        while (_remaining > 0 && !_rest.IsEmpty && !txn.IsTooLarge)
+        while (_remaining > 0 && !_rest.IsEmpty && !txn.Budget.IsTooLarge)
         {
             var tree = rows.GetLeaf(_rest, isReverse, out var leafEnd);
             _isCollection = rows.Id.IsCollection;

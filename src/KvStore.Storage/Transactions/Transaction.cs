@@ -13,7 +13,8 @@ namespace KvStore.Storage.Transactions;
 /// <para>
 /// The lifecycle is <see cref="Begin"/>, the command handler, <see cref="SaveCollections"/>, <see cref="CreateEntry"/>
 /// and <see cref="Validate"/>. Any read or write may throw <see cref="OffloadRequiredException"/>; see
-/// <see cref="StepBudget"/> and <see cref="IsCacheOnly"/>.
+/// <see cref="Budget"/>. Keys belong to the selected database. <see cref="KeyOperations"/> and
+/// <see cref="DatabaseOperations"/> build on the rows that this class reads and writes.
 /// </para>
 /// </remarks>
 /// <param name="isSingleKey">
@@ -21,23 +22,29 @@ namespace KvStore.Storage.Transactions;
 /// included, so <see cref="Validate"/> then has nothing to check. It also implies
 /// <see cref="ContinuesAfterCacheMiss"/>.
 /// </param>
-public sealed partial class Transaction(KeySource source, bool isSingleKey = false)
+public sealed class Transaction(KeySource source, bool isSingleKey = false)
 {
-    /// <summary>
-    /// The limit on <see cref="WrittenBytes"/>. It fits the largest value twice, as when a job is stored and queued.
-    /// </summary>
-    public const int MaxWrittenBytes = Limits.MaxRequestBytes + Limits.MaxValueBytes;
-
-    /// <summary>The limit on <see cref="WriteCount"/>, since a small row takes several times its size.</summary>
-    public const int MaxWrites = 2_000_000;
-
-    private const int ValueBytesPerStep = 4 << 10;
-
     private readonly bool _isSingleKey = isSingleKey;
     private readonly ReadSet _reads = new(source);
     private List<IModifiedCollection>? _modifiedCollections;
     private bool _dependsOnTime;
     private long _clockStartTimestamp;
+    private ExecutionBudget _budget = new();
+    private DataGrowth _growth;
+    private EntryBuilder _writes;
+    private OpenCollections _collections;
+    private Keyspace? _keyspace;
+    private DatabaseCatalog _startCatalog = DatabaseCatalog.Initial;
+    private byte[] _storedKeyBuffer = [];
+
+    /// <summary>The view of the keyspace from which the transaction reads.</summary>
+    public KeySource Source => source;
+
+    /// <summary>The limits on the transaction's work, and how much it has done.</summary>
+    public ref ExecutionBudget Budget => ref _budget;
+
+    /// <summary>The accounting from which <see cref="GrowsData"/> follows.</summary>
+    public ref DataGrowth Growth => ref _growth;
 
     /// <summary>The <see cref="KeyChangeTracker.Sequence"/> at which the transaction began.</summary>
     public long StartSequence => _reads.StartSequence;
@@ -81,57 +88,8 @@ public sealed partial class Transaction(KeySource source, bool isSingleKey = fal
     /// <summary>The latest log position that any read has observed.</summary>
     public LogPosition ReadPosition { get; private set; }
 
-    /// <summary>The number of rows looked up or scanned so far. Finding a rank counts as one lookup.</summary>
-    public long RowsRead { get; private set; }
-
     /// <summary>Whether the transaction has looked at any stored data, unlike that of a <c>PING</c>.</summary>
-    public bool HasRead => RowsRead > 0 || ReadPosition.Index > 0;
-
-    /// <summary>How many more bytes may be read before the transaction <see cref="IsTooLarge"/>.</summary>
-    public long RemainingReadBytes { get; set; }
-
-    /// <summary>The size of all written keys, values and events, including writes that later ones replaced.</summary>
-    public long WrittenBytes { get; private set; }
-
-    /// <summary>
-    /// Whether the read or the write limit was exceeded. From then on, reads from the store find nothing and writes are
-    /// dropped, so the caller must discard the result.
-    /// </summary>
-    public bool IsTooLarge => RemainingReadBytes < 0 || ExceedsWriteLimit || OversizedMemberBytes > 0;
-
-    /// <summary>The length of a written member that exceeds <see cref="Limits.MaxMemberBytes"/>; otherwise 0.</summary>
-    public int OversizedMemberBytes { get; private set; }
-
-    /// <summary>Whether the writes exceed <see cref="MaxWrittenBytes"/> or <see cref="MaxWrites"/>.</summary>
-    public bool ExceedsWriteLimit => WrittenBytes > MaxWrittenBytes || WriteCount > MaxWrites;
-
-    /// <summary>
-    /// A measure of the work done so far, in units of about one scanned row. Large values, scripts and expensive
-    /// commands add steps in proportion to their cost. Point reads of small values are free.
-    /// </summary>
-    /// <exception cref="OffloadRequiredException">The new value exceeds <see cref="StepBudget"/>.</exception>
-    public long Steps
-    {
-        get;
-        set
-        {
-            if (value > StepBudget)
-            {
-                throw new OffloadRequiredException();
-            }
-
-            field = value;
-        }
-    }
-
-    /// <summary>The number of <see cref="Steps"/> for which the current thread may be occupied.</summary>
-    public long StepBudget { get; set; } = long.MaxValue;
-
-    /// <summary>
-    /// Whether the current thread must not block on disk. A cache miss then throws
-    /// <see cref="OffloadRequiredException"/>, unless the transaction <see cref="ContinuesAfterCacheMiss"/>.
-    /// </summary>
-    public bool IsCacheOnly { get; set; }
+    public bool HasRead => _budget.RowsRead > 0 || ReadPosition.Index > 0;
 
     /// <summary>
     /// Whether a cache miss on the transaction's first key sets <see cref="HasCacheMiss"/> instead of throwing. The key
@@ -160,23 +118,73 @@ public sealed partial class Transaction(KeySource source, bool isSingleKey = fal
     /// <summary>The keyspace hits and misses of top-level reads, for <c>INFO stats</c>.</summary>
     public (int Hits, int Misses) Lookups { get; private set; }
 
+    /// <summary>The result of <see cref="CreateEntry"/>: null before it is called, or if nothing was written.</summary>
+    public Entry? Entry { get; private set; }
+
+    /// <summary>
+    /// Whether the quota applies to the transaction (Rule 19): it has added data, and has not deleted more than that.
+    /// </summary>
+    public bool GrowsData => _growth.IsPositive(_writes);
+
+    /// <summary>The catalog at the start of the transaction, with the transaction's own changes.</summary>
+    public DatabaseCatalog Catalog { get; private set; } = DatabaseCatalog.Initial;
+
+    /// <summary>The selected database. <see cref="Begin"/> selects database 0.</summary>
+    public int Database { get; private set; }
+
+    /// <summary>The namespace that holds the selected keys.</summary>
+    public int Namespace { get; private set; }
+
+    /// <summary>
+    /// The position of the entry that last gave the selected database another namespace; <c>default</c> if none has.
+    /// Valid only while the transaction has not changed the catalog.
+    /// </summary>
+    public LogPosition AssignedPosition =>
+        Catalog.GetAssignedIndex(Database) is > 0 and var index
+            ? source.Cache.Entries.GetPosition(Catalog, index)
+            : default;
+
+    /// <summary>The selected database's keys and their counts. The first use adds all keys to the read set.</summary>
+    public Keyspace Keyspace => _keyspace ??= OpenKeyspace();
+
+    /// <summary>Whether events need the names of the hash fields that they affect.</summary>
+    internal bool RecordsFields => (EventFlags & KeyspaceEventFlags.FieldChannels) != 0;
+
+    /// <summary>Whether any events are recorded.</summary>
+    internal bool RecordsEvents => (EventFlags & KeyspaceEventFlags.Channels) != 0;
+
+    /// <summary>The cache from which the transaction has read so far.</summary>
+    /// <exception cref="OffloadRequiredException">A truncation or a snapshot has replaced it.</exception>
+    internal StateCache Cache =>
+        source.Cache is { } cache && cache.Identity == _reads.CacheIdentity
+            ? cache
+            : throw new OffloadRequiredException();
+
+    private KeyspaceEventFlags EventFlags => _startCatalog.KeyspaceEvents ?? source.DefaultKeyspaceEvents;
+
+    // The catalog changes so rarely that every transaction simply conflicts with a change.
+    private bool IsCatalogCurrent => source.Catalog == _startCatalog;
+
     /// <summary>Starts the transaction, discarding the reads and writes of any earlier use.</summary>
     public void Begin(long nowMs)
     {
         _reads.Begin();
-        BeginDatabases();
+        _startCatalog = source.Catalog;
+        Catalog = _startCatalog;
+        Database = 0;
+        Namespace = Catalog.GetNamespace(0);
         StartTimeMs = nowMs;
         _dependsOnTime = false;
         _clockStartTimestamp = 0;
         HasCacheMiss = false;
         ReadPosition = default;
-        RemainingReadBytes = long.MaxValue;
-        RowsRead = 0;
-        Steps = 0;
         Lookups = default;
+        Entry = null;
+        _budget.Reset();
+        _growth = default;
+        _writes = default;
         _modifiedCollections?.Clear();
         CloseTrees();
-        DiscardWrites();
     }
 
     /// <summary>Returns whether executing the command now would give the same result. Any thread may call it.</summary>
@@ -192,6 +200,14 @@ public sealed partial class Transaction(KeySource source, bool isSingleKey = fal
         return (_isSingleKey && IsSnapshot) || (_reads.Validate(StartTimeMs, nowMs) && IsCatalogCurrent);
     }
 
+    /// <summary>Selects the database to which later reads and writes refer.</summary>
+    /// <param name="database">A number below <see cref="DatabaseCatalog.DatabaseCount"/>.</param>
+    public void Select(int database)
+    {
+        SelectNamespace(Catalog.GetNamespace(database));
+        Database = database;
+    }
+
     /// <summary>
     /// Reads a key's row, including the transaction's own writes. The key reads as missing if it has expired, or if it
     /// is a hash whose fields have all expired. The value does not count toward the transaction's limits.
@@ -201,7 +217,7 @@ public sealed partial class Transaction(KeySource source, bool isSingleKey = fal
         var storedKey = ToStoredKey(key);
         var isOwnWrite = TryReadOwnWrite(storedKey, out var row);
         var result = (isOwnWrite ? row : ReadFromSource(storedKey)).AsOf(StartTimeMs);
-        if (result.Type == DataType.Hash && HasOnlyExpiredFields(result))
+        if (result.Type == DataType.Hash && this.HasOnlyExpiredFields(result))
         {
             result = new ReadResult(null, result.Position);
         }
@@ -215,55 +231,12 @@ public sealed partial class Transaction(KeySource source, bool isSingleKey = fal
         return result;
     }
 
-    /// <summary>Reads a key that must either be missing or hold the given type, in order to use its value.</summary>
-    /// <remarks>For <see cref="DataType.String"/>, the result has the whole value, however it is stored.</remarks>
-    /// <exception cref="WrongTypeException">The key holds a different type.</exception>
-    public ReadResult Read(ReadOnlySpan<byte> key, DataType type)
-    {
-        var result = Read(key);
-        if (result.Value is not null && result.Type != type)
-        {
-            return type == DataType.String && result.IsString
-                ? result with { Value = GetString(result), Type = type }
-                : throw new WrongTypeException();
-        }
-
-        ChargeRead(result.Value?.Length ?? 0);
-        return result;
-    }
-
-    /// <summary>Returns the whole string that a key's row holds, and counts it toward the read limit.</summary>
-    /// <returns>Null if the key is missing or holds another type.</returns>
-    public ReadOnlyMemory<byte>? GetString(in ReadResult row)
-    {
-        if (!row.IsString || IsTooLarge)
-        {
-            return null;
-        }
-
-        if (row.Type == DataType.ChunkedString)
-        {
-            var chunked = ChunkedString.Open(this, row);
-            return chunked.Read(0, chunked.Metadata.StringBytes);
-        }
-
-        ChargeRead(row.Value!.Value.Length);
-        return row.Value;
-    }
-
     /// <summary>Reads a key's row, including the transaction's own writes, even if it has expired.</summary>
     public ReadResult ReadRow(ReadOnlySpan<byte> key)
     {
         var storedKey = ToStoredKey(key);
         return TryReadOwnWrite(storedKey, out var row) ? row : ReadFromSource(storedKey);
     }
-
-    /// <summary>
-    /// Returns whether a key may have been created in a namespace after a change sequence number, even if it was then
-    /// deleted again. False positives are possible.
-    /// </summary>
-    public bool WasCreated(int ns, ReadOnlySpan<byte> key, long since) =>
-        !source.Changes.IsUnchanged(KeyChangeTracker.HashCreation(StoredKey.Hash(ns, key)), since);
 
     /// <summary>
     /// Exempts the reads so far from <see cref="Validate"/>. Only a read-only command may call this, as its last step.
@@ -276,11 +249,89 @@ public sealed partial class Transaction(KeySource source, bool isSingleKey = fal
         ReadPosition = ReadPosition.Max(source.Cache.Entries.GetLatestPosition(source.IncludesHidden));
     }
 
-    /// <summary>Registers a collection whose metadata <see cref="SaveCollections"/> must write.</summary>
-    internal void TrackModified(IModifiedCollection collection)
+    /// <summary>Opens one of the collections that have no key, such as <see cref="ElementRow.UsersId"/>.</summary>
+    /// <param name="ignoresAdditions">
+    /// Whether only the removal of a row makes the transaction conflict. That suffices if the collection's rows are
+    /// never modified, and the caller finds every row that it looks up.
+    /// </param>
+    public OrderedRows OpenReservedRows(ByteString id, bool ignoresAdditions = false)
     {
-        _modifiedCollections ??= [];
-        _modifiedCollections.Add(collection);
+        var open = _collections.Find(id);
+        var tree = open?.Id ?? TreeId.OfCollection(id);
+        _reads.AddTree(ignoresAdditions && source.IncludesHidden ? KeyChangeTracker.HashRemoval(tree.Hash) : tree.Hash);
+        if (open is not null)
+        {
+            return open;
+        }
+
+        var position = Cache.GetLatestChange(tree, source.IncludesHidden);
+        ReadPosition = ReadPosition.Max(position);
+        return _collections.Add(new OrderedRows(this, tree, position.Index));
+    }
+
+    /// <summary>
+    /// Creates the ID of a new, empty collection from the start time and random bytes. The time comes first so that new
+    /// collections sort after old ones, and RocksDB need not compact their files together.
+    /// </summary>
+    public ByteString CreateCollectionId()
+    {
+        var bytes = new byte[ElementRow.IdBytes];
+        BinaryPrimitives.WriteInt64BigEndian(bytes, StartTimeMs);
+        source.GenerateId(bytes.AsSpan(sizeof(long)));
+        var id = UnsafeByteOperations.UnsafeWrap(bytes);
+        _collections.Add(new OrderedRows(this, TreeId.OfCollection(id), version: 0)).Detach();
+        return id;
+    }
+
+    /// <summary>Lets go of the snapshots, which can be large, and of the writes to them.</summary>
+    public void CloseTrees()
+    {
+        _collections = default;
+        _keyspace = null;
+    }
+
+    /// <summary>Deletes a key's own row, without touching any elements.</summary>
+    /// <param name="isExpiration">Whether the row is deleted because it has expired.</param>
+    public void DeleteRow(ReadOnlyMemory<byte> key, bool isExpiration = false) =>
+        AddWrite(StateRow.Deletion(StoredKey.Encode(Namespace, key), isExpiration));
+
+    /// <summary>Deletes every key of every database, in constant time. Scripts, functions and users stay.</summary>
+    /// <param name="flushedDatabase">The only database that has keys, if that is known.</param>
+    public void DeleteAll(int? flushedDatabase = null)
+    {
+        _writes.DeleteAll(flushedDatabase);
+        _modifiedCollections?.Clear();
+        _keyspace?.OnDeleteAll();
+        _budget.CountDeleteAll();
+        foreach (var rows in _collections.GetAll().Where(rows => !rows.Id.IsReserved))
+        {
+            rows.Detach();
+        }
+    }
+
+    /// <summary>Returns whether the events of any of the given classes are recorded.</summary>
+    public bool Records(KeyspaceEventFlags classes) => (EventFlags & classes) != 0 && RecordsEvents;
+
+    /// <summary>
+    /// Records an event for a key of the selected database, if its class is enabled. A recorded event counts toward
+    /// the size of the writes. The events of a transaction that writes nothing are dropped.
+    /// </summary>
+    /// <param name="name">Redis's name for the event.</param>
+    /// <param name="key">The key. It is not copied and must not change.</param>
+    /// <param name="fields">The hash fields that the event affects. They are enumerated only if needed.</param>
+    public void Notify(
+        KeyspaceEventFlags eventClass,
+        string name,
+        ReadOnlyMemory<byte> key,
+        IEnumerable<ReadOnlyMemory<byte>>? fields = null)
+    {
+        // The keys of an abandoned namespace were deleted by FLUSHDB, which has no events.
+        if (Records(eventClass) && !_budget.IsTooLarge && Namespace == Catalog.GetNamespace(Database))
+        {
+            var keyBytes = UnsafeByteOperations.UnsafeWrap(key);
+            var added = new KeyspaceEvent { Database = Database, Name = name, Key = keyBytes };
+            _writes.AddEvent(EventFlags, added, RecordsFields ? fields ?? [] : [], ref _budget);
+        }
     }
 
     /// <summary>
@@ -303,44 +354,99 @@ public sealed partial class Transaction(KeySource source, bool isSingleKey = fal
     }
 
     /// <summary>
-    /// Keeps large copies off shared threads. Dedicated threads are few, which also bounds the memory of the copies.
+    /// Sets <see cref="Entry"/> to a log entry with all writes, which lacks only its position. The executing thread
+    /// calls this, so that the replication loop does not have to sort and pack the rows.
     /// </summary>
-    /// <exception cref="OffloadRequiredException">The size is large, and the thread has a step budget.</exception>
-    public void RequireDedicatedThreadIfLarge(long bytes)
+    /// <param name="minPackedRows">
+    /// The number of rows from which an entry with several keys is packed. A packed entry is cheaper for every node,
+    /// but loses the order in which the keys were written, which is the order of their change events.
+    /// </param>
+    /// <exception cref="InvalidDataException">The nodes could not apply the entry; it must not be logged.</exception>
+    public void CreateEntry(int minPackedRows = RowBlock.MinLargeRows)
     {
-        if (bytes > Limits.LargeBytes && StepBudget < long.MaxValue)
+        if (_budget.WriteCount > 0 && Entry is null && _writes.Build(_collections, _budget, minPackedRows) is { } entry)
         {
-            throw new OffloadRequiredException();
+            EntryValidator.Validate(entry);
+            Entry = entry;
         }
     }
 
-    /// <summary>Counts a value that the command is going to use toward the transaction's limits.</summary>
-    public void ChargeRead(int valueBytes)
+    /// <summary>
+    /// Selects a namespace, even an abandoned one, for the sweep. <see cref="Database"/> is unchanged.
+    /// </summary>
+    internal void SelectNamespace(int ns)
     {
-        RemainingReadBytes -= valueBytes;
-        Steps += valueBytes / ValueBytesPerStep;
+        if (ns != Namespace)
+        {
+            SaveCollections(); // Their keys belong to the previous namespace.
+            Namespace = ns;
+        }
     }
 
-    /// <summary>Counts a row that a scan returns toward the transaction's limits.</summary>
-    public void ChargeScannedRow(int bytes)
+    /// <summary>Replaces the catalog, and selects the namespace that the selected database has in it.</summary>
+    internal void PutCatalog(DatabaseCatalog catalog)
     {
-        RowsRead++;
-        RemainingReadBytes -= bytes;
-        Steps += 1 + (bytes / ValueBytesPerStep);
+        OpenReservedRows(ElementRow.CatalogId).Put(key: default, catalog.Encode());
+        Catalog = catalog;
+        Select(Database);
     }
 
-    /// <summary>Counts a lookup in <see cref="RowsRead"/>.</summary>
-    public void CountLookup() => RowsRead++;
+    /// <summary>Opens the elements of a collection.</summary>
+    /// <param name="id">An ID from the collection's metadata, or from <see cref="CreateCollectionId"/>.</param>
+    /// <param name="version">
+    /// The index in the <see cref="ReadResult.Position"/> of the key that holds the metadata. The elements are read as
+    /// of that entry, so they match the metadata whatever is written meanwhile.
+    /// </param>
+    internal OrderedRows OpenRows(ByteString id, long version)
+    {
+        if (_collections.Find(id) is not { } rows)
+        {
+            return _collections.Add(new OrderedRows(this, TreeId.OfCollection(id), version));
+        }
+
+        // The key has changed between two reads of it, so the transaction is bound to fail validation.
+        return rows.IsDetached || rows.Version == version ? rows : throw new OffloadRequiredException();
+    }
+
+    /// <summary>Writes a key's own row, without touching any elements.</summary>
+    /// <param name="key">The key. It is not copied and must not change.</param>
+    /// <param name="value">The value. It is not copied and must not change.</param>
+    /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
+    /// <param name="version">For a collection, the version with which its rows were or would be opened.</param>
+    internal void PutRow(
+        ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, DataType type, long expiresAtMs = 0, long version = 0)
+    {
+        if (Records(KeyspaceEventFlags.New) && ReadRow(key.Span).Value is null)
+        {
+            Notify(KeyspaceEventFlags.New, "new", key);
+        }
+
+        AddWrite(new StateRow(StoredKey.Encode(Namespace, key), version, value, expiresAtMs, type));
+    }
+
+    /// <summary>Deletes all rows under one collection ID by range.</summary>
+    internal void DropRows(OrderedRows rows)
+    {
+        rows.Detach();
+        _writes.DropCollection(rows.Id.CollectionId);
+    }
+
+    /// <summary>Registers a collection whose metadata <see cref="SaveCollections"/> must write.</summary>
+    internal void TrackModified(IModifiedCollection collection)
+    {
+        _modifiedCollections ??= [];
+        _modifiedCollections.Add(collection);
+    }
 
     private ReadResult ReadFromSource(ReadOnlySpan<byte> storedKey)
     {
-        if (IsTooLarge || _deletesAll)
+        if (_budget.IsTooLarge || _writes.DeletesAll)
         {
             return default;
         }
 
-        RowsRead++;
-        var result = _reads.Read(storedKey, IsCacheOnly);
+        _budget.CountLookup();
+        var result = _reads.Read(storedKey, _budget.IsCacheOnly);
         if (result.IsNotCached)
         {
             // The read set repeats its last result, so a command can go on to write the key that it has missed.
@@ -357,17 +463,71 @@ public sealed partial class Transaction(KeySource source, bool isSingleKey = fal
         return result;
     }
 
-    private bool HasOnlyExpiredFields(in ReadResult hash)
+    private bool TryReadOwnWrite(ReadOnlySpan<byte> storedKey, out ReadResult result)
     {
-        var encoded = hash.Value!.Value.Span;
-        var nextExpiryMs = CollectionMetadata.ReadNextFieldExpiryMs(encoded);
-        if (nextExpiryMs == 0 || nextExpiryMs > NowMs)
+        var isFound = _writes.TryFind(storedKey, out var write);
+        result = isFound ? ReadResult.FromRow(write.Row, new LogPosition(0, write.Row.Index)) : default;
+        return isFound;
+    }
+
+    private void AddWrite(in StateRow row)
+    {
+        _growth.CountWrite();
+        if (!_budget.TryChargeWrite(row.Key.Length + row.Value.Length))
         {
-            return false;
+            return;
         }
 
-        var metadata = CollectionMetadata.Parser.ParseFrom(encoded);
-        var expiryIndex = OpenRows(metadata.ExpiryIndexId, hash.Position.Index);
-        return expiryIndex.Count(FieldExpiryRow.GetExpiredRange(nextExpiryMs, StartTimeMs)) >= metadata.Count;
+        if (!_writes.TryOverwrite(row))
+        {
+            _writes.Add(row, ReadFromSource(row.Key.Span));
+        }
+
+        _keyspace?.OnWrite(row.Key, KeySummary.Of(row));
+    }
+
+    private Keyspace OpenKeyspace()
+    {
+        _reads.AddTree(KeyChangeTracker.KeyspaceHash);
+        var snapshot = Cache.Entries.OpenKeyspace(source.IncludesHidden);
+        Observe(snapshot.Position);
+        var keyspace = new Keyspace(this, snapshot);
+        if (_writes.DeletesAll)
+        {
+            keyspace.OnDeleteAll();
+        }
+
+        foreach (ref readonly var write in _writes.Keys)
+        {
+            keyspace.OnWrite(write.Key, KeySummary.Of(write.Row));
+        }
+
+        return keyspace;
+    }
+
+    // What a key holds also depends on the catalog, so the read is no older than the catalog's entry.
+    private void Observe(LogPosition position)
+    {
+        ReadPosition = ReadPosition.Max(position);
+        if (_startCatalog.Index > ReadPosition.Index)
+        {
+            ReadPosition = source.Cache.Entries.GetPosition(_startCatalog, _startCatalog.Index);
+        }
+    }
+
+    // The result is valid until the next call.
+    private ReadOnlySpan<byte> ToStoredKey(ReadOnlySpan<byte> key)
+    {
+        if (StoredKey.IsVerbatim(Namespace, key))
+        {
+            return key;
+        }
+
+        if (_storedKeyBuffer.Length < StoredKey.MaxPrefixBytes + key.Length)
+        {
+            _storedKeyBuffer = new byte[StoredKey.MaxPrefixBytes + key.Length];
+        }
+
+        return StoredKey.Encode(Namespace, key, _storedKeyBuffer);
     }
 }

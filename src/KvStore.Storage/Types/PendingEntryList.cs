@@ -146,12 +146,12 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
         }
 
         _hasBackfilled = true;
-        var maxWrittenBytes = stream.Transaction.WrittenBytes + BackfillBatchBytes;
+        var maxWrittenBytes = stream.Transaction.Budget.WrittenBytes + BackfillBatchBytes;
         var reachedId = StreamId.Max;
         foreach (var (id, entry) in Scan(BackfillId))
         {
             AddToIndexes(id, entry);
-            if (stream.Transaction.WrittenBytes > maxWrittenBytes)
+            if (stream.Transaction.Budget.WrittenBytes > maxWrittenBytes)
             {
                 reachedId = id;
                 break;

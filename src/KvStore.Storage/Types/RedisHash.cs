@@ -134,7 +134,7 @@ public sealed class RedisHash(Transaction txn, StoredCollection collection)
         if (collection.Count > 0 && Count == 0)
         {
             // Only expired fields remain. The key is deleted now, as it would be had they been deleted already.
-            txn.DeleteRows(ExpiryIndex, isLarge: collection.Count > Transaction.MaxPointDeletes);
+            txn.DeleteRows(ExpiryIndex, isLarge: collection.Count > KeyOperations.MaxPointDeletes);
             Metadata.ExpiryIndexId = ByteString.Empty;
             Metadata.NextFieldExpiryMs = 0;
             collection.Clear();
@@ -174,7 +174,7 @@ public sealed class RedisHash(Transaction txn, StoredCollection collection)
 
     private void Write(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> value, long expiresAtMs, Row? previous)
     {
-        txn.CheckMemberLength(name.Length);
+        txn.Budget.CheckMemberLength(name.Length);
         if (HasSequences || collection.Count == 0)
         {
             // As in Redis, a field keeps its position unless its expiry changes.
@@ -186,7 +186,7 @@ public sealed class RedisHash(Transaction txn, StoredCollection collection)
 
         if (previous is { } replaced)
         {
-            txn.CountReplacedElement(replaced);
+            txn.Growth.CountReplacedElement(replaced);
         }
         else
         {

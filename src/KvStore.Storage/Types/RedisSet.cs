@@ -106,7 +106,7 @@ public sealed class RedisSet(Transaction txn, StoredCollection collection) : ISc
     /// <summary>Adds a member that the caller knows to be absent, which saves a read.</summary>
     public void AddNew(ReadOnlyMemory<byte> member)
     {
-        txn.CheckMemberLength(member.Length);
+        txn.Budget.CheckMemberLength(member.Length);
         var slotElement = GetSlotElement(Count);
         var hasSequence = Count < InsertionOrder.MaxSetMembers
             && (HasSequences || !IntegerText.TryParse(member.Span, out _));

@@ -60,8 +60,8 @@ public sealed class StoredCollection(
     public static StoredCollection FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key, DataType type) =>
         Find(txn, key, type) ?? Create(txn, key, type);
 
-    /// <inheritdoc cref="Transaction.CheckMemberLength"/>
-    public void CheckMemberLength(int length) => txn.CheckMemberLength(length);
+    /// <inheritdoc cref="ExecutionBudget.CheckMemberLength"/>
+    public void CheckMemberLength(int length) => txn.Budget.CheckMemberLength(length);
 
     /// <summary>Creates an empty collection that replaces the key's current value when it is saved.</summary>
     /// <param name="expiresAtMs">The key's expiry in cluster time, or 0 for no TTL.</param>
@@ -97,7 +97,7 @@ public sealed class StoredCollection(
 
     /// <summary>Copies a value's element rows to a new ID. An inline string is returned unchanged.</summary>
     /// <param name="value">The current value of <paramref name="key"/>.</param>
-    /// <returns>The value of the copy, to be stored with <see cref="Transaction.PutExisting"/>.</returns>
+    /// <returns>The value of the copy, to be stored with <see cref="KeyOperations.PutExisting"/>.</returns>
     public static ReadResult Copy(Transaction txn, ReadOnlyMemory<byte> key, ReadResult value)
     {
         if (value.Type == DataType.String)
@@ -130,7 +130,7 @@ public sealed class StoredCollection(
     public bool IsLive(in Row row) => row.ExpiresAtMs == 0 || row.ExpiresAtMs > txn.NowMs;
 
     /// <summary>Takes the value of a row that was just read off the read limit, because it is not used.</summary>
-    public void IgnoreValue(in Row row) => txn.RemainingReadBytes += row.Value.Length;
+    public void IgnoreValue(in Row row) => txn.Budget.RemainingReadBytes += row.Value.Length;
 
     /// <summary>
     /// Returns the row with a zero-based rank, or null if there is none. It counts from the nearer end, so that the
@@ -240,7 +240,7 @@ public sealed class StoredCollection(
     /// </summary>
     public void Clear()
     {
-        txn.DeleteRows(Rows, isLarge: Count > Transaction.MaxPointDeletes);
+        txn.DeleteRows(Rows, isLarge: Count > KeyOperations.MaxPointDeletes);
         metadata.Id = txn.CreateCollectionId();
         metadata.Count = 0;
         _rows = null;

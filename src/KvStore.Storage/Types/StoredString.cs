@@ -72,7 +72,7 @@ public sealed class StoredString
             return _chunked.Read(offset, count);
         }
 
-        _txn.ChargeRead(count);
+        _txn.Budget.ChargeRead(count);
         return _inline.Slice(offset, count);
     }
 
@@ -155,7 +155,7 @@ public sealed class StoredString
 
         if (Length <= MaxRewrittenBytes)
         {
-            _txn.ChargeRead(_inline.Length);
+            _txn.Budget.ChargeRead(_inline.Length);
             var value = new byte[Length];
             CopyTo(0, value);
             _txn.Put(_key, value, ExpiresAtMs);

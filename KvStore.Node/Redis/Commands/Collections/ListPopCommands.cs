@@ -138,7 +138,7 @@ internal static class ListPopCommands
         }
 
         // Unlike in Redis, a move works above the quota, so that the workers of a reliable queue can drain it.
-        txn.IsAddingData = false;
+        txn.Growth.IsAddingData = false;
 
         // A rotation must use one RedisList for both ends, because each instance has its own copy of the metadata.
         var isRotation = request[1].Span.SequenceEqual(request[2].Span);

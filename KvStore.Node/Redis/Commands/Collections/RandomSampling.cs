@@ -42,10 +42,10 @@ internal static class RandomSampling
             return DrawFromAll([.. population.GetAll()], size, allowsRepetition: count < 0);
         }
 
-        txn.Steps += size;
+        txn.Budget.Steps += size;
         var samples = new List<T>(size);
         var drawnSlots = count > 1 ? new HashSet<long>() : null;
-        for (var lookups = 0L; samples.Count < size && !txn.IsTooLarge; lookups++)
+        for (var lookups = 0L; samples.Count < size && !txn.Budget.IsTooLarge; lookups++)
         {
             if (lookups - samples.Count > MaxMisses)
             {

@@ -16,7 +16,7 @@ internal static class DumpCommands
 {
     private const int MaxGroupOrConsumerNameBytes = short.MaxValue;
 
-    // Decoding this many payload bytes takes about as long as reading a row; see Transaction.Steps.
+    // Decoding this many payload bytes takes about as long as reading a row; see ExecutionBudget.Steps.
     private const int BytesPerStep = 64;
 
     public static DataCommand[] All { get; } =
@@ -38,7 +38,7 @@ internal static class DumpCommands
         }
 
         // If the read limit was exceeded, the value is incomplete and the caller replaces this reply with an error.
-        var payload = txn.IsTooLarge ? [] : RdbPayload.Write(value);
+        var payload = txn.Budget.IsTooLarge ? [] : RdbPayload.Write(value);
         CommandException.ThrowIfOverLimit("ERR the DUMP payload is too large", payload.Length, RdbPayload.MaxBytes);
         return payload;
     }
@@ -60,12 +60,12 @@ internal static class DumpCommands
         CommandException.ThrowIf(ttlMs < 0, "ERR Invalid TTL value, must be >= 0");
         CommandException.ThrowIf(!RdbPayload.HasValidChecksum(payload.Span), CommandException.BadPayload);
 
-        txn.Steps += payload.Length / BytesPerStep;
+        txn.Budget.Steps += payload.Length / BytesPerStep;
         var expiresAtMs = ttlMs == 0 || options.Has("ABSTTL")
             ? ttlMs
             : ExpiryFormat.Milliseconds.Parse(txn, request, 2);
         var value = Decode(payload);
-        txn.Steps += value.Elements.Count + (value.Stream?.Entries.Count ?? 0);
+        txn.Budget.Steps += value.Elements.Count + (value.Stream?.Entries.Count ?? 0);
         if (txn.IsPast(expiresAtMs))
         {
             txn.Delete(key);

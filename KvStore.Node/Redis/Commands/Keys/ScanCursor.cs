@@ -44,7 +44,7 @@ internal static class ScanCursor
         var cursor = Encode(name.Span, Math.Min(rank / RankUnit, (1 << RankBits) - 1));
         if (name.Length <= MaxCachedNameBytes)
         {
-            Cache[cursor % Cache.Length] = new CachedCursor(cursor, rows.Id.Hash, name.ToArray(), rank);
+            Cache[cursor % Cache.Length] = new CachedCursor(cursor, rows.IdHash, name.ToArray(), rank);
         }
 
         return cursor;
@@ -60,7 +60,7 @@ internal static class ScanCursor
             return (range, 0);
         }
 
-        if (Cache[cursor % Cache.Length] is { } cached && cached.Cursor == cursor && cached.TreeHash == rows.Id.Hash)
+        if (Cache[cursor % Cache.Length] is { } cached && cached.Cursor == cursor && cached.TreeHash == rows.IdHash)
         {
             // The range depends on the pattern, which a client can change between two calls.
             var isInRange = cached.Name.AsSpan().SequenceCompareTo(range.Start.Span) >= 0;

@@ -99,7 +99,7 @@ internal static class SortCommands
             .ToList();
         var lookups = (long)elements.Count * (getPatterns.Count + (byPattern is null ? 0 : 1));
         CommandException.ThrowIfOverLimit("ERR SORT would look up too many values", lookups, MaxLookups, "values");
-        txn.Steps += lookups;
+        txn.Budget.Steps += lookups;
 
         var page = keepsOrder
             ? elements

@@ -58,7 +58,7 @@ internal static class FunctionCommands
             return Reply.Error($"ERR Unknown option given: {request.GetString(2)}");
         }
 
-        txn.IsAddingData = true;
+        txn.Growth.IsAddingData = true;
         return FunctionLibraries.Add(txn, [request[request.Count - 1]], replace)[0];
     }
 
@@ -113,7 +113,7 @@ internal static class FunctionCommands
         try
         {
             var sources = RdbPayload.ReadLibraries(request[2], Limits.MaxRequestBytes);
-            txn.IsAddingData = true;
+            txn.Growth.IsAddingData = true;
             FunctionLibraries.Add(txn, sources, replace: policy == "REPLACE", deleteOthers: policy == "FLUSH");
             return Reply.Ok;
         }

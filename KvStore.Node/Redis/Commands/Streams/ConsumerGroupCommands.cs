@@ -97,7 +97,7 @@ internal static class ConsumerGroupCommands
     /// <summary><c>XGROUP SETID key group id | $ [ENTRIESREAD entries-read]</c></summary>
     private static Reply SetId(Transaction txn, Arguments request)
     {
-        txn.IsAddingData = false;
+        txn.Growth.IsAddingData = false;
         var entriesRead = ParseEntriesRead(request.ParseOptions(5, "ENTRIESREAD 1"));
         var stream = GetStream(txn, request[2]);
         var group = GetSubcommandGroup(stream, request);
@@ -116,7 +116,7 @@ internal static class ConsumerGroupCommands
     /// <summary><c>XGROUP DESTROY key group</c></summary>
     private static Reply Destroy(Transaction txn, Arguments request)
     {
-        txn.IsAddingData = false;
+        txn.Growth.IsAddingData = false;
         if (ConsumerGroup.Find(GetStream(txn, request[2]), request[3]) is not { } group)
         {
             return 0;
@@ -139,7 +139,7 @@ internal static class ConsumerGroupCommands
     /// <summary><c>XGROUP DELCONSUMER key group consumer</c></summary>
     private static Reply DelConsumer(Transaction txn, Arguments request)
     {
-        txn.IsAddingData = false;
+        txn.Growth.IsAddingData = false;
         var group = GetSubcommandGroup(GetStream(txn, request[2]), request);
         if (!group.HasConsumer(request[4]))
         {

@@ -48,7 +48,7 @@ internal static class StreamCommands
             var idempotentId = idempotency.GetIdempotentId(entry);
             if (producers.Find(idempotency.ProducerId, idempotentId) is { } originalId)
             {
-                txn.IsAddingData = false; // The entry is stored, so its retry must not be refused.
+                txn.Growth.IsAddingData = false; // The entry is stored, so its retry must not be refused.
                 stream.Collection.Metadata.IdmpDuplicates++;
                 stream.Collection.MarkModified();
                 return StreamReplies.FormatId(originalId);

@@ -15,7 +15,7 @@ namespace KvStore.Node.Redis.Commands.Strings;
 /// </summary>
 internal static class BitmapCommands
 {
-    // Combining this many bytes takes about as long as reading a row; see Transaction.Steps.
+    // Combining this many bytes takes about as long as reading a row; see ExecutionBudget.Steps.
     private const int BytesPerStep = 4_096;
 
     public static DataCommand[] All { get; } =
@@ -246,6 +246,6 @@ internal static class BitmapCommands
             accumulators[i] = (ushort)combine(accumulators[i], i < source.Length ? source[i] : 0);
         }
 
-        txn.Steps += accumulators.Length / BytesPerStep;
+        txn.Budget.Steps += accumulators.Length / BytesPerStep;
     }
 }

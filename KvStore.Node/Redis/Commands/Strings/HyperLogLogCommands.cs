@@ -11,7 +11,7 @@ namespace KvStore.Node.Redis.Commands.Strings;
 /// <summary>The cardinality estimation commands. As in Redis, a HyperLogLog is stored as a string value.</summary>
 internal static class HyperLogLogCommands
 {
-    // Merging one HyperLogLog takes about as long as reading this many rows; see Transaction.Steps.
+    // Merging one HyperLogLog takes about as long as reading this many rows; see ExecutionBudget.Steps.
     private const int StepsPerMerge = 4;
 
     public static DataCommand[] All { get; } =
@@ -98,7 +98,7 @@ internal static class HyperLogLogCommands
 
     private static void Merge(Transaction txn, StoredString source, HyperLogLog union)
     {
-        txn.Steps += StepsPerMerge;
+        txn.Budget.Steps += StepsPerMerge;
         CommandException.ThrowIf(
             source.Exists && !union.TryMerge(source.Read(0, source.Length).Span),
             "WRONGTYPE Key is not a valid HyperLogLog string value.");

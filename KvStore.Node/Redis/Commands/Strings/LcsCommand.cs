@@ -12,7 +12,7 @@ internal static class LcsCommand
     // Bounds the dynamic programming table, which then takes a few tens of milliseconds to fill.
     private const int MaxCells = 1 << 24;
 
-    // Filling this many cells takes about as long as reading a row; see Transaction.Steps.
+    // Filling this many cells takes about as long as reading a row; see ExecutionBudget.Steps.
     private const int CellsPerStep = 1_000;
 
     public static DataCommand[] All { get; } =
@@ -32,7 +32,7 @@ internal static class LcsCommand
             "ERR If you want both the length and indexes, please just use IDX.");
         var cells = (long)a.Length * b.Length;
         CommandException.ThrowIfOverLimit("ERR LCS inputs are too long", cells, MaxCells, "pairs of bytes");
-        txn.Steps += cells / CellsPerStep;
+        txn.Budget.Steps += cells / CellsPerStep;
 
         var matches = FindMatches(a.Span, b.Span);
         long totalLength = matches.Sum(match => match.Length);

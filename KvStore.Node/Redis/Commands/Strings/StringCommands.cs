@@ -50,7 +50,7 @@ internal static class StringCommands
                 hashes[i] = StoredKey.Hash(txn.Namespace, request[first + i + 1].Span);
             }
 
-            txn.Prefetch(hashes[..count]);
+            txn.Source.Prefetch(hashes[..count]);
             for (var i = first; i < first + count; i++)
             {
                 values[i] = txn.GetString(txn.Read(request[i + 1].Span));

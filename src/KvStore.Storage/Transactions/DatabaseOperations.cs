@@ -1,0 +1,39 @@
+namespace KvStore.Storage.Transactions;
+
+/// <summary>The operations of a <see cref="Transaction"/> that change the <see cref="DatabaseCatalog"/>.</summary>
+public static class DatabaseOperations
+{
+    /// <summary>Exchanges the keys of two databases, in constant time.</summary>
+    public static void SwapDatabases(this Transaction txn, int first, int second)
+    {
+        if (first != second)
+        {
+            txn.PutCatalog(txn.Catalog.Swap(first, second));
+        }
+    }
+
+    /// <summary>Deletes every key of the selected database, in constant time.</summary>
+    public static void ClearDatabase(this Transaction txn)
+    {
+        // Range deletions are much cheaper than sweeping an abandoned namespace, but cannot tell the databases apart.
+        if (txn.Keyspace.Namespaces.All(ns => ns == txn.Namespace || txn.Catalog.FindDatabase(ns) is null))
+        {
+            // After earlier writes, another database may be empty only because this transaction has emptied it.
+            var isFirstWrite = txn.Budget.WriteCount == 0;
+            txn.DeleteAll(isFirstWrite ? txn.Database : null);
+        }
+        else if (txn.Keyspace.RowCount > 0)
+        {
+            txn.PutCatalog(txn.Catalog.Clear(txn.Database));
+        }
+    }
+
+    /// <summary>Changes <c>notify-keyspace-events</c> for the whole cluster, from the next transaction on.</summary>
+    public static void SetKeyspaceEvents(this Transaction txn, KeyspaceEventFlags flags)
+    {
+        if (flags != txn.Catalog.KeyspaceEvents)
+        {
+            txn.PutCatalog(txn.Catalog.WithKeyspaceEvents(flags));
+        }
+    }
+}

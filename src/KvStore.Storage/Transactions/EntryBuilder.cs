@@ -1,0 +1,205 @@
+using KvStore.Storage.Trees;
+
+namespace KvStore.Storage.Transactions;
+
+/// <summary>
+/// Collects a <see cref="Transaction"/>'s writes to keys and its keyspace events, and turns them into a log entry
+/// together with the writes to elements. A mutable structure, whose default value has no writes.
+/// </summary>
+internal struct EntryBuilder
+{
+    private const int EventOverheadBytes = 16; // An upper bound on the tags and lengths of an encoded event.
+    private const int FieldOverheadBytes = 5;
+
+    private WriteSet<KeyWrite>? _keyWrites;
+    private List<ByteString>? _droppedCollectionIds;
+    private KeyspaceEventList? _events;
+    private int? _flushedDatabase;
+
+    /// <summary>The last write to each key, in the order in which the keys were first written.</summary>
+    public readonly ReadOnlySpan<KeyWrite> Keys => _keyWrites is null ? default : _keyWrites.Items;
+
+    /// <summary>Whether the entry deletes all keys before its own writes.</summary>
+    public bool DeletesAll { get; private set; }
+
+    /// <summary>The size of the stored keys and values that the writes delete or overwrite.</summary>
+    public long ReplacedBytes { get; private set; }
+
+    public readonly bool TryFind(ReadOnlySpan<byte> storedKey, out KeyWrite write)
+    {
+        write = default;
+        return _keyWrites is not null && _keyWrites.TryFind(storedKey, out write);
+    }
+
+    /// <summary>Records the first write to a key.</summary>
+    /// <param name="stored">What the key holds before the transaction.</param>
+    public void Add(in StateRow row, in ReadResult stored)
+    {
+        ReplacedBytes += stored.Value is { } value ? row.Key.Length + value.Length : 0;
+        _keyWrites ??= new WriteSet<KeyWrite>(capacity: 1);
+        _keyWrites.Set(new KeyWrite(row, KeySummary.Of(stored)));
+    }
+
+    /// <summary>Replaces an earlier write to the same key.</summary>
+    /// <returns>False if there is none.</returns>
+    public readonly bool TryOverwrite(in StateRow row)
+    {
+        if (!TryFind(row.Key.Span, out var earlier))
+        {
+            return false;
+        }
+
+        _keyWrites!.Set(earlier with { Row = row });
+        return true;
+    }
+
+    /// <summary>Deletes all rows of a collection by range.</summary>
+    public void DropCollection(ReadOnlySpan<byte> id)
+    {
+        _droppedCollectionIds ??= [];
+        _droppedCollectionIds.Add(ByteString.CopyFrom(id));
+    }
+
+    /// <summary>Replaces the writes so far with the deletion of all keys.</summary>
+    /// <param name="flushedDatabase">The only database that had keys, if that is known.</param>
+    public void DeleteAll(int? flushedDatabase)
+    {
+        DeletesAll = true;
+        _flushedDatabase = flushedDatabase;
+        _keyWrites = null;
+        _droppedCollectionIds = null;
+    }
+
+    /// <summary>Records a keyspace event, and counts it toward the size of the writes.</summary>
+    public void AddEvent(
+        KeyspaceEventFlags flags,
+        KeyspaceEvent added,
+        IEnumerable<ReadOnlyMemory<byte>> fields,
+        ref ExecutionBudget budget)
+    {
+        budget.ChargeWrittenBytes(EventOverheadBytes + added.Name.Length + added.Key.Length);
+        foreach (var field in fields)
+        {
+            added.Fields.Add(UnsafeByteOperations.UnsafeWrap(field));
+            budget.ChargeWrittenBytes(FieldOverheadBytes + field.Length);
+        }
+
+        _events ??= new KeyspaceEventList { Flags = (int)flags };
+        _events.Events.Add(added);
+    }
+
+    /// <summary>Creates the entry, without a log position, or returns null if the writes have no effect.</summary>
+    /// <param name="minPackedRows">See <see cref="Transaction.CreateEntry"/>.</param>
+    public readonly Entry? Build(in OpenCollections collections, in ExecutionBudget budget, int minPackedRows)
+    {
+        Entry? entry;
+        if (Keys is [var only] && !collections.MayHaveWrites && !DeletesAll && minPackedRows > 1)
+        {
+            entry = Entry.FromRow(only.Row);
+            entry.Replaced = only.Replaced.Encode();
+        }
+        else
+        {
+            entry = CreateMultiRowEntry(collections, budget, minPackedRows);
+            entry?.NewCollections = FindNewCollections(collections);
+        }
+
+        entry?.ReplacedBytes = ReplacedBytes;
+        if (_flushedDatabase is { } database)
+        {
+            entry!.FlushedDatabase = database;
+        }
+
+        if (_events is not null)
+        {
+            entry?.Events = _events.ToByteString();
+        }
+
+        if (_droppedCollectionIds is not null)
+        {
+            entry!.DroppedCollectionIds.AddRange(_droppedCollectionIds);
+        }
+
+        return entry;
+    }
+
+    private static ByteString EncodeReplaced(ReadOnlySpan<KeyWrite> sortedKeys)
+    {
+        if (sortedKeys is [var only])
+        {
+            return only.Replaced.Encode();
+        }
+
+        var replaced = new ArrayBufferWriter<byte>();
+        foreach (ref readonly var write in sortedKeys)
+        {
+            replaced.Advance(write.Replaced.WriteTo(replaced.GetSpan(write.Replaced.EncodedBytes)));
+        }
+
+        return ByteString.CopyFrom(replaced.WrittenSpan);
+    }
+
+    private readonly HashSet<ReadOnlyMemory<byte>>? FindNewCollections(in OpenCollections collections)
+    {
+        if (!collections.MayHaveNewCollections)
+        {
+            return null;
+        }
+
+        // A large string has no ranks to keep, and caching it would cost a copy for every SET.
+        foreach (ref readonly var write in Keys)
+        {
+            if (write.Row.Type == DataType.ChunkedString)
+            {
+                return null;
+            }
+        }
+
+        return collections.GetAll()
+            .Where(static rows => rows is { IsDetached: true, HasWrites: true })
+            .Select(static rows => (ReadOnlyMemory<byte>)rows.Id.Prefix)
+            .ToHashSet(KeyComparer.Instance);
+    }
+
+    private readonly Entry? CreateMultiRowEntry(
+        in OpenCollections collections, in ExecutionBudget budget, int minPackedRows)
+    {
+        var sortedKeys = _keyWrites is null ? default : _keyWrites.GetSorted();
+        var block = RowBlockBuilder.Create(budget.WriteCount, budget.WrittenBytes);
+        foreach (ref readonly var write in sortedKeys)
+        {
+            block.Add(write.Row);
+        }
+
+        collections.PackWrites(block);
+        if (block.Count == 0)
+        {
+            return DeletesAll ? new Entry { DeletesAll = true } : null;
+        }
+
+        var entry = new Entry { DeletesAll = DeletesAll, Replaced = EncodeReplaced(sortedKeys) };
+        var packed = block.Build();
+        if (block.Count >= minPackedRows || sortedKeys.Length <= 1 || budget.WrittenBytes > Limits.LargeBytes)
+        {
+            entry.PackedRows = packed;
+            return entry;
+        }
+
+        foreach (ref readonly var write in Keys)
+        {
+            entry.ListedMutations.Add(Mutation.FromRow(write.Row));
+        }
+
+        var elements = new RowBlock(packed.Memory).Rows.Skip(sortedKeys.Length);
+        entry.ListedMutations.AddRange(elements.Select(Mutation.FromRow));
+        return entry;
+    }
+
+    /// <summary>The last write to one key.</summary>
+    /// <param name="Row">The write. Its index is the version of the collection that it describes, if any.</param>
+    /// <param name="Replaced">What the key held before the transaction.</param>
+    public readonly record struct KeyWrite(StateRow Row, KeySummary Replaced) : IKeyed
+    {
+        public ReadOnlyMemory<byte> Key => Row.Key;
+    }
+}

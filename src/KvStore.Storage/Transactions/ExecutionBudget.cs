@@ -1,0 +1,138 @@
+namespace KvStore.Storage.Transactions;
+
+/// <summary>
+/// What a <see cref="Transaction"/> may consume and has consumed: its thread's time, access to the disk, and the sizes
+/// of its reads and writes.
+/// </summary>
+/// <remarks>It is a mutable structure, to save an allocation per command. Use it in place, and never copy it.</remarks>
+public struct ExecutionBudget()
+{
+    /// <summary>
+    /// The limit on <see cref="WrittenBytes"/>. It fits the largest value twice, as when a job is stored and queued.
+    /// </summary>
+    public const int MaxWrittenBytes = Limits.MaxRequestBytes + Limits.MaxValueBytes;
+
+    /// <summary>The limit on <see cref="WriteCount"/>, since a small row takes several times its size.</summary>
+    public const int MaxWrites = 2_000_000;
+
+    private const int ValueBytesPerStep = 4 << 10;
+
+    /// <summary>The number of <see cref="Steps"/> for which the current thread may be occupied.</summary>
+    public long MaxSteps { get; set; } = long.MaxValue;
+
+    /// <summary>
+    /// Whether the current thread must not block on disk. A cache miss then throws
+    /// <see cref="OffloadRequiredException"/>, unless the transaction
+    /// <see cref="Transaction.ContinuesAfterCacheMiss"/>.
+    /// </summary>
+    public bool IsCacheOnly { get; set; }
+
+    /// <summary>
+    /// A measure of the work done so far, in units of about one scanned row. Large values, scripts and expensive
+    /// commands add steps in proportion to their cost. Point reads of small values are free.
+    /// </summary>
+    /// <exception cref="OffloadRequiredException">The new value exceeds <see cref="MaxSteps"/>.</exception>
+    public long Steps
+    {
+        readonly get;
+        set
+        {
+            if (value > MaxSteps)
+            {
+                throw new OffloadRequiredException();
+            }
+
+            field = value;
+        }
+    }
+
+    /// <summary>The number of rows looked up or scanned so far. Finding a rank counts as one lookup.</summary>
+    public long RowsRead { get; private set; }
+
+    /// <summary>How many more bytes may be read before the transaction <see cref="IsTooLarge"/>.</summary>
+    public long RemainingReadBytes { get; set; }
+
+    /// <summary>The number of writes to keys and elements, including those that later ones replaced.</summary>
+    public int WriteCount { get; private set; }
+
+    /// <summary>The size of all written keys, values and events, including writes that later ones replaced.</summary>
+    public long WrittenBytes { get; private set; }
+
+    /// <summary>The length of a written member that exceeds <see cref="Limits.MaxMemberBytes"/>; otherwise 0.</summary>
+    public int OversizedMemberBytes { get; private set; }
+
+    /// <summary>Whether the writes exceed <see cref="MaxWrittenBytes"/> or <see cref="MaxWrites"/>.</summary>
+    public readonly bool ExceedsWriteLimit => WrittenBytes > MaxWrittenBytes || WriteCount > MaxWrites;
+
+    /// <summary>
+    /// Whether the read or the write limit was exceeded. From then on, reads from the store find nothing and writes are
+    /// dropped, so the caller must discard the result.
+    /// </summary>
+    public readonly bool IsTooLarge => RemainingReadBytes < 0 || ExceedsWriteLimit || OversizedMemberBytes > 0;
+
+    /// <summary>
+    /// Keeps large copies off shared threads. Dedicated threads are few, which also bounds the memory of the copies.
+    /// </summary>
+    /// <exception cref="OffloadRequiredException">The size is large, and the thread has a step budget.</exception>
+    public readonly void RequireDedicatedThreadIfLarge(long bytes)
+    {
+        if (bytes > Limits.LargeBytes && MaxSteps < long.MaxValue)
+        {
+            throw new OffloadRequiredException();
+        }
+    }
+
+    /// <summary>Counts a value that the command is going to use toward the transaction's limits.</summary>
+    public void ChargeRead(int valueBytes)
+    {
+        RemainingReadBytes -= valueBytes;
+        Steps += valueBytes / ValueBytesPerStep;
+    }
+
+    /// <summary>Declares the length of a member or a field name that is about to be written.</summary>
+    internal void CheckMemberLength(int length)
+    {
+        if (length > Limits.MaxMemberBytes)
+        {
+            OversizedMemberBytes = length;
+        }
+    }
+
+    /// <summary>Counts a row that a scan returns toward the transaction's limits.</summary>
+    internal void ChargeScannedRow(int bytes)
+    {
+        RowsRead++;
+        RemainingReadBytes -= bytes;
+        Steps += 1 + (bytes / ValueBytesPerStep);
+    }
+
+    /// <summary>Counts a lookup in <see cref="RowsRead"/>.</summary>
+    internal void CountLookup() => RowsRead++;
+
+    /// <summary>Counts a write to a key or an element.</summary>
+    /// <returns>False if the write must be dropped, because the transaction <see cref="IsTooLarge"/>.</returns>
+    internal bool TryChargeWrite(int bytes)
+    {
+        WriteCount++;
+        ChargeWrittenBytes(bytes);
+        return !IsTooLarge;
+    }
+
+    /// <summary>Counts the deletion of all keys, which has no size.</summary>
+    internal void CountDeleteAll() => WriteCount++;
+
+    /// <summary>Counts bytes that the log entry will hold.</summary>
+    internal void ChargeWrittenBytes(int bytes)
+    {
+        WrittenBytes += bytes;
+        RequireDedicatedThreadIfLarge(WrittenBytes);
+    }
+
+    /// <summary>Forgets what has been consumed. The limits of the thread stay.</summary>
+    internal void Reset() => this = new ExecutionBudget
+    {
+        MaxSteps = MaxSteps,
+        IsCacheOnly = IsCacheOnly,
+        RemainingReadBytes = long.MaxValue,
+    };
+}

@@ -18,7 +18,7 @@ internal static class ClusterAccess
     private static readonly NodeClient StatusClient = new(Http) { SuppressesTracing = true };
 
     /// <summary>Creates a client that has the cluster secret, and starts at every known member.</summary>
-    public static async Task<ClusterClient> CreateClientAsync(
+    internal static async Task<ClusterClient> CreateClientAsync(
         this KvStoreResource cluster, CancellationToken cancellationToken)
     {
         var secret = await cluster.SecretParameter.GetValueAsync(cancellationToken);
@@ -33,11 +33,12 @@ internal static class ClusterAccess
     }
 
     /// <summary>Returns an endpoint's URL, waiting until its port is allocated.</summary>
-    public static async Task<Uri> GetUrlAsync(this EndpointReference endpoint, CancellationToken cancellationToken) =>
+    internal static async Task<Uri> GetUrlAsync(this EndpointReference endpoint, CancellationToken cancellationToken) =>
         new((await endpoint.GetValueAsync(cancellationToken))!);
 
     /// <summary>Gets the status of the AppHost's nodes, and of the members that were started in another way.</summary>
-    public static async Task<ClusterStatus> PollAsync(this KvStoreResource cluster, CancellationToken cancellationToken)
+    internal static async Task<ClusterStatus> PollAsync(
+        this KvStoreResource cluster, CancellationToken cancellationToken)
     {
         var knownMembers = cluster.Status.Members;
         var ownNodes = await PollAsync(GetAddresses(cluster.AllNodes), cancellationToken);
@@ -47,13 +48,13 @@ internal static class ClusterAccess
     }
 
     /// <summary>Gets the status of one node, or null if the node is unreachable.</summary>
-    public static async Task<ReplicationInfo?> PollAsync(
+    internal static async Task<ReplicationInfo?> PollAsync(
         this KvStoreNodeResource node, CancellationToken cancellationToken) =>
         await PollAsync(GetAddresses([node]), cancellationToken) is [var info] ? info : null;
 
     /// <summary>Sends one request to the leader. If there is none, first waits up to 10 s for an election.</summary>
     /// <exception cref="NodeException">There is no leader, or the request failed.</exception>
-    public static async Task<T> SendToLeaderAsync<T>(
+    internal static async Task<T> SendToLeaderAsync<T>(
         this KvStoreResource cluster, Func<NodeClient, Uri, Task<T>> send, CancellationToken cancellationToken)
     {
         var client = await cluster.CreateClientAsync(cancellationToken);

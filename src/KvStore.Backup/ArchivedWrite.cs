@@ -4,19 +4,21 @@ using KvStore.Storage;
 namespace KvStore.Backup;
 
 /// <summary>A log entry, as an operator would recognize it.</summary>
+/// <param name="Index">The entry's log index.</param>
+/// <param name="Time">The cluster time at which the entry was proposed.</param>
 /// <param name="IsFlush">Whether the entry flushes or swaps databases.</param>
 /// <param name="Change">One line, such as <c>FLUSHALL</c> or <c>delete "orders"</c>. It never has a value.</param>
-internal sealed record ArchivedWrite(long Index, DateTimeOffset Time, bool IsFlush, string Change)
+public sealed record ArchivedWrite(long Index, DateTimeOffset Time, bool IsFlush, string Change)
 {
     private const int MaxNamedKeys = 3;
     private const int MaxKeyLength = 60;
 
     /// <summary>Describes an entry for which <see cref="Entry.IsWrite"/> holds.</summary>
-    public static ArchivedWrite From(Entry entry) => new(
+    internal static ArchivedWrite From(Entry entry) => new(
         entry.Index, DateTimeOffset.FromUnixTimeMilliseconds(entry.TimeMs), entry.AffectsUnlistedKeys, Describe(entry));
 
     /// <summary>Whether an entry writes a client's key. Of a large write, only the first key is known.</summary>
-    public static bool HasKey(Entry entry, ReadOnlyMemory<byte> key) =>
+    internal static bool HasKey(Entry entry, ReadOnlyMemory<byte> key) =>
         GetStoredKeys(entry).Any(stored => StoredKey.Decode(stored).Span.SequenceEqual(key.Span));
 
     private static IEnumerable<ReadOnlyMemory<byte>> GetStoredKeys(Entry entry) => entry.Fragment switch

@@ -6,19 +6,21 @@ namespace KvStore.Backup;
 /// <param name="Time">Selects the state before the first entry whose cluster time is later.</param>
 /// <param name="Index">Selects the state after this entry.</param>
 /// <param name="ClusterId">The cluster whose backups to use; null for whichever has the point.</param>
-internal sealed record RestorePoint(DateTimeOffset? Time = null, long? Index = null, string? ClusterId = null)
+public sealed record RestorePoint(DateTimeOffset? Time = null, long? Index = null, string? ClusterId = null)
 {
+    /// <summary>Whether the point has neither a time nor an index.</summary>
     public bool IsLatest => Time is null && Index is null;
 
-    public long? TimeMs => Time?.ToUnixTimeMilliseconds();
+    internal long? TimeMs => Time?.ToUnixTimeMilliseconds();
 
-    public bool IsIn(BackupRange range) => !IsBefore(range.FirstIndex, range.FirstTimeMs) && !IsAfter(range);
+    internal bool IsIn(BackupRange range) => !IsBefore(range.FirstIndex, range.FirstTimeMs) && !IsAfter(range);
 
     /// <summary>Whether the point precedes the state at an index and its time.</summary>
-    public bool IsBefore(long index, long timeMs) => Index < index || TimeMs < timeMs;
+    internal bool IsBefore(long index, long timeMs) => Index < index || TimeMs < timeMs;
 
-    public bool IsAfter(BackupRange range) => Index > range.LastIndex || TimeMs > range.LastTimeMs;
+    internal bool IsAfter(BackupRange range) => Index > range.LastIndex || TimeMs > range.LastTimeMs;
 
+    /// <summary>Describes the point as a phrase for messages, such as <c>index 17</c>.</summary>
     public override string ToString() => this switch
     {
         { Time: { } time } => BackupRange.Format(time),
@@ -30,7 +32,7 @@ internal sealed record RestorePoint(DateTimeOffset? Time = null, long? Index = n
 /// <summary>The backups in a target. A restored cluster has a new ID, and so a history of its own.</summary>
 /// <param name="Location">The target's location, for messages.</param>
 /// <param name="Histories">One for each cluster. The one with the latest point that can be restored is last.</param>
-internal sealed record BackupCatalog(string Location, IReadOnlyList<BackupHistory> Histories)
+public sealed record BackupCatalog(string Location, IReadOnlyList<BackupHistory> Histories)
 {
     /// <summary>Lists a target. It reads no object.</summary>
     /// <exception cref="BackupTargetException">The target failed.</exception>

@@ -3,8 +3,9 @@ using KvStore.Backup.Targets;
 namespace KvStore.Backup;
 
 /// <summary>The backups of one cluster, as far as a listing tells. No object has been read or checked.</summary>
-internal sealed class BackupHistory
+public sealed class BackupHistory
 {
+    /// <summary>Derives a cluster's history from the names of its objects. Unknown names are ignored.</summary>
     /// <param name="listing">The sorted objects below the cluster's ID.</param>
     public BackupHistory(string clusterId, IReadOnlyList<BackupObject> listing)
     {
@@ -20,6 +21,7 @@ internal sealed class BackupHistory
         Gaps = FindGaps();
     }
 
+    /// <summary>The ID of the cluster, with which the names of all its objects start.</summary>
     public string ClusterId { get; }
 
     /// <summary>The complete snapshots, oldest first.</summary>
@@ -54,7 +56,7 @@ internal sealed class BackupHistory
 
     /// <summary>Returns the fewest segments that continue the log after an index, as far as it has no gap.</summary>
     /// <param name="excluded">The names of segments that must not be used.</param>
-    public List<LogSegment> FindSegmentsAfter(long index, IReadOnlySet<string> excluded)
+    internal List<LogSegment> FindSegmentsAfter(long index, IReadOnlySet<string> excluded)
     {
         var chain = new List<LogSegment>();
         for (var position = 0; ;)

@@ -4,4 +4,4 @@ namespace KvStore.Backup;
 
 /// <summary>Where one cluster writes its backups: below its ID in a target.</summary>
 /// <param name="Random">Makes object names unique.</param>
-internal sealed record BackupLocation(IBackupTarget Target, string ClusterId, Random Random);
+public sealed record BackupLocation(IBackupTarget Target, string ClusterId, Random Random);

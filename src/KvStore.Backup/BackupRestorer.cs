@@ -9,11 +9,11 @@ namespace KvStore.Backup;
 /// <param name="Time">The cluster time of that entry, or of the snapshot if no entry was replayed.</param>
 /// <param name="SnapshotIndex">The index of the snapshot after which the log was replayed.</param>
 /// <param name="Warnings">What the operator should know, such as a damaged snapshot, in full sentences.</param>
-internal sealed record RestoreResult(
+public sealed record RestoreResult(
     string ClusterId, long Index, DateTimeOffset Time, long SnapshotIndex, IReadOnlyList<string> Warnings);
 
 /// <summary>Restores a point in time: installs the last intact snapshot before it, and replays the log.</summary>
-internal sealed class BackupRestorer
+public sealed class BackupRestorer
 {
     private readonly IBackupTarget _target;
     private readonly RestorePoint _point;
@@ -46,7 +46,7 @@ internal sealed class BackupRestorer
     /// <remarks>After an exception, the store is unusable and the caller should delete it.</remarks>
     /// <exception cref="BackupException">The backups lack the point, or what it needs is damaged.</exception>
     /// <exception cref="BackupTargetException">The target failed.</exception>
-    /// <exception cref="StorageException">The store failed, or a newer release wrote the backups.</exception>
+    /// <exception cref="StorageException">The store failed, or the backups have an unsupported format.</exception>
     public static async Task<RestoreResult> RestoreAsync(
         IBackupTarget target,
         RestorePoint point,

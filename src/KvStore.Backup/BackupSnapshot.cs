@@ -12,7 +12,7 @@ namespace KvStore.Backup;
 /// <param name="Folder">The prefix of the objects' names, with a final slash.</param>
 /// <param name="Index">The last log entry that the snapshot reflects.</param>
 /// <param name="TimeMs">The cluster time, in Unix milliseconds, at which the cluster had this state.</param>
-internal sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
+public sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
 {
     /// <summary>The manifest's name; null if the snapshot is still being written, or was abandoned.</summary>
     public string? Manifest { get; init; }
@@ -23,6 +23,7 @@ internal sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
     /// <summary>Whether the listing has the manifest, and as many parts as the manifest's name announces.</summary>
     public bool IsComplete { get; init; }
 
+    /// <summary>The cluster time at which the cluster had this state.</summary>
     public DateTimeOffset Time => DateTimeOffset.FromUnixTimeMilliseconds(TimeMs);
 
     /// <summary>The stored size of all objects.</summary>
@@ -38,7 +39,7 @@ internal sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
     }
 
     /// <summary>Returns the snapshots, complete or not, in a sorted listing.</summary>
-    public static IEnumerable<BackupSnapshot> ParseAll(IEnumerable<BackupObject> listing) => listing
+    internal static IEnumerable<BackupSnapshot> ParseAll(IEnumerable<BackupObject> listing) => listing
         .Where(item => VerifiedObjects.GetStem(item.Name) is not null)
         .GroupBy(item => item.Name[..(item.Name.LastIndexOf('/') + 1)])
         .Select(folder => Parse(folder.Key, [.. folder]))

@@ -4,17 +4,17 @@ namespace KvStore.Backup;
 
 /// <summary>An object that is missing or damaged.</summary>
 /// <param name="Problem">A phrase that follows the name, such as <c>is missing</c>.</param>
-internal sealed record DamagedObject(string Name, string Problem);
+public sealed record DamagedObject(string Name, string Problem);
 
 /// <summary>The outcome of verifying one cluster's backups.</summary>
 /// <param name="Intact">The history without the damaged objects. Its ranges are what can be restored.</param>
 /// <param name="ObjectCount">The number of objects that were checked.</param>
 /// <param name="SizeBytes">The stored size of those objects.</param>
-internal sealed record VerifyResult(
+public sealed record VerifyResult(
     BackupHistory Intact, IReadOnlyList<DamagedObject> Damaged, int ObjectCount, long SizeBytes);
 
 /// <summary>Downloads every object of a history, and checks its hash and its content.</summary>
-internal static class BackupVerifier
+public static class BackupVerifier
 {
     /// <summary>Verifies the backups of one cluster. It changes nothing, and the cluster can be running.</summary>
     /// <param name="history">One of <see cref="BackupCatalog.GetHistories"/>.</param>

@@ -5,7 +5,7 @@ using KvStore.Storage;
 namespace KvStore.Backup;
 
 /// <summary>Searches one cluster's archived log backwards. It downloads only as much as the caller consumes.</summary>
-internal sealed class LogSearch(IBackupTarget target)
+public sealed class LogSearch(IBackupTarget target)
 {
     /// <summary>Whether only entries that flush or swap databases match.</summary>
     public bool OnlyFlushes { get; init; }

@@ -5,7 +5,7 @@ namespace KvStore.Backup;
 /// The <i>base</i> is the last intact snapshot from before the retention window. Every point in the window can be
 /// restored from the base or a later snapshot, so all that precedes the base can go.
 /// </remarks>
-internal static class Retention
+public static class Retention
 {
     /// <summary>Returns the snapshots that would make others expire if they were the base, newest first.</summary>
     /// <param name="windowStartMs">The earliest cluster time that must remain restorable.</param>

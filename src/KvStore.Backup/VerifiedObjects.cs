@@ -12,7 +12,7 @@ namespace KvStore.Backup;
 /// An object consists of a version byte, the length of its content (32 bits, little-endian), and the content compressed
 /// with Brotli. Its name ends with a random number, so that no two uploads share a name, and with the object's SHA-256.
 /// </remarks>
-internal static class VerifiedObjects
+public static class VerifiedObjects
 {
     private const byte Version = 1;
     private const int HeaderBytes = 1 + sizeof(int);
@@ -26,7 +26,7 @@ internal static class VerifiedObjects
     /// <param name="stem">The beginning of the object's name.</param>
     /// <exception cref="DamagedObjectException">The target did not return what was written.</exception>
     /// <exception cref="BackupTargetException">The target failed.</exception>
-    public static async Task<BackupObject> WriteVerifiedAsync(
+    internal static async Task<BackupObject> WriteVerifiedAsync(
         this IBackupTarget target,
         string stem,
         ReadOnlyMemory<byte> content,
@@ -59,7 +59,7 @@ internal static class VerifiedObjects
 
     /// <summary>Returns the contents of several objects in order, and downloads a few ahead.</summary>
     /// <inheritdoc cref="ReadVerifiedAsync" path="/exception"/>
-    public static async IAsyncEnumerable<byte[]> ReadAllVerifiedAsync(
+    internal static async IAsyncEnumerable<byte[]> ReadAllVerifiedAsync(
         this IBackupTarget target,
         IReadOnlyList<string> names,
         [EnumeratorCancellation] CancellationToken cancellationToken)
@@ -124,7 +124,7 @@ internal static class VerifiedObjects
     }
 
     /// <summary>Returns the stem with which an object was written; null if the name has another form.</summary>
-    public static string? GetStem(string name)
+    internal static string? GetStem(string name)
     {
         var length = name.Length - (NonceDigits + HashDigits + 2);
         return length > 0 && name[length] == '-' && name[^(HashDigits + 1)] == '-' ? name[..length] : null;

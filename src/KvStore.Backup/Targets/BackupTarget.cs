@@ -1,7 +1,7 @@
 namespace KvStore.Backup.Targets;
 
 /// <summary>Creates the target that a <c>BACKUP_URL</c> names.</summary>
-internal static class BackupTarget
+public static class BackupTarget
 {
     /// <summary>The valid forms of a URL, as a phrase for error messages.</summary>
     public const string UrlForms = "a directory, file:///directory or s3://bucket/prefix";

@@ -3,4 +3,4 @@ namespace KvStore.Backup.Targets;
 /// <summary>
 /// A backup target failed or did not respond. The message tells the operator what to check, and contains no secrets.
 /// </summary>
-internal sealed class BackupTargetException(string message, Exception? inner = null) : IOException(message, inner);
+public sealed class BackupTargetException(string message, Exception? inner = null) : IOException(message, inner);

@@ -13,7 +13,7 @@ namespace KvStore.Backup.Targets;
 /// fails or stops responding. A put or delete that fails or is canceled may still take effect, even later.
 /// </para>
 /// </remarks>
-internal interface IBackupTarget : IDisposable
+public interface IBackupTarget : IDisposable
 {
     /// <summary>The directory or URL, for messages. It contains no secrets.</summary>
     string Location { get; }
@@ -32,5 +32,7 @@ internal interface IBackupTarget : IDisposable
     Task DeleteAsync(string name, CancellationToken cancellationToken);
 }
 
-/// <summary>An entry in the listing of an <see cref="IBackupTarget"/>.</summary>
-internal readonly record struct BackupObject(string Name, long SizeBytes);
+/// <summary>An object in the listing of an <see cref="IBackupTarget"/>.</summary>
+/// <param name="Name">Its full name, relative to the target's location.</param>
+/// <param name="SizeBytes">Its stored size.</param>
+public readonly record struct BackupObject(string Name, long SizeBytes);

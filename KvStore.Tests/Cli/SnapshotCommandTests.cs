@@ -1,4 +1,8 @@
+using System.Formats.Tar;
 using System.Net;
+using Google.Protobuf;
+using KvStore.Backup;
+using KvStore.Storage;
 using KvStore.Tests.Api;
 using KvStore.Tests.Storage;
 using Microsoft.AspNetCore.Builder;
@@ -83,6 +87,51 @@ public sealed class SnapshotCommandTests : IDisposable
     }
 
     [Fact]
+    public async Task A_file_of_the_previous_release_is_restored()
+    {
+        await File.WriteAllBytesAsync(SnapshotPath, Convert.FromHexString(
+            "21000000881B26EF5A9B906C08021A0E0A046369747910021A044F736C6F200132020101389687F7A0AB344005"));
+
+        (await KvStoreCli.RunAsync("snapshot", "restore", SnapshotPath, "--data", DataDirectory)).AssertSuccess();
+
+        using var store = NodeStore.Open(DataDirectory, nodeId: null);
+        Assert.Equal("Oslo"u8, store.State.Visible.Read("city"u8).Value!.Value.Span);
+    }
+
+    [Fact]
+    public async Task A_file_has_the_unapplied_writes_in_several_parts_and_is_a_backup_once_extracted()
+    {
+        var large = CreateRandomBytes(3 * BackupFile.PartBytes);
+        await SaveStoreAsync(large);
+        var extracted = Directory.CreateDirectory(Path.Combine(_folder.Path, "extracted")).FullName;
+        var restored = Path.Combine(_folder.Path, "restored");
+
+        await TarFile.ExtractToDirectoryAsync(SnapshotPath, extracted, overwriteFiles: false);
+        (await KvStoreCli.RunAsync(["backup", "restore", "--data", restored], new() { ["BACKUP_URL"] = extracted }))
+            .AssertSuccess();
+
+        using var store = NodeStore.Open(restored, nodeId: null);
+        Assert.True(large.AsSpan().SequenceEqual(store.State.Visible.Read("k"u8).Value!.Value.Span));
+    }
+
+    [Theory]
+    [InlineData(130)] // The size in the first member's header.
+    [InlineData(600)] // The content of that member.
+    public async Task A_file_with_a_flipped_bit_is_not_restored(int offset)
+    {
+        await SaveStoreAsync(CreateRandomBytes(1_000));
+        var bytes = await File.ReadAllBytesAsync(SnapshotPath);
+        bytes[offset] ^= 1;
+        await File.WriteAllBytesAsync(SnapshotPath, bytes);
+        var restored = Path.Combine(_folder.Path, "restored");
+
+        var result = await KvStoreCli.RunAsync("snapshot", "restore", SnapshotPath, "--data", restored);
+
+        result.AssertError(1, offset < 512 ? "truncated or corrupt" : "does not match its SHA-256");
+        Assert.False(Directory.Exists(restored));
+    }
+
+    [Fact]
     public async Task A_corrupt_download_is_not_saved()
     {
         var builder = WebApplication.CreateSlimBuilder();
@@ -162,6 +211,13 @@ public sealed class SnapshotCommandTests : IDisposable
         Assert.True(File.Exists(SnapshotPath));
     }
 
+    private static byte[] CreateRandomBytes(int count)
+    {
+        var bytes = new byte[count];
+        new Random(1).NextBytes(bytes);
+        return bytes;
+    }
+
     /// <returns>The version of the last write, which has the idempotency key <c>once</c>.</returns>
     private static async Task<long> WriteTestDataAsync(TestCluster cluster)
     {
@@ -174,6 +230,21 @@ public sealed class SnapshotCommandTests : IDisposable
         var last = await cluster.Client.PutKeyAsync("last", "v", idempotencyKey: "once");
         await cluster.WaitForConvergenceAsync();
         return last.AssertJson(HttpStatusCode.OK).GetInt64("version");
+    }
+
+    // Saves a store whose only entry, which is not applied, sets the key "k".
+    private async Task SaveStoreAsync(byte[] value)
+    {
+        using (var store = NodeStore.Open(DataDirectory, nodeId: null))
+        {
+            var entry = Entry.FromRow(new StateRow("k"u8.ToArray(), Index: 1, value));
+            entry.SetPosition(term: 1, index: 1);
+            store.State.Add(entry);
+            store.Log.Append(new LogSlice(1, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
+            store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
+        }
+
+        (await KvStoreCli.RunAsync("snapshot", "save", "--data", DataDirectory, SnapshotPath)).AssertSuccess();
     }
 
     private async Task AssertRestoresTestDataAsync(long version)

@@ -37,7 +37,7 @@ public sealed class ReadExecutorTests : IDisposable
             });
             var chunk = new SnapshotChunk { Index = 1, Terms = { 1, 1 }, Rows = { rows }, IsLast = true };
             chunk.Format = FormatVersions.Latest;
-            store.Restore([chunk]);
+            store.Restore(chunk);
         }
 
         using var threads = new SocketThreads(isEnabled: false);

@@ -1,4 +1,5 @@
 using KvStore.Storage;
+using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Simulation;
 
@@ -77,7 +78,7 @@ public sealed class FormatTests
 
         using var empty = NodeStore.Open(new MemoryEngine(new MemoryDisk()), nodeId: null, new Random(1));
         Assert.Throws<StorageException>(
-            () => empty.Restore([new SnapshotChunk { Format = Next, IsLast = true }]));
+            () => empty.Restore(new SnapshotChunk { Format = Next, IsLast = true }));
         Assert.Equal(0, empty.State.AppliedIndex);
     }
 

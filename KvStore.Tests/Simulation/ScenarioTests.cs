@@ -1,5 +1,6 @@
 using KvStore.Node.Replication;
 using KvStore.Storage;
+using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Simulation;
 
@@ -17,10 +18,10 @@ public sealed class ScenarioTests
         var disk = oldCluster.World.GetMachine("follower1").Disk;
         var restored = new MemoryDisk();
         using (var store = NodeStore.Open(new MemoryEngine(disk), nodeId: null, new Random(1)))
-        using (var backup = store.OpenBackup(store.Bounds.TimeMs))
+        using (var backup = store.OpenBackup(store.Bounds.TimeMs, chunkBytes: 32 << 10))
         using (var empty = NodeStore.Open(new MemoryEngine(restored), nodeId: null, new Random(2)))
         {
-            empty.Restore([backup.ReadChunk()]);
+            empty.Restore(backup.ReadChunk());
         }
 
         var cluster = new Scenario(restored: restored, seed: 2); // A different seed gives different IDs.

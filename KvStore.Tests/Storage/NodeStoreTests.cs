@@ -320,10 +320,10 @@ public sealed class NodeStoreTests : IDisposable
         store.State.Apply(4, maxEntries: 100);
         store.Commit(new HardState(Term: 3, ClusterId: "c") { Terms = [new TermStart(1, 1)] });
 
-        using (var backup = store.OpenBackup(timeMs: 5))
+        using (var backup = store.OpenBackup(timeMs: 5, chunkBytes: 32 << 10))
         using (var restored = NodeStore.Open(otherFolder.Path, nodeId: null))
         {
-            restored.Restore([backup.ReadChunk()]);
+            restored.Restore(backup.ReadChunk());
         }
 
         using var copy = NodeStore.Open(otherFolder.Path, "leader");

@@ -30,13 +30,8 @@ public sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
     public long SizeBytes => Objects.Sum(item => item.SizeBytes);
 
     /// <summary>Chooses the folder for a new snapshot.</summary>
-    public static BackupSnapshot Create(BackupLocation location, long index, long timeMs)
-    {
-        var folder = string.Create(
-            CultureInfo.InvariantCulture,
-            $"{location.ClusterId}/snapshots/{index:D16}-{timeMs}-{location.Random.Next()}/");
-        return new BackupSnapshot(folder, index, timeMs);
-    }
+    public static BackupSnapshot Create(BackupLocation location, long index, long timeMs) =>
+        Create(location.ClusterId, location.Random, index, timeMs);
 
     /// <summary>Returns the snapshots, complete or not, in a sorted listing.</summary>
     internal static IEnumerable<BackupSnapshot> ParseAll(IEnumerable<BackupObject> listing) => listing
@@ -50,7 +45,7 @@ public sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
     public Task<BackupObject> WritePartAsync(
         BackupLocation location, SnapshotChunk chunk, CancellationToken cancellationToken)
     {
-        var stem = string.Create(CultureInfo.InvariantCulture, $"{Folder}part-{chunk.Number:D6}");
+        var stem = GetPartStem(chunk.Number);
         return location.Target.WriteVerifiedAsync(stem, chunk.ToByteArray(), location.Random, cancellationToken);
     }
 
@@ -59,8 +54,8 @@ public sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
     public async Task<BackupSnapshot> WriteManifestAsync(
         BackupLocation location, IReadOnlyList<BackupObject> parts, CancellationToken cancellationToken)
     {
-        var stem = string.Create(CultureInfo.InvariantCulture, $"{Folder}manifest-{parts.Count}");
-        var content = Encoding.ASCII.GetBytes(string.Join('\n', parts.Select(part => part.Name[Folder.Length..])));
+        var stem = GetManifestStem(parts.Count);
+        var content = EncodeManifest(parts);
         var manifest = await location.Target.WriteVerifiedAsync(stem, content, location.Random, cancellationToken);
         return this with { Manifest = manifest.Name, Objects = [manifest, .. parts], IsComplete = true };
     }
@@ -86,6 +81,21 @@ public sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
 
         return ParseManifest(await target.ReadVerifiedAsync(Manifest!, cancellationToken));
     }
+
+    internal static BackupSnapshot Create(string clusterId, Random random, long index, long timeMs)
+    {
+        var folder = string.Create(
+            CultureInfo.InvariantCulture, $"{clusterId}/snapshots/{index:D16}-{timeMs}-{random.Next()}/");
+        return new BackupSnapshot(folder, index, timeMs);
+    }
+
+    internal string GetPartStem(int number) => string.Create(CultureInfo.InvariantCulture, $"{Folder}part-{number:D6}");
+
+    internal string GetManifestStem(int partCount) =>
+        string.Create(CultureInfo.InvariantCulture, $"{Folder}manifest-{partCount}");
+
+    internal byte[] EncodeManifest(IEnumerable<BackupObject> parts) =>
+        Encoding.ASCII.GetBytes(string.Join('\n', parts.Select(part => part.Name[Folder.Length..])));
 
     private string[] ParseManifest(byte[] content) =>
         [.. Encoding.ASCII.GetString(content).Split('\n').Select(name => Folder + name)];

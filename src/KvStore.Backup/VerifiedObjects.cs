@@ -33,9 +33,9 @@ public static class VerifiedObjects
         Random random,
         CancellationToken cancellationToken)
     {
-        var buffer = ArrayPool<byte>.Shared.Rent(HeaderBytes + BrotliEncoder.GetMaxCompressedLength(content.Length));
+        var buffer = ArrayPool<byte>.Shared.Rent(GetMaxStoredBytes(content.Length));
         var stored = buffer.AsMemory(0, Encode(content.Span, buffer));
-        var name = $"{stem}-{random.GetHexString(NonceDigits, lowercase: true)}-{ComputeHash(stored.Span)}";
+        var name = CreateName(stem, stored.Span, random);
         await target.PutAsync(name, stored, cancellationToken);
         var copy = await target.GetAsync(name, cancellationToken);
         var isIntact = copy is not null && stored.Span.SequenceEqual(copy);
@@ -129,6 +129,21 @@ public static class VerifiedObjects
         var length = name.Length - (NonceDigits + HashDigits + 2);
         return length > 0 && name[length] == '-' && name[^(HashDigits + 1)] == '-' ? name[..length] : null;
     }
+
+    /// <summary>Returns an object's name and stored bytes, for a caller that stores it by itself.</summary>
+    internal static (BackupObject Object, byte[] Stored) Pack(string stem, ReadOnlySpan<byte> content, Random random)
+    {
+        var buffer = ArrayPool<byte>.Shared.Rent(GetMaxStoredBytes(content.Length));
+        var stored = buffer[..Encode(content, buffer)];
+        ArrayPool<byte>.Shared.Return(buffer);
+        return (new BackupObject(CreateName(stem, stored, random), stored.Length), stored);
+    }
+
+    private static int GetMaxStoredBytes(int contentBytes) =>
+        HeaderBytes + BrotliEncoder.GetMaxCompressedLength(contentBytes);
+
+    private static string CreateName(string stem, ReadOnlySpan<byte> stored, Random random) =>
+        $"{stem}-{random.GetHexString(NonceDigits, lowercase: true)}-{ComputeHash(stored)}";
 
     private static string ComputeHash(ReadOnlySpan<byte> stored) => Convert.ToHexStringLower(SHA256.HashData(stored));
 

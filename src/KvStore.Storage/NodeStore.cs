@@ -13,7 +13,6 @@ public sealed class NodeStore : IDisposable
     public const long DefaultCacheBytes = 256 << 20;
 
     private const int BlockCacheShare = 8; // The divisor that gives RocksDB's block cache its part of the cache.
-    private const int BackupChunkBytes = 32 << 10;
 
     private readonly IStorageEngine _engine;
     private readonly PendingBatch _batch;
@@ -219,14 +218,15 @@ public sealed class NodeStore : IDisposable
     /// cluster is gone, and no node is left that knows which of them were committed.
     /// </summary>
     /// <param name="timeMs">The current cluster time.</param>
-    public SnapshotReader OpenBackup(long timeMs)
+    /// <param name="chunkBytes">The approximate size of each chunk.</param>
+    public SnapshotReader OpenBackup(long timeMs, int chunkBytes)
     {
         var unapplied = State.Entries.Copy(_ => true);
         var firstChunk = CreateFirstBackupChunk(Log.Terms, timeMs);
         var idempotencyRows = State.Idempotency.Applied.ToArray()
             .Concat(unapplied.Where(entry => entry.IdempotencyKey.Length > 0).Select(IdempotencyKeys.CreateRow));
         var view = new StateView(State.OpenRows(), unapplied) { Index = State.LastIndex };
-        return new SnapshotReader(view, firstChunk, idempotencyRows, BackupChunkBytes);
+        return new SnapshotReader(view, firstChunk, idempotencyRows, chunkBytes) { MaxRawBlockBytes = 2 * chunkBytes };
     }
 
     /// <summary>Opens a backup of the state machine at the applied index, which has only committed data.</summary>
@@ -244,21 +244,6 @@ public sealed class NodeStore : IDisposable
             RawRows = state,
             MaxRawBlockBytes = 2 * chunkBytes,
         };
-    }
-
-    /// <summary>
-    /// Restores a backup into an empty store. The result belongs to no cluster and can bootstrap a new one.
-    /// </summary>
-    /// <exception cref="StorageException">The backup is corrupt or has an unsupported format.</exception>
-    public void Restore(IEnumerable<SnapshotChunk> backup)
-    {
-        var restorer = new StoreRestorer(this);
-        foreach (var chunk in backup)
-        {
-            restorer.AddChunk(chunk);
-        }
-
-        restorer.Finish();
     }
 
     /// <inheritdoc cref="IStorageEngine.MeasureDisk"/>

@@ -117,9 +117,9 @@ internal static class AdminEndpoints
     private static async Task SendSnapshotAsync(HttpContext context, ReplicationLoop loop)
     {
         context.Response.ContentType = SnapshotMediaType;
-        using var backup = await loop.QueryAsync(static replica => replica.Views.OpenBackup());
+        using var backup = await loop.QueryAsync(static replica => replica.Views.OpenBackup(BackupFile.PartBytes));
         await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
-        await SnapshotFile.WriteAsync(backup, context.Response.Body, SnapshotDutyCycle, context.RequestAborted);
+        await BackupFile.WriteAsync(backup, context.Response.Body, SnapshotDutyCycle, context.RequestAborted);
     }
 
     // The snapshot continues if the client stops waiting.

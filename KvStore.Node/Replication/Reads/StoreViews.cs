@@ -46,7 +46,7 @@ internal sealed class StoreViews(string nodeId, NodeStore store, RaftStatus raft
     /// <summary>
     /// Opens a snapshot that includes the whole log, committed or not. A new cluster can be bootstrapped from it.
     /// </summary>
-    public SnapshotReader OpenBackup() => store.OpenBackup(clock.NowMs);
+    public SnapshotReader OpenBackup(int chunkBytes) => store.OpenBackup(clock.NowMs, chunkBytes);
 
     /// <summary>Reads the write at a log index; null if the entry is missing, compacted or no write.</summary>
     public Entry? FindWrite(long index) =>

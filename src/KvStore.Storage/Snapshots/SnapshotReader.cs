@@ -12,11 +12,12 @@ public sealed class SnapshotReader(
     private const int RawBlockBytes = 64 << 10;
 
     private readonly IEnumerator<IdempotencyRow> _idempotency = idempotency.GetEnumerator();
-    private readonly IEnumerator<SnapshotRow> _rows = view.AllRows().Select(ToSnapshotRow).GetEnumerator();
+    private readonly IEnumerator<StateRow> _rows = view.AllRows().GetEnumerator();
     private ArrayBufferWriter<byte> _rawBlock = new();
     private ReadOnlyMemory<byte> _unsentFragments; // The rest of a large block.
     private int _fragmentedBlockBytes;
     private byte[]? _nextRawKey = [ExpiryIndexRow.Marker + 1]; // The receiver derives the expiry index.
+    private bool _hasMoreRows = true;
     private int _nextChunkNumber;
 
     /// <summary>
@@ -27,6 +28,8 @@ public sealed class SnapshotReader(
 
     /// <summary>The size above which a raw block is spread over several chunks.</summary>
     public int MaxRawBlockBytes { get; init; } = int.MaxValue;
+
+    private bool BlockHasRoom => _rawBlock.WrittenCount < Math.Min(chunkBytes, RawBlockBytes);
 
     /// <summary>Reads the next key or value from a raw block and advances the span past it.</summary>
     public static ReadOnlySpan<byte> ReadLengthPrefixed(ref ReadOnlySpan<byte> block)
@@ -52,7 +55,7 @@ public sealed class SnapshotReader(
 
         while (bytes < chunkBytes && !chunk.IsLast && _unsentFragments.IsEmpty)
         {
-            bytes += RawRows is null ? AddRow(chunk) : AddRawBlock(chunk, RawRows);
+            bytes += AddBlock(chunk);
         }
 
         if (!_unsentFragments.IsEmpty)
@@ -70,38 +73,11 @@ public sealed class SnapshotReader(
         view.Dispose();
     }
 
-    private static SnapshotRow ToSnapshotRow(StateRow row) => new()
-    {
-        Key = UnsafeByteOperations.UnsafeWrap(row.Key),
-        Index = row.Index,
-        Value = UnsafeByteOperations.UnsafeWrap(row.Value),
-        ExpiresAtMs = row.ExpiresAtMs,
-        Type = row.Type,
-    };
-
     /// <returns>The number of bytes added.</returns>
-    private int AddRow(SnapshotChunk chunk)
-    {
-        chunk.IsLast = !_rows.MoveNext();
-        if (chunk.IsLast)
-        {
-            return 0;
-        }
-
-        chunk.Rows.Add(_rows.Current);
-        return _rows.Current.CalculateSize();
-    }
-
-    /// <returns>The number of bytes added.</returns>
-    private int AddRawBlock(SnapshotChunk chunk, IStorageView rawRows)
+    private int AddBlock(SnapshotChunk chunk)
     {
         _rawBlock.ResetWrittenCount();
-        _nextRawKey = rawRows.Visit(_nextRawKey, (key, value) =>
-        {
-            WriteLengthPrefixed(key);
-            WriteLengthPrefixed(value);
-            return _rawBlock.WrittenCount < Math.Min(chunkBytes, RawBlockBytes);
-        });
+        _hasMoreRows = RawRows is null ? EncodeRows() : CopyRows(RawRows);
         if (_rawBlock.WrittenCount > MaxRawBlockBytes)
         {
             _unsentFragments = _rawBlock.WrittenMemory;
@@ -111,8 +87,33 @@ public sealed class SnapshotReader(
         }
 
         chunk.RawBlocks.Add(ByteString.CopyFrom(_rawBlock.WrittenSpan));
-        chunk.IsLast = _nextRawKey is null;
+        chunk.IsLast = !_hasMoreRows;
         return _rawBlock.WrittenCount;
+    }
+
+    /// <returns>Whether more rows may follow.</returns>
+    private bool CopyRows(IStorageView rawRows)
+    {
+        _nextRawKey = rawRows.Visit(_nextRawKey, (key, value) =>
+        {
+            WriteLengthPrefixed(key);
+            WriteLengthPrefixed(value);
+            return BlockHasRoom;
+        });
+        return _nextRawKey is not null;
+    }
+
+    /// <returns>Whether more rows may follow.</returns>
+    private bool EncodeRows()
+    {
+        while (BlockHasRoom && _rows.MoveNext())
+        {
+            WriteLengthPrefixed(_rows.Current.Key.Span);
+            WriteLength(StateRow.HeaderBytes + _rows.Current.Value.Length);
+            _rows.Current.Encode(_rawBlock);
+        }
+
+        return !BlockHasRoom;
     }
 
     private void AddFragment(SnapshotChunk chunk)
@@ -121,14 +122,19 @@ public sealed class SnapshotReader(
         chunk.BlockFragment = UnsafeByteOperations.UnsafeWrap(_unsentFragments[..length]);
         chunk.FragmentedBlockBytes = _fragmentedBlockBytes;
         _unsentFragments = length < _unsentFragments.Length ? _unsentFragments[length..] : default;
-        chunk.IsLast = _unsentFragments.IsEmpty && _nextRawKey is null;
+        chunk.IsLast = _unsentFragments.IsEmpty && !_hasMoreRows;
     }
 
     private void WriteLengthPrefixed(ReadOnlySpan<byte> bytes)
     {
-        var destination = _rawBlock.GetSpan(sizeof(int) + bytes.Length);
-        BinaryPrimitives.WriteInt32LittleEndian(destination, bytes.Length);
-        bytes.CopyTo(destination[sizeof(int)..]);
-        _rawBlock.Advance(sizeof(int) + bytes.Length);
+        WriteLength(bytes.Length);
+        _rawBlock.Write(bytes);
+    }
+
+    // Reserves room for the bytes as well, so that a large value grows the buffer only once.
+    private void WriteLength(int length)
+    {
+        BinaryPrimitives.WriteInt32LittleEndian(_rawBlock.GetSpan(sizeof(int) + length), length);
+        _rawBlock.Advance(sizeof(int));
     }
 }

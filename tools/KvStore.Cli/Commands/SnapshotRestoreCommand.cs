@@ -1,6 +1,6 @@
 using System.CommandLine;
+using KvStore.Backup;
 using KvStore.Cli.Infrastructure;
-using KvStore.Storage;
 
 namespace KvStore.Cli.Commands;
 
@@ -43,11 +43,11 @@ internal sealed class SnapshotRestoreCommand : CliCommand
             throw new CliException($"{path} does not exist. Pass a file from 'kvstore snapshot save'.");
         }
 
-        await using var file = File.OpenRead(path);
-        var index = await RestoreDirectory.CreateAsync(directory, store =>
+        var index = await RestoreDirectory.CreateAsync(directory, async store =>
         {
-            store.Restore(ReadChunks(file, cancellationToken));
-            return Task.FromResult(store.State.LastIndex);
+            using var file = BackupFile.Open(path, cancellationToken);
+            var latest = new RestorePoint();
+            return (await BackupRestorer.RestoreAsync(file, latest, store, progress: null, cancellationToken)).Index;
         });
         if (parseResult.GetValue(_json))
         {
@@ -60,14 +60,5 @@ internal sealed class SnapshotRestoreCommand : CliCommand
         }
 
         return ExitCode.Success;
-    }
-
-    private static IEnumerable<SnapshotChunk> ReadChunks(Stream file, CancellationToken cancellationToken)
-    {
-        foreach (var chunk in SnapshotFile.Read(file))
-        {
-            cancellationToken.ThrowIfCancellationRequested();
-            yield return chunk;
-        }
     }
 }

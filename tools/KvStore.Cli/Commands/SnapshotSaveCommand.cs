@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
+using KvStore.Backup;
 using KvStore.Cli.Infrastructure;
 using KvStore.Storage;
 
@@ -77,9 +78,9 @@ internal sealed class SnapshotSaveCommand : CliCommand
                     ? await ReadDataDirectoryAsync(directory, file, cancellationToken)
                     : await DownloadAsync(parseResult, file, cancellationToken);
                 file.Flush(flushToDisk: true);
-                index = Verify(file, cancellationToken);
             }
 
+            index = await VerifyAsync(partialPath, cancellationToken);
             File.Move(partialPath, path);
         }
         finally
@@ -134,22 +135,19 @@ internal sealed class SnapshotSaveCommand : CliCommand
         }
 
         using var store = NodeStore.Open(directory, nodeId: null);
-        using var backup = store.OpenBackup(store.Bounds.TimeMs);
-        await SnapshotFile.WriteAsync(backup, file, dutyCycle: 1, cancellationToken);
+        using var backup = store.OpenBackup(store.Bounds.TimeMs, BackupFile.PartBytes);
+        await BackupFile.WriteAsync(backup, file, dutyCycle: 1, cancellationToken);
         return directory;
     }
 
-    /// <summary>Reads the file back, which checks every chunk's checksum, and returns the snapshot's index.</summary>
-    private static long Verify(Stream file, CancellationToken cancellationToken)
+    /// <summary>Reads the file back, which checks the hash of every object, and returns the snapshot's index.</summary>
+    private static async Task<long> VerifyAsync(string path, CancellationToken cancellationToken)
     {
-        file.Position = 0;
-        long index = 0;
-        foreach (var chunk in SnapshotFile.Read(file))
-        {
-            cancellationToken.ThrowIfCancellationRequested();
-            index = chunk.Index;
-        }
-
-        return index;
+        using var file = BackupFile.Open(path, cancellationToken);
+        var history = (await BackupCatalog.LoadAsync(file, cancellationToken)).Histories[0];
+        var result = await BackupVerifier.VerifyAsync(file, history, progress: null, cancellationToken);
+        return result.Damaged is [var damaged, ..]
+            ? throw new CliException($"The snapshot is corrupt: {damaged.Name} {damaged.Problem}. Try again.")
+            : history.Snapshots[0].Index;
     }
 }

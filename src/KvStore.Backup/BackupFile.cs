@@ -1,0 +1,155 @@
+using System.Formats.Tar;
+using Google.Protobuf;
+using KvStore.Backup.Targets;
+using KvStore.Storage;
+
+namespace KvStore.Backup;
+
+/// <summary>
+/// A snapshot file: a backup with one snapshot and no log, whose objects are the members of a tar archive. Once it is
+/// open, it is a read-only target, and is verified and restored like any other.
+/// </summary>
+public sealed class BackupFile : IBackupTarget
+{
+    /// <summary>The size of the chunks to request from the store for <see cref="WriteAsync"/>.</summary>
+    public const int PartBytes = 1 << 20;
+
+    // A file can hold uncommitted entries, so its snapshot must never be combined with its cluster's archived log.
+    internal const string ClusterId = "file";
+
+    private const int TarBlockBytes = 512;
+
+    private readonly FileStream _file;
+    private readonly Dictionary<string, FileObject> _objects;
+
+    private BackupFile(string path, FileStream file, IEnumerable<FileObject> objects)
+    {
+        Location = path;
+        _file = file;
+        _objects = objects.DistinctBy(item => item.Object.Name).ToDictionary(item => item.Object.Name);
+    }
+
+    /// <summary>The path of the file.</summary>
+    public string Location { get; }
+
+    // A tar archive starts with the name of its first member, without the folder.
+    private static ReadOnlySpan<byte> Magic => "part-"u8;
+
+    private IEnumerable<BackupObject> Listing => _objects.Values.Select(item => item.Object);
+
+    /// <summary>Writes a snapshot file to a stream, which need not be seekable and stays open.</summary>
+    /// <param name="dutyCycle">
+    /// The fraction of time, in (0, 1], spent working. Pausing between parts keeps the backup from slowing clients.
+    /// </param>
+    /// <exception cref="StorageException">The store cannot be read.</exception>
+    public static async Task WriteAsync(
+        SnapshotReader reader, Stream file, double dutyCycle, CancellationToken cancellationToken)
+    {
+        await using var archive = new TarWriter(file, leaveOpen: true);
+        var parts = new List<BackupObject>();
+        BackupSnapshot? snapshot = null;
+        SnapshotChunk chunk;
+        do
+        {
+            var startedAt = Stopwatch.GetTimestamp();
+            chunk = reader.ReadChunk();
+            snapshot ??= BackupSnapshot.Create(ClusterId, Random.Shared, chunk.Index, chunk.TimeMs);
+            parts.Add(await AddAsync(snapshot.GetPartStem(chunk.Number), chunk.ToByteArray()));
+            await Task.Delay(Stopwatch.GetElapsedTime(startedAt) * ((1 / dutyCycle) - 1), cancellationToken);
+        }
+        while (!chunk.IsLast);
+
+        await AddAsync(snapshot.GetManifestStem(parts.Count), snapshot.EncodeManifest(parts));
+
+        async Task<BackupObject> AddAsync(string stem, byte[] content)
+        {
+            var (item, stored) = VerifiedObjects.Pack(stem, content, Random.Shared);
+            var member = new UstarTarEntry(TarEntryType.RegularFile, item.Name);
+            member.DataStream = new MemoryStream(stored);
+            await archive.WriteEntryAsync(member, cancellationToken);
+            return item;
+        }
+    }
+
+    /// <summary>Opens a snapshot file and lists its objects. Their hashes are checked when they are read.</summary>
+    /// <exception cref="BackupException">The file is not a snapshot file, or is incomplete.</exception>
+    /// <exception cref="IOException">The file cannot be read.</exception>
+    public static BackupFile Open(string path, CancellationToken cancellationToken)
+    {
+        var file = File.OpenRead(path);
+        try
+        {
+            var objects = Read(file, offset: 0, Magic.Length).AsSpan().SequenceEqual(Magic)
+                ? ListMembers(file)
+                : LegacySnapshotFile.ListObjects(file, cancellationToken);
+            var backup = new BackupFile(path, file, objects);
+            return BackupSnapshot.ParseAll(backup.Listing).ToList() is [{ IsComplete: true }]
+                ? backup
+                : throw new InvalidDataException();
+        }
+        catch (Exception e) when (e is InvalidDataException or EndOfStreamException)
+        {
+            file.Dispose();
+            throw new BackupException($"{path} is not a snapshot, or is truncated or corrupt. Use another snapshot.");
+        }
+        catch
+        {
+            file.Dispose();
+            throw;
+        }
+    }
+
+    /// <inheritdoc/>
+    public Task<byte[]?> GetAsync(string name, CancellationToken cancellationToken) =>
+        Task.Run(() => _objects.GetValueOrDefault(name)?.Read(), cancellationToken);
+
+    /// <inheritdoc/>
+    public Task<IReadOnlyList<BackupObject>> ListAsync(string prefix, CancellationToken cancellationToken) =>
+        Task.FromResult(ObjectName.Normalize(Listing, prefix));
+
+    Task IBackupTarget.PutAsync(string name, ReadOnlyMemory<byte> content, CancellationToken cancellationToken) =>
+        throw new NotSupportedException("A snapshot file is read-only.");
+
+    Task IBackupTarget.DeleteAsync(string name, CancellationToken cancellationToken) =>
+        throw new NotSupportedException("A snapshot file is read-only.");
+
+    /// <summary>Closes the file.</summary>
+    public void Dispose() => _file.Dispose();
+
+    /// <summary>Reads a range of a file. Thread-safe.</summary>
+    /// <exception cref="EndOfStreamException">The range is not within the file.</exception>
+    internal static byte[] Read(FileStream file, long offset, long length)
+    {
+        lock (file)
+        {
+            if (length < 0 || length > Math.Min(file.Length - offset, Array.MaxLength))
+            {
+                throw new EndOfStreamException();
+            }
+
+            var bytes = new byte[length];
+            file.Position = offset;
+            file.ReadExactly(bytes);
+            return bytes;
+        }
+    }
+
+    private static IEnumerable<FileObject> ListMembers(FileStream file)
+    {
+        if (file.Length % TarBlockBytes != 0)
+        {
+            throw new EndOfStreamException();
+        }
+
+        file.Position = 0;
+        using var archive = new TarReader(file, leaveOpen: true);
+        while (archive.GetNextEntry() is { Name: var name, DataOffset: var offset, Length: var length })
+        {
+            yield return new FileObject(new BackupObject(name, length), () => Read(file, offset, length));
+        }
+    }
+}
+
+/// <summary>An object of a <see cref="BackupFile"/>.</summary>
+/// <param name="Read">Returns the object's stored bytes. Thread-safe.</param>
+internal sealed record FileObject(BackupObject Object, Func<byte[]> Read);

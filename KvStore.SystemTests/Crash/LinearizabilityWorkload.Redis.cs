@@ -10,9 +10,6 @@ internal sealed partial class LinearizabilityWorkload
 
     private int _redisReadCount;
 
-    /// <summary>Whether Redis clients read. Earlier releases do not make those reads linearizable.</summary>
-    public bool HasRedisReads { get; init; } = true;
-
     private static string FormatCommand(Operation operation, Random random) => operation.Kind switch
     {
         OperationKind.Read => random.Next(4) switch
@@ -62,7 +59,7 @@ internal sealed partial class LinearizabilityWorkload
                 if (role.StartsWith("*3 $6 master", StringComparison.Ordinal))
                 {
                     // One client only reads. A failed write would make it leave a leader that is cut off.
-                    var isReadOnly = HasRedisReads && client == ClientCount - 1;
+                    var isReadOnly = client == ClientCount - 1;
                     await UseLeaderAsync(redis, $"{client}.{connection}", isReadOnly, random);
                 }
             }
@@ -83,11 +80,6 @@ internal sealed partial class LinearizabilityWorkload
             var key = $"{keyPrefix}{random.Next(KeyCount)}";
             var seen = lastSeen.GetValueOrDefault(key);
             var kind = isReadOnly ? OperationKind.Read : PickKind(random, key, canCompare: seen is not null);
-            if (kind == OperationKind.Read && !HasRedisReads)
-            {
-                continue;
-            }
-
             var value = kind is OperationKind.Read or OperationKind.Increment ? null : $"{connectionName} {sequence}";
             var expected = kind == OperationKind.CompareAndSet ? seen : null;
             var operation = new Operation(key, kind, value, expected, Tick(), CompletedAt: null);

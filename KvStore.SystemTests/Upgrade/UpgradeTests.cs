@@ -1,17 +1,16 @@
-using System.Net;
+using System.Text.Json;
 using KvStore.SystemTests.Crash;
+using KvStore.Tests.Cli;
 using KvStore.Tests.Redis;
+using KvStore.Tests.Storage;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Upgrade;
 
 /// <summary>Runs the last release and this build in one cluster.</summary>
 [Collection(ExclusiveTests.Name)]
-public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime
+public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDisposable
 {
-    private const int MaxNodesDown = 2; // With W = 3, writes continue without two nodes.
-    private const int CreatedKeyCount = 12;
-
     // Three reply tables that cover each kind of stored data. One release creates the data, another modifies it, and
     // both read it. "@" stands for a key prefix.
     private static readonly string Create = $"""
@@ -34,6 +33,10 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime
         SADD @renamed x → :1
         SADD @deleted {string.Join(' ', Enumerable.Range(0, 200))} → :200
         ACL SETUSER @user ~k +get → +OK
+        SET @fragmented {new string('x', 3_000_000)} → +OK
+        SET @nul{'\0'} v → +OK
+        GEOADD @places 28.86 47.01 chisinau → :1
+        SELECT 3; SET @other three → +OK
         """;
 
     private const string Modify = """
@@ -55,6 +58,8 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime
         PFADD @estimate d → :1
         RENAME @renamed @moved → +OK
         DEL @deleted → :1
+        APPEND @fragmented ! → :3000001
+        SELECT 3; MOVE @other 4 → :1
         """;
 
     private const string Verify = """
@@ -75,195 +80,161 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime
         SMEMBERS @moved → *1 $1 x
         EXISTS @renamed @deleted → :0
         ACL DRYRUN @user GET k → +OK
+        GETRANGE @fragmented -2 -1 → $2 x!
+        EVAL "return redis.call('GET', ARGV[1] .. string.char(0))" 0 @nul → $1 v
+        GEOSEARCH @places FROMLONLAT 28.8 47 BYRADIUS 10 km → *1 $8 chisinau
+        SELECT 4; GET @other → $5 three
         """;
 
-    private ProcessCluster Cluster =>
-        field ??= new(output) { Build = Prerequisites.LastRelease, WriteQuorum = 3, WriteTimeoutMs = 2_500 };
+    private readonly TemporaryFolder _folder = new();
 
-    // While the last node runs the last release, the format is not raised.
-    private IEnumerable<ProcessNode> MiddleNodes => Cluster.Followers.SkipLast(1);
+    private static string LastRelease => Prerequisites.LastRelease;
 
-    public Task InitializeAsync() => Cluster.StartAsync();
+    private static string ThisBuild => ProcessCluster.ThisBuild;
+
+    private ProcessCluster Cluster => field ??= new(output) { Size = 3, Build = LastRelease, WriteTimeoutMs = 2_500 };
+
+    public Task InitializeAsync() => Task.CompletedTask;
 
     public async Task DisposeAsync() => await Cluster.DisposeAsync();
+
+    public void Dispose() => _folder.Dispose();
 
     [Fact]
     public async Task A_cluster_can_be_upgraded_and_rolled_back_while_clients_write()
     {
-        var lastRelease = Prerequisites.LastRelease;
-        var history = new LinearizabilityWorkload(Cluster, "upgrade-", seed: 1) { HasRedisReads = false };
+        await Cluster.StartAsync();
+        var history = new LinearizabilityWorkload(Cluster, "upgrade-", seed: 1);
         await using (history)
         {
             history.Start();
-            await RunAsync(Create, "old-");
+            await RunAsync(Create, "old-", "late-");
 
-            // A leader of the last release writes to upgraded followers.
-            await ReplaceAsync(ProcessCluster.ThisBuild, MiddleNodes);
-            await RunAsync(Create, "old-leader-", "late-");
+            // A leader of the last release writes to an upgraded follower.
+            await ReplaceAsync(ThisBuild, Cluster.Followers[0]);
+            await RunAsync(Create, "old-leader-");
 
             // An upgraded leader writes to a follower of the last release.
-            await ReplaceAsync(ProcessCluster.ThisBuild, [Cluster.Leader]);
+            await ReplaceAsync(ThisBuild, Cluster.Leader);
             await RunAsync(Create, "new-leader-");
             await RunAsync(Modify, "old-", "old-leader-");
 
-            // Roll back. The last release must read and modify what this build wrote.
-            await ReplaceAsync(lastRelease, [Cluster.Leader, .. MiddleNodes]);
-            await RunAsync(Modify, "new-leader-");
-            await RunAsync(Verify, "old-", "old-leader-", "new-leader-");
+            await ReplaceAsync(ThisBuild, Cluster.Followers[1]);
+            await RunAsync(Create, "new-");
+            await RunAsync(Modify, "late-");
+            await RunAsync(Verify, "old-", "old-leader-", "late-");
             await RunAsync("""
-                SET @string v EX 20 → +OK
+                SET @string v EX 5 → +OK
                 HSET @hash a 1 → :1
-                HEXPIRE @hash 20 FIELDS 1 a → *1 :1
+                HEXPIRE @hash 5 FIELDS 1 a → *1 :1
                 """, "brief-");
 
-            await ReplaceAsync(ProcessCluster.ThisBuild, Cluster.Nodes);
-            await WaitForLatestFormatAsync();
-            await RunAsync(Create, "new-");
-            await RunAsync(Modify, "late-", "new-");
-            await RunAsync(Verify, "old-", "old-leader-", "new-leader-", "late-", "new-");
+            // Both have the same format, so even a complete upgrade can be rolled back.
+            await ReplaceAsync(LastRelease, Cluster.Nodes);
+            await RunAsync(Modify, "new-leader-", "new-");
+            await RunAsync(Verify, "old-", "old-leader-", "late-", "new-leader-", "new-");
         }
 
         output.WriteLine(history.Summary);
         Assert.Empty(history.FindViolations());
         await Eventually.IsTrueAsync(
-            "the TTLs of the last release to run out",
-            async () => await SendToLeaderAsync("EXISTS brief-string brief-hash") == ":0");
-        var keys = await SendToLeaderAsync("KEYS *");
-        await WaitForKeyCountAsync(int.Parse(keys.Split(' ')[0][1..]));
+            "the TTLs to run out", async () => await SendToLeaderAsync("EXISTS brief-string brief-hash") == ":0");
         await Cluster.WaitForConvergenceAsync();
     }
 
-    [Fact]
-    public async Task FLUSHALL_empties_every_node_at_each_stage_of_an_upgrade()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_mixed_cluster_bootstraps_adds_an_empty_member_and_flushes(bool isLeaderUpgraded)
     {
-        await RunAsync(Create, "flushed-");
+        var (leaderBuild, otherBuild) = isLeaderUpgraded ? (ThisBuild, LastRelease) : (LastRelease, ThisBuild);
+        Cluster.Leader.Build = leaderBuild;
+        Cluster.Followers[0].Build = otherBuild;
+        Cluster.Followers[1].Build = leaderBuild;
+        await Cluster.StartAsync();
+        await RunAsync(Create, "data-");
+        await RunAsync(Modify, "data-");
 
-        await ReplaceAsync(ProcessCluster.ThisBuild, MiddleNodes);
-        await FlushAndRefillAsync();
-
-        await ReplaceAsync(ProcessCluster.ThisBuild, [Cluster.Leader]);
-        await FlushAndRefillAsync();
-
-        await ReplaceAsync(ProcessCluster.ThisBuild, [Cluster.Nodes[^1]]);
-        await WaitForLatestFormatAsync();
-        await FlushAndRefillAsync();
-        await Cluster.WaitForConvergenceAsync();
-
-        async Task FlushAndRefillAsync()
-        {
-            await WaitForKeyCountAsync(CreatedKeyCount);
-            Assert.Equal("+OK", await SendToLeaderAsync("FLUSHALL"));
-            await WaitForKeyCountAsync(0);
-            await RunAsync(Create, "flushed-");
-        }
-    }
-
-    [Fact]
-    public async Task Databases_and_binary_keys_are_refused_until_every_node_is_upgraded()
-    {
-        const string Refusal = "-ERR Some nodes run an older version";
-        const string BinaryKey = "nul\0";
-        string[] newWrites =
-        [
-            "SELECT 1; SET one 1 EXAT 33000000000", $"SET {BinaryKey} v",
-            "SET \"\" v", $"SET {new string('k', 1_100)} v",
-            "COPY old-hash old-hash DB 2", "MOVE old-expiring 1", "SWAPDB 0 3",
-            "MULTI; DEL old-text; SELECT 4; SET four 4; EXEC",
-        ];
-        await RunAsync(Create, "old-");
-        await RunAsync(Modify, "old-");
-        await ReplaceAsync(ProcessCluster.ThisBuild, [.. MiddleNodes, Cluster.Leader]);
-
-        foreach (var write in newWrites)
-        {
-            Assert.StartsWith(Refusal, await SendToLeaderAsync(write), StringComparison.Ordinal);
-        }
-
-        // An empty database can be read, and flushing it must not touch database 0.
-        await RunAsync("""
-            SELECT 1; GET old-text → $-1
-            SELECT 1; FLUSHDB → +OK
-            """, "");
-        await RunAsync(Verify, "old-");
-        await WaitForKeyCountAsync(CreatedKeyCount - 1);
-
-        await ReplaceAsync(ProcessCluster.ThisBuild, [Cluster.Nodes[^1]]);
-        await WaitForLatestFormatAsync();
-        await RunAsync(Verify, "old-");
-        foreach (var write in newWrites)
-        {
-            Assert.DoesNotMatch("^-", await SendToLeaderAsync(write));
-        }
-
-        // Undoing the swap and the move must bring back the old data with its TTLs.
-        await RunAsync($"""
-            DBSIZE → :0
-            SELECT 3; DBSIZE → :{CreatedKeyCount + 1}
-            SELECT 3; EXISTS {BinaryKey} "" → :2
-            SELECT 1; EXPIRETIME one → :33000000000
-            SELECT 2; HEXPIRETIME old-hash FIELDS 1 a → *1 :33000000000
-            SELECT 4; GET four → $1 4
-            SWAPDB 0 3 → +OK
-            SELECT 1; MOVE old-expiring 0 → :1
-            """, "");
-        await RunAsync(Verify, "old-");
-        await Cluster.WaitForConvergenceAsync();
-    }
-
-    [Fact]
-    public async Task Membership_changes_are_refused_until_every_node_is_upgraded()
-    {
-        var lastNode = Cluster.Nodes[^1];
-        await RunAsync(Create, "old-");
-        await RunAsync(Modify, "old-");
-        await ReplaceAsync(ProcessCluster.ThisBuild, [.. MiddleNodes, Cluster.Leader]);
-
-        ApiResponse?[] refusals =
-        [
-            await Cluster.TryAddMemberAsync(Cluster.Leader, "new", "http://127.0.0.1:1"),
-            await Cluster.TryRemoveMemberAsync(Cluster.Leader, lastNode.Id),
-        ];
-        Assert.All(refusals, refusal => Assert.Equal(HttpStatusCode.Conflict, refusal?.Status));
-        Assert.All(refusals, refusal => Assert.Contains("upgrade", refusal?.Text, StringComparison.OrdinalIgnoreCase));
-
-        await ReplaceAsync(ProcessCluster.ThisBuild, [lastNode]);
-        await WaitForLatestFormatAsync();
-        await Cluster.RemoveMemberEventuallyAsync(Cluster.Leader, lastNode.Id);
-        await Cluster.WaitForVotersAsync([.. Cluster.Nodes.SkipLast(1)]);
-
-        // This node has no NODES, so it depends on the addresses that the upgrade has put into the log.
-        await lastNode.KillAsync();
-        lastNode.DeleteData();
-        lastNode.JoinUrl = Cluster.Nodes[1].Url;
-        Cluster.Start(lastNode);
+        var added = Cluster.CreateJoiningNode("added", via: Cluster.Leader);
+        added.Build = otherBuild;
+        Cluster.Start(added);
         await Cluster.WaitForVotersAsync(Cluster.Nodes);
-        await Cluster.TransferLeadershipAsync(lastNode);
-        await RunAsync(Verify, "old-");
+        await Cluster.TransferLeadershipAsync(added);
+        await RunAsync(Verify, "data-");
+
+        Assert.Equal("+OK", await SendToLeaderAsync("FLUSHALL"));
+        await WaitForKeyCountAsync(0);
         await Cluster.WaitForConvergenceAsync();
+    }
+
+    // A restored store has no log, so its data reaches the other nodes only in snapshots.
+    [Theory]
+    [InlineData("backup")]
+    [InlineData("snapshot")]
+    public async Task This_build_restores_what_the_last_release_saved_and_they_exchange_snapshots(string kind)
+    {
+        var file = Path.Combine(_folder.Path, "old.snap");
+        Cluster.Settings["BACKUP_URL"] = Path.Combine(_folder.Path, "backups");
+        await Cluster.StartAsync();
+        await RunAsync(Create, "data-");
+        await RunToolAsync("backup", "create");
+        await RunAsync(Modify, "data-");
+        await RunToolAsync("snapshot", "save", "--node", Cluster.Leader.Url, file);
+        await WaitUntilArchivedAsync();
+        await Task.WhenAll(Cluster.Nodes.Select(node => node.KillAsync()));
+        Cluster.Nodes.ToList().ForEach(node => node.DeleteData());
+
+        string[] source = kind == "snapshot" ? [file] : [];
+        await RunToolAsync([kind, "restore", .. source, "--data", Cluster.Leader.DataDirectory]);
+        Cluster.Leader.Build = ThisBuild;
+        await Cluster.StartAsync();
+        await Cluster.TransferLeadershipAsync(Cluster.Followers[0]);
+        await RunAsync(Verify, "data-");
+
+        // Now a leader of the last release sends the snapshot.
+        var replaced = Cluster.Followers[1];
+        await replaced.KillAsync();
+        replaced.DeleteData();
+        replaced.Build = ThisBuild;
+        Cluster.Start(replaced);
+        await Cluster.WaitForVotersAsync(Cluster.Nodes);
+        await Cluster.TransferLeadershipAsync(replaced);
+        await RunAsync(Verify, "data-");
+        await Cluster.WaitForConvergenceAsync();
+        var installs = string.Join('\n', Cluster.Log.Find("Installed a snapshot"));
+        Assert.Matches(@"follower1 \|.* from leader\.", installs);
+        Assert.Matches(@"follower2 \|.* from follower1\.", installs);
     }
 
     // Restarts nodes from another build, and waits for the preferred leader, so that the leader's release is known.
-    private async Task ReplaceAsync(string build, IEnumerable<ProcessNode> nodes)
+    private async Task ReplaceAsync(string build, params IEnumerable<ProcessNode> nodes)
     {
-        foreach (var group in nodes.Chunk(MaxNodesDown))
+        foreach (var node in nodes)
         {
-            await Task.WhenAll(group.Select(async node =>
-            {
-                await node.StopAsync();
-                node.Build = build;
-                Cluster.Start(node);
-            }));
+            await node.StopAsync();
+            node.Build = build;
+            Cluster.Start(node);
             await Cluster.WaitForStableLeaderAsync(requireCaughtUp: false);
         }
 
-        await Eventually.IsTrueAsync(
-            "the preferred leader to lead",
-            async () => await Cluster.WaitForStableLeaderAsync(requireCaughtUp: false) == Cluster.Leader);
+        await Cluster.TransferLeadershipAsync(Cluster.Leader);
     }
 
-    private Task WaitForLatestFormatAsync() => Eventually.IsTrueAsync(
-        "the format to be raised",
-        () => Task.FromResult(Cluster.Log.Find($"Upgraded the cluster to format {FormatVersions.Latest}.").Count > 0));
+    private async Task<JsonElement> RunToolAsync(params string[] arguments)
+    {
+        var variables = Cluster.ToolVariables.ToDictionary(pair => pair.Key, string? (pair) => pair.Value);
+        return (await KvStoreCli.RunAsync([.. arguments, "--json"], variables)).AssertSuccess().Json;
+    }
+
+    private async Task WaitUntilArchivedAsync()
+    {
+        var index = await Cluster.GetLastIndexAsync();
+        await Eventually.IsTrueAsync($"index {index} to be archived", async () =>
+        {
+            var backups = (await RunToolAsync("backup", "list")).GetArray("clusters").Single();
+            return backups.GetArray("ranges").Any(range => range.GetInt64("last_index") >= index);
+        });
+    }
 
     // The digest counts the stored keys, so it agrees with DBSIZE only after active expiration has done its work.
     private async Task WaitForKeyCountAsync(int expected)

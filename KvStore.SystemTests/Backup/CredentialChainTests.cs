@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using KvStore.Tests.Storage;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;

@@ -2,7 +2,6 @@ using System.Text.Json;
 using KvStore.Backup.Targets;
 using KvStore.Tests.Cli;
 using KvStore.Tests.Redis;
-using KvStore.Tests.Storage;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Backup;

@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using Amazon.Runtime;
 using Amazon.S3;
 using KvStore.Backup.Targets;
-using KvStore.Tests.Storage;
 
 namespace KvStore.SystemTests.Backup;
 

@@ -1,4 +1,3 @@
-using KvStore.Tests.Api;
 using KvStore.Tests.Web;
 using KvStore.Web.Cluster;
 

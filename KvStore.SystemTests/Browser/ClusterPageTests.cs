@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Text.RegularExpressions;
 using Deque.AxeCore.Playwright;
-using KvStore.Tests.Api;
 using KvStore.Tests.Web;
 using KvStore.Web.Cluster;
 using Microsoft.Playwright;

@@ -1,4 +1,3 @@
-using KvStore.Tests.Redis;
 using StackExchange.Redis;
 
 namespace KvStore.SystemTests.Comparison;

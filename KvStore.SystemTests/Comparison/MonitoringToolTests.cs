@@ -1,5 +1,3 @@
-using KvStore.Tests.Redis;
-
 namespace KvStore.SystemTests.Comparison;
 
 /// <summary>Runs monitoring tools that are made for Redis against a cluster.</summary>

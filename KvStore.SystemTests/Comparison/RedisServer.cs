@@ -1,6 +1,4 @@
 using System.Net.Sockets;
-using KvStore.Tests.Redis;
-using KvStore.Tests.Storage;
 
 namespace KvStore.SystemTests.Comparison;
 

@@ -1,8 +1,6 @@
 using System.Net;
 using System.Text.Json;
 using KvStore.Storage;
-using KvStore.Tests.Api;
-using KvStore.Tests.Redis;
 using KvStore.Tests.Storage;
 using Xunit.Abstractions;
 

@@ -1,5 +1,4 @@
 using KvStore.Storage;
-using KvStore.Tests.Api;
 using KvStore.Tests.Storage;
 using Xunit.Abstractions;
 

@@ -1,5 +1,4 @@
 using System.Net;
-using KvStore.Tests.Api;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Disk;

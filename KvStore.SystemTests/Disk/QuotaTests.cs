@@ -1,5 +1,4 @@
 using KvStore.Tests.Api;
-using KvStore.Tests.Redis;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Disk;

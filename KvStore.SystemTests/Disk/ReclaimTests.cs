@@ -1,4 +1,3 @@
-using KvStore.Tests.Redis;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Disk;

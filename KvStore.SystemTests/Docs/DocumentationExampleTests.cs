@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using KvStore.Tests.Storage;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Docs;

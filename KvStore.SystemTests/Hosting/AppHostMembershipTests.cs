@@ -1,6 +1,4 @@
 using System.Text.Json;
-using KvStore.Tests.Api;
-using KvStore.Tests.Storage;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Xunit.Abstractions;
 

@@ -1,7 +1,5 @@
 using KvStore.SystemTests.Comparison;
 using KvStore.Tests.Cli;
-using KvStore.Tests.Redis;
-using KvStore.Tests.Storage;
 
 namespace KvStore.SystemTests.Import;
 

@@ -1,5 +1,3 @@
-using KvStore.Tests.Storage;
-
 namespace KvStore.SystemTests.Kubernetes;
 
 /// <summary>Installs, changes and restores releases of the chart on a real Kubernetes cluster, with TLS.</summary>

@@ -2,7 +2,6 @@ using System.Text.Json;
 using KvStore.SystemTests.Crash;
 using KvStore.Tests.Cli;
 using KvStore.Tests.Redis;
-using KvStore.Tests.Storage;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Upgrade;

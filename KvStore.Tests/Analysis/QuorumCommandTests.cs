@@ -1,6 +1,4 @@
 using KvStore.Analysis.Quorum;
-using KvStore.Tests.Api;
-using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Analysis;
 

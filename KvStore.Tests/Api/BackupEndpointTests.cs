@@ -2,8 +2,6 @@ using System.Net;
 using KvStore.Backup;
 using KvStore.Backup.Targets;
 using KvStore.Storage;
-using KvStore.Tests.Redis;
-using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Api;
 

@@ -1,7 +1,6 @@
 using System.Net;
 using System.Text.Json;
 using KvStore.Storage;
-using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Api;
 

@@ -1,7 +1,6 @@
 using System.Net;
 using KvStore.Node;
 using KvStore.Storage;
-using KvStore.Tests.Redis;
 using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Api;

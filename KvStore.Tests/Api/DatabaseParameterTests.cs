@@ -3,7 +3,6 @@ using System.Net.Http.Json;
 using KvStore.Node.Http;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
-using KvStore.Tests.Redis;
 using KvStore.Tests.Simulation;
 
 namespace KvStore.Tests.Api;

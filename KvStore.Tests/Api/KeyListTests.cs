@@ -1,5 +1,4 @@
 using System.Net;
-using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Api;
 

@@ -1,7 +1,6 @@
 using System.Net;
 using System.Text.Json;
 using KvStore.Node.Replication;
-using KvStore.Tests.Redis;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.Extensions.DependencyInjection;

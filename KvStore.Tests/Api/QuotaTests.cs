@@ -1,6 +1,5 @@
 using System.Net;
 using KvStore.Tests.Proxy;
-using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Api;
 

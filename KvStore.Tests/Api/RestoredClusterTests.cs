@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Http.Json;
 using KvStore.Tests.Cli;
-using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Api;
 

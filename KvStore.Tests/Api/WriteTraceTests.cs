@@ -1,5 +1,4 @@
 using System.Net;
-using KvStore.Tests.Redis;
 using KvStore.Tests.Telemetry;
 
 namespace KvStore.Tests.Api;

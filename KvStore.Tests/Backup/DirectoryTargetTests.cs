@@ -1,5 +1,4 @@
 using KvStore.Backup.Targets;
-using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Backup;
 

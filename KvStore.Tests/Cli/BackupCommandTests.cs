@@ -1,7 +1,5 @@
 using KvStore.Cli.Commands;
-using KvStore.Tests.Api;
 using KvStore.Tests.Redis;
-using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Cli;
 

@@ -1,7 +1,4 @@
 using KvStore.Cli.Import;
-using KvStore.Tests.Api;
-using KvStore.Tests.Redis;
-using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Cli;
 

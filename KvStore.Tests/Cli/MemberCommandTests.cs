@@ -1,6 +1,4 @@
 using System.Net;
-using KvStore.Tests.Api;
-using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Cli;
 

@@ -1,5 +1,3 @@
-using KvStore.Tests.Api;
-
 namespace KvStore.Tests.Cli;
 
 /// <summary><c>kvstore member sync</c> against three nodes with a secret and a write quorum of 2.</summary>

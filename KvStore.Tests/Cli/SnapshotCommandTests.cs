@@ -3,8 +3,6 @@ using System.Net;
 using Google.Protobuf;
 using KvStore.Backup;
 using KvStore.Storage;
-using KvStore.Tests.Api;
-using KvStore.Tests.Storage;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Logging;
 

@@ -1,7 +1,5 @@
 using System.Text.Json;
 using System.Text.RegularExpressions;
-using KvStore.Tests.Api;
-using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Cli;
 

@@ -1,6 +1,4 @@
 using System.Text.RegularExpressions;
-using KvStore.Tests.Api;
-using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Cli;
 

@@ -1,5 +1,4 @@
 using KvStore.Client.Configuration;
-using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Client;
 

@@ -1,5 +1,4 @@
 using KvStore.Node.Configuration;
-using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Configuration;
 

@@ -1,8 +1,6 @@
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
-using KvStore.Tests.Api;
 using KvStore.Tests.Proxy;
-using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Deployment;
 

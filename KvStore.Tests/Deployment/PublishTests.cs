@@ -1,5 +1,3 @@
-using KvStore.Tests.Storage;
-
 namespace KvStore.Tests.Deployment;
 
 /// <summary>Tests the Compose file that the AppHost generates.</summary>

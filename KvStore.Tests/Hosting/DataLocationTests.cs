@@ -1,5 +1,3 @@
-using KvStore.Tests.Storage;
-
 namespace KvStore.Tests.Hosting;
 
 /// <summary>Tests where the nodes keep their data, in run mode and when published, without starting any node.</summary>

@@ -1,7 +1,5 @@
 using System.Net.Security;
 using KvStore.Node.Replication;
-using KvStore.Tests.Api;
-using KvStore.Tests.Redis;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
 

@@ -1,8 +1,6 @@
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
-using KvStore.Tests.Api;
-using KvStore.Tests.Redis;
 using KvStore.Transport.Tunnels;
 
 namespace KvStore.Tests.Proxy;

@@ -1,7 +1,6 @@
 using System.Net;
 using KvStore.Node.Redis.Commands;
 using KvStore.Node.Redis.Connection;
-using KvStore.Tests.Api;
 using KvStore.Tests.Cli;
 
 namespace KvStore.Tests.Redis;

@@ -1,5 +1,3 @@
-using KvStore.Tests.Api;
-
 namespace KvStore.Tests.Redis;
 
 /// <summary>Tests how a cluster configures and delivers keyspace notifications.</summary>

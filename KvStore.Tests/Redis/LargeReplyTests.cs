@@ -3,7 +3,6 @@ using System.Runtime.CompilerServices;
 using KvStore.Node.Redis.Connection;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
-using KvStore.Tests.Api;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Redis;

@@ -1,6 +1,5 @@
 using System.Numerics;
 using KvStore.Storage;
-using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Redis;
 

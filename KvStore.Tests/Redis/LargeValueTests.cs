@@ -1,5 +1,4 @@
 using System.Text.Json;
-using KvStore.Tests.Api;
 
 namespace KvStore.Tests.Redis;
 

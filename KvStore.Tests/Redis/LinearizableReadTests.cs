@@ -1,6 +1,5 @@
 using System.Net;
 using KvStore.Node.Replication;
-using KvStore.Tests.Api;
 using KvStore.Tests.Proxy;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;

@@ -1,5 +1,4 @@
 using System.Net;
-using KvStore.Tests.Api;
 using StackExchange.Redis;
 
 namespace KvStore.Tests.Redis;

@@ -1,7 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using KvStore.Tests.Api;
-using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Redis;
 

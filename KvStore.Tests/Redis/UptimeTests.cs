@@ -1,5 +1,3 @@
-using KvStore.Tests.Api;
-
 namespace KvStore.Tests.Redis;
 
 public sealed class UptimeTests

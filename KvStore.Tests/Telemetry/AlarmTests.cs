@@ -1,5 +1,4 @@
 using KvStore.Node.Telemetry;
-using KvStore.Tests.Api;
 using KvStore.Tests.Cli;
 using KvStore.Tests.Web;
 using Microsoft.Extensions.DependencyInjection;

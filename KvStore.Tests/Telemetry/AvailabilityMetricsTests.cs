@@ -1,5 +1,3 @@
-using KvStore.Tests.Api;
-
 namespace KvStore.Tests.Telemetry;
 
 /// <summary>Checks the values that the alerts about leaders and quorums rely on.</summary>

@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using KvStore.Tests.Api;
 
 namespace KvStore.Tests.Telemetry;
 

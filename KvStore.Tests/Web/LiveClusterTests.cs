@@ -1,5 +1,4 @@
 using KvStore.Client;
-using KvStore.Tests.Api;
 using KvStore.Web.Cluster;
 
 namespace KvStore.Tests.Web;

@@ -1,4 +1,3 @@
-using KvStore.Tests.Api;
 using KvStore.Web.Cluster;
 
 namespace KvStore.Tests.Web;

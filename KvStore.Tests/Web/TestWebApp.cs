@@ -1,5 +1,4 @@
 using KvStore.Client;
-using KvStore.Tests.Api;
 using KvStore.Web;
 using KvStore.Web.Cluster;
 using Microsoft.AspNetCore.Builder;

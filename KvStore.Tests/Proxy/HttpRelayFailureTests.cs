@@ -16,7 +16,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
     private WebApplication _node = null!;
     private TestProxy _proxy = null!;
     private RequestDelegate _handleFirst = _ => Task.CompletedTask;
-    private volatile string _status = """{"id":"leader","role":"leader","term":1}""";
+    private volatile string _status = """{"id":"leader","role":"leader","term":1,"members":[]}""";
     private int _requestCount;
 
     public async Task InitializeAsync()
@@ -63,7 +63,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
         _handleFirst = context => context.Response.WriteAsync(context.Connection.Id);
         var firstConnection = await _proxy.Client.GetStringAsync("/keys/city");
 
-        _status = """{"id":"leader","role":"leader","term":2}""";
+        _status = """{"id":"leader","role":"leader","term":2,"members":[]}""";
         await Eventually.IsTrueAsync("the new term", () => Task.FromResult(_proxy.Tracker.Current?.Term == 2));
         _requestCount = 0;
 
@@ -82,7 +82,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
         };
         using var download = await _proxy.Client.GetAsync("/state", HttpCompletionOption.ResponseHeadersRead);
 
-        _status = """{"id":"leader","role":"leader","term":2}""";
+        _status = """{"id":"leader","role":"leader","term":2,"members":[]}""";
         await Eventually.IsTrueAsync("the new term", () => Task.FromResult(_proxy.Tracker.Current?.Term == 2));
         await _proxy.Client.GetStringAsync("/keys/city");
         release.SetResult();
@@ -153,7 +153,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
     public async Task Without_a_leader_a_write_is_rejected_and_the_proxy_is_alive_but_not_ready()
     {
         await Eventually.SucceedsAsync(() => _proxy.Client.GetJsonAsync("/ready"));
-        _status = """{"id":"leader","role":"follower","term":1}""";
+        _status = """{"id":"leader","role":"follower","term":1,"members":[]}""";
         await using var proxy = await StartProxyAsync(leaderTimeoutMs: 50);
 
         var (health, readiness) = (proxy.Client.FetchAsync("/health"), proxy.Client.FetchAsync("/ready"));
@@ -177,7 +177,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
 
     private async Task HangUntilReplacedAsync(HttpContext context)
     {
-        _status = """{"id":"leader","role":"leader","term":2}""";
+        _status = """{"id":"leader","role":"leader","term":2,"members":[]}""";
         await Task.Delay(Timeout.Infinite, context.RequestAborted);
     }
 

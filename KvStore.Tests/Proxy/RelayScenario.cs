@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using KvStore.Client.Api;
 
 namespace KvStore.Tests.Proxy;
@@ -26,7 +27,7 @@ internal sealed class RelayScenario : IAsyncDisposable
 
     public TestProxy Proxy => _proxy ?? throw new InvalidOperationException("The proxy has not been started.");
 
-    /// <summary>Whether the first leader seems to run a release without the relay protocol.</summary>
+    /// <summary>Whether the first leader seems to have no Redis listener.</summary>
     public bool HidesRedisListener { get; set; }
 
     private List<TcpLink> LeaderLinks => [_httpLinks["leader"], _redisLink];
@@ -92,9 +93,10 @@ internal sealed class RelayScenario : IAsyncDisposable
     private string HideDirectRoutes(string response)
     {
         var header = HidesRedisListener ? "Other: header" : FormatRedisHeader(_redisLink.Address.Port);
-        return response
-            .Replace(_actualRedisHeader, header, StringComparison.Ordinal)
-            .Replace("\"members\":", "\"ignored\":", StringComparison.Ordinal);
+        return Regex.Replace(
+            response.Replace(_actualRedisHeader, header, StringComparison.Ordinal),
+            @"(?<=""members"":\[)[^\]]*",
+            members => new string(' ', members.Length)); // Content-Length must stay right.
     }
 
     private async Task<RedisClient> ConnectAsync(NodeEndpoint server, string[] commands)

@@ -87,6 +87,9 @@ internal sealed class LargeRequestBudget(long budgetBytes, TimeProvider time)
             _usedBytes -= account.Bytes;
             account.Bytes = 0;
             _holders.Remove(account);
+            Invariant.Check(
+                _usedBytes >= 0 && (_holders.Count > 0 || _usedBytes == 0),
+                $"Bounded Resources: {_holders.Count} clients hold {_usedBytes} bytes for large requests.");
             Grant();
         }
     }

@@ -337,6 +337,8 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <param name="clientAddress">The address of that client, or null if the proxy is not trusted to tell it.</param>
     public void RelayThrough(RelayedSession relay, long clientId, IPEndPoint? clientAddress)
     {
+        Invariant.Check(
+            Relay is null && !Replies.HasPending, $"Client {Id} was in use before it was relayed.");
         Id = clientId;
         Invalidations.ClientId = clientId;
         _relayedAddress = clientAddress;

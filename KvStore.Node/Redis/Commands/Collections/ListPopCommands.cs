@@ -146,7 +146,7 @@ internal static class ListPopCommands
         var element = source.Pop(fromLeft);
         destination.Push(element, toLeft);
         destination.Collection.Notify(toLeft ? "lpush" : "rpush");
-        source.Collection.MarkModified(); // In a rotation, the first event has flushed both changes.
+        source.Collection.MarkModified(); // In a rotation, the first event has saved both changes.
         NotifyPop(source, fromLeft);
         return element;
     }

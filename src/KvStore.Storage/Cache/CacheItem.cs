@@ -1,7 +1,7 @@
 namespace KvStore.Storage;
 
 /// <summary>An item of the <see cref="CacheTable"/>.</summary>
-/// <param name="hash">The <see cref="KeyChangeTracker.HashKey"/> of the key.</param>
+/// <param name="hash">The <see cref="KeyComparer.HashKey"/> of the key.</param>
 internal abstract class CacheItem(ReadOnlyMemory<byte> key, int hash)
 {
     public ReadOnlyMemory<byte> Key => key;

@@ -133,7 +133,7 @@ internal sealed class CacheWriter
         for (var i = 0; i < entry.KeyCount; i++)
         {
             var key = entry.GetRow(i).Key.Span;
-            var hash = KeyChangeTracker.HashKey(key);
+            var hash = KeyComparer.HashKey(key);
             var summary = entry.DeletesAll
                 ? KeySummary.Missing
                 : KeySummary.Of(Cache.Read(key, hash, includeHidden: true, cacheOnly: false, fillCache: false));
@@ -159,7 +159,7 @@ internal sealed class CacheWriter
                 added.ChangesKeyspace = true;
             }
 
-            var hash = KeyChangeTracker.HashKey(row.Key.Span);
+            var hash = KeyComparer.HashKey(row.Key.Span);
             var version = new KeyVersion(row.Key, hash, ReadResult.FromRow(row, added.Position), added);
             _addedItems.Add(version);
             _changes.BeginChange(hash);
@@ -198,7 +198,7 @@ internal sealed class CacheWriter
 
             if (ElementRow.IsReservedKey(prefix) && entry.Block[i].IsDeleted)
             {
-                _changes.BeginChange(KeyChangeTracker.HashRemoval(KeyChangeTracker.HashKey(prefix)));
+                _changes.BeginChange(KeyChangeTracker.HashRemoval(KeyComparer.HashKey(prefix)));
             }
         }
 
@@ -210,7 +210,7 @@ internal sealed class CacheWriter
 
     private void AddChange(UnappliedEntry added, ReadOnlySpan<byte> prefix)
     {
-        var hash = KeyChangeTracker.HashKey(prefix);
+        var hash = KeyComparer.HashKey(prefix);
         _changes.BeginChange(hash);
         lock (_table.GetLock(hash))
         {

@@ -30,9 +30,6 @@ internal sealed class KeyChangeTracker(long cacheBytes)
     /// <summary>The sequence number of the last completed change. It is unrelated to log indexes.</summary>
     public long Sequence => Volatile.Read(ref _sequence);
 
-    /// <summary>Computes the non-negative hash by which the tracker and the cache identify a key.</summary>
-    public static int HashKey(ReadOnlySpan<byte> key) => KeyComparer.Instance.GetHashCode(key) & int.MaxValue;
-
     /// <summary>Derives from a key's hash the hash that tracks the writes that may have created the key.</summary>
     public static int HashCreation(int hash) => ~hash & int.MaxValue;
 

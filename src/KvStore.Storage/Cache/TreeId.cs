@@ -18,7 +18,7 @@ internal readonly struct TreeId
     public TreeId(byte[] prefix)
     {
         Prefix = prefix;
-        Hash = KeyChangeTracker.HashKey(prefix);
+        Hash = KeyComparer.HashKey(prefix);
     }
 
     /// <summary>The tree's key in the cache and, except for <see cref="Keys"/>, its rows' prefix on disk.</summary>

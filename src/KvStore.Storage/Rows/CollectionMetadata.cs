@@ -1,6 +1,6 @@
 namespace KvStore.Storage;
 
-/// <content>The members of a collection's metadata that are not generated from log.proto.</content>
+/// <content>The members of a collection's metadata that are not generated from rows.proto.</content>
 public sealed partial class CollectionMetadata
 {
     /// <summary>

@@ -1,6 +1,6 @@
 namespace KvStore.Storage;
 
-/// <content>The estimator. The serialized fields are in log.proto.</content>
+/// <content>The estimator. The serialized fields are in rows.proto.</content>
 public sealed partial class HyperLogLogSummary
 {
     /// <summary>How many bits of a hash select the register.</summary>

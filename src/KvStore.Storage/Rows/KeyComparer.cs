@@ -20,6 +20,9 @@ public sealed class KeyComparer
     /// </summary>
     public static void RandomizeHashes() => _seed = Random.Shared.NextInt64();
 
+    /// <summary>Computes the non-negative hash by which the cache and its change tracker identify a key.</summary>
+    internal static int HashKey(ReadOnlySpan<byte> key) => Instance.GetHashCode(key) & int.MaxValue;
+
     public ByteString Create(ReadOnlySpan<byte> alternate) => ByteString.CopyFrom(alternate);
 
     public bool Equals(ReadOnlySpan<byte> alternate, ByteString other) => alternate.SequenceEqual(other.Span);

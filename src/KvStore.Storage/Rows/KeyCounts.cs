@@ -16,9 +16,9 @@ public readonly record struct KeyCounts(
 
     /// <summary>Returns the totals after one key has changed.</summary>
     public KeyCounts Replace(in KeySummary before, in KeySummary after) => new(
-        Keys + Change(before.Exists, after.Exists),
-        KeysWithExpiry + Change(before.ExpiresAtMs != 0, after.ExpiresAtMs != 0),
-        HashesWithFieldExpiry + Change(before.FieldExpiryMs != 0, after.FieldExpiryMs != 0),
+        Keys + Difference(before.Exists, after.Exists),
+        KeysWithExpiry + Difference(before.ExpiresAtMs != 0, after.ExpiresAtMs != 0),
+        HashesWithFieldExpiry + Difference(before.FieldExpiryMs != 0, after.FieldExpiryMs != 0),
         ExpirySumMs + after.ExpiresAtMs - before.ExpiresAtMs);
 
     public byte[] Encode()
@@ -31,5 +31,5 @@ public readonly record struct KeyCounts(
         return bytes;
     }
 
-    private static int Change(bool before, bool after) => (after ? 1 : 0) - (before ? 1 : 0);
+    private static int Difference(bool before, bool after) => (after ? 1 : 0) - (before ? 1 : 0);
 }

@@ -98,16 +98,16 @@ public static class StoredKey
         return KeyRange.IsBefore(range.Start.Span, start) ? range with { Start = start } : range;
     }
 
-    /// <summary>Computes <see cref="KeyChangeTracker.HashKey"/> of the stored key.</summary>
+    /// <summary>Computes <see cref="KeyComparer.HashKey"/> of the stored key.</summary>
     public static int Hash(int ns, ReadOnlySpan<byte> key)
     {
-        return IsVerbatim(ns, key) ? KeyChangeTracker.HashKey(key) : HashEncoded(ns, key);
+        return IsVerbatim(ns, key) ? KeyComparer.HashKey(key) : HashEncoded(ns, key);
 
         static int HashEncoded(int ns, ReadOnlySpan<byte> key)
         {
             var maxBytes = MaxPrefixBytes + key.Length;
             var buffer = maxBytes <= MaxStackBytes ? stackalloc byte[MaxStackBytes] : new byte[maxBytes];
-            return KeyChangeTracker.HashKey(Encode(ns, key, buffer));
+            return KeyComparer.HashKey(Encode(ns, key, buffer));
         }
     }
 }

@@ -45,7 +45,7 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// True to return <see cref="ReadResult.NotCached"/> instead of blocking on a disk read.
     /// </param>
     public ReadResult Read(ReadOnlySpan<byte> key, bool cacheOnly = false) =>
-        Read(key, KeyChangeTracker.HashKey(key), cacheOnly, fillCache: true);
+        Read(key, KeyComparer.HashKey(key), cacheOnly, fillCache: true);
 
     /// <inheritdoc cref="Read(ReadOnlySpan{byte}, bool)"/>
     /// <param name="fillCache">Whether a key that is read from disk may be cached.</param>

@@ -87,7 +87,7 @@ internal sealed class ReadSet(KeySource source)
             keyStart = last.KeyStart + last.KeyLength;
         }
 
-        var hash = KeyChangeTracker.HashKey(key);
+        var hash = KeyComparer.HashKey(key);
         var fillCache = !source.IncludesHidden || _reads.Count < MaxCachedWriteReads;
         var result = source.Read(key, hash, cacheOnly, fillCache);
         if (_keys.Length < keyStart + key.Length)

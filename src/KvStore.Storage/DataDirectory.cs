@@ -28,10 +28,12 @@ public sealed class DataDirectory(
     private readonly string _markerPath = Path.Combine(path, "rebuilding");
     private Task _storeClosed = Task.CompletedTask;
 
+    /// <inheritdoc/>
     public bool IsRebuilding => File.Exists(_markerPath);
 
     private long AvailableBytes => new DriveInfo(Path.GetFullPath(path)).AvailableFreeSpace;
 
+    /// <inheritdoc/>
     public NodeStore Open(bool isDamaged)
     {
         WaitUntilStoreIsClosed();
@@ -47,6 +49,7 @@ public sealed class DataDirectory(
         }
     }
 
+    /// <inheritdoc/>
     public void SetAside()
     {
         WaitUntilStoreIsClosed();
@@ -71,8 +74,10 @@ public sealed class DataDirectory(
         }
     }
 
+    /// <inheritdoc/>
     public void EndRebuild() => File.Delete(_markerPath);
 
+    /// <inheritdoc/>
     public bool DeleteSetAsideIfShortOfSpace()
     {
         if (!Directory.Exists(_setAsidePath) || AvailableBytes >= reservedBytes + SetAsideMarginBytes)
@@ -91,6 +96,7 @@ public sealed class DataDirectory(
         }
     }
 
+    /// <inheritdoc/>
     public bool HasRoom()
     {
         try

@@ -54,7 +54,7 @@ public sealed class NodeStore : IDisposable
     public Action<CorruptionException>? OnCorruption { set => _engine.OnCorruption = value; }
 
     /// <inheritdoc cref="IStorageEngine.Closed"/>
-    public Task Closed => _engine.Closed;
+    internal Task Closed => _engine.Closed;
 
     /// <summary>Opens or creates the RocksDB-backed store in a data directory.</summary>
     /// <param name="nodeId">The node that must own the store, or null to open it regardless of its owner.</param>

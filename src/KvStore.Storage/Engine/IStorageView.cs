@@ -4,7 +4,7 @@ namespace KvStore.Storage;
 /// A point-in-time view of one column family. The view wraps a single iterator, so it is not thread-safe, and starting
 /// an enumeration invalidates the previous one.
 /// </summary>
-public interface IStorageView : IDisposable
+internal interface IStorageView : IDisposable
 {
     /// <summary>Enumerates the rows at or after <paramref name="from"/> in ascending key order.</summary>
     /// <exception cref="StorageException">The engine failed to read.</exception>

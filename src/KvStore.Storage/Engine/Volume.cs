@@ -1,7 +1,7 @@
 namespace KvStore.Storage;
 
 /// <summary>The file system that holds a directory. Thread-safe.</summary>
-internal sealed class Volume(string directory)
+public sealed class Volume(string directory)
 {
     private readonly DriveInfo _drive = new(Path.GetFullPath(directory));
 

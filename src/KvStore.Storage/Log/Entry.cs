@@ -15,13 +15,13 @@ public sealed partial class Entry
     /// The prefixes of collections that the entry creates, or null. Set only on the node that proposed the entry, which
     /// can then cache them from the start and never has to load or count their elements.
     /// </summary>
-    public HashSet<ReadOnlyMemory<byte>>? NewCollections { get; set; }
+    internal HashSet<ReadOnlyMemory<byte>>? NewCollections { get; set; }
 
     /// <summary>The entry's rows in key order, or null if it writes nothing or only one top-level key.</summary>
     internal RowBlock? Block => _block ??= CreateBlock();
 
     /// <summary>The number of rows that the entry writes or deletes.</summary>
-    public int RowCount => Block?.Count ?? (HasInlineMutation ? 1 : 0);
+    internal int RowCount => Block?.Count ?? (HasInlineMutation ? 1 : 0);
 
     /// <summary>The number of those rows that are top-level keys.</summary>
     public int KeyCount => Block?.KeyCount ?? (HasInlineMutation ? 1 : 0);
@@ -40,7 +40,7 @@ public sealed partial class Entry
         Fragment is null && !IsConfig && !DeletesAll && ListedMutations.Count == 0 && PackedRows.IsEmpty;
 
     /// <summary>Creates an entry whose only mutation writes a row or a tombstone, without a log position.</summary>
-    public static Entry FromRow(StateRow row) => new()
+    internal static Entry FromRow(StateRow row) => new()
     {
         Key = UnsafeByteOperations.UnsafeWrap(row.Key),
         Value = UnsafeByteOperations.UnsafeWrap(row.Value),
@@ -73,7 +73,7 @@ public sealed partial class Entry
     /// Returns the entry's mutations, however they are encoded. This can allocate an object per row, so hot paths use
     /// <see cref="GetRow"/> instead.
     /// </summary>
-    public IEnumerable<Mutation> GetMutations() =>
+    internal IEnumerable<Mutation> GetMutations() =>
         ListedMutations.Count > 0 ? ListedMutations : Enumerable.Range(0, RowCount).Select(GetMutation);
 
     /// <summary>
@@ -124,7 +124,7 @@ public sealed partial class Entry
     }
 
     /// <summary>Returns the catalog that the entry writes, or null if it leaves the catalog alone.</summary>
-    public DatabaseCatalog? FindCatalog()
+    internal DatabaseCatalog? FindCatalog()
     {
         // The reserved collections precede all others.
         if (Block is not { } block || KeyCount == RowCount || !ElementRow.IsReservedKey(block.GetKey(KeyCount)))

@@ -12,17 +12,17 @@ public sealed class IdempotencyKeys
     private readonly Queue<IdempotencyRow> _applied = new();
 
     /// <summary>The retained rows of applied entries, in ascending index order.</summary>
-    public IReadOnlyCollection<IdempotencyRow> Applied => _applied;
+    internal IReadOnlyCollection<IdempotencyRow> Applied => _applied;
 
     /// <summary>Creates the row that outlives an entry once the log is compacted.</summary>
-    public static IdempotencyRow CreateRow(Entry entry) =>
+    internal static IdempotencyRow CreateRow(Entry entry) =>
         new() { Key = entry.IdempotencyKey, Index = entry.Index, Fingerprint = entry.Fingerprint };
 
     /// <summary>Returns the row for an idempotency key, or null if the key is unknown.</summary>
     public IdempotencyRow? Find(string key) => _byKey.GetValueOrDefault(key);
 
     /// <summary>Records the idempotency key of a newly appended entry, if it has one.</summary>
-    public void Add(Entry entry)
+    internal void Add(Entry entry)
     {
         if (entry.IdempotencyKey.Length > 0)
         {
@@ -31,7 +31,7 @@ public sealed class IdempotencyKeys
     }
 
     /// <summary>Removes a key if it still refers to the entry at <paramref name="index"/>.</summary>
-    public void Remove(string key, long index)
+    internal void Remove(string key, long index)
     {
         if (Find(key)?.Index == index)
         {

@@ -4,10 +4,21 @@ namespace KvStore.Storage;
 /// Copies a range of the log as it is stored, without decoding it. The reader owns a point-in-time view, so compaction
 /// does not affect it. Any thread may use the reader, but only one at a time.
 /// </summary>
-public sealed class LogReader(IStorageView log, long firstIndex, long lastIndex) : IDisposable
+public sealed class LogReader : IDisposable
 {
+    private readonly IStorageView _log;
+    private readonly long _firstIndex;
+    private readonly long _lastIndex;
+
+    internal LogReader(IStorageView log, long firstIndex, long lastIndex)
+    {
+        _log = log;
+        _firstIndex = firstIndex;
+        _lastIndex = lastIndex;
+    }
+
     /// <summary>The last index of the range. It precedes the first if the range is empty.</summary>
-    public long LastIndex => lastIndex;
+    public long LastIndex => _lastIndex;
 
     /// <summary>Appends the range's first entries to a stream, as an encoded <see cref="EntryBatch"/>.</summary>
     /// <param name="maxBytes">The size at which to stop. The last log row may exceed it.</param>
@@ -15,15 +26,15 @@ public sealed class LogReader(IStorageView log, long firstIndex, long lastIndex)
     /// <exception cref="StorageException">The disk failed, or an entry is missing.</exception>
     public Entry? CopyTo(MemoryStream output, int maxBytes)
     {
-        if (firstIndex > lastIndex)
+        if (_firstIndex > _lastIndex)
         {
             return null;
         }
 
         var endOffset = output.Length + maxBytes;
-        var nextIndex = firstIndex;
+        var nextIndex = _firstIndex;
         Entry? last = null;
-        log.Visit(LogStore.CreateLogKey(firstIndex, 0), (key, value) =>
+        _log.Visit(LogStore.CreateLogKey(_firstIndex, 0), (key, value) =>
         {
             var (rowFirstIndex, count) = LogStore.DecodeLogKey(key);
             var rowLastIndex = rowFirstIndex + count - 1;
@@ -32,10 +43,10 @@ public sealed class LogReader(IStorageView log, long firstIndex, long lastIndex)
                 return false;
             }
 
-            var isLastRow = rowLastIndex >= lastIndex || output.Length + value.Length >= endOffset;
+            var isLastRow = rowLastIndex >= _lastIndex || output.Length + value.Length >= endOffset;
             if (isLastRow || rowFirstIndex < nextIndex)
             {
-                var slice = new LogSlice(rowFirstIndex, count, ByteString.CopyFrom(value)).Slice(nextIndex, lastIndex);
+                var slice = new LogSlice(rowFirstIndex, count, ByteString.CopyFrom(value)).Slice(nextIndex, _lastIndex);
                 output.Write(slice.Batch.Span);
                 last = isLastRow ? slice.DecodeLast() : null;
             }
@@ -50,5 +61,6 @@ public sealed class LogReader(IStorageView log, long firstIndex, long lastIndex)
         return last ?? throw LogStore.CreateMissingEntryException(nextIndex);
     }
 
-    public void Dispose() => log.Dispose();
+    /// <summary>Releases the point-in-time view.</summary>
+    public void Dispose() => _log.Dispose();
 }

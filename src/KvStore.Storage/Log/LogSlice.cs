@@ -7,6 +7,7 @@ namespace KvStore.Storage;
 /// <param name="Batch">The encoded <see cref="EntryBatch"/>.</param>
 public readonly record struct LogSlice(long FirstIndex, int Count, ByteString Batch)
 {
+    /// <summary>The index of the last entry.</summary>
     public long LastIndex => FirstIndex + Count - 1;
 
     /// <summary>Returns the entries within an inclusive index range, without copying them.</summary>
@@ -30,7 +31,7 @@ public readonly record struct LogSlice(long FirstIndex, int Count, ByteString Ba
     }
 
     /// <summary>Decodes only the last entry.</summary>
-    public Entry DecodeLast() => EntryBatch.Parser.ParseFrom(Slice(LastIndex, LastIndex).Batch).Entries[0];
+    internal Entry DecodeLast() => EntryBatch.Parser.ParseFrom(Slice(LastIndex, LastIndex).Batch).Entries[0];
 
     private static void SkipEntries(CodedInputStream input, long count)
     {

@@ -54,7 +54,7 @@ public sealed class LogStore
     public IReadOnlyList<Baseline> Lineage { get; private set; }
 
     /// <summary>The index of the last entry in the log, or the applied index if the log is empty.</summary>
-    public long LastIndex { get; private set; }
+    internal long LastIndex { get; private set; }
 
     /// <summary>The applied index as of the last fsync. A restart needs all entries after it.</summary>
     internal long DurableAppliedIndex { get; set; }

@@ -4,7 +4,7 @@ namespace KvStore.Storage;
 public sealed partial class Mutation
 {
     /// <summary>Creates the mutation that writes a row or a tombstone, without a log position.</summary>
-    public static Mutation FromRow(StateRow row) => new()
+    internal static Mutation FromRow(StateRow row) => new()
     {
         Key = UnsafeByteOperations.UnsafeWrap(row.Key),
         Value = UnsafeByteOperations.UnsafeWrap(row.Value),

@@ -7,7 +7,7 @@ public sealed partial class CollectionMetadata
     /// Reads <see cref="NextFieldExpiryMs"/> from encoded metadata without allocating. Every read and write of a hash
     /// needs it.
     /// </summary>
-    public static long ReadNextFieldExpiryMs(ReadOnlySpan<byte> encoded)
+    internal static long ReadNextFieldExpiryMs(ReadOnlySpan<byte> encoded)
     {
         // Every field is either a varint or length-delimited, so a varint follows each tag.
         while (!encoded.IsEmpty)
@@ -29,7 +29,7 @@ public sealed partial class CollectionMetadata
     }
 
     /// <summary>Reads a Protocol Buffers varint, and advances past it.</summary>
-    public static long ReadVarint(ref ReadOnlySpan<byte> bytes)
+    internal static long ReadVarint(ref ReadOnlySpan<byte> bytes)
     {
         var number = 0L;
         for (var shift = 0; !bytes.IsEmpty; shift += 7)

@@ -16,7 +16,7 @@ public sealed class DatabaseCatalog
     public const int DatabaseCount = 16;
 
     /// <summary>The catalog of a store in which no database has been swapped or flushed.</summary>
-    public static readonly DatabaseCatalog Initial = new(
+    internal static readonly DatabaseCatalog Initial = new(
         new StoredCatalog
         {
             Databases = { Enumerable.Range(0, DatabaseCount).Select(ns => new StoredDatabase { Namespace = ns }) },
@@ -25,7 +25,7 @@ public sealed class DatabaseCatalog
         index: 0);
 
     /// <summary>The key of the catalog's row: the only element of <see cref="ElementRow.CatalogId"/>.</summary>
-    public static readonly byte[] RowKey = ElementRow.CreateKey(ElementRow.CatalogId.Span, element: default);
+    internal static readonly byte[] RowKey = ElementRow.CreateKey(ElementRow.CatalogId.Span, element: default);
 
     // A transaction does not know its log index, so this value stands for the index of the row that contains it.
     private const long OwnIndex = -1;
@@ -40,19 +40,19 @@ public sealed class DatabaseCatalog
     }
 
     /// <summary>The log index of the entry that wrote the catalog, or 0 if no entry has.</summary>
-    public long Index { get; }
+    internal long Index { get; }
 
     /// <summary>The term of that entry, or 0 if the catalog was read from the state machine.</summary>
-    public long Term { get; private init; }
+    internal long Term { get; private init; }
 
     /// <summary>The cluster's <c>notify-keyspace-events</c>, or null if no client has set it.</summary>
     public KeyspaceEventFlags? KeyspaceEvents { get; }
 
     /// <summary>Whether the entry that wrote the catalog gave any database another namespace.</summary>
-    public bool HasNewAssignments => _stored.Databases.Any(database => database.AssignedIndex == Index);
+    internal bool HasNewAssignments => _stored.Databases.Any(database => database.AssignedIndex == Index);
 
     /// <summary>Decodes the catalog's row.</summary>
-    public static DatabaseCatalog Decode(in StateRow row, long term = 0)
+    internal static DatabaseCatalog Decode(in StateRow row, long term = 0)
     {
         var stored = StoredCatalog.Parser.ParseFrom(row.Value.Span);
         foreach (var database in stored.Databases.Where(database => database.AssignedIndex == OwnIndex))
@@ -64,7 +64,7 @@ public sealed class DatabaseCatalog
     }
 
     /// <summary>Returns the value of the catalog's row.</summary>
-    public byte[] Encode() => _stored.ToByteArray();
+    internal byte[] Encode() => _stored.ToByteArray();
 
     /// <summary>Returns the namespace that holds a database's keys.</summary>
     public int GetNamespace(int database) => _stored.Databases[database].Namespace;
@@ -99,7 +99,7 @@ public sealed class DatabaseCatalog
     public ReadOnlyMemory<byte> ToStoredKey(DatabaseKey key) => StoredKey.Encode(GetNamespace(key.Database), key.Key);
 
     /// <summary>Returns a catalog in which two databases have exchanged their namespaces.</summary>
-    public DatabaseCatalog Swap(int first, int second)
+    internal DatabaseCatalog Swap(int first, int second)
     {
         var stored = _stored.Clone();
         stored.Databases[first] = Assign(GetNamespace(second));
@@ -108,7 +108,7 @@ public sealed class DatabaseCatalog
     }
 
     /// <summary>Returns a catalog in which a database has a new, empty namespace.</summary>
-    public DatabaseCatalog Clear(int database)
+    internal DatabaseCatalog Clear(int database)
     {
         var stored = _stored.Clone();
         stored.Databases[database] = Assign(stored.NextNamespace);
@@ -117,7 +117,7 @@ public sealed class DatabaseCatalog
     }
 
     /// <summary>Returns a catalog with another <see cref="KeyspaceEvents"/>.</summary>
-    public DatabaseCatalog WithKeyspaceEvents(KeyspaceEventFlags flags) =>
+    internal DatabaseCatalog WithKeyspaceEvents(KeyspaceEventFlags flags) =>
         new(new StoredCatalog(_stored) { KeyspaceEvents = (int)flags }, Index);
 
     private static StoredDatabase Assign(int ns) => new() { Namespace = ns, AssignedIndex = OwnIndex };

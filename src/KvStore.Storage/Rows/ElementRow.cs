@@ -10,13 +10,13 @@ namespace KvStore.Storage;
 public static class ElementRow
 {
     /// <summary>The first byte of element keys. Elements sort after every <see cref="StoredKey"/>.</summary>
-    public const byte Marker = 0xFE;
+    internal const byte Marker = 0xFE;
 
     /// <summary>The length of a collection ID.</summary>
-    public const int IdBytes = 16;
+    internal const int IdBytes = 16;
 
     /// <summary>The length of the marker and the ID.</summary>
-    public const int PrefixBytes = 1 + IdBytes;
+    internal const int PrefixBytes = 1 + IdBytes;
 
     /// <summary>The reserved collection ID under which the script cache is stored.</summary>
     public static readonly ByteString ScriptsId = CreateReservedId(0);
@@ -28,27 +28,28 @@ public static class ElementRow
     public static readonly ByteString UsersId = CreateReservedId(2);
 
     /// <summary>The reserved collection ID under which the <see cref="DatabaseCatalog"/> is stored.</summary>
-    public static readonly ByteString CatalogId = CreateReservedId(3);
+    internal static readonly ByteString CatalogId = CreateReservedId(3);
 
     /// <summary>The key after all reserved collections. Real IDs start with a time, so they sort after it.</summary>
-    public static readonly byte[] ReservedEnd = CreateKey(CreateReservedId(4).Span, default);
+    internal static readonly byte[] ReservedEnd = CreateKey(CreateReservedId(4).Span, default);
 
+    /// <summary>Returns whether a row's key is that of an element, rather than a top-level key.</summary>
     public static bool IsElementKey(ReadOnlySpan<byte> key) => key is [Marker, ..];
 
     /// <summary>Returns whether a row belongs to a reserved collection, which deleting all keys leaves alone.</summary>
-    public static bool IsReservedKey(ReadOnlySpan<byte> key) =>
+    internal static bool IsReservedKey(ReadOnlySpan<byte> key) =>
         IsElementKey(key) && key.SequenceCompareTo(ReservedEnd) < 0;
 
-    public static byte[] CreateKey(ReadOnlySpan<byte> id, ReadOnlySpan<byte> element) => [Marker, .. id, .. element];
+    internal static byte[] CreateKey(ReadOnlySpan<byte> id, ReadOnlySpan<byte> element) => [Marker, .. id, .. element];
 
     /// <summary>Extracts the marker and the collection ID from an element key.</summary>
-    public static ReadOnlySpan<byte> GetCollectionPrefix(ReadOnlySpan<byte> key) => key[..PrefixBytes];
+    internal static ReadOnlySpan<byte> GetCollectionPrefix(ReadOnlySpan<byte> key) => key[..PrefixBytes];
 
     /// <summary>Extracts the element's name within its collection from an element key.</summary>
-    public static ReadOnlyMemory<byte> GetElement(ReadOnlyMemory<byte> key) => key[PrefixBytes..];
+    internal static ReadOnlyMemory<byte> GetElement(ReadOnlyMemory<byte> key) => key[PrefixBytes..];
 
     /// <summary>Returns the range of the keys of a collection's elements.</summary>
-    public static KeyRange GetRange(ReadOnlySpan<byte> id) => KeyRange.WithPrefix(CreateKey(id, default));
+    internal static KeyRange GetRange(ReadOnlySpan<byte> id) => KeyRange.WithPrefix(CreateKey(id, default));
 
     private static ByteString CreateReservedId(byte number) => ByteString.CopyFrom([.. new byte[IdBytes - 1], number]);
 }

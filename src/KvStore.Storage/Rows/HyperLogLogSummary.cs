@@ -4,13 +4,13 @@ namespace KvStore.Storage;
 public sealed partial class HyperLogLogSummary
 {
     /// <summary>How many bits of a hash select the register.</summary>
-    public const int IndexBits = 14;
+    internal const int IndexBits = 14;
 
     // With this scale, the sum over all registers fits into 64 bits. Integers make it exact under any order of changes.
     private const int ScaleBits = 64 - IndexBits;
 
     /// <summary>Accounts for a register whose rank has risen.</summary>
-    public void Raise(byte oldRank, byte newRank)
+    internal void Raise(byte oldRank, byte newRank)
     {
         if (oldRank == 0)
         {

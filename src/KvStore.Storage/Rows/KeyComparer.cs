@@ -10,6 +10,7 @@ public sealed class KeyComparer
     IAlternateEqualityComparer<ReadOnlySpan<byte>, ReadOnlyMemory<byte>>,
     IComparer<ByteString>
 {
+    /// <summary>The comparer, which has no state.</summary>
     public static readonly KeyComparer Instance = new();
 
     private static long _seed;
@@ -23,16 +24,22 @@ public sealed class KeyComparer
     /// <summary>Computes the non-negative hash by which the cache and its change tracker identify a key.</summary>
     internal static int HashKey(ReadOnlySpan<byte> key) => Instance.GetHashCode(key) & int.MaxValue;
 
+    /// <inheritdoc/>
     public ByteString Create(ReadOnlySpan<byte> alternate) => ByteString.CopyFrom(alternate);
 
+    /// <inheritdoc/>
     public bool Equals(ReadOnlySpan<byte> alternate, ByteString other) => alternate.SequenceEqual(other.Span);
 
+    /// <inheritdoc/>
     public bool Equals(ByteString? x, ByteString? y) => x!.Span.SequenceEqual(y!.Span);
 
+    /// <inheritdoc/>
     public int Compare(ByteString? x, ByteString? y) => x!.Span.SequenceCompareTo(y!.Span);
 
+    /// <inheritdoc/>
     public int GetHashCode(ReadOnlySpan<byte> alternate) => (int)XxHash3.HashToUInt64(alternate, _seed);
 
+    /// <inheritdoc/>
     public int GetHashCode(ByteString key) => GetHashCode(key.Span);
 
     ReadOnlyMemory<byte> IAlternateEqualityComparer<ReadOnlySpan<byte>, ReadOnlyMemory<byte>>.Create(

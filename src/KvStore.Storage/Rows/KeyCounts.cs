@@ -5,23 +5,23 @@ namespace KvStore.Storage;
 public readonly record struct KeyCounts(
     long Keys, long KeysWithExpiry, long HashesWithFieldExpiry, Int128 ExpirySumMs)
 {
-    public const int EncodedBytes = 40;
+    internal const int EncodedBytes = 40;
 
     /// <summary>Decodes the output of <see cref="Encode"/>.</summary>
-    public static KeyCounts Decode(ReadOnlySpan<byte> bytes) => new(
+    internal static KeyCounts Decode(ReadOnlySpan<byte> bytes) => new(
         BinaryPrimitives.ReadInt64BigEndian(bytes),
         BinaryPrimitives.ReadInt64BigEndian(bytes[8..]),
         BinaryPrimitives.ReadInt64BigEndian(bytes[16..]),
         BinaryPrimitives.ReadInt128BigEndian(bytes[24..]));
 
     /// <summary>Returns the totals after one key has changed.</summary>
-    public KeyCounts Replace(in KeySummary before, in KeySummary after) => new(
+    internal KeyCounts Replace(in KeySummary before, in KeySummary after) => new(
         Keys + Difference(before.Exists, after.Exists),
         KeysWithExpiry + Difference(before.ExpiresAtMs != 0, after.ExpiresAtMs != 0),
         HashesWithFieldExpiry + Difference(before.FieldExpiryMs != 0, after.FieldExpiryMs != 0),
         ExpirySumMs + after.ExpiresAtMs - before.ExpiresAtMs);
 
-    public byte[] Encode()
+    internal byte[] Encode()
     {
         var bytes = new byte[EncodedBytes];
         BinaryPrimitives.WriteInt64BigEndian(bytes, Keys);

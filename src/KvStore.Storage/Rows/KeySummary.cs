@@ -18,28 +18,28 @@ public readonly record struct KeySummary(DataType? Type, long ExpiresAtMs, long 
     private static readonly ByteString[] SingleBytes =
         [.. Enumerable.Range(0, TypeMask + 1).Select(value => ByteString.CopyFrom((byte)value))];
 
-    public static KeySummary Missing => default;
+    internal static KeySummary Missing => default;
 
-    public bool Exists => Type is not null;
+    internal bool Exists => Type is not null;
 
     /// <summary>The earlier of the two times, under which the expiry index lists the key; 0 if none.</summary>
-    public long NextExpiryMs =>
+    internal long NextExpiryMs =>
         FieldExpiryMs > 0 && (ExpiresAtMs == 0 || FieldExpiryMs < ExpiresAtMs) ? FieldExpiryMs : ExpiresAtMs;
 
-    public int EncodedBytes => 1 + (ExpiresAtMs == 0 ? 0 : sizeof(long)) + (FieldExpiryMs == 0 ? 0 : sizeof(long));
+    internal int EncodedBytes => 1 + (ExpiresAtMs == 0 ? 0 : sizeof(long)) + (FieldExpiryMs == 0 ? 0 : sizeof(long));
 
-    public static KeySummary Of(in StateRow row) =>
+    internal static KeySummary Of(in StateRow row) =>
         row.IsDeleted ? Missing : Of(row.Type, row.ExpiresAtMs, row.Value.Span);
 
-    public static KeySummary Of(in ReadResult row) =>
+    internal static KeySummary Of(in ReadResult row) =>
         row.Value is { } value ? Of(row.Type, row.ExpiresAtMs, value.Span) : Missing;
 
     /// <summary>Summarizes a row in its stored form.</summary>
-    public static KeySummary OfStored(ReadOnlySpan<byte> row) =>
+    internal static KeySummary OfStored(ReadOnlySpan<byte> row) =>
         Of(StateRow.DecodeType(row), StateRow.DecodeExpiry(row), row[StateRow.HeaderBytes..]);
 
     /// <summary>Decodes the summary at the start of a span.</summary>
-    public static KeySummary Decode(ReadOnlySpan<byte> encoded)
+    internal static KeySummary Decode(ReadOnlySpan<byte> encoded)
     {
         var type = encoded[0] & TypeMask;
         var hasExpiry = (encoded[0] & HasExpiryFlag) != 0;
@@ -51,14 +51,14 @@ public readonly record struct KeySummary(DataType? Type, long ExpiresAtMs, long 
             hasFieldExpiry ? BinaryPrimitives.ReadInt64LittleEndian(encoded[fieldExpiryOffset..]) : 0);
     }
 
-    public ByteString Encode()
+    internal ByteString Encode()
     {
         Span<byte> bytes = stackalloc byte[EncodedBytes];
         return WriteTo(bytes) == 1 ? SingleBytes[bytes[0]] : ByteString.CopyFrom(bytes);
     }
 
     /// <returns>The number of bytes written, which is <see cref="EncodedBytes"/>.</returns>
-    public int WriteTo(Span<byte> destination)
+    internal int WriteTo(Span<byte> destination)
     {
         destination[0] = Type is { } type ? (byte)(type + 1) : (byte)0;
         var length = 1;

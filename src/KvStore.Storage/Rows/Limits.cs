@@ -5,6 +5,7 @@ namespace KvStore.Storage;
 /// <summary>The limits on keys and values, shared by the HTTP API and the Redis protocol.</summary>
 public static class Limits
 {
+    /// <summary>The size limit of a key.</summary>
     public const int MaxKeyBytes = 64 << 10;
 
     /// <summary>The limit on a text key, which is the only kind that HTTP clients can write.</summary>

@@ -3,7 +3,7 @@ namespace KvStore.Storage;
 /// <summary>
 /// The <see cref="KeyCounts"/> of every namespace that has keys. Immutable; the default value has none.
 /// </summary>
-public readonly struct NamespaceCounts
+internal readonly struct NamespaceCounts
 {
     private readonly (int Namespace, KeyCounts Counts)[]? _items;
 

@@ -12,9 +12,9 @@ public readonly record struct ReadResult(
     ReadOnlyMemory<byte>? Value, LogPosition Position, long ExpiresAtMs = 0, DataType Type = DataType.String)
 {
     /// <summary>The result of a cache-only read that would have needed the disk.</summary>
-    public static ReadResult NotCached { get; } = new(null, new LogPosition(0, -1));
+    internal static ReadResult NotCached { get; } = new(null, new LogPosition(0, -1));
 
-    public bool IsNotCached => Position.Index < 0;
+    internal bool IsNotCached => Position.Index < 0;
 
     /// <summary>Whether the row exists and holds a string, inline or chunked.</summary>
     public bool IsString => Value is not null && Type is DataType.String or DataType.ChunkedString;
@@ -24,6 +24,6 @@ public readonly record struct ReadResult(
         row.IsDeleted ? new ReadResult(null, position) : new ReadResult(row.Value, position, row.ExpiresAtMs, row.Type);
 
     /// <summary>Applies the TTL: returns a missing row if this one has expired at <paramref name="nowMs"/>.</summary>
-    public ReadResult AsOf(long nowMs) =>
+    internal ReadResult AsOf(long nowMs) =>
         ExpiresAtMs > 0 && ExpiresAtMs <= nowMs ? new ReadResult(null, Position) : this;
 }

@@ -15,7 +15,7 @@ public readonly record struct StateRow(
     DataType Type = DataType.String) : IKeyed
 {
     /// <summary>The size of the header before a stored value: index and expiry (both big-endian), then type.</summary>
-    public const int HeaderBytes = (2 * sizeof(long)) + 1;
+    internal const int HeaderBytes = (2 * sizeof(long)) + 1;
 
     // A tombstone is a row that expired before any real time, so TTL filters drop tombstones as well.
     private const long DeletedMs = long.MinValue;
@@ -29,28 +29,29 @@ public readonly record struct StateRow(
 
     /// <summary>Returns the tombstone that deletes a key.</summary>
     /// <param name="isExpiration">Whether the key is deleted because it has expired.</param>
-    public static StateRow Deletion(ReadOnlyMemory<byte> key, bool isExpiration = false) =>
+    internal static StateRow Deletion(ReadOnlyMemory<byte> key, bool isExpiration = false) =>
         new(key, 0, default, isExpiration ? ExpiredMs : DeletedMs);
 
     /// <summary>Decodes a stored row. The result refers to the given memory, which must not change.</summary>
-    public static StateRow Decode(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> row)
+    internal static StateRow Decode(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> row)
     {
         var index = BinaryPrimitives.ReadInt64BigEndian(row.Span);
         return new StateRow(key, index, row[HeaderBytes..], DecodeExpiry(row.Span), DecodeType(row.Span));
     }
 
     /// <summary>Reads only the expiry from a stored row.</summary>
-    public static long DecodeExpiry(ReadOnlySpan<byte> row) => BinaryPrimitives.ReadInt64BigEndian(row[sizeof(long)..]);
+    internal static long DecodeExpiry(ReadOnlySpan<byte> row) =>
+        BinaryPrimitives.ReadInt64BigEndian(row[sizeof(long)..]);
 
     /// <summary>Reads only the data type from a stored row.</summary>
-    public static DataType DecodeType(ReadOnlySpan<byte> row) => (DataType)row[HeaderBytes - 1];
+    internal static DataType DecodeType(ReadOnlySpan<byte> row) => (DataType)row[HeaderBytes - 1];
 
     /// <summary>Returns where a scan from a key must start so that it skips the expiry index.</summary>
-    public static ReadOnlyMemory<byte> GetSeekKey(ReadOnlyMemory<byte> key) =>
+    internal static ReadOnlyMemory<byte> GetSeekKey(ReadOnlyMemory<byte> key) =>
         key.Span is [] or [ExpiryIndexRow.Marker, ..] ? new byte[] { ExpiryIndexRow.Marker + 1 } : key;
 
     /// <summary>Merges two sorted runs. For equal keys the newer row wins. Tombstones are kept.</summary>
-    public static IEnumerable<StateRow> Merge(IEnumerable<StateRow> newer, IEnumerable<StateRow> older)
+    internal static IEnumerable<StateRow> Merge(IEnumerable<StateRow> newer, IEnumerable<StateRow> older)
     {
         using var newerRows = newer.GetEnumerator();
         var hasNewer = newerRows.MoveNext();
@@ -84,7 +85,7 @@ public readonly record struct StateRow(
     }
 
     /// <summary>Writes the stored form of the row: the header followed by the value.</summary>
-    public void Encode(IBufferWriter<byte> output)
+    internal void Encode(IBufferWriter<byte> output)
     {
         var row = output.GetSpan(HeaderBytes + Value.Length);
         BinaryPrimitives.WriteInt64BigEndian(row, Index);

@@ -15,7 +15,7 @@ namespace KvStore.Storage;
 public static class StoredKey
 {
     /// <summary>The most bytes that a stored key has in addition to the client's key.</summary>
-    public const int MaxPrefixBytes = 1 + sizeof(int);
+    internal const int MaxPrefixBytes = 1 + sizeof(int);
 
     // No UTF-8 text starts with either byte.
     private const byte EscapeMarker = 0xF5;
@@ -27,11 +27,11 @@ public static class StoredKey
     internal static readonly byte[] UpperBound = [.. Enumerable.Repeat((byte)0xFF, 1100)];
 
     /// <summary>Returns whether a key is its own stored key.</summary>
-    public static bool IsVerbatim(int ns, ReadOnlySpan<byte> key) =>
+    internal static bool IsVerbatim(int ns, ReadOnlySpan<byte> key) =>
         ns == 0 && key is [> ExpiryIndexRow.Marker and < EscapeMarker, ..];
 
     /// <summary>Returns the stored key, which may be the given memory itself.</summary>
-    public static ReadOnlyMemory<byte> Encode(int ns, ReadOnlyMemory<byte> key)
+    internal static ReadOnlyMemory<byte> Encode(int ns, ReadOnlyMemory<byte> key)
     {
         if (IsVerbatim(ns, key.Span))
         {
@@ -45,7 +45,7 @@ public static class StoredKey
 
     /// <summary>Returns the stored key without allocating: either the key itself, or the start of a buffer.</summary>
     /// <param name="buffer">Room for the key and <see cref="MaxPrefixBytes"/>.</param>
-    public static ReadOnlySpan<byte> Encode(int ns, ReadOnlySpan<byte> key, Span<byte> buffer)
+    internal static ReadOnlySpan<byte> Encode(int ns, ReadOnlySpan<byte> key, Span<byte> buffer)
     {
         if (IsVerbatim(ns, key))
         {
@@ -79,7 +79,7 @@ public static class StoredKey
     /// <summary>
     /// Returns the bytes with which all stored keys of a namespace start. There are none for namespace 0.
     /// </summary>
-    public static ReadOnlyMemory<byte> GetNamespacePrefix(int ns) => ns == 0 ? default : Encode(ns, default);
+    internal static ReadOnlyMemory<byte> GetNamespacePrefix(int ns) => ns == 0 ? default : Encode(ns, default);
 
     /// <summary>Returns the range of the stored keys of a namespace whose client's key starts with a prefix.</summary>
     /// <remarks>The range is in the byte order of the client's keys, except that escaped keys come last.</remarks>

@@ -24,15 +24,15 @@ public sealed class SnapshotReader(
     /// The engine rows to copy verbatim into <see cref="SnapshotChunk.RawBlocks"/>, which spares both sides an object
     /// per row. Set it only if the view has no unapplied entries.
     /// </summary>
-    public IStorageView? RawRows { get; init; }
+    internal IStorageView? RawRows { get; init; }
 
     /// <summary>The size above which a raw block is spread over several chunks.</summary>
-    public int MaxRawBlockBytes { get; init; } = int.MaxValue;
+    internal int MaxRawBlockBytes { get; init; } = int.MaxValue;
 
     private bool BlockHasRoom => _rawBlock.WrittenCount < Math.Min(chunkBytes, RawBlockBytes);
 
     /// <summary>Reads the next key or value from a raw block and advances the span past it.</summary>
-    public static ReadOnlySpan<byte> ReadLengthPrefixed(ref ReadOnlySpan<byte> block)
+    internal static ReadOnlySpan<byte> ReadLengthPrefixed(ref ReadOnlySpan<byte> block)
     {
         var bytes = block.Slice(sizeof(int), BinaryPrimitives.ReadInt32LittleEndian(block));
         block = block[(sizeof(int) + bytes.Length)..];
@@ -66,6 +66,7 @@ public sealed class SnapshotReader(
         return chunk;
     }
 
+    /// <summary>Releases the point-in-time view.</summary>
     public void Dispose()
     {
         _idempotency.Dispose();

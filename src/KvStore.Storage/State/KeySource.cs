@@ -11,7 +11,7 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     public const int MaxPrefetchCount = CacheTable.MaxPrefetchCount;
 
     /// <summary>Whether the view includes the entries that are not visible yet.</summary>
-    public bool IncludesHidden => includesHidden;
+    internal bool IncludesHidden => includesHidden;
 
     /// <summary>Detects whether a key has changed since it was read.</summary>
     internal KeyChangeTracker Changes { get; } = state.Changes;
@@ -26,7 +26,7 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     public DatabaseCatalog Catalog => Cache.Entries.GetCatalog(includesHidden);
 
     /// <inheritdoc cref="StateMachine.DefaultKeyspaceEvents"/>
-    public KeyspaceEventFlags DefaultKeyspaceEvents => state.DefaultKeyspaceEvents;
+    internal KeyspaceEventFlags DefaultKeyspaceEvents => state.DefaultKeyspaceEvents;
 
     /// <summary>
     /// The index of the last unapplied entry with keyspace events, or a lower one. Read it on the loop.
@@ -75,5 +75,5 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     public bool MayHaveChanged(int hash, long since) => !Changes.IsUnchanged(hash, since);
 
     /// <summary>Fills a buffer with the random bytes that make a new collection's ID unique.</summary>
-    public void GenerateId(Span<byte> id) => random.NextBytes(id);
+    internal void GenerateId(Span<byte> id) => random.NextBytes(id);
 }

@@ -15,7 +15,7 @@ namespace KvStore.Storage;
 public sealed record StateHash(long Index, string Hash, byte[]? NextKey)
 {
     /// <summary>The least that a row counts towards the size of a range. Small rows cost more per byte.</summary>
-    public const int MinRowBytes = 256;
+    internal const int MinRowBytes = 256;
 
     // An element's key can have megabytes, and NextKey is sent to peers. A range therefore ends only between two rows
     // whose keys differ within this many bytes.
@@ -25,7 +25,7 @@ public sealed record StateHash(long Index, string Hash, byte[]? NextKey)
     /// <param name="state">A view of the state machine at <paramref name="index"/>.</param>
     /// <param name="rangeBytes">The size after which the range ends. Equal rows give equal ranges.</param>
     /// <exception cref="StorageException">The engine failed to read.</exception>
-    public static StateHash Compute(IStorageView state, long index, ReadOnlyMemory<byte> startKey, long rangeBytes)
+    internal static StateHash Compute(IStorageView state, long index, ReadOnlyMemory<byte> startKey, long rangeBytes)
     {
         var hash = new XxHash128();
         var bytes = 0L;

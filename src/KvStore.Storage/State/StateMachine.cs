@@ -204,6 +204,17 @@ public sealed class StateMachine
         _applying = null;
     }
 
+    /// <summary>
+    /// Counts the keys of all databases in the log tail, including expired ones that are still stored.
+    /// </summary>
+    public long CountKeys()
+    {
+        var tail = Entries.Tail;
+        return tail.Counts.Namespaces
+            .Where(ns => tail.Catalog.FindDatabase(ns) is not null)
+            .Sum(ns => tail.Counts[ns].Keys);
+    }
+
     /// <summary>Returns the catalog as of the applied index or of a later entry.</summary>
     public DatabaseCatalog GetCatalogAt(long index) => Entries.GetCatalogAt(index);
 

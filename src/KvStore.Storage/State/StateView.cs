@@ -6,23 +6,32 @@ namespace KvStore.Storage;
 /// A point-in-time view of the whole keyspace: the state machine overlaid with unapplied entries. Any thread may read
 /// the view, but only one at a time.
 /// </summary>
-/// <param name="unapplied">
-/// The overlay in log order. It is sorted on first use, so that the reader pays for that and not the replication loop.
-/// </param>
-public sealed class StateView(IStorageView state, IEnumerable<Entry> unapplied) : IDisposable
+public sealed class StateView : IDisposable
 {
     private const int BatchBytes = 32 << 10;
 
     private static readonly Comparer<StateRow> KeyOrder =
         Comparer<StateRow>.Create(static (a, b) => a.Key.Span.SequenceCompareTo(b.Key.Span));
 
+    private readonly IStorageView _state;
+    private readonly IEnumerable<Entry> _unapplied;
     private long? _flushIndex;
+
+    /// <param name="unapplied">
+    /// The overlay in log order. It is sorted on first use, so that the reader pays for that and not the replication
+    /// loop.
+    /// </param>
+    internal StateView(IStorageView state, IEnumerable<Entry> unapplied)
+    {
+        _state = state;
+        _unapplied = unapplied;
+    }
 
     /// <summary>The index up to which the view contains every entry. It may also contain some later ones.</summary>
     public required long Index { get; init; }
 
     /// <summary>The first index of each term, for mapping indexes to log positions.</summary>
-    public LogTerms Terms { get; init; } = LogTerms.Empty;
+    internal LogTerms Terms { get; init; } = LogTerms.Empty;
 
     /// <summary>The session token for a client that has read the view: the position of its last entry.</summary>
     public LogPosition Token =>
@@ -32,7 +41,7 @@ public sealed class StateView(IStorageView state, IEnumerable<Entry> unapplied) 
     /// The cluster time against which TTLs are evaluated. With 0, expired rows remain until the log deletes them, so
     /// all nodes produce the same view for the same index.
     /// </summary>
-    public long NowMs { get; init; }
+    internal long NowMs { get; init; }
 
     /// <summary>The catalog as of the view. The first use may read the disk.</summary>
     public DatabaseCatalog Catalog => field ??= Scan(KeyRange.WithPrefix(DatabaseCatalog.RowKey))
@@ -40,14 +49,14 @@ public sealed class StateView(IStorageView state, IEnumerable<Entry> unapplied) 
         .FirstOrDefault(DatabaseCatalog.Initial);
 
     private List<StateRow> UnappliedRows => field ??= WriteSorter.Sort<StateRow>(
-        [.. unapplied.SelectMany(entry => Enumerable.Range(0, entry.RowCount).Select(entry.GetRow))]);
+        [.. _unapplied.SelectMany(entry => Enumerable.Range(0, entry.RowCount).Select(entry.GetRow))]);
 
     // The index of the latest unapplied entry that deletes all keys, or 0 if there is none.
-    private long FlushIndex => _flushIndex ??= unapplied.LastOrDefault(entry => entry.DeletesAll)?.Index ?? 0;
+    private long FlushIndex => _flushIndex ??= _unapplied.LastOrDefault(entry => entry.DeletesAll)?.Index ?? 0;
 
     // Collections that unapplied entries have dropped, but whose elements are still in the state machine.
     private HashSet<ByteString> DroppedCollectionIds =>
-        field ??= unapplied.SelectMany(entry => entry.DroppedCollectionIds).ToHashSet(KeyComparer.Instance);
+        field ??= _unapplied.SelectMany(entry => entry.DroppedCollectionIds).ToHashSet(KeyComparer.Instance);
 
     /// <summary>
     /// Enumerates the live top-level rows of a database in the order of <see cref="StoredKey.GetRange"/>, with their
@@ -71,7 +80,8 @@ public sealed class StateView(IStorageView state, IEnumerable<Entry> unapplied) 
     /// </summary>
     public IEnumerable<StateRow> AllRows(ReadOnlyMemory<byte> from = default) => Scan(new KeyRange(from));
 
-    public void Dispose() => state.Dispose();
+    /// <summary>Releases the point-in-time view.</summary>
+    public void Dispose() => _state.Dispose();
 
     private IEnumerable<StateRow> Scan(KeyRange range, bool withStrings = true)
     {
@@ -93,7 +103,7 @@ public sealed class StateView(IStorageView state, IEnumerable<Entry> unapplied) 
         {
             batch.Clear();
             batchBytes = 0;
-            next = state.Visit(next, AddToBatch);
+            next = _state.Visit(next, AddToBatch);
             foreach (var row in batch)
             {
                 yield return row;

@@ -47,7 +47,7 @@ public struct ExecutionBudget()
     }
 
     /// <summary>The number of rows looked up or scanned so far. Finding a rank counts as one lookup.</summary>
-    public long RowsRead { get; private set; }
+    internal long RowsRead { get; private set; }
 
     /// <summary>How many more bytes may be read before the transaction <see cref="IsTooLarge"/>.</summary>
     public long RemainingReadBytes { get; set; }
@@ -83,7 +83,7 @@ public struct ExecutionBudget()
     }
 
     /// <summary>Counts a value that the command is going to use toward the transaction's limits.</summary>
-    public void ChargeRead(int valueBytes)
+    internal void ChargeRead(int valueBytes)
     {
         RemainingReadBytes -= valueBytes;
         Steps += valueBytes / ValueBytesPerStep;

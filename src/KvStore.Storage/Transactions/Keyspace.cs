@@ -43,7 +43,7 @@ public sealed class Keyspace
     public long RowCount => _counts[_txn.Namespace].Keys;
 
     /// <summary>All namespaces that have keys, expired or not, including the abandoned ones.</summary>
-    public IEnumerable<int> Namespaces => _counts.Namespaces;
+    internal IEnumerable<int> Namespaces => _counts.Namespaces;
 
     /// <summary>
     /// Returns the range of the <see cref="Rows"/> in the selected namespace whose keys have a prefix.
@@ -99,13 +99,13 @@ public sealed class Keyspace
     }
 
     /// <summary>Lazily enumerates the stored keys that have expired or may have expired fields, oldest first.</summary>
-    public IEnumerable<ReadOnlyMemory<byte>> ScanDue() =>
+    internal IEnumerable<ReadOnlyMemory<byte>> ScanDue() =>
         _counts[_txn.Namespace] is { KeysWithExpiry: 0, HashesWithFieldExpiry: 0 }
             ? []
             : _expiryIndex.Scan(GetDueRange()).Select(row => ExpiryIndexRow.GetKey(row.Key));
 
     /// <summary>Reflects a write of the transaction to a stored key in any namespace.</summary>
-    public void OnWrite(ReadOnlyMemory<byte> key, KeySummary summary)
+    internal void OnWrite(ReadOnlyMemory<byte> key, KeySummary summary)
     {
         var previous = Rows.Find(key.Span) is { } row ? KeySummary.Decode(row.Value.Span) : KeySummary.Missing;
         if (previous == summary)
@@ -135,7 +135,7 @@ public sealed class Keyspace
     }
 
     /// <summary>Reflects that the transaction has deleted all keys.</summary>
-    public void OnDeleteAll()
+    internal void OnDeleteAll()
     {
         _counts = default;
         Rows.Detach();

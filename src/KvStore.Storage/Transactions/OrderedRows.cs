@@ -44,12 +44,12 @@ public sealed class OrderedRows
     /// <summary>A hash that tells these rows from those of other collections, within one process.</summary>
     public int IdHash => _id.Hash;
 
-    public long Version { get; }
+    internal long Version { get; }
 
     /// <summary>Whether the rows on disk do not matter, because the collection is new or was cleared.</summary>
-    public bool IsDetached { get; private set; }
+    internal bool IsDetached { get; private set; }
 
-    public bool HasWrites => _writes is not null;
+    internal bool HasWrites => _writes is not null;
 
     /// <summary>Adds the transaction's last write to each row to a block.</summary>
     internal void PackWrites(RowBlockBuilder block)
@@ -69,7 +69,7 @@ public sealed class OrderedRows
     }
 
     /// <summary>Looks up a row like <see cref="Find"/>, without counting its value toward the read limit.</summary>
-    public Row? Peek(ReadOnlySpan<byte> key)
+    internal Row? Peek(ReadOnlySpan<byte> key)
     {
         _txn.Budget.CountLookup();
         if (_writes is not null && _writes.TryFind(key, out var write))
@@ -139,7 +139,7 @@ public sealed class OrderedRows
     public void Delete(ReadOnlyMemory<byte> key) => Write(Row.Deletion(key));
 
     /// <summary>Forgets all rows and all writes. The caller is responsible for the rows on disk.</summary>
-    public void Detach()
+    internal void Detach()
     {
         _writes = null;
         _unmergedWrites = null;

@@ -18,14 +18,17 @@ public struct RowCursor(OrderedRows rows, Transaction txn, KeyRange range, bool 
     private int _position;
     private int _leftInLeaf;
 
+    /// <inheritdoc/>
     public readonly Row Current => _leaf![_position];
 
     internal readonly RowLocation Location => new(_leaf!, _position);
 
     readonly object IEnumerator.Current => Current;
 
+    /// <summary>Returns the cursor itself, so that <c>foreach</c> allocates nothing.</summary>
     public readonly RowCursor GetEnumerator() => this;
 
+    /// <inheritdoc/>
     public bool MoveNext()
     {
         if (_leftInLeaf == 0 && !MoveToNextLeaf())

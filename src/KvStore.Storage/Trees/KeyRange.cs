@@ -5,9 +5,10 @@ namespace KvStore.Storage.Trees;
 /// <param name="End">The exclusive upper bound, or null if there is none.</param>
 public readonly record struct KeyRange(ReadOnlyMemory<byte> Start, byte[]? End = null)
 {
+    /// <summary>The range of all keys.</summary>
     public static KeyRange All => default;
 
-    public bool IsEmpty => !IsBefore(Start.Span, End);
+    internal bool IsEmpty => !IsBefore(Start.Span, End);
 
     /// <summary>Returns the range of the keys that start with a prefix.</summary>
     public static KeyRange WithPrefix(ReadOnlyMemory<byte> prefix)
@@ -23,11 +24,11 @@ public readonly record struct KeyRange(ReadOnlyMemory<byte> Start, byte[]? End =
     }
 
     /// <summary>Returns the smallest key that is greater than the given one.</summary>
-    public static byte[] Successor(ReadOnlySpan<byte> key) => [.. key, 0];
+    internal static byte[] Successor(ReadOnlySpan<byte> key) => [.. key, 0];
 
     /// <summary>Returns whether a key is below an exclusive upper bound, where null means no bound.</summary>
-    public static bool IsBefore(ReadOnlySpan<byte> key, byte[]? end) => end is null || key.SequenceCompareTo(end) < 0;
+    internal static bool IsBefore(ReadOnlySpan<byte> key, byte[]? end) => end is null || key.SequenceCompareTo(end) < 0;
 
     /// <summary>Returns whether one upper bound is below another, where null means no bound.</summary>
-    public static bool EndsBefore(byte[]? end, byte[]? other) => end is not null && IsBefore(end, other);
+    internal static bool EndsBefore(byte[]? end, byte[]? other) => end is not null && IsBefore(end, other);
 }

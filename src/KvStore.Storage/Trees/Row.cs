@@ -7,8 +7,8 @@ public readonly record struct Row(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte>
 {
     private const long DeletedMs = long.MinValue;
 
-    public bool IsDeleted => ExpiresAtMs == DeletedMs;
+    internal bool IsDeleted => ExpiresAtMs == DeletedMs;
 
     /// <summary>Returns the write that deletes a key.</summary>
-    public static Row Deletion(ReadOnlyMemory<byte> key) => new(key, default, DeletedMs);
+    internal static Row Deletion(ReadOnlyMemory<byte> key) => new(key, default, DeletedMs);
 }

@@ -22,8 +22,9 @@ public struct ElementCursor : IEnumerable<Row>, IEnumerator<Row>
         _skipsSequence = skipsSequence;
     }
 
-    public ElementCursor(IEnumerable<Row> rows) => _rows = rows.GetEnumerator();
+    internal ElementCursor(IEnumerable<Row> rows) => _rows = rows.GetEnumerator();
 
+    /// <inheritdoc/>
     public readonly Row Current
     {
         [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -48,8 +49,10 @@ public struct ElementCursor : IEnumerable<Row>, IEnumerator<Row>
 
     readonly object IEnumerator.Current => Current;
 
+    /// <summary>Returns the cursor itself, so that <c>foreach</c> allocates nothing.</summary>
     public readonly ElementCursor GetEnumerator() => this;
 
+    /// <inheritdoc/>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public bool MoveNext()
     {
@@ -66,6 +69,7 @@ public struct ElementCursor : IEnumerable<Row>, IEnumerator<Row>
         return _position < _sorted.Length;
     }
 
+    /// <inheritdoc/>
     public readonly void Dispose() => _rows?.Dispose();
 
     readonly IEnumerator<Row> IEnumerable<Row>.GetEnumerator() => this;

@@ -5,6 +5,7 @@ namespace KvStore.Storage.Types;
 /// <param name="Height">The height of a box or the diameter of a circle, in meters.</param>
 public sealed record GeoArea(GeoPoint Center, double Width, double Height, bool IsCircle)
 {
+    /// <summary>Returns whether a point lies within the area.</summary>
     public bool Contains(GeoPoint point)
     {
         if (IsCircle)

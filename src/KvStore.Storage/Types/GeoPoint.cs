@@ -7,20 +7,21 @@ namespace KvStore.Storage.Types;
 public readonly record struct GeoPoint(double Longitude, double Latitude)
 {
     /// <summary>The precision of a score: the number of bits for each coordinate.</summary>
-    public const int Steps = 26;
+    internal const int Steps = 26;
 
-    public const double MaxLongitude = 180;
+    internal const double MaxLongitude = 180;
 
     /// <summary>The limit of the Web Mercator projection.</summary>
-    public const double MaxLatitude = 85.05112878;
+    internal const double MaxLatitude = 85.05112878;
 
-    public const double EarthRadiusMeters = 6_372_797.560856;
+    internal const double EarthRadiusMeters = 6_372_797.560856;
 
     private const string Base32 = "0123456789bcdefghjkmnpqrstuvwxyz";
 
     /// <summary>Whether the point is within the range that a score can represent.</summary>
     public bool IsValid => Math.Abs(Longitude) <= MaxLongitude && Math.Abs(Latitude) <= MaxLatitude;
 
+    /// <summary>The 52-bit geohash under which a sorted set stores the point.</summary>
     public ulong Score => Interleave(MaxLatitude);
 
     /// <summary>Returns the center of the geohash cell that a score denotes.</summary>
@@ -51,7 +52,7 @@ public readonly record struct GeoPoint(double Longitude, double Latitude)
 
     /// <summary>Returns the bounding box of a geohash cell, in degrees.</summary>
     /// <param name="steps">The precision of <paramref name="cell"/>, in bits per coordinate.</param>
-    public static (double West, double South, double East, double North) GetCellBounds(ulong cell, int steps)
+    internal static (double West, double South, double East, double North) GetCellBounds(ulong cell, int steps)
     {
         var x = 0UL;
         var y = 0UL;

@@ -14,8 +14,8 @@ namespace KvStore.Storage.Types;
 /// </remarks>
 public sealed class HyperLogLog
 {
-    public const int IndexBits = HyperLogLogSummary.IndexBits;
-    public const int RegisterCount = 1 << IndexBits;
+    internal const int IndexBits = HyperLogLogSummary.IndexBits;
+    internal const int RegisterCount = 1 << IndexBits;
 
     private const int RegisterBits = 6;
     private const int RegisterMask = (1 << RegisterBits) - 1;
@@ -101,7 +101,7 @@ public sealed class HyperLogLog
     }
 
     /// <summary>Serializes the registers, in the sparse encoding if they fit and in the dense one otherwise.</summary>
-    public byte[] ToBytes()
+    internal byte[] ToBytes()
     {
         var hashKind = _usesLegacyHash == true ? LegacyHashKind : (byte)0;
         Span<byte> header = [.. Magic, SparseEncoding, hashKind, 0, 0, 0, 0, 0, 0, 0, 0, 0, CacheInvalidFlag];

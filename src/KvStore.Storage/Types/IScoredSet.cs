@@ -5,6 +5,7 @@ namespace KvStore.Storage.Types;
 /// </summary>
 public interface IScoredSet
 {
+    /// <summary>The number of members.</summary>
     long Count { get; }
 
     /// <summary>Lazily enumerates all members in byte order.</summary>

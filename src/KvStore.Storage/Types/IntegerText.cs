@@ -6,7 +6,7 @@ namespace KvStore.Storage.Types;
 public static class IntegerText
 {
     /// <summary>Parses an integer as strictly as Redis: no plus sign, whitespace, leading zeros or "-0".</summary>
-    public static bool TryParse(ReadOnlySpan<byte> text, out long number)
+    internal static bool TryParse(ReadOnlySpan<byte> text, out long number)
     {
         number = 0;
         var hasCanonicalStart = text is [(byte)'0']

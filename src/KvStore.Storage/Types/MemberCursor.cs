@@ -9,12 +9,15 @@ public struct MemberCursor(RowCursor rows) : IEnumerable<ScoredMember>, IEnumera
 {
     private RowCursor _rows = rows;
 
+    /// <inheritdoc/>
     public readonly ScoredMember Current => RedisSortedSet.Decode(_rows.Current);
 
     readonly object IEnumerator.Current => Current;
 
+    /// <summary>Returns the cursor itself, so that <c>foreach</c> allocates nothing.</summary>
     public readonly MemberCursor GetEnumerator() => this;
 
+    /// <inheritdoc/>
     public bool MoveNext() => _rows.MoveNext();
 
     readonly IEnumerator<ScoredMember> IEnumerable<ScoredMember>.GetEnumerator() => this;

@@ -16,8 +16,10 @@ public sealed class RedisList(StoredCollection collection)
     // At a million pushes per second on one side, the positions last for four years.
     private const long Spacing = 1 << 16;
 
+    /// <summary>The rows and the metadata under the list.</summary>
     public StoredCollection Collection => collection;
 
+    /// <summary>The number of elements.</summary>
     public long Count => collection.Count;
 
     private CollectionMetadata Metadata => collection.Metadata;
@@ -34,7 +36,7 @@ public sealed class RedisList(StoredCollection collection)
         new(StoredCollection.FindOrCreate(txn, key, DataType.List));
 
     /// <inheritdoc cref="StoredCollection.Save"/>
-    public void Save() => collection.Save();
+    internal void Save() => collection.Save();
 
     /// <summary>Returns the element at a valid index.</summary>
     public ReadOnlyMemory<byte> Get(long index) => collection.Get(EncodePosition(GetPosition(index))) ?? default;

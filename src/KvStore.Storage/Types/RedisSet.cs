@@ -26,6 +26,7 @@ public sealed class RedisSet(Transaction txn, StoredCollection collection) : ISc
     /// <summary>The underlying rows and metadata.</summary>
     public StoredCollection Collection { get; } = collection;
 
+    /// <inheritdoc/>
     public long Count => Collection.Count;
 
     private bool HasSequences => Collection.Metadata.LastSequence > 0;
@@ -43,10 +44,13 @@ public sealed class RedisSet(Transaction txn, StoredCollection collection) : ISc
     /// <summary>Extracts the member from a row with the <see cref="MemberPrefix"/>.</summary>
     public static ReadOnlyMemory<byte> GetMember(Row row) => row.Key[1..];
 
+    /// <summary>Returns whether the set has a member.</summary>
     public bool Contains(ReadOnlySpan<byte> member) => Collection.Get(GetMemberElement(member)) is not null;
 
+    /// <inheritdoc/>
     public double? GetScore(ReadOnlySpan<byte> member) => Contains(member) ? 1 : null;
 
+    /// <inheritdoc/>
     public IEnumerable<ScoredMember> Members() => Enumerate().Select(member => new ScoredMember(member, 1));
 
     /// <summary>Enumerates the members, in the order of <see cref="EnumerateRows"/>.</summary>
@@ -71,7 +75,7 @@ public sealed class RedisSet(Transaction txn, StoredCollection collection) : ISc
 
     /// <summary>Lazily enumerates the members in byte order.</summary>
     /// <inheritdoc cref="OrderedRows.Scan"/>
-    public IEnumerable<ReadOnlyMemory<byte>> Scan(long skip = 0, long limit = long.MaxValue, bool isReverse = false)
+    internal IEnumerable<ReadOnlyMemory<byte>> Scan(long skip = 0, long limit = long.MaxValue, bool isReverse = false)
     {
         foreach (var row in Collection.ScanByRank(MemberRows, skip, limit, isReverse))
         {

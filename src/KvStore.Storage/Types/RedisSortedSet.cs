@@ -36,6 +36,7 @@ public sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
     /// <summary>The underlying rows and metadata.</summary>
     public StoredCollection Collection => collection;
 
+    /// <inheritdoc/>
     public long Count => collection.Count;
 
     private CollectionMetadata Metadata => collection.Metadata;
@@ -64,7 +65,7 @@ public sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
     public static byte[] InfiniteLexBound(bool isAfter) => [isAfter ? ScoreTag : MemberTag];
 
     /// <summary>Decodes a member row or a score row.</summary>
-    public static ScoredMember Decode(in Row row)
+    internal static ScoredMember Decode(in Row row)
     {
         var key = row.Key.Span;
         return key[0] == MemberTag
@@ -72,9 +73,11 @@ public sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
             : new ScoredMember(row.Key[ScorePrefixBytes..], Score.Read(key[1..]));
     }
 
+    /// <inheritdoc/>
     public double? GetScore(ReadOnlySpan<byte> member) =>
         collection.Get(GetMemberElement(member)) is { } score ? Score.Read(score.Span) : null;
 
+    /// <inheritdoc/>
     public IEnumerable<ScoredMember> Members() => Scan(MemberRows);
 
     /// <summary>Returns the member with a rank, or null if there is none, in O(log n).</summary>

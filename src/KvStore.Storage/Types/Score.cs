@@ -15,7 +15,7 @@ public static class Score
     private const ulong SignBit = 1UL << 63;
 
     /// <summary>Maps a score to an integer with the same order. Both 0 and -0 map to the same integer.</summary>
-    public static ulong ToSortable(double score)
+    internal static ulong ToSortable(double score)
     {
         var bits = BitConverter.DoubleToUInt64Bits(score == 0 ? 0 : score);
         return (bits & SignBit) == 0 ? bits | SignBit : ~bits;

@@ -3,6 +3,7 @@ namespace KvStore.Storage.Types;
 /// <summary>A member of a sorted set with its score. Ordered by score, then by the member's bytes.</summary>
 public readonly record struct ScoredMember(ReadOnlyMemory<byte> Member, double Score) : IComparable<ScoredMember>
 {
+    /// <summary>Orders by score, and members with equal scores by their bytes, as a sorted set does.</summary>
     public int CompareTo(ScoredMember other)
     {
         var order = Score.CompareTo(other.Score);

@@ -25,11 +25,12 @@ public sealed class StoredCollection(
     private bool _isModified;
     private List<ReadOnlyMemory<byte>>? _changedFields;
 
-    public ReadOnlyMemory<byte> Key => key;
+    internal ReadOnlyMemory<byte> Key => key;
 
     /// <summary>The metadata. Changes to it are saved only if the collection is marked as modified.</summary>
     public CollectionMetadata Metadata => metadata;
 
+    /// <summary>The number of elements, including expired hash fields that have not been deleted yet.</summary>
     public long Count => metadata.Count;
 
     /// <summary>
@@ -57,11 +58,11 @@ public sealed class StoredCollection(
 
     /// <summary>Opens the collection under a key, or an empty one that is stored once it is modified.</summary>
     /// <exception cref="WrongTypeException">The key holds a different type.</exception>
-    public static StoredCollection FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key, DataType type) =>
+    internal static StoredCollection FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key, DataType type) =>
         Find(txn, key, type) ?? Create(txn, key, type);
 
     /// <inheritdoc cref="ExecutionBudget.CheckMemberLength"/>
-    public void CheckMemberLength(int length) => txn.Budget.CheckMemberLength(length);
+    internal void CheckMemberLength(int length) => txn.Budget.CheckMemberLength(length);
 
     /// <summary>Creates an empty collection that replaces the key's current value when it is saved.</summary>
     /// <param name="expiresAtMs">The key's expiry in cluster time, or 0 for no TTL.</param>
@@ -120,10 +121,10 @@ public sealed class StoredCollection(
     private bool ReplacesKey { get; set; }
 
     /// <summary>Opens the rows under another ID in the metadata, such as a hash's field expiry index.</summary>
-    public OrderedRows OpenRows(ByteString id) => txn.OpenRows(id, version);
+    internal OrderedRows OpenRows(ByteString id) => txn.OpenRows(id, version);
 
     /// <summary>Returns an element's value, or null if the element is missing or expired.</summary>
-    public ReadOnlyMemory<byte>? Get(ReadOnlySpan<byte> element) =>
+    internal ReadOnlyMemory<byte>? Get(ReadOnlySpan<byte> element) =>
         Rows.Find(element) is { } row && IsLive(row) ? row.Value : (ReadOnlyMemory<byte>?)null;
 
     /// <summary>Returns whether an element has not expired.</summary>
@@ -137,7 +138,7 @@ public sealed class StoredCollection(
     /// rows at one end can be read without loading the others.
     /// </summary>
     /// <param name="range">A range with exactly <see cref="Count"/> rows.</param>
-    public Row? GetByRank(KeyRange range, long rank)
+    internal Row? GetByRank(KeyRange range, long rank)
     {
         var isReverse = rank > Count / 2;
         var cursor = Rows.Scan(range, isReverse, skip: isReverse ? Count - 1 - rank : rank, limit: 1);
@@ -147,7 +148,7 @@ public sealed class StoredCollection(
     /// <summary>Lazily enumerates rows, and like <see cref="GetByRank"/> finds the first from the nearer end.</summary>
     /// <param name="range">A range with exactly <see cref="Count"/> rows.</param>
     /// <inheritdoc cref="OrderedRows.Scan"/>
-    public RowCursor ScanByRank(KeyRange range, long skip, long limit, bool isReverse)
+    internal RowCursor ScanByRank(KeyRange range, long skip, long limit, bool isReverse)
     {
         limit = Math.Clamp(Count - skip, 0, limit);
         if (skip <= Count / 2 || limit == 0)
@@ -168,14 +169,14 @@ public sealed class StoredCollection(
 
     /// <summary>Writes an element row without reading it first and without changing <see cref="Count"/>.</summary>
     /// <inheritdoc cref="OrderedRows.Put"/>
-    public void PutRow(ReadOnlyMemory<byte> element, ReadOnlyMemory<byte> value, long expiresAtMs = 0)
+    internal void PutRow(ReadOnlyMemory<byte> element, ReadOnlyMemory<byte> value, long expiresAtMs = 0)
     {
         Rows.Put(element, value, expiresAtMs);
         MarkModified();
     }
 
     /// <summary>Deletes an element row without reading it first and without changing <see cref="Count"/>.</summary>
-    public void RemoveRow(ReadOnlyMemory<byte> element)
+    internal void RemoveRow(ReadOnlyMemory<byte> element)
     {
         Rows.Delete(element);
         MarkModified();
@@ -238,7 +239,7 @@ public sealed class StoredCollection(
     /// <summary>
     /// Removes all elements by switching to a new ID, so the log entry stays small however many elements there were.
     /// </summary>
-    public void Clear()
+    internal void Clear()
     {
         txn.DeleteRows(Rows, isLarge: Count > KeyOperations.MaxPointDeletes);
         metadata.Id = txn.CreateCollectionId();

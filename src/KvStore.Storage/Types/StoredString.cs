@@ -10,7 +10,7 @@ namespace KvStore.Storage.Types;
 public sealed class StoredString
 {
     /// <summary>The length above which a partial change turns an inline string into a chunked one.</summary>
-    public const int MaxRewrittenBytes = 1 << 10;
+    internal const int MaxRewrittenBytes = 1 << 10;
 
     private const int PageBytes = ChunkRow.PageBytes;
 

@@ -91,12 +91,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
     }
 
     // The count tells the operator at once whether the point lies before or after a flush.
-    private static long CountKeys(NodeStore store)
-    {
-        var counts = store.State.Cache.Entries.OpenKeyspace(includeHidden: true).Counts;
-        var catalog = store.State.Cache.Entries.GetCatalog(includeHidden: true);
-        return counts.Namespaces.Where(ns => catalog.FindDatabase(ns) is not null).Sum(ns => counts[ns].Keys);
-    }
+    private static long CountKeys(NodeStore store) => store.State.CountKeys();
 
     private void ValidatePoint(CommandResult result)
     {

@@ -22,6 +22,7 @@ public sealed class ConsumerGroup
         Pending = new PendingEntryList(stream, this);
     }
 
+    /// <summary>The group's name.</summary>
     public ReadOnlyMemory<byte> Name { get; }
 
     /// <summary>The group's own row. Call <see cref="Save"/> after changing it.</summary>
@@ -77,6 +78,7 @@ public sealed class ConsumerGroup
         .Scan(KeyRange.WithPrefix(_consumerPrefix))
         .Select(row => (row.Key[_consumerPrefix.Length..], ConsumerState.Parser.ParseFrom(row.Value.Span)));
 
+    /// <summary>Returns whether the group has a consumer with this name.</summary>
     public bool HasConsumer(ReadOnlyMemory<byte> consumer) => Collection.Get(GetConsumerKey(consumer)) is not null;
 
     /// <summary>Updates a consumer's seen time, and creates the consumer with a keyspace event if necessary.</summary>
@@ -97,6 +99,7 @@ public sealed class ConsumerGroup
         return previous is null;
     }
 
+    /// <summary>Adds a consumer, or replaces its state.</summary>
     public void PutConsumer(ReadOnlyMemory<byte> consumer, ConsumerState state) =>
         Collection.PutRow(GetConsumerKey(consumer), state.ToByteArray());
 

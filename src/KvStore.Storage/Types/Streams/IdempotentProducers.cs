@@ -24,6 +24,7 @@ public sealed class IdempotentProducers
     private readonly StoredCollection _collection;
     private readonly long _cutoffMs; // Rows written before this time have expired.
 
+    /// <summary>Opens the producers of a stream, in the stream's transaction.</summary>
     public IdempotentProducers(RedisStream stream)
     {
         _txn = stream.Transaction;

@@ -126,7 +126,7 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
     }
 
     /// <summary>Removes all items and their index rows.</summary>
-    public void Clear()
+    internal void Clear()
     {
         foreach (var tag in (byte[])[StreamRow.PendingTag, StreamRow.PendingByConsumerTag, StreamRow.PendingByTimeTag])
         {

@@ -10,7 +10,7 @@ namespace KvStore.Storage.Types;
 /// </summary>
 public sealed class RedisStream(Transaction txn, StoredCollection collection)
 {
-    public Transaction Transaction => txn;
+    internal Transaction Transaction => txn;
 
     /// <summary>The underlying rows and metadata.</summary>
     public StoredCollection Collection { get; } = collection;

@@ -10,28 +10,40 @@ public readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
     /// <summary>The maximum length of the text form: two 64-bit numbers and a dash.</summary>
     public const int MaxTextBytes = 41;
 
+    /// <summary>The lowest ID, <c>0-0</c>.</summary>
     public static readonly StreamId Min = new(UInt128.MinValue);
+
+    /// <summary>The highest ID.</summary>
     public static readonly StreamId Max = new(UInt128.MaxValue);
 
+    /// <summary>Creates an ID from its two parts.</summary>
     public StreamId(ulong ms, ulong sequence)
         : this(new UInt128(ms, sequence))
     {
     }
 
+    /// <summary>The first part, usually a time in Unix milliseconds.</summary>
     public ulong Ms => (ulong)(Value >> 64);
 
+    /// <summary>The second part, which orders the IDs of one millisecond.</summary>
     public ulong Sequence => (ulong)Value;
 
+    /// <summary>The ID that follows this one. It wraps around after <see cref="Max"/>.</summary>
     public StreamId Next => new(Value + 1);
 
+    /// <summary>The ID that precedes this one. It wraps around before <see cref="Min"/>.</summary>
     public StreamId Previous => new(Value - 1);
 
+    /// <summary>Returns whether the first ID precedes the second.</summary>
     public static bool operator <(StreamId a, StreamId b) => a.Value < b.Value;
 
+    /// <summary>Returns whether the first ID follows the second.</summary>
     public static bool operator >(StreamId a, StreamId b) => a.Value > b.Value;
 
+    /// <summary>Returns whether the first ID precedes or equals the second.</summary>
     public static bool operator <=(StreamId a, StreamId b) => a.Value <= b.Value;
 
+    /// <summary>Returns whether the first ID follows or equals the second.</summary>
     public static bool operator >=(StreamId a, StreamId b) => a.Value >= b.Value;
 
     /// <summary>Decodes the binary form. An empty span, as in an unset protobuf field, is <see cref="Min"/>.</summary>
@@ -56,6 +68,7 @@ public readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
         return new StreamId(ms, sequence);
     }
 
+    /// <summary>Returns the 16 big-endian bytes of the ID, which sort like the ID itself.</summary>
     public byte[] ToBytes()
     {
         var bytes = new byte[Bytes];
@@ -64,7 +77,7 @@ public readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
     }
 
     /// <summary>Writes the binary form.</summary>
-    public void WriteTo(Span<byte> destination) => BinaryPrimitives.WriteUInt128BigEndian(destination, Value);
+    internal void WriteTo(Span<byte> destination) => BinaryPrimitives.WriteUInt128BigEndian(destination, Value);
 
     /// <summary>Writes the text form to a buffer of at least <see cref="MaxTextBytes"/>.</summary>
     /// <returns>The length of the text.</returns>
@@ -76,8 +89,10 @@ public readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
         return msBytes + 1 + sequenceBytes;
     }
 
+    /// <inheritdoc/>
     public int CompareTo(StreamId other) => Value.CompareTo(other.Value);
 
+    /// <summary>Returns the ID in Redis's notation, such as <c>1526919030474-55</c>.</summary>
     public override string ToString() => $"{Ms}-{Sequence}";
 
     private static bool TryParseNumber(ReadOnlySpan<byte> text, out ulong number) =>

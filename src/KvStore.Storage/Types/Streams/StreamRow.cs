@@ -9,16 +9,16 @@ namespace KvStore.Storage.Types;
 public static class StreamRow
 {
     /// <summary>(ID) → <see cref="StreamEntry"/>.</summary>
-    public const byte EntryTag = 0;
+    internal const byte EntryTag = 0;
 
     /// <summary>(group) → <see cref="ConsumerGroupState"/>.</summary>
-    public const byte GroupTag = 1;
+    internal const byte GroupTag = 1;
 
     /// <summary>(group, consumer) → <see cref="ConsumerState"/>.</summary>
-    public const byte ConsumerTag = 2;
+    internal const byte ConsumerTag = 2;
 
     /// <summary>(group, ID) → <see cref="PendingEntry"/>.</summary>
-    public const byte PendingTag = 3;
+    internal const byte PendingTag = 3;
 
     /// <summary>(producer, idempotent ID) → (time, ID).</summary>
     public const byte IdempotentLookupTag = 4;
@@ -27,20 +27,20 @@ public static class StreamRow
     public const byte IdempotentEvictionTag = 5;
 
     /// <summary>(group, consumer, ID).</summary>
-    public const byte PendingByConsumerTag = 6;
+    internal const byte PendingByConsumerTag = 6;
 
     /// <summary>(group, delivery time, ID).</summary>
-    public const byte PendingByTimeTag = 7;
+    internal const byte PendingByTimeTag = 7;
 
     /// <summary>Returns the prefix of the rows with a tag that belong to one group or producer.</summary>
-    public static byte[] CreatePrefix(byte tag, ReadOnlySpan<byte> name) =>
+    internal static byte[] CreatePrefix(byte tag, ReadOnlySpan<byte> name) =>
         [tag, (byte)(name.Length >> 8), (byte)name.Length, .. name];
 
     /// <summary>Appends an entry ID to a prefix.</summary>
-    public static byte[] CreateKey(ReadOnlySpan<byte> prefix, StreamId id) => CreateKey(prefix, id, padding: 0);
+    internal static byte[] CreateKey(ReadOnlySpan<byte> prefix, StreamId id) => CreateKey(prefix, id, padding: 0);
 
     /// <summary>Returns the range of the keys made of a prefix and an ID between inclusive bounds.</summary>
-    public static KeyRange GetRange(ReadOnlySpan<byte> prefix, StreamId from, StreamId to) =>
+    internal static KeyRange GetRange(ReadOnlySpan<byte> prefix, StreamId from, StreamId to) =>
         new(CreateKey(prefix, from), CreateKey(prefix, to, padding: 1));
 
     /// <summary>Returns the ID with which a row's key ends.</summary>

@@ -81,6 +81,6 @@ public sealed class ClusterMonitorTests : IAsyncLifetime
         Assert.All(probe.Nodes, node => Assert.Equal("new", probe.GetRead(node, ReadConsistency.Local)?.Found?.Value));
     }
 
-    private Task SetPausedAsync(bool isPaused) =>
-        _web.NodeClient.SetPausedAsync(new Uri(_cluster.Leader.Url), "follower1", isPaused, default);
+    private async Task SetPausedAsync(bool isPaused) =>
+        await _web.NodeClient.SetPausedAsync(new Uri(_cluster.Leader.Url), "follower1", isPaused, default);
 }

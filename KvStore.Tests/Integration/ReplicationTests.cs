@@ -52,7 +52,7 @@ public sealed class ReplicationTests(AppHostFixture fixture, ITestOutputHelper o
         string GetKey(int i) => $"race-{quorum}-{i * 7 % 5}";
     }
 
-    private Task WaitOnEveryNodeAsync(string key, Func<ApiResponse, bool> isExpected) =>
+    private Task<ApiResponse[]> WaitOnEveryNodeAsync(string key, Func<ApiResponse, bool> isExpected) =>
         Task.WhenAll(Cluster.Nodes.Select(node => Eventually.WaitForAsync(
             () => node.Client.GetKeyAsync(key), isExpected, read => $"{read}", $"the key to change on {node}")));
 }

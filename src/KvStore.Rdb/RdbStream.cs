@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using KvStore.Storage;
 using KvStore.Storage.Types;
 
@@ -5,6 +6,7 @@ namespace KvStore.Rdb;
 
 /// <summary>A whole stream in memory, as it is read from or written to RDB.</summary>
 /// <param name="EntriesAdded">The number of entries ever added, or null if the encoding does not record it.</param>
+[SuppressMessage("Naming", "CA1711", Justification = "Stream is the name of the Redis data type.")]
 public sealed record RdbStream(
     List<(StreamId Id, StreamEntry Entry)> Entries,
     StreamId LastId,

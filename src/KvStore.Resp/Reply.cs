@@ -1,4 +1,5 @@
 using System.Buffers.Text;
+using System.Diagnostics.CodeAnalysis;
 
 namespace KvStore.Resp;
 
@@ -131,6 +132,7 @@ public readonly record struct Reply(
     public static Reply Set(params Reply[] items) => new(ReplyKind.Set, Items: items);
 
     /// <summary>Creates a double from its formatted text. RESP2 sends it as a bulk string.</summary>
+    [SuppressMessage("Naming", "CA1720", Justification = "This is the name of the type in RESP.")]
     public static Reply Double(string text) => new(ReplyKind.Double, Text: Encoding.UTF8.GetBytes(text));
 
     /// <summary>Creates an out-of-band push message. RESP2 sends it as an array.</summary>

@@ -1,9 +1,12 @@
+using System.Diagnostics.CodeAnalysis;
+
 namespace KvStore.Resp;
 
 /// <summary>
 /// The kinds of replies. A kind that is a RESP3 type has that type's prefix byte as its value. RESP2 has only the first
 /// five; the others are sent as their nearest RESP2 equivalent.
 /// </summary>
+[SuppressMessage("Naming", "CA1720", Justification = "These are the names of the types in RESP.")]
 public enum ReplyKind : byte
 {
     /// <summary>A simple string, such as <c>OK</c>.</summary>

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.IO.Pipelines;
 using KvStore.Transport.Sockets;
 using Microsoft.AspNetCore.Connections;
@@ -8,6 +9,7 @@ namespace KvStore.Transport.Tunnels;
 /// One connection within a <see cref="Tunnel"/>. It stands in for the kernel's socket beneath the usual reader and
 /// writer, so it has their threading, buffering and backpressure.
 /// </summary>
+[SuppressMessage("Naming", "CA1711", Justification = "A multiplexed connection is called a stream, as in HTTP/2.")]
 public sealed class TunnelStream
     : DefaultConnectionContext, IDuplexPipe, INonBlockingSocket, IThreadPoolWorkItem, ISendProgress
 {

@@ -1,5 +1,7 @@
 using System.Runtime.InteropServices;
+using KvStore.Node.Integrity;
 using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 using KvStore.Storage;
 
 namespace KvStore.Node;

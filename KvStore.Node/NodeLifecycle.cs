@@ -1,3 +1,4 @@
+using KvStore.Node.Execution;
 using KvStore.Node.Listeners;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;

@@ -1,7 +1,8 @@
-using KvStore.Client.Configuration;
+using KvStore.Client;
 using KvStore.Node;
+using KvStore.Node.Runtime;
 using KvStore.Proxy;
-using KvStore.ServiceDefaults.Hosting;
+using KvStore.ServiceDefaults;
 using KvStore.Storage;
 using Microsoft.Extensions.Options;
 

@@ -1,7 +1,6 @@
 using System.Collections.Frozen;
-using KvStore.Node.Redis.Commands;
-using KvStore.Node.Redis.Metadata;
-using KvStore.Proxy.Redis;
+using KvStore.Node.Redis;
+using KvStore.Proxy;
 using KvStore.Resp;
 
 namespace KvStore.Node;

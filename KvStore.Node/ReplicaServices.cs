@@ -1,8 +1,10 @@
 using KvStore.Node.Configuration;
+using KvStore.Node.Integrity;
+using KvStore.Node.Peers;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 
 namespace KvStore.Node;
 

@@ -1,5 +1,5 @@
 using System.Diagnostics.Metrics;
-using KvStore.ServiceDefaults.Telemetry;
+using KvStore.ServiceDefaults;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Diagnostics.HealthChecks;
 using Microsoft.AspNetCore.Http;

@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using KvStore.Backup;
-using KvStore.Backup.Targets;
 using KvStore.Storage;
 
 namespace KvStore.Node.Backups;

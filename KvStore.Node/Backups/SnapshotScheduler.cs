@@ -1,5 +1,4 @@
 using KvStore.Backup;
-using KvStore.Backup.Targets;
 using KvStore.Storage;
 
 namespace KvStore.Node.Backups;

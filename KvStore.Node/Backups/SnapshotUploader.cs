@@ -1,5 +1,5 @@
 using KvStore.Backup;
-using KvStore.Backup.Targets;
+using KvStore.Node.Integrity;
 using KvStore.Node.Replication;
 
 namespace KvStore.Node.Backups;

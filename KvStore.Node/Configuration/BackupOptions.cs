@@ -1,6 +1,6 @@
-using KvStore.Backup.Targets;
-using KvStore.Client.Configuration;
-using KvStore.Transport.Listeners;
+using KvStore.Backup;
+using KvStore.Client;
+using KvStore.Transport;
 
 namespace KvStore.Node.Configuration;
 

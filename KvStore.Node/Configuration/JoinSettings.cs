@@ -1,5 +1,5 @@
 using System.Net;
-using KvStore.Client.Configuration;
+using KvStore.Client;
 
 namespace KvStore.Node.Configuration;
 

@@ -1,7 +1,7 @@
 using System.Net.Http.Headers;
-using KvStore.Client.Configuration;
+using KvStore.Client;
 using KvStore.Storage;
-using KvStore.Transport.Listeners;
+using KvStore.Transport;
 
 namespace KvStore.Node.Configuration;
 

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using KvStore.Storage;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Execution;
 
 /// <summary>
 /// The blocking commands, such as <c>BLPOP</c>, that are waiting for one of their keys to receive a value. They are

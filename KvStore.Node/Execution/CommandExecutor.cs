@@ -1,8 +1,10 @@
+using KvStore.Node.Integrity;
+using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Execution;
 
 /// <summary>Runs the handlers of submitted commands, and chooses the thread that runs each one.</summary>
 /// <remarks>

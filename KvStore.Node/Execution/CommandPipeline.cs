@@ -1,4 +1,4 @@
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Execution;
 
 /// <summary>
 /// Identifies the commands of one connection, which must take effect in the order in which they were queued. Its state

@@ -1,6 +1,7 @@
+using KvStore.Node.Runtime;
 using KvStore.Storage;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Execution;
 
 /// <summary>
 /// The queue between client threads and the replication loop. Any thread enqueues commands; the loop dequeues them in

@@ -1,4 +1,7 @@
-namespace KvStore.Node.Replication;
+using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
+
+namespace KvStore.Node.Execution;
 
 /// <summary>
 /// Chooses the command that <see cref="Proposer"/> handles next. That is the oldest one in the queue, except while a

@@ -1,4 +1,4 @@
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Execution;
 
 /// <summary>
 /// Commands that completed together. Executing the batch publishes their results, which runs the continuations that

@@ -1,6 +1,6 @@
 using System.Numerics;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Execution;
 
 /// <summary>
 /// Counts, by first key, the writes that have been submitted but not sequenced. Executing another command on such a key

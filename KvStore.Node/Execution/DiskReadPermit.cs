@@ -1,4 +1,4 @@
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Execution;
 
 /// <summary>Permission to block the current thread on disk reads. Disposing it releases the permit.</summary>
 /// <param name="semaphore">The semaphore that granted the permit; null if none was granted.</param>

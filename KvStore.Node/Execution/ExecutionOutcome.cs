@@ -1,4 +1,4 @@
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Execution;
 
 /// <summary>The result of running a command's handler once.</summary>
 internal enum ExecutionOutcome

@@ -1,4 +1,4 @@
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Execution;
 
 /// <summary>
 /// The kinds of thread that can run a command's handler. <see cref="CommandExecutor"/> chooses among them and sets the

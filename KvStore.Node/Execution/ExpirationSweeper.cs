@@ -1,7 +1,7 @@
+using KvStore.Node.Runtime;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Execution;
 
 /// <summary>
 /// Active expiration: on the leader, finds expired keys and submits a command that deletes them. Reads already treat

@@ -1,4 +1,4 @@
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Execution;
 
 /// <summary>Adaptive group commit: determines whether the leader's next batch waits for more writes.</summary>
 /// <remarks>

@@ -1,4 +1,4 @@
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Execution;
 
 /// <summary>
 /// The threads around the replication loop. The node implements this with real threads, and the simulation with events

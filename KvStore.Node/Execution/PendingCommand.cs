@@ -1,7 +1,7 @@
+using KvStore.Node.Replication;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Execution;
 
 /// <summary>
 /// A command from its submission until its result is published. It is executed (<see cref="CommandExecutor"/>), queued

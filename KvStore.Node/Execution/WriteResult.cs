@@ -1,4 +1,4 @@
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Execution;
 
 /// <summary>
 /// The result of a submitted command. Only a <see cref="Logged"/> result can take effect; every other result guarantees

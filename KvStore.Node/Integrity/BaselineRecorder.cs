@@ -1,7 +1,7 @@
 using System.IO.Hashing;
 using KvStore.Storage;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Integrity;
 
 /// <summary>
 /// Adds a <see cref="Baseline"/> to the store's lineage whenever this node has hashed all ranges of a pass. Its digest

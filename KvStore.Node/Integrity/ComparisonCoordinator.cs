@@ -1,6 +1,7 @@
 using KvStore.Node.Configuration;
+using KvStore.Node.Runtime;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Integrity;
 
 /// <summary>
 /// The leader's part in the state comparison, for one term: it schedules the passes, paces their rounds, and sends the

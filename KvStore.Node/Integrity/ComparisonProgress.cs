@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Integrity;
 
 /// <summary>
 /// How far the comparison of state hashes has come. Every node stores it, and any two values merge into one that is at

@@ -2,7 +2,7 @@ using System.Text.Json;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Integrity;
 
 /// <summary>Keeps this node's <see cref="ComparisonProgress"/> on disk, and the divergence alarm in step.</summary>
 internal sealed class ComparisonProgressStore

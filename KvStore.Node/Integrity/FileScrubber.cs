@@ -1,9 +1,10 @@
 using System.Text.Json;
 using KvStore.Node.Configuration;
+using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Integrity;
 
 /// <summary>
 /// Verifies the checksums of this node's files in the background, at a limited rate, so that damage is found in data

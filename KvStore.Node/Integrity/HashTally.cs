@@ -1,6 +1,6 @@
 using KvStore.Storage;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Integrity;
 
 /// <summary>What the members' hashes of one range amount to (Rule 21 in docs/replication.md).</summary>
 /// <remarks>

@@ -1,6 +1,6 @@
 using KvStore.Storage;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Integrity;
 
 /// <summary>One member's hash of a range, as <see cref="HashTally"/> counts it.</summary>
 /// <param name="IsVoter">Whether the committed configuration lists the responding store as a voter.</param>

@@ -1,6 +1,6 @@
 using KvStore.Storage;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Integrity;
 
 /// <summary>
 /// A node's own part in the state comparison: it hashes the range that the leader requests, at the requested index, and

@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Integrity;
 
 /// <summary>The source-generated serializer for the progress that a scrub stores.</summary>
 [JsonSerializable(typeof(ComparisonProgress))]

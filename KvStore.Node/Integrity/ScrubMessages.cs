@@ -1,6 +1,6 @@
 using KvStore.Storage;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Integrity;
 
 /// <summary>A message of <see cref="StateComparison"/>, which the Raft core never sees.</summary>
 /// <remarks>The JSON names of all properties are part of the wire format and must not change.</remarks>

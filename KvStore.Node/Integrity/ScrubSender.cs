@@ -1,6 +1,7 @@
+using KvStore.Node.Runtime;
 using KvStore.Storage;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Integrity;
 
 /// <summary>
 /// Sends <see cref="ScrubMessage"/>s with the sender's cluster, term and store. A node also sends them to itself, so

@@ -1,8 +1,9 @@
 using KvStore.Node.Configuration;
+using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Integrity;
 
 /// <summary>
 /// Compares the nodes' state machines (Rule 21 in docs/replication.md). A pass goes through the keys in rounds. In each

@@ -2,7 +2,7 @@ using KvStore.Node.Configuration;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Integrity;
 
 /// <summary>
 /// What is wrong with an open store: damage (Rule 20 in docs/replication.md), a failed write, or data that has yet to

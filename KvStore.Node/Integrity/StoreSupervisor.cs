@@ -2,7 +2,7 @@ using KvStore.Node.Configuration;
 using KvStore.Storage;
 using Microsoft.Extensions.Logging.Abstractions;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Integrity;
 
 /// <summary>
 /// Opens a node's store, and decides when to close it and start a new replica in the same process: when a

@@ -1,4 +1,4 @@
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Integrity;
 
 /// <summary>Tells a background task whether clients are writing so much that it should slow down.</summary>
 internal sealed class WriteLoad

@@ -1,5 +1,6 @@
+using KvStore.Node.Execution;
 using KvStore.Node.Replication;
-using KvStore.Transport.Listeners;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 

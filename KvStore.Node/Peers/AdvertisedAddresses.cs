@@ -1,4 +1,4 @@
-using KvStore.Client.Configuration;
+using KvStore.Client;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 using Microsoft.AspNetCore.Hosting.Server;

@@ -1,6 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Peers;
 
 /// <summary>
 /// Decides which connection to a peer is the one to use. Both nodes dial, so two attempts can cross, and a new one can

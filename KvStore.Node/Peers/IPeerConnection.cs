@@ -1,4 +1,4 @@
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Peers;
 
 /// <summary>The sending side of a connection to a peer.</summary>
 /// <remarks>Members must be called on the replication loop unless documented as thread-safe.</remarks>

@@ -1,6 +1,5 @@
 using System.Net;
 using KvStore.Client;
-using KvStore.Client.Api;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 

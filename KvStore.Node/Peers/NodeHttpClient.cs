@@ -2,8 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using KvStore.Client;
 using KvStore.Node.Configuration;
-using KvStore.Transport.Listeners;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 using Microsoft.Extensions.ServiceDiscovery;
 
 namespace KvStore.Node.Peers;

@@ -1,6 +1,6 @@
 using System.IO.Pipelines;
 using System.Net;
-using KvStore.Client.Configuration;
+using KvStore.Client;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 

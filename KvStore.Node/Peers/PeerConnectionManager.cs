@@ -3,7 +3,7 @@ using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Resp;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 
 namespace KvStore.Node.Peers;
 

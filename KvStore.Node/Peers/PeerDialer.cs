@@ -6,7 +6,7 @@ using KvStore.Client;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 
 namespace KvStore.Node.Peers;
 

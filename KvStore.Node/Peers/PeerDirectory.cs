@@ -1,6 +1,6 @@
-using KvStore.Client.Configuration;
+using KvStore.Client;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Peers;
 
 /// <summary>
 /// The other nodes that this node knows: the members of its configuration, and non-members that have connected or were

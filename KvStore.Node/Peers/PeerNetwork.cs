@@ -1,4 +1,6 @@
-namespace KvStore.Node.Replication;
+using KvStore.Node.Runtime;
+
+namespace KvStore.Node.Peers;
 
 /// <summary>Sends the replica's messages over the connections that the peers have at the moment.</summary>
 internal sealed class PeerNetwork(PeerDirectory peers) : IPeerNetwork

@@ -1,6 +1,6 @@
 using System.Net;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Peers;
 
 /// <summary>Another node's addresses and the state of this node's connection to it.</summary>
 /// <param name="ownId">The ID of this node.</param>

@@ -1,4 +1,6 @@
 using KvStore.Node.Configuration;
+using KvStore.Node.Integrity;
+using KvStore.Node.Runtime;
 using KvStore.Storage;
 
 namespace KvStore.Node.Replication;

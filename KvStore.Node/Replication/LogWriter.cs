@@ -1,3 +1,5 @@
+using KvStore.Node.Integrity;
+using KvStore.Node.Runtime;
 using KvStore.Storage;
 
 namespace KvStore.Node.Replication;

@@ -1,3 +1,4 @@
+using KvStore.Node.Runtime;
 using KvStore.Storage;
 
 namespace KvStore.Node.Replication;

@@ -1,5 +1,8 @@
 using System.Runtime.CompilerServices;
 using KvStore.Node.Configuration;
+using KvStore.Node.Execution;
+using KvStore.Node.Integrity;
+using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 

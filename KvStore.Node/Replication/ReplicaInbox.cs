@@ -1,4 +1,7 @@
 using System.Runtime.ExceptionServices;
+using KvStore.Node.Execution;
+using KvStore.Node.Integrity;
+using KvStore.Node.Runtime;
 
 namespace KvStore.Node.Replication;
 

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace KvStore.Node;
+namespace KvStore.Node.Runtime;
 
 /// <summary>
 /// The system's clocks, with timestamps from Linux's <c>CLOCK_BOOTTIME</c>. The runtime uses <c>CLOCK_MONOTONIC</c>,

@@ -1,4 +1,4 @@
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Runtime;
 
 /// <summary>
 /// A thread-safe view of cluster time, the clock against which keys expire. It is this node's monotonic clock plus an

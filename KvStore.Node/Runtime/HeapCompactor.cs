@@ -1,4 +1,4 @@
-namespace KvStore.Node;
+namespace KvStore.Node.Runtime;
 
 /// <summary>Compacts the managed heap when it has grown well beyond the cache, as it does during bulk writes.</summary>
 /// <remarks>

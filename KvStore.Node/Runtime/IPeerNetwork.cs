@@ -1,4 +1,4 @@
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.Runtime;
 
 /// <summary>
 /// The connections to the other nodes, as the replication loop uses them. The node implements this with sockets, and

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace KvStore.Node;
+namespace KvStore.Node.Runtime;
 
 /// <summary>Configures the C library's allocator, which RocksDB uses.</summary>
 internal static partial class NativeHeap

@@ -1,5 +1,5 @@
 using System.Text.Json;
-using KvStore.Client.Api;
+using KvStore.Client;
 
 namespace KvStore.Node.Telemetry;
 

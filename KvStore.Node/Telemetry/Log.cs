@@ -1,4 +1,4 @@
-using KvStore.Transport.Listeners;
+using KvStore.Transport;
 
 namespace KvStore.Node.Telemetry;
 

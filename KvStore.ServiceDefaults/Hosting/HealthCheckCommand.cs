@@ -3,7 +3,7 @@ using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
 
-namespace KvStore.ServiceDefaults.Hosting;
+namespace KvStore.ServiceDefaults;
 
 /// <summary>
 /// Implements <c>--health-check</c>, which probes the service running on this machine so that the container image does

@@ -4,7 +4,7 @@ using OpenTelemetry.Logs;
 using OpenTelemetry.Metrics;
 using OpenTelemetry.Trace;
 
-namespace KvStore.ServiceDefaults.Telemetry;
+namespace KvStore.ServiceDefaults;
 
 /// <summary>Exports buffered traces, metrics and logs at shutdown, waiting at most one second.</summary>
 /// <remarks>

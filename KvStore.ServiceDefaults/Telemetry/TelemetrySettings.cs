@@ -1,7 +1,7 @@
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.Options;
 
-namespace KvStore.ServiceDefaults.Telemetry;
+namespace KvStore.ServiceDefaults;
 
 /// <summary>The <c>OTEL_*</c> settings that decide how telemetry is set up. The SDK reads all others.</summary>
 /// <param name="HasOtlpEndpoint">Whether there is a collector for traces and logs.</param>

@@ -1,6 +1,6 @@
 using OpenTelemetry.Trace;
 
-namespace KvStore.ServiceDefaults.Telemetry;
+namespace KvStore.ServiceDefaults;
 
 /// <summary>A sampler that limits how many traces start per second.</summary>
 /// <remarks>

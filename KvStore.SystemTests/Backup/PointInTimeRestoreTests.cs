@@ -1,5 +1,5 @@
 using System.Text.Json;
-using KvStore.Backup.Targets;
+using KvStore.Backup;
 using KvStore.Tests.Cli;
 using KvStore.Tests.Redis;
 using Xunit.Abstractions;

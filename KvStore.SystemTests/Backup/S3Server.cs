@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using Amazon.Runtime;
 using Amazon.S3;
-using KvStore.Backup.Targets;
+using KvStore.Backup;
 
 namespace KvStore.SystemTests.Backup;
 

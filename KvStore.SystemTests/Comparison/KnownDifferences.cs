@@ -1,5 +1,5 @@
 using System.Text.RegularExpressions;
-using KvStore.Storage.Types;
+using KvStore.Storage;
 
 namespace KvStore.SystemTests.Comparison;
 

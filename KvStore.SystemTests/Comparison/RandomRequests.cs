@@ -1,5 +1,4 @@
-using KvStore.Node.Redis.Commands;
-using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis;
 
 namespace KvStore.SystemTests.Comparison;
 

@@ -1,6 +1,5 @@
 using Google.Protobuf;
-using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Commands;
+using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Tests.Redis;
 

@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.Net.Sockets;
-using KvStore.Node.Redis.Commands;
-using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Tests.Redis;
 

@@ -3,7 +3,7 @@ using System.Text.Json.Nodes;
 using k8s;
 using k8s.Models;
 using KvStore.Node.Configuration;
-using KvStore.Proxy.Configuration;
+using KvStore.Proxy;
 using KvStore.Tests.Deployment;
 using Microsoft.Extensions.Configuration;
 

@@ -1,4 +1,4 @@
-using KvStore.Backup.Targets;
+using KvStore.Backup;
 
 namespace KvStore.Tests.Backup;
 

@@ -1,5 +1,5 @@
 using Amazon.Runtime;
-using KvStore.Backup.Targets;
+using KvStore.Backup;
 using KvStore.Tests.Cli;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;

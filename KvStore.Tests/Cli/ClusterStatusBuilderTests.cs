@@ -1,6 +1,5 @@
 using KvStore.Cli.Cluster;
-using KvStore.Client.Api;
-using KvStore.Client.Cluster;
+using KvStore.Client;
 
 namespace KvStore.Tests.Cli;
 

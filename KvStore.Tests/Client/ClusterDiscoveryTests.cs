@@ -1,7 +1,5 @@
 using System.Collections.Concurrent;
-using KvStore.Client.Api;
-using KvStore.Client.Cluster;
-using KvStore.Client.Configuration;
+using KvStore.Client;
 
 namespace KvStore.Tests.Client;
 

@@ -1,4 +1,4 @@
-using KvStore.Client.Configuration;
+using KvStore.Client;
 
 namespace KvStore.Tests.Client;
 

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using KvStore.Node.Integrity;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
 using KvStore.Storage;

@@ -1,4 +1,4 @@
-using KvStore.Proxy.Redis;
+using KvStore.Proxy;
 
 namespace KvStore.Tests.Proxy;
 

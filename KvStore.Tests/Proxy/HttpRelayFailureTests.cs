@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using KvStore.Node.Http;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http;

@@ -1,7 +1,7 @@
 using System.Net;
 using KvStore.Node.Http;
 using KvStore.Tests.Api;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
 namespace KvStore.Tests.Proxy;
 

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
-using KvStore.Transport.Tunnels;
+using KvStore.Transport;
 
 namespace KvStore.Tests.Proxy;
 

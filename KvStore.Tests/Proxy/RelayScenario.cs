@@ -1,5 +1,5 @@
 using System.Text.RegularExpressions;
-using KvStore.Client.Api;
+using KvStore.Client;
 
 namespace KvStore.Tests.Proxy;
 

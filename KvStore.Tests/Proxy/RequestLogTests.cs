@@ -1,5 +1,5 @@
 using KvStore.Node;
-using KvStore.Proxy.Redis;
+using KvStore.Proxy;
 
 namespace KvStore.Tests.Proxy;
 

@@ -1,10 +1,8 @@
 using System.Buffers;
 using Google.Protobuf;
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.PubSub;
+using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 using KvStore.Tests.Simulation;
 
 namespace KvStore.Tests.Redis;

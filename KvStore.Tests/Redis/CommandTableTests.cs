@@ -1,8 +1,6 @@
-using KvStore.Node.Redis.Commands;
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
+using KvStore.Node.Redis;
 using KvStore.Resp;
-using Command = KvStore.Node.Redis.Metadata.Command;
+using Command = KvStore.Node.Redis.Command;
 
 namespace KvStore.Tests.Redis;
 

@@ -1,9 +1,7 @@
-using KvStore.Node.Redis.Commands;
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
+using KvStore.Node.Redis;
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
-using Command = KvStore.Node.Redis.Metadata.Command;
+using KvStore.Storage;
+using Command = KvStore.Node.Redis.Command;
 
 namespace KvStore.Tests.Redis;
 

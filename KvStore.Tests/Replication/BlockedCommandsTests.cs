@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Storage;
 

@@ -1,10 +1,11 @@
 using System.Runtime.CompilerServices;
 using Google.Protobuf;
-using KvStore.Node.Redis.Connection;
+using KvStore.Node.Execution;
+using KvStore.Node.Redis;
 using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 using KvStore.Tests.Simulation;
 using Microsoft.Extensions.Logging.Abstractions;
 

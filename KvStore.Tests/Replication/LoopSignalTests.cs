@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using KvStore.Node.Replication;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 
 namespace KvStore.Tests.Replication;
 

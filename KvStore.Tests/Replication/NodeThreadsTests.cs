@@ -1,5 +1,5 @@
 using KvStore.Node.Replication;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 
 namespace KvStore.Tests.Replication;
 

@@ -1,13 +1,13 @@
 using Google.Protobuf;
-using KvStore.Client.Configuration;
+using KvStore.Client;
 using KvStore.Node;
 using KvStore.Node.Configuration;
+using KvStore.Node.Execution;
 using KvStore.Node.Http;
 using KvStore.Node.Replication;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 using KvStore.Tests.Storage;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 

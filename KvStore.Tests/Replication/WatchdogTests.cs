@@ -1,8 +1,10 @@
 using KvStore.Node.Configuration;
+using KvStore.Node.Integrity;
+using KvStore.Node.Peers;
 using KvStore.Node.Replication;
 using KvStore.Storage;
 using KvStore.Tests.Simulation;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 

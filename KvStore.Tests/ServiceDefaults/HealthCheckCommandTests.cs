@@ -1,6 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
-using KvStore.ServiceDefaults.Hosting;
+using KvStore.ServiceDefaults;
 
 namespace KvStore.Tests.ServiceDefaults;
 

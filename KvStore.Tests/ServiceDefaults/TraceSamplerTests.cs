@@ -1,4 +1,4 @@
-using KvStore.ServiceDefaults.Telemetry;
+using KvStore.ServiceDefaults;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.Time.Testing;
 using OpenTelemetry.Trace;

@@ -1,7 +1,5 @@
 using Google.Protobuf;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
 using KvStore.Tests.Simulation;
 
 namespace KvStore.Tests.Storage;

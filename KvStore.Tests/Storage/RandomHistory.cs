@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 using KvStore.Tests.Simulation;
 
 namespace KvStore.Tests.Storage;

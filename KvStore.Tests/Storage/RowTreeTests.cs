@@ -1,5 +1,5 @@
 using System.Buffers.Binary;
-using KvStore.Storage.Trees;
+using KvStore.Storage;
 
 namespace KvStore.Tests.Storage;
 

@@ -1,8 +1,5 @@
 using System.Collections.Concurrent;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
-using KvStore.Storage.Types;
 using KvStore.Tests.Simulation;
 
 namespace KvStore.Tests.Storage;

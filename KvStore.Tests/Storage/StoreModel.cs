@@ -1,8 +1,5 @@
 using System.Collections.Immutable;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
-using KvStore.Storage.Types;
 using KvStore.Tests.Simulation;
 using Elements = System.Collections.Immutable.ImmutableSortedDictionary<string, string>;
 

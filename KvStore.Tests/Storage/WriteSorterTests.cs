@@ -1,4 +1,4 @@
-using KvStore.Storage.Trees;
+using KvStore.Storage;
 
 namespace KvStore.Tests.Storage;
 

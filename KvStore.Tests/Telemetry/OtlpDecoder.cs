@@ -1,6 +1,5 @@
 using Google.Protobuf;
-using KvStore.Tests.Telemetry.Wire;
-using Resource = KvStore.Tests.Telemetry.Wire.Resource;
+using Resource = KvStore.Tests.Telemetry.Resource;
 
 namespace KvStore.Tests.Telemetry;
 

@@ -1,6 +1,6 @@
 using System.Net;
 using KvStore.Node.Listeners;
-using KvStore.Transport.Listeners;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -1,6 +1,7 @@
+using KvStore.Node.Peers;
 using KvStore.Node.Replication;
 using Microsoft.Extensions.Time.Testing;
-using static KvStore.Node.Replication.ConnectionSlot;
+using static KvStore.Node.Peers.ConnectionSlot;
 
 namespace KvStore.Tests.Transport;
 

@@ -2,8 +2,7 @@ using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
 using System.Threading.Channels;
-using KvStore.Transport.Sockets;
-using KvStore.Transport.Tunnels;
+using KvStore.Transport;
 
 namespace KvStore.Tests.Transport;
 

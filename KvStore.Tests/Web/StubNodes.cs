@@ -4,7 +4,6 @@ using System.Net.Http.Json;
 using System.Net.Sockets;
 using System.Text.Json;
 using KvStore.Client;
-using KvStore.Client.Api;
 using KvStore.Web.Cluster;
 
 namespace KvStore.Tests.Web;

@@ -1,4 +1,4 @@
-using KvStore.Client.Configuration;
+using KvStore.Client;
 using KvStore.Web;
 using Microsoft.Extensions.Configuration;
 

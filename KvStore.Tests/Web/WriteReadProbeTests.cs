@@ -1,4 +1,4 @@
-using KvStore.Client.Api;
+using KvStore.Client;
 using KvStore.Web.Cluster;
 
 namespace KvStore.Tests.Web;

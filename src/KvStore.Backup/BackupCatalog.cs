@@ -1,5 +1,3 @@
-using KvStore.Backup.Targets;
-
 namespace KvStore.Backup;
 
 /// <summary>A point in a cluster's history: a time, a log index or, with neither, the latest one.</summary>

@@ -1,6 +1,5 @@
 using System.Formats.Tar;
 using Google.Protobuf;
-using KvStore.Backup.Targets;
 using KvStore.Storage;
 
 namespace KvStore.Backup;

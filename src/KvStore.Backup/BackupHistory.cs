@@ -1,5 +1,3 @@
-using KvStore.Backup.Targets;
-
 namespace KvStore.Backup;
 
 /// <summary>The backups of one cluster, as far as a listing tells. No object has been read or checked.</summary>

@@ -1,5 +1,3 @@
-using KvStore.Backup.Targets;
-
 namespace KvStore.Backup;
 
 /// <summary>Where one cluster writes its backups: below its ID in a target.</summary>

@@ -1,5 +1,4 @@
 using Google.Protobuf;
-using KvStore.Backup.Targets;
 using KvStore.Storage;
 
 namespace KvStore.Backup;

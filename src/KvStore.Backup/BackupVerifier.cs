@@ -1,5 +1,3 @@
-using KvStore.Backup.Targets;
-
 namespace KvStore.Backup;
 
 /// <summary>An object that is missing or damaged.</summary>

@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using System.IO.Hashing;
-using KvStore.Backup.Targets;
 using KvStore.Storage;
 
 namespace KvStore.Backup;

@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using KvStore.Backup.Targets;
 using KvStore.Storage;
 
 namespace KvStore.Backup;

@@ -1,4 +1,3 @@
-using KvStore.Backup.Targets;
 using KvStore.Storage;
 
 namespace KvStore.Backup;

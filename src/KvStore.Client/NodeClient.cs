@@ -6,8 +6,6 @@ using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
-using KvStore.Client.Api;
-using KvStore.Client.Configuration;
 
 namespace KvStore.Client;
 

@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Http.Json;
 using System.Text.Json;
-using KvStore.Client.Api;
 
 namespace KvStore.Client;
 

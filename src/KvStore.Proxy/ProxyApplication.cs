@@ -1,11 +1,5 @@
-using KvStore.Client.Configuration;
-using KvStore.Proxy.Configuration;
-using KvStore.Proxy.Http;
-using KvStore.Proxy.Leaders;
-using KvStore.Proxy.Redis;
-using KvStore.Proxy.Telemetry;
-using KvStore.Transport.Listeners;
-using KvStore.Transport.Sockets;
+using KvStore.Client;
+using KvStore.Transport;
 
 namespace KvStore.Proxy;
 

@@ -1,6 +1,4 @@
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Types;
 
 namespace KvStore.Rdb;
 

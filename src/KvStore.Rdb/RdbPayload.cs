@@ -1,6 +1,5 @@
 using System.IO.Hashing;
 using KvStore.Storage;
-using KvStore.Storage.Types;
 
 namespace KvStore.Rdb;
 

@@ -1,6 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
 using KvStore.Storage;
-using KvStore.Storage.Types;
 
 namespace KvStore.Rdb;
 

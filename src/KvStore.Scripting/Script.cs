@@ -1,6 +1,5 @@
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 using Lua;
 using Lua.Runtime;
 

@@ -1,7 +1,6 @@
 using System.Runtime.ExceptionServices;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 using Lua;
 using Lua.Runtime;
 using Lua.Standard;

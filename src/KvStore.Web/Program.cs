@@ -1,5 +1,5 @@
-using KvStore.Client.Configuration;
-using KvStore.ServiceDefaults.Hosting;
+using KvStore.Client;
+using KvStore.ServiceDefaults;
 using KvStore.Web;
 using Microsoft.Extensions.Options;
 

@@ -1,6 +1,4 @@
 using KvStore.Client;
-using KvStore.Client.Cluster;
-using KvStore.Client.Configuration;
 using KvStore.Web.Cluster;
 using KvStore.Web.Components;
 using Microsoft.AspNetCore.DataProtection;

@@ -1,6 +1,6 @@
 using System.Net.Http.Headers;
 using System.Security.Cryptography;
-using KvStore.Client.Configuration;
+using KvStore.Client;
 
 namespace KvStore.Web;
 

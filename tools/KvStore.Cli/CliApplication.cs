@@ -5,7 +5,6 @@ using System.CommandLine.Parsing;
 using KvStore.Cli.Commands;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client;
-using KvStore.Client.Configuration;
 using KvStore.Storage;
 
 namespace KvStore.Cli;

@@ -1,7 +1,7 @@
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
-using KvStore.Client.Api;
-using KvStore.Transport.Http;
+using KvStore.Client;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 

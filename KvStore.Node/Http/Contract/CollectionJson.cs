@@ -1,8 +1,6 @@
 using System.Text.Json.Nodes;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Types;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 

@@ -1,6 +1,6 @@
 using System.Buffers.Text;
 using KvStore.Storage;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 

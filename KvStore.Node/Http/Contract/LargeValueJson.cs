@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.Unicode;
 using KvStore.Storage;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 

@@ -1,7 +1,7 @@
 namespace KvStore.Node.Http;
 
 // The names in this file are public API: types become OpenAPI schemas and properties become JSON fields. The bodies
-// that other projects also read are in KvStore.Client.Api.
+// that other projects also read are in KvStore.Client.
 
 /// <summary>The response to <c>GET /admin/scrub</c>.</summary>
 /// <param name="Files">The verification of this node's files.</param>

@@ -1,5 +1,6 @@
+using KvStore.Node.Execution;
 using KvStore.Node.Replication;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 

@@ -1,11 +1,11 @@
-using KvStore.Client.Api;
+using KvStore.Client;
 using KvStore.Node.Backups;
 using KvStore.Node.Configuration;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 

@@ -1,8 +1,8 @@
-using KvStore.Client.Api;
-using KvStore.Client.Configuration;
+using KvStore.Client;
 using KvStore.Node.Configuration;
+using KvStore.Node.Peers;
 using KvStore.Node.Replication;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 

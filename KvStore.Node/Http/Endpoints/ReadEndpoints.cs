@@ -1,12 +1,10 @@
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
 using System.Text.Json.Nodes;
-using KvStore.Client.Api;
+using KvStore.Client;
 using KvStore.Node.Replication;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Transport.Http;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Mvc;
 using Microsoft.OpenApi;
 

@@ -1,8 +1,7 @@
 using System.IO.Pipelines;
 using KvStore.Node.Configuration;
 using KvStore.Node.Peers;
-using KvStore.Transport.Http;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http.Features;
 

@@ -1,5 +1,6 @@
-using KvStore.Client.Api;
+using KvStore.Client;
 using KvStore.Node.Configuration;
+using KvStore.Node.Integrity;
 using KvStore.Node.Replication;
 
 namespace KvStore.Node.Http;

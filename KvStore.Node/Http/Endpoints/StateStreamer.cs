@@ -2,8 +2,7 @@ using System.Text.Json;
 using System.Text.Unicode;
 using KvStore.Node.Replication;
 using KvStore.Storage;
-using KvStore.Transport.Http;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 

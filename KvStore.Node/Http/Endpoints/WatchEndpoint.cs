@@ -1,7 +1,6 @@
 using KvStore.Node.Replication;
 using KvStore.Storage;
-using KvStore.Transport.Http;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Mvc;
 using Microsoft.OpenApi;
 

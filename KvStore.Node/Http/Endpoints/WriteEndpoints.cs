@@ -1,8 +1,10 @@
-using KvStore.Client.Api;
+using KvStore.Client;
+using KvStore.Node.Execution;
 using KvStore.Node.Listeners;
+using KvStore.Node.Peers;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 

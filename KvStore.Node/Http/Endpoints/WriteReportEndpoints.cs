@@ -1,7 +1,7 @@
-using KvStore.Client.Api;
+using KvStore.Client;
 using KvStore.Node.Replication;
 using KvStore.Storage;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 

@@ -1,7 +1,7 @@
-using KvStore.Node.Redis.Acl;
+using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 

@@ -1,6 +1,6 @@
 using System.Security.Cryptography;
 using KvStore.Node.Configuration;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 using Microsoft.OpenApi;
 
 namespace KvStore.Node.Http;

@@ -1,7 +1,6 @@
 using System.Text.Json;
 using KvStore.Storage;
-using KvStore.Transport.Http;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 using Microsoft.Net.Http.Headers;
 
 namespace KvStore.Node.Http;

@@ -1,5 +1,5 @@
 using KvStore.Storage;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Mvc;
 using Microsoft.AspNetCore.OpenApi;
 using Microsoft.Net.Http.Headers;

@@ -1,6 +1,5 @@
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 using Microsoft.Extensions.Primitives;
 using Microsoft.Net.Http.Headers;
 

@@ -1,4 +1,4 @@
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 

@@ -1,5 +1,5 @@
 using KvStore.Node.Replication;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 

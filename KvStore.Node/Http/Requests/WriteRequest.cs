@@ -1,8 +1,7 @@
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Http.Features;
 
 namespace KvStore.Node.Http;

@@ -1,6 +1,7 @@
+using KvStore.Node.Integrity;
 using KvStore.Node.Replication;
 using KvStore.Storage;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 

@@ -1,9 +1,8 @@
 using System.Net.Sockets;
 using KvStore.Client;
-using KvStore.Client.Configuration;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 using Microsoft.Net.Http.Headers;
 
 namespace KvStore.Node.Http;

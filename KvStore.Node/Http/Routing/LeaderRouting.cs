@@ -1,6 +1,7 @@
 using KvStore.Node.Listeners;
+using KvStore.Node.Peers;
 using KvStore.Node.Replication;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 

@@ -1,6 +1,6 @@
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 

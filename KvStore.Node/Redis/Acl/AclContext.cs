@@ -1,4 +1,4 @@
-namespace KvStore.Node.Redis.Acl;
+namespace KvStore.Node.Redis;
 
 /// <summary>The contexts in which a command can be denied, as <c>ACL LOG</c> names them.</summary>
 internal static class AclContext

@@ -1,4 +1,4 @@
-namespace KvStore.Node.Redis.Acl;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The kind of permission that a user lacks. Later members are more specific, and are preferred when several selectors

@@ -1,8 +1,8 @@
-using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Acl;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The recent denials on this node, for <c>ACL LOG</c>. Repetitions of a denial are grouped into one entry.

@@ -1,7 +1,6 @@
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Acl;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// An ACL rule that allows or denies a command, a subcommand or a category: <c>+get</c>, <c>-config|set</c>,

@@ -1,6 +1,4 @@
-using KvStore.Node.Redis.Metadata;
-
-namespace KvStore.Node.Redis.Acl;
+namespace KvStore.Node.Redis;
 
 /// <summary>The key or channel patterns of an ACL selector, each with the access that it grants.</summary>
 internal sealed class PatternList

@@ -1,8 +1,7 @@
 using System.Security.Cryptography;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Acl;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// An ACL user. An instance is modified only while it is being built; once other threads can see it, a change replaces

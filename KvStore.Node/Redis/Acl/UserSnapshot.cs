@@ -1,8 +1,7 @@
 using System.Collections.Frozen;
 using KvStore.Storage;
-using KvStore.Storage.Trees;
 
-namespace KvStore.Node.Redis.Acl;
+namespace KvStore.Node.Redis;
 
 /// <summary>All ACL users at one point in the log.</summary>
 /// <param name="AdmitsEveryone">Whether the implicit default user is the only one, and has no password.</param>

@@ -1,14 +1,12 @@
 using System.Collections.Frozen;
 using System.Security.Cryptography;
 using KvStore.Node.Configuration;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
 
-namespace KvStore.Node.Redis.Acl;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The ACL users of both the Redis and the HTTP listener. Users are rows of the state machine, so they are replicated

@@ -1,13 +1,4 @@
-using KvStore.Node.Redis.Commands.Collections;
-using KvStore.Node.Redis.Commands.Keys;
-using KvStore.Node.Redis.Commands.Scripts;
-using KvStore.Node.Redis.Commands.Server;
-using KvStore.Node.Redis.Commands.Streams;
-using KvStore.Node.Redis.Commands.Strings;
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
-
-namespace KvStore.Node.Redis.Commands;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Collects the command declarations of all handler classes. To add a command, declare it in the <c>All</c> list of the

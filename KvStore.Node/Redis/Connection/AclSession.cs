@@ -1,8 +1,6 @@
-using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The authentication state of one connection. The user's permissions can change at any time, and a change applies from

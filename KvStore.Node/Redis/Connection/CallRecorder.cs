@@ -1,8 +1,6 @@
-using KvStore.Node.Redis.Metadata;
-using KvStore.Node.Redis.Monitoring;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Times the commands of one connection, and reports them to the statistics, the slow log and <c>MONITOR</c>.

@@ -1,7 +1,4 @@
-using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.PubSub;
-
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>Formats a connection as a line of <c>CLIENT LIST</c>.</summary>
 internal static class ClientInfo

@@ -1,11 +1,10 @@
-using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Sends one client's replies, pub/sub messages and invalidations, and knows how much of them the client has yet to

@@ -1,9 +1,8 @@
 using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Serves one client's reads of the visible state. They are local on a follower, and linearizable on the leader.

@@ -1,7 +1,7 @@
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Handles a command within a transaction. Execution is optimistic: a handler may run on any thread and more than once,

@@ -1,10 +1,10 @@
+using KvStore.Node.Integrity;
 using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Scripting;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>Applies the limits of one execution to a <see cref="DataHandler"/>.</summary>
 internal static class HandlerLimits

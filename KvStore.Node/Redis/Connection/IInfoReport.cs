@@ -1,6 +1,6 @@
-using KvStore.Storage.Transactions;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>Builds the reply to <c>INFO</c>, which describes the connections that ask for it.</summary>
 internal interface IInfoReport

@@ -1,6 +1,6 @@
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>A reply that waits for the replication loop, while the client's later commands proceed.</summary>
 internal interface IPendingReply

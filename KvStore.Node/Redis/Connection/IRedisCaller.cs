@@ -1,10 +1,8 @@
-using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Scripting;
-using KvStore.Storage.Transactions;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The client on whose behalf a transaction executes. Scripts, <c>EXEC</c> and <c>SORT</c> need it for ACL checks that

@@ -1,8 +1,8 @@
+using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The reusable transactions for reads that are served inline. They belong to threads rather than to connections, so

@@ -1,8 +1,7 @@
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Keeps the unread large replies of all clients within as much memory as the <see cref="LargeRequestBudget"/> has (the

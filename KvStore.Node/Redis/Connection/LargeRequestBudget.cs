@@ -1,6 +1,6 @@
 using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Bounds the memory that the large requests of all clients occupy, from their first byte to their reply. A client

@@ -1,4 +1,4 @@
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The scripts that clients gave to this node when it could not log them: on a follower, or with <c>EVAL_RO</c>. Like

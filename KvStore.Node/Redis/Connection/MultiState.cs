@@ -1,8 +1,7 @@
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>The commands that a client has queued since <c>MULTI</c>.</summary>
 internal sealed class MultiState

@@ -1,14 +1,10 @@
 using System.Net;
-using KvStore.Node.Redis.Metadata;
-using KvStore.Node.Redis.PubSub;
-using KvStore.Node.Redis.Tracking;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The state of one Redis client, as command handlers see it. Unless documented otherwise, only the client's request

@@ -1,15 +1,12 @@
 using KvStore.Node.Configuration;
+using KvStore.Node.Execution;
 using KvStore.Node.Peers;
-using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Metadata;
-using KvStore.Node.Redis.Monitoring;
-using KvStore.Node.Redis.PubSub;
-using KvStore.Node.Redis.Tracking;
 using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>The state that all Redis clients of a node share.</summary>
 internal sealed class RedisServer(

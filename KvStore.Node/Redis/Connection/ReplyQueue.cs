@@ -1,10 +1,9 @@
 using System.IO.Pipelines;
-using KvStore.Node.Redis.Monitoring;
-using KvStore.Node.Redis.PubSub;
+using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Writes a client's replies in the order of its requests. A reply that is ready is queued while an earlier command is

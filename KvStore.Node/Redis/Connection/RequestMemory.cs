@@ -1,6 +1,6 @@
 using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>What one client holds of the <see cref="LargeRequestBudget"/>.</summary>
 internal sealed class RequestMemory(RedisConnection connection)

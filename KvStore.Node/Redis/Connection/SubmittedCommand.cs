@@ -1,11 +1,11 @@
+using KvStore.Node.Execution;
 using KvStore.Node.Listeners;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// A Redis command on its way through the replication loop. Wraps the request as a <see cref="PendingCommand"/>, and

@@ -1,7 +1,7 @@
 using KvStore.Node.Replication;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The reply to a read, held back until it is known to be linearizable. The read is not executed again, so writes to

@@ -1,8 +1,6 @@
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Types;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>A key that a client watches with <c>WATCH</c>.</summary>
 /// <param name="Key">The key, in the database that was selected when the watch started.</param>

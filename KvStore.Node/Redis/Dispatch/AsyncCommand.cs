@@ -1,7 +1,6 @@
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// A command that acts as a barrier in the client's pipeline: it starts after all earlier commands have replied, and

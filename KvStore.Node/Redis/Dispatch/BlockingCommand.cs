@@ -1,9 +1,7 @@
-using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// A data command that blocks the client while its handler returns a null reply. The leader re-executes the handler

@@ -1,7 +1,6 @@
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>Handles a command that acts on the connection or the node.</summary>
 internal delegate Reply ConnectionHandler(RedisConnection connection, Arguments request);

@@ -1,9 +1,7 @@
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// A command whose reply depends only on its arguments and on a <see cref="Transaction"/>. Only such commands are

@@ -1,7 +1,6 @@
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// A command that a connection can execute. Every command in the <see cref="CommandTable"/> derives from this class,

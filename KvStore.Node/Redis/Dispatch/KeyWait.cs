@@ -1,9 +1,7 @@
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Types;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>The keys that a <see cref="BlockingCommand"/> waits for, and for how long.</summary>
 /// <param name="Type">

@@ -1,9 +1,7 @@
-using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Executes the commands that were queued between <c>MULTI</c> and <c>EXEC</c>. The data commands execute in one

@@ -1,6 +1,6 @@
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Makes Redis clients discover a new leader promptly; left alone, they take many seconds to notice. Clients that

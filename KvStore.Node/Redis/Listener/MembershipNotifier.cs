@@ -1,7 +1,7 @@
 using KvStore.Node.Replication;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Tells Redis clients about changes of membership. It publishes the events with which Sentinel announces a new or lost

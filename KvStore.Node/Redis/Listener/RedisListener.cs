@@ -2,18 +2,14 @@ using System.Net;
 using KvStore.Node.Configuration;
 using KvStore.Node.Listeners;
 using KvStore.Node.Peers;
-using KvStore.Node.Redis.Monitoring;
-using KvStore.Node.Redis.PubSub;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Transport.Listeners;
-using KvStore.Transport.Sockets;
-using KvStore.Transport.Tunnels;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Accepts Redis clients on <c>REDIS_PORT</c>, runs a <see cref="RequestLoop"/> for each, and owns the background tasks

@@ -1,9 +1,8 @@
 using System.Security.Cryptography;
-using KvStore.Node.Redis.PubSub;
 using KvStore.Resp;
-using KvStore.Transport.Relay;
+using KvStore.Transport;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Attaches a proxy's client to this node: accepts the handshake, restores the client's state, reports that state to

@@ -1,16 +1,11 @@
 using System.IO.Pipelines;
-using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Metadata;
-using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Transport.Relay;
-using KvStore.Transport.Sockets;
-using KvStore.Transport.Tunnels;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>Reads one client's requests and dispatches them.</summary>
 /// <remarks>

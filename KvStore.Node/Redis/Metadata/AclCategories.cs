@@ -1,4 +1,4 @@
-namespace KvStore.Node.Redis.Metadata;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The ACL categories of Redis, which a rule such as <c>+@read</c> refers to. Clients see each member's name in lower

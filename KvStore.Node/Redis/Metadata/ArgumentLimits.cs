@@ -1,7 +1,7 @@
 using KvStore.Resp;
 using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Metadata;
+namespace KvStore.Node.Redis;
 
 /// <summary>Applies the store's <see cref="Limits"/> to the arguments of requests.</summary>
 internal static class ArgumentLimits

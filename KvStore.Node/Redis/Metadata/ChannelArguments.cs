@@ -1,4 +1,4 @@
-namespace KvStore.Node.Redis.Metadata;
+namespace KvStore.Node.Redis;
 
 /// <summary>The arguments of a command that ACL checks as pub/sub channels.</summary>
 internal enum ChannelArguments

@@ -1,7 +1,7 @@
 using KvStore.Resp;
 using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Metadata;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The metadata of a Redis command. Each command is declared once, next to its handler, and that declaration is the

@@ -1,4 +1,4 @@
-namespace KvStore.Node.Redis.Metadata;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The properties of a command. The members up to <see cref="MovableKeys"/> are Redis's command flags, which

@@ -1,6 +1,6 @@
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Metadata;
+namespace KvStore.Node.Redis;
 
 /// <summary>The commands that the node supports, indexed by name. Names are case-insensitive.</summary>
 internal sealed class CommandTable

@@ -1,4 +1,4 @@
-namespace KvStore.Node.Redis.Metadata;
+namespace KvStore.Node.Redis;
 
 /// <summary>The permissions that a command needs on a key, or that an ACL key pattern grants.</summary>
 [Flags]

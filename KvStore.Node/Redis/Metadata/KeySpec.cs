@@ -1,6 +1,6 @@
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Metadata;
+namespace KvStore.Node.Redis;
 
 /// <summary>Finds the keys of a request whose positions depend on its other arguments.</summary>
 internal delegate IEnumerable<ReadOnlyMemory<byte>> KeyFinder(Arguments request);

@@ -1,6 +1,6 @@
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Metadata;
+namespace KvStore.Node.Redis;
 
 /// <summary>The metadata of a subcommand, which an ACL rule can name: <c>+config|get</c>.</summary>
 /// <param name="Name">The name, in lower case.</param>

@@ -1,4 +1,4 @@
-namespace KvStore.Node.Redis.Metadata;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The Redis commands that are deliberately not implemented. ACL rules may name them, and the error that a client gets

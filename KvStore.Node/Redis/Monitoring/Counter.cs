@@ -1,4 +1,4 @@
-namespace KvStore.Node.Redis.Monitoring;
+namespace KvStore.Node.Redis;
 
 /// <summary>The counters of <see cref="ServerStatistics"/> that are not specific to a command.</summary>
 internal enum Counter

@@ -1,6 +1,6 @@
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Monitoring;
+namespace KvStore.Node.Redis;
 
 /// <summary>Formats a request as a line of <c>MONITOR</c> output.</summary>
 internal static class MonitorLine

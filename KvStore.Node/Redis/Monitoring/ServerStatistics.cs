@@ -1,7 +1,6 @@
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Monitoring;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The counters that <c>INFO</c> reports. Each processor updates its own copy to avoid contention, and reading a

@@ -1,7 +1,8 @@
 using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Monitoring;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The most recent slow commands, for <c>SLOWLOG</c>. A duration excludes the time that a command spends blocked, and

@@ -1,4 +1,4 @@
-namespace KvStore.Node.Redis.PubSub;
+namespace KvStore.Node.Redis;
 
 /// <summary>The kinds of subscription. Each kind has its own namespace of channel names.</summary>
 internal enum ChannelKind

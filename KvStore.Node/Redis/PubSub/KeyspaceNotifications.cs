@@ -2,7 +2,7 @@ using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;
 
-namespace KvStore.Node.Redis.PubSub;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Publishes Redis's keyspace notifications. The leader records the events of a write in its log entry. Each node

@@ -4,7 +4,7 @@ using KvStore.Node.Peers;
 using KvStore.Resp;
 using KvStore.Storage;
 
-namespace KvStore.Node.Redis.PubSub;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Holds the subscriptions of this node's clients, and delivers to them the messages published on any node.

@@ -1,7 +1,7 @@
 using KvStore.Resp;
 using KvStore.Storage;
 
-namespace KvStore.Node.Redis.PubSub;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// One client's subscriptions and undelivered messages. Messages are buffered until the connection writes them between

@@ -1,8 +1,7 @@
-using KvStore.Node.Redis.PubSub;
 using KvStore.Resp;
-using KvStore.Transport.Relay;
+using KvStore.Transport;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The node's side of the <see cref="RelayProtocol"/>, for a connection that comes from a proxy. It keeps the proxy

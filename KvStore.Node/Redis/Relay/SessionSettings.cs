@@ -1,7 +1,7 @@
 using KvStore.Resp;
-using KvStore.Transport.Relay;
+using KvStore.Transport;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// What a client has configured on its connection, apart from subscriptions. A proxy restores it on the next leader by

@@ -1,16 +1,15 @@
 using System.Runtime.InteropServices;
+using KvStore.Node.Execution;
 using KvStore.Node.Listeners;
 using KvStore.Node.Peers;
-using KvStore.Node.Redis.Monitoring;
-using KvStore.Node.Redis.PubSub;
 using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Transport.Listeners;
+using KvStore.Transport;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>Builds the reply to <c>INFO</c>, with the field names of Redis that dashboards and tools expect.</summary>
 internal sealed class InfoReport(

@@ -1,6 +1,7 @@
+using KvStore.Node.Peers;
 using KvStore.Node.Replication;
 
-namespace KvStore.Node.Redis.Connection;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Presents the Raft cluster in Redis's terms, where the leader is a master and a follower is a replica.

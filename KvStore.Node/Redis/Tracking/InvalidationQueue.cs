@@ -1,6 +1,6 @@
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Tracking;
+namespace KvStore.Node.Redis;
 
 /// <summary>The invalidated keys that one connection has yet to send to its client. Thread-safe.</summary>
 /// <param name="clientId">The ID of the client that receives the invalidations.</param>

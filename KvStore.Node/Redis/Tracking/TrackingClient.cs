@@ -1,4 +1,4 @@
-namespace KvStore.Node.Redis.Tracking;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The client-side caching state of a client that has enabled <c>CLIENT TRACKING</c>. Only the client's connection

@@ -2,7 +2,7 @@ using System.Threading.Channels;
 using KvStore.Node.Replication;
 using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Tracking;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Records which of this node's clients cache which keys. A key is registered before it is read, and invalidated after

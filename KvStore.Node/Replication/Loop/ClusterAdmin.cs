@@ -1,3 +1,5 @@
+using KvStore.Node.Execution;
+
 namespace KvStore.Node.Replication;
 
 /// <summary>

@@ -1,4 +1,4 @@
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 
 namespace KvStore.Node.Replication;
 

@@ -1,3 +1,5 @@
+using KvStore.Node.Integrity;
+
 namespace KvStore.Node.Replication;
 
 /// <summary>

@@ -1,4 +1,5 @@
-using KvStore.Transport.Sockets;
+using KvStore.Node.Execution;
+using KvStore.Transport;
 
 namespace KvStore.Node.Replication;
 

@@ -1,5 +1,6 @@
+using KvStore.Node.Execution;
+using KvStore.Node.Runtime;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Replication;
 

@@ -1,4 +1,5 @@
 using KvStore.Node.Configuration;
+using KvStore.Node.Execution;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 

@@ -1,3 +1,6 @@
+using KvStore.Node.Execution;
+using KvStore.Node.Runtime;
+
 namespace KvStore.Node.Replication;
 
 /// <summary>

@@ -1,3 +1,5 @@
+using KvStore.Node.Runtime;
+
 namespace KvStore.Node.Replication;
 
 /// <summary>

@@ -1,3 +1,4 @@
+using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 

@@ -1,3 +1,5 @@
+using KvStore.Node.Execution;
+using KvStore.Node.Runtime;
 using KvStore.Storage;
 using static KvStore.Storage.Fragment.Types;
 

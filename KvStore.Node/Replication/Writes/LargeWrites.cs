@@ -1,4 +1,6 @@
 using KvStore.Node.Configuration;
+using KvStore.Node.Execution;
+using KvStore.Node.Runtime;
 using KvStore.Storage;
 
 namespace KvStore.Node.Replication;

@@ -1,5 +1,7 @@
 using System.Runtime.InteropServices;
 using KvStore.Node.Configuration;
+using KvStore.Node.Execution;
+using KvStore.Node.Runtime;
 using KvStore.Storage;
 
 namespace KvStore.Node.Replication;

@@ -1,3 +1,5 @@
+using KvStore.Node.Execution;
+
 namespace KvStore.Node.Replication;
 
 /// <summary>A command that has been appended to the log and is waiting for follower acknowledgements.</summary>

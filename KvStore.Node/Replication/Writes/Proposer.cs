@@ -1,6 +1,7 @@
 using KvStore.Node.Configuration;
+using KvStore.Node.Execution;
+using KvStore.Node.Runtime;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Replication;
 

@@ -1,6 +1,5 @@
 using System.Net;
 using KvStore.Backup;
-using KvStore.Backup.Targets;
 using KvStore.Storage;
 
 namespace KvStore.Tests.Api;

@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Http.Json;
 using KvStore.Node.Http;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 using KvStore.Tests.Simulation;
 
 namespace KvStore.Tests.Api;

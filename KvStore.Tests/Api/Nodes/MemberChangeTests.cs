@@ -1,5 +1,6 @@
 using System.Net;
 using System.Text.Json;
+using KvStore.Node.Integrity;
 using KvStore.Node.Replication;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;

@@ -1,5 +1,5 @@
 using KvStore.Storage;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
 namespace KvStore.Tests.Api;
 

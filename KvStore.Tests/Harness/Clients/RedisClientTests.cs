@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 
-namespace KvStore.Tests.Redis;
+namespace KvStore.Tests.Harness;
 
 /// <summary>The test client reports a killed server as a network failure, which the crash tests rely on.</summary>
 public sealed class RedisClientTests

@@ -1,7 +1,6 @@
 using System.Text.RegularExpressions;
 using KvStore.Node;
 using KvStore.Proxy;
-using KvStore.Proxy.Leaders;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 

@@ -1,6 +1,5 @@
 using System.Buffers;
-using KvStore.Node.Redis.Commands;
-using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis;
 using KvStore.Resp;
 
 namespace KvStore.Tests.Redis;

@@ -1,7 +1,6 @@
-using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 using KvStore.Tests.Simulation;
 
 namespace KvStore.Tests.Redis;

@@ -1,4 +1,4 @@
-using KvStore.Storage.Types;
+using KvStore.Storage;
 
 namespace KvStore.Tests.Redis;
 

@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using KvStore.Storage;
-using KvStore.Storage.Types;
 
 namespace KvStore.Tests.Redis;
 

@@ -1,5 +1,4 @@
 using KvStore.Storage;
-using KvStore.Storage.Types;
 
 namespace KvStore.Tests.Redis;
 

@@ -1,5 +1,4 @@
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 using KvStore.Tests.Simulation;
 
 namespace KvStore.Tests.Redis;

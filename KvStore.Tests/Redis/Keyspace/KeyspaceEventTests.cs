@@ -1,6 +1,4 @@
-using KvStore.Node.Redis.Commands;
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
+using KvStore.Node.Redis;
 using KvStore.Storage;
 
 namespace KvStore.Tests.Redis;

@@ -1,8 +1,7 @@
 using System.Buffers;
-using KvStore.Node.Redis.Commands.Keys;
+using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 using KvStore.Tests.Simulation;
 
 namespace KvStore.Tests.Redis;

@@ -1,6 +1,5 @@
 using System.Net;
-using KvStore.Node.Redis.Commands;
-using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis;
 using KvStore.Tests.Cli;
 
 namespace KvStore.Tests.Redis;

@@ -1,8 +1,8 @@
 using System.Net.Security;
 using System.Runtime.CompilerServices;
-using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis;
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
+using KvStore.Storage;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Redis;

@@ -1,6 +1,6 @@
-using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis;
 using Microsoft.Extensions.Time.Testing;
-using static KvStore.Node.Redis.Connection.LargeRequestBudget;
+using static KvStore.Node.Redis.LargeRequestBudget;
 
 namespace KvStore.Tests.Redis;
 

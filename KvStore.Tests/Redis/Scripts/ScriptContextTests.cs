@@ -1,6 +1,5 @@
 using KvStore.Scripting;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 using KvStore.Tests.Simulation;
 using Lua;
 

@@ -1,4 +1,5 @@
 using System.Buffers;
+using KvStore.Node.Integrity;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;

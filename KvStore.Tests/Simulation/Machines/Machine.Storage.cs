@@ -1,4 +1,5 @@
 using KvStore.Node.Configuration;
+using KvStore.Node.Integrity;
 using KvStore.Node.Replication;
 using KvStore.Storage;
 

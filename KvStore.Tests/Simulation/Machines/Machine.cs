@@ -1,4 +1,7 @@
+using KvStore.Node.Execution;
+using KvStore.Node.Integrity;
 using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 using KvStore.Storage;
 using Microsoft.Extensions.Logging;
 

@@ -1,4 +1,4 @@
-using KvStore.Backup.Targets;
+using KvStore.Backup;
 using KvStore.Tests.Backup;
 
 namespace KvStore.Tests.Simulation;

@@ -1,3 +1,4 @@
+using KvStore.Node.Integrity;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;

@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using KvStore.Node.Configuration;
+using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Storage;
 

@@ -1,6 +1,6 @@
+using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 
 namespace KvStore.Tests.Simulation;
 

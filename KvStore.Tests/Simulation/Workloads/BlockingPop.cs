@@ -1,7 +1,6 @@
+using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Types;
 
 namespace KvStore.Tests.Simulation;
 

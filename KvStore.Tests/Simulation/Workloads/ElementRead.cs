@@ -1,7 +1,4 @@
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
-using KvStore.Storage.Types;
 
 namespace KvStore.Tests.Simulation;
 

@@ -1,6 +1,5 @@
 using KvStore.Node.Http;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 
 namespace KvStore.Tests.Simulation;
 

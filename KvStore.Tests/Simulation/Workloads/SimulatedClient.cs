@@ -1,7 +1,7 @@
+using KvStore.Node.Execution;
 using KvStore.Node.Http;
 using KvStore.Node.Replication;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 
 namespace KvStore.Tests.Simulation;
 

@@ -1,8 +1,7 @@
+using KvStore.Node.Execution;
 using KvStore.Node.Http;
 using KvStore.Node.Replication;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Types;
 
 namespace KvStore.Tests.Simulation;
 

@@ -1,4 +1,4 @@
-namespace KvStore.Backup.Targets;
+namespace KvStore.Backup;
 
 /// <summary>A setting of a backup target is invalid. The message omits the value, which may contain a secret.</summary>
 /// <param name="name">The setting's name.</param>

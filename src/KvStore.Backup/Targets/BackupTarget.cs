@@ -1,4 +1,4 @@
-namespace KvStore.Backup.Targets;
+namespace KvStore.Backup;
 
 /// <summary>Creates the target that a <c>BACKUP_URL</c> names.</summary>
 public static class BackupTarget

@@ -1,4 +1,4 @@
-namespace KvStore.Backup.Targets;
+namespace KvStore.Backup;
 
 /// <summary>
 /// A backup target failed or did not respond. The message tells the operator what to check, and contains no secrets.

@@ -1,7 +1,7 @@
 using System.ComponentModel;
 using System.Runtime.InteropServices;
 
-namespace KvStore.Backup.Targets;
+namespace KvStore.Backup;
 
 /// <summary>Keeps each object in a file. Several processes can share the directory, for example over NFS.</summary>
 /// <remarks>

@@ -1,4 +1,4 @@
-namespace KvStore.Backup.Targets;
+namespace KvStore.Backup;
 
 /// <summary>A flat store of named objects that holds backups: a directory, or a prefix in an S3 bucket.</summary>
 /// <remarks>

@@ -1,6 +1,6 @@
 using System.Buffers;
 
-namespace KvStore.Backup.Targets;
+namespace KvStore.Backup;
 
 /// <summary>The names that mean the same on every file system and S3 server.</summary>
 /// <remarks>

@@ -1,7 +1,7 @@
 using System.Text.RegularExpressions;
 using Amazon.Runtime;
 
-namespace KvStore.Backup.Targets;
+namespace KvStore.Backup;
 
 /// <summary>Where an <see cref="S3Target"/> stores its objects, and how it connects.</summary>
 /// <param name="Prefix">What precedes each object's name in its key: empty, or ending with a slash.</param>

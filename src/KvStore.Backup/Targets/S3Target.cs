@@ -7,7 +7,7 @@ using Amazon.Runtime;
 using Amazon.S3;
 using Amazon.S3.Model;
 
-namespace KvStore.Backup.Targets;
+namespace KvStore.Backup;
 
 /// <summary>Keeps objects under a prefix of a bucket, in Amazon S3 or a compatible server.</summary>
 /// <remarks>It uses PutObject, GetObject, ListObjectsV2 and DeleteObject, and never creates the bucket.</remarks>

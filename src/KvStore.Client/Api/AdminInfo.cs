@@ -1,4 +1,4 @@
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>The response of the <c>/admin</c> endpoints that act on one node.</summary>
 /// <param name="Status">The node's new state: <c>paused</c>, <c>resumed</c>, <c>leads</c> or <c>cut off</c>.</param>

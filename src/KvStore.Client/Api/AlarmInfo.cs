@@ -1,4 +1,4 @@
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>A condition on a node that needs an operator's attention.</summary>
 /// <param name="Kind">

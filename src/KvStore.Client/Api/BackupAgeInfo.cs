@@ -1,4 +1,4 @@
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>How recent a cluster's backups are.</summary>
 /// <param name="SnapshotAgeSeconds">

@@ -1,4 +1,4 @@
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>The response to <c>POST /admin/backup</c>: the snapshot that was written.</summary>
 /// <param name="ClusterId">The ID of the cluster, under which its backups are stored.</param>

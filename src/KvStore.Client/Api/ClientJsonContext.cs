@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
 
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>The fields of an error response (RFC 9457) that a client acts on.</summary>
 internal sealed record ProblemInfo(string? Detail, string? Outcome);

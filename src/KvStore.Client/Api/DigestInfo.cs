@@ -1,4 +1,4 @@
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>
 /// The response to <c>GET /replication/digest</c>. Nodes with equal digests at the same log index hold identical data.

@@ -1,4 +1,4 @@
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>A node's use of its disk.</summary>
 /// <param name="UsedBytes">The size of the data directory.</param>

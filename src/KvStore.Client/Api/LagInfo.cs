@@ -1,4 +1,4 @@
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>The range of the simulated lag: the request and response body of <c>/config/lag</c>.</summary>
 /// <param name="MinDelayMs">The shortest time for which a follower delays a write.</param>

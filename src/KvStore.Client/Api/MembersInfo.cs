@@ -1,4 +1,4 @@
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>The response of <c>/admin/members</c>: the cluster's members, as the responding node knows them.</summary>
 /// <param name="Members">The members of the latest configuration in the node's log.</param>

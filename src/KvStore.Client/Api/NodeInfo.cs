@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
 
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>The response to <c>GET /</c>: a node's role and log position. It is cheap enough to poll.</summary>
 /// <param name="Role"><c>leader</c> or <c>follower</c>. A candidate counts as a follower.</param>

@@ -1,4 +1,4 @@
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>The response to <c>GET /config/quorum</c>.</summary>
 /// <param name="Quorum">The number of followers that must acknowledge a write.</param>

@@ -1,6 +1,6 @@
 using System.Net.Http.Headers;
 
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>
 /// Where a node accepts relayed Redis connections. The response to <c>GET /</c> has it in a header, as in <c>6379</c>

@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
 
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>The response to <c>GET /replication</c>: a node's Raft state and its view of the cluster.</summary>
 /// <param name="Role"><c>leader</c>, <c>follower</c> or <c>candidate</c>.</param>

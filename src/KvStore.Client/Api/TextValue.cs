@@ -1,4 +1,4 @@
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>The fields of the response to <c>GET /keys/{key}</c> that describe a string value.</summary>
 /// <param name="Key">The key that was read.</param>

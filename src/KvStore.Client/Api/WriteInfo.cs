@@ -1,4 +1,4 @@
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>The request body of <c>POST /keys</c>.</summary>
 /// <param name="Key">The key to write.</param>

@@ -1,4 +1,4 @@
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>
 /// The response to <c>GET /replication/writes</c>: statistics of the writes that this node handled as leader. The

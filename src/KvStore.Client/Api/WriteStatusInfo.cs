@@ -1,4 +1,4 @@
-namespace KvStore.Client.Api;
+namespace KvStore.Client;
 
 /// <summary>
 /// The response to <c>GET /writes/{version}</c>: the replication status of one write. The leader keeps timings only for

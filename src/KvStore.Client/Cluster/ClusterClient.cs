@@ -1,8 +1,6 @@
 using System.Net;
-using KvStore.Client.Api;
-using KvStore.Client.Configuration;
 
-namespace KvStore.Client.Cluster;
+namespace KvStore.Client;
 
 /// <summary>
 /// Finds a cluster's leader on demand, and reads and changes its members. It follows the cluster through failovers and

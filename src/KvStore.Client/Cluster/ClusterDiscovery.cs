@@ -1,7 +1,4 @@
-using KvStore.Client.Api;
-using KvStore.Client.Configuration;
-
-namespace KvStore.Client.Cluster;
+namespace KvStore.Client;
 
 /// <summary>
 /// Follows the members and the leader of a cluster from outside, starting at its seeds. It decides which addresses to

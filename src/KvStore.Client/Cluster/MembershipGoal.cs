@@ -1,7 +1,4 @@
-using KvStore.Client.Api;
-using KvStore.Client.Configuration;
-
-namespace KvStore.Client.Cluster;
+namespace KvStore.Client;
 
 /// <summary>
 /// What a <see cref="MembershipReconciler"/> is to achieve. A member that is neither listed nor surplus is left alone.

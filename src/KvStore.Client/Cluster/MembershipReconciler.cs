@@ -1,6 +1,4 @@
-using KvStore.Client.Api;
-
-namespace KvStore.Client.Cluster;
+namespace KvStore.Client;
 
 /// <summary>Changes a cluster's members and write quorum until they match a <see cref="MembershipGoal"/>.</summary>
 /// <remarks>

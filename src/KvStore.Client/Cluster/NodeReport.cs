@@ -1,6 +1,4 @@
-using KvStore.Client.Api;
-
-namespace KvStore.Client.Cluster;
+namespace KvStore.Client;
 
 /// <summary>What <see cref="ClusterDiscovery"/> needs from <c>GET /</c> or <c>GET /replication</c>.</summary>
 /// <param name="Id">The node's ID.</param>

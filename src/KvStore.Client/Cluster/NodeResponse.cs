@@ -1,7 +1,4 @@
-using KvStore.Client.Api;
-using KvStore.Client.Configuration;
-
-namespace KvStore.Client.Cluster;
+namespace KvStore.Client;
 
 /// <summary>A node's response to <c>GET /replication</c>, and the address at which this machine reached it.</summary>
 /// <param name="Address">Where the node responded.</param>

@@ -4,7 +4,7 @@ using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 
-namespace KvStore.Client.Configuration;
+namespace KvStore.Client;
 
 /// <summary>
 /// A service's TLS certificate and trusted certificate authorities (CAs), loaded from PEM files. The files can be

@@ -2,7 +2,7 @@ using System.ComponentModel;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 
-namespace KvStore.Client.Configuration;
+namespace KvStore.Client;
 
 /// <summary>
 /// The file through which a cluster's processes share a generated secret when <c>CLUSTER_SECRET</c> is not set.

@@ -1,4 +1,4 @@
-namespace KvStore.Client.Configuration;
+namespace KvStore.Client;
 
 /// <summary>The addresses at which a client of the cluster starts to look for its members.</summary>
 /// <param name="Nodes"><c>NODES</c>: addresses that each reach one node.</param>

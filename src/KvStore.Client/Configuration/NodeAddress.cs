@@ -1,4 +1,4 @@
-namespace KvStore.Client.Configuration;
+namespace KvStore.Client;
 
 /// <summary>One entry of the <c>NODES</c> setting.</summary>
 /// <param name="Id">The node's ID.</param>

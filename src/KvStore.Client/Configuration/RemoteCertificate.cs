@@ -1,7 +1,7 @@
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 
-namespace KvStore.Client.Configuration;
+namespace KvStore.Client;
 
 /// <summary>The certificates that the remote side presented during a TLS handshake.</summary>
 /// <param name="Leaf">The remote side's own certificate.</param>

@@ -1,4 +1,4 @@
-namespace KvStore.Client.Configuration;
+namespace KvStore.Client;
 
 /// <summary>Settings are missing or invalid. The message has one line for each.</summary>
 /// <param name="errors">For each setting, a sentence with its name, its value and what is expected.</param>

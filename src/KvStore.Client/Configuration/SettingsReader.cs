@@ -1,4 +1,4 @@
-namespace KvStore.Client.Configuration;
+namespace KvStore.Client;
 
 /// <summary>
 /// Reads settings and collects their validation errors, so that the operator can fix all of them at once. Call

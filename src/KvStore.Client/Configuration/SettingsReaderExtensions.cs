@@ -1,6 +1,6 @@
 using System.Net.Http.Headers;
 
-namespace KvStore.Client.Configuration;
+namespace KvStore.Client;
 
 /// <summary>Reads the settings that describe the cluster to every service: its nodes and its secret.</summary>
 public static class SettingsReaderExtensions

@@ -1,9 +1,6 @@
 using System.Net.Http.Headers;
 using Aspire.Hosting.ApplicationModel;
 using KvStore.Client;
-using KvStore.Client.Api;
-using KvStore.Client.Cluster;
-using KvStore.Client.Configuration;
 
 namespace KvStore.Hosting;
 

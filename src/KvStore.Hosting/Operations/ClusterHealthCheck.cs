@@ -1,6 +1,5 @@
 using Aspire.Hosting.ApplicationModel;
 using KvStore.Client;
-using KvStore.Client.Api;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace KvStore.Hosting;

@@ -1,9 +1,6 @@
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using KvStore.Client;
-using KvStore.Client.Api;
-using KvStore.Client.Cluster;
-using KvStore.Client.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;

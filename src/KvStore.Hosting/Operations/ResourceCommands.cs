@@ -3,7 +3,6 @@ using System.Text.Json.Serialization;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using KvStore.Client;
-using KvStore.Client.Api;
 
 namespace KvStore.Hosting;
 

@@ -1,7 +1,7 @@
-using KvStore.Client.Configuration;
-using KvStore.Transport.Listeners;
+using KvStore.Client;
+using KvStore.Transport;
 
-namespace KvStore.Proxy.Configuration;
+namespace KvStore.Proxy;
 
 /// <summary>The settings of a proxy, which are read from environment variables and validated at startup.</summary>
 internal sealed record ProxyOptions

@@ -1,11 +1,8 @@
 using System.Net.Mime;
 using System.Net.Sockets;
-using KvStore.Proxy.Configuration;
-using KvStore.Proxy.Leaders;
-using KvStore.Proxy.Telemetry;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
-namespace KvStore.Proxy.Http;
+namespace KvStore.Proxy;
 
 /// <summary>
 /// Relays HTTP requests to the leader. A request moves on to the next leader only if it is a read, or if it provably

@@ -1,8 +1,6 @@
-using KvStore.Proxy.Configuration;
-using KvStore.Proxy.Leaders;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 
-namespace KvStore.Proxy.Http;
+namespace KvStore.Proxy;
 
 /// <summary>Sets up a proxy's HTTP server, which relays everything except the proxy's own probes and metrics.</summary>
 internal static class HttpRelayExtensions

@@ -2,7 +2,7 @@ using System.Collections.Frozen;
 using System.Net.Http.Headers;
 using Microsoft.Net.Http.Headers;
 
-namespace KvStore.Proxy.Http;
+namespace KvStore.Proxy;
 
 /// <summary>Copies HTTP headers between a client and a node. The proxy adds no credentials of its own.</summary>
 internal static class RelayedHeaders

@@ -1,8 +1,8 @@
 using System.Net;
-using KvStore.Transport.Http;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Http.Features;
 
-namespace KvStore.Proxy.Http;
+namespace KvStore.Proxy;
 
 /// <summary>A client's HTTP request, held in memory so that it can be offered to one leader after another.</summary>
 internal sealed class RelayedRequest : IDisposable

@@ -1,4 +1,4 @@
-namespace KvStore.Proxy.Http;
+namespace KvStore.Proxy;
 
 /// <summary>
 /// Bounds the memory of the request bodies that a proxy holds. They pile up during an election, and arrive before a

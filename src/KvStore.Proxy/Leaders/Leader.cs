@@ -1,7 +1,6 @@
 using System.Net;
-using KvStore.Proxy.Configuration;
 
-namespace KvStore.Proxy.Leaders;
+namespace KvStore.Proxy;
 
 /// <summary>A node that has reported itself as the leader of a term, with the addresses at which to reach it.</summary>
 internal sealed class Leader(LeaderClaim claim, CancellationToken retired)

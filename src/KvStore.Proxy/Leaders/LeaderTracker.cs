@@ -1,13 +1,9 @@
 using System.Net;
 using KvStore.Client;
-using KvStore.Client.Cluster;
-using KvStore.Proxy.Configuration;
-using KvStore.Proxy.Telemetry;
-using KvStore.Transport.Http;
-using KvStore.Transport.Listeners;
+using KvStore.Transport;
 using Microsoft.Extensions.ServiceDiscovery;
 
-namespace KvStore.Proxy.Leaders;
+namespace KvStore.Proxy;
 
 /// <summary>
 /// Finds the leader by polling <c>GET /</c> on every member that <see cref="ClusterDiscovery"/> knows. Of the nodes

@@ -1,6 +1,6 @@
 using System.Threading.RateLimiting;
 
-namespace KvStore.Proxy.Redis;
+namespace KvStore.Proxy;
 
 /// <summary>
 /// Limits how many sessions attach to the leader at once. Otherwise thousands of idle sessions would delay those whose

@@ -1,7 +1,7 @@
 using System.IO.Pipelines;
 using System.Net.Sockets;
 
-namespace KvStore.Proxy.Redis;
+namespace KvStore.Proxy;
 
 /// <summary>
 /// A client's input, which is read first while its session attaches to a leader, and then while it is relayed there.

@@ -1,9 +1,8 @@
 using System.IO.Pipelines;
-using KvStore.Proxy.Leaders;
-using KvStore.Transport.Relay;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Proxy.Redis;
+namespace KvStore.Proxy;
 
 /// <summary>
 /// Relays one Redis client to the leader, and moves it to each later leader for as long as that is safe. It copies the

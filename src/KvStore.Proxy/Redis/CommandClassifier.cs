@@ -1,6 +1,6 @@
 using KvStore.Resp;
 
-namespace KvStore.Proxy.Redis;
+namespace KvStore.Proxy;
 
 /// <summary>All that a proxy knows of Redis commands. It asks only after a failure.</summary>
 /// <param name="IsRepeatable">

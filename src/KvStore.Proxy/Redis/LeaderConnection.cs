@@ -1,8 +1,7 @@
 using System.IO.Pipelines;
-using KvStore.Proxy.Leaders;
-using KvStore.Transport.Tunnels;
+using KvStore.Transport;
 
-namespace KvStore.Proxy.Redis;
+namespace KvStore.Proxy;
 
 /// <summary>A stream to the leader's Redis listener, on behalf of one client.</summary>
 internal sealed class LeaderConnection(Leader leader, TunnelStream stream) : IAsyncDisposable

@@ -1,12 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
-using KvStore.Client.Configuration;
-using KvStore.Proxy.Leaders;
-using KvStore.Transport.Listeners;
-using KvStore.Transport.Sockets;
-using KvStore.Transport.Tunnels;
+using KvStore.Client;
+using KvStore.Transport;
 
-namespace KvStore.Proxy.Redis;
+namespace KvStore.Proxy;
 
 /// <summary>
 /// The proxy's tunnels to the leader: one for each socket thread, so that one thread serves a client and its stream.

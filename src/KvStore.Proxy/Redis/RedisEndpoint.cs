@@ -1,12 +1,8 @@
-using KvStore.Proxy.Configuration;
-using KvStore.Proxy.Leaders;
-using KvStore.Proxy.Telemetry;
 using KvStore.Resp;
-using KvStore.Transport.Listeners;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Proxy.Redis;
+namespace KvStore.Proxy;
 
 /// <summary>Accepts the Redis clients of the primary endpoint, and holds what their sessions share.</summary>
 internal sealed class RedisEndpoint(

@@ -1,6 +1,6 @@
 using KvStore.Resp;
 
-namespace KvStore.Proxy.Redis;
+namespace KvStore.Proxy;
 
 /// <summary>Examines the requests that a failure has left unanswered.</summary>
 internal sealed class RequestInspector(CommandClassifier commands)

@@ -1,4 +1,4 @@
-namespace KvStore.Proxy.Redis;
+namespace KvStore.Proxy;
 
 /// <summary>
 /// The bytes of a client's requests that the next leader might have to receive: those from

@@ -1,13 +1,11 @@
 using System.IO.Pipelines;
 using System.Net;
 using System.Security.Authentication;
-using KvStore.Proxy.Leaders;
 using KvStore.Resp;
-using KvStore.Transport.Relay;
-using KvStore.Transport.Sockets;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Proxy.Redis;
+namespace KvStore.Proxy;
 
 /// <summary>
 /// Finds the leader and restores a session there, once. No unanswered request is sent before the leader has accepted

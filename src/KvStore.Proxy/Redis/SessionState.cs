@@ -1,6 +1,6 @@
-using KvStore.Transport.Relay;
+using KvStore.Transport;
 
-namespace KvStore.Proxy.Redis;
+namespace KvStore.Proxy;
 
 /// <summary>
 /// What a proxy needs to continue a client's session on another node. It is built from the leader's frames, and the

@@ -1,4 +1,4 @@
-namespace KvStore.Proxy.Telemetry;
+namespace KvStore.Proxy;
 
 /// <summary>The proxy's log messages. Their event IDs are 4xx.</summary>
 internal static partial class ProxyLog

@@ -1,6 +1,6 @@
 using System.Diagnostics.Metrics;
 
-namespace KvStore.Proxy.Telemetry;
+namespace KvStore.Proxy;
 
 /// <summary>A proxy's own metrics. The counters start at zero, so that an alert sees their first increase.</summary>
 internal sealed class ProxyMetrics

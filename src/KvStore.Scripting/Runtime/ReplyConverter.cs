@@ -1,5 +1,5 @@
 using KvStore.Resp;
-using KvStore.Storage.Types;
+using KvStore.Storage;
 using Lua;
 
 namespace KvStore.Scripting;

@@ -1,5 +1,5 @@
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
+using KvStore.Storage;
 
 namespace KvStore.Scripting;
 

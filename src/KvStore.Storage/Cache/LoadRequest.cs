@@ -1,5 +1,3 @@
-using KvStore.Storage.Trees;
-
 namespace KvStore.Storage;
 
 /// <summary>Which rows to read from disk so that a reader of a <see cref="RowTree"/> can go on.</summary>

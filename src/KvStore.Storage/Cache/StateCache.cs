@@ -1,5 +1,3 @@
-using KvStore.Storage.Trees;
-
 namespace KvStore.Storage;
 
 /// <summary>

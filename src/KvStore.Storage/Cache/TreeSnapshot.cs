@@ -1,5 +1,3 @@
-using KvStore.Storage.Trees;
-
 namespace KvStore.Storage;
 
 /// <summary>A tree as it was after one log entry.</summary>

@@ -1,5 +1,3 @@
-using KvStore.Storage.Trees;
-
 namespace KvStore.Storage;
 
 /// <summary>Encodes rows, which must be added in ascending key order, as a <see cref="RowBlock"/>.</summary>

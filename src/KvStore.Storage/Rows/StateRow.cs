@@ -1,5 +1,3 @@
-using KvStore.Storage.Trees;
-
 namespace KvStore.Storage;
 
 /// <summary>A row of the state machine, or a pending write or tombstone that overlays one.</summary>

@@ -1,6 +1,4 @@
-using KvStore.Storage.Trees;
-
-namespace KvStore.Storage.Transactions;
+namespace KvStore.Storage;
 
 /// <summary>
 /// Deletes expired keys and hash fields, and the keys that <c>FLUSHDB</c> has left in an abandoned namespace. Reads

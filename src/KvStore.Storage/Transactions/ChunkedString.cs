@@ -1,7 +1,6 @@
-using KvStore.Storage.Trees;
 using static KvStore.Storage.ChunkRow;
 
-namespace KvStore.Storage.Transactions;
+namespace KvStore.Storage;
 
 /// <summary>
 /// A string that is stored like a collection (<see cref="DataType.ChunkedString"/>): the key holds only metadata, so

@@ -1,6 +1,4 @@
-using KvStore.Storage.Trees;
-
-namespace KvStore.Storage.Transactions;
+namespace KvStore.Storage;
 
 /// <summary>
 /// Determines whether a <see cref="Transaction"/> adds data, so that the quota applies to it (Rule 19).

@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Transactions;
+namespace KvStore.Storage;
 
 /// <summary>The operations of a <see cref="Transaction"/> that change the <see cref="DatabaseCatalog"/>.</summary>
 public static class DatabaseOperations

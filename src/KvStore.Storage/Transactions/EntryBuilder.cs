@@ -1,6 +1,4 @@
-using KvStore.Storage.Trees;
-
-namespace KvStore.Storage.Transactions;
+namespace KvStore.Storage;
 
 /// <summary>
 /// Collects a <see cref="Transaction"/>'s writes to keys and its keyspace events, and turns them into a log entry

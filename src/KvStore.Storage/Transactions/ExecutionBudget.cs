@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Transactions;
+namespace KvStore.Storage;
 
 /// <summary>
 /// What a <see cref="Transaction"/> may consume and has consumed: its thread's time, access to the disk, and the sizes

@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Transactions;
+namespace KvStore.Storage;
 
 /// <summary>
 /// The client on whose behalf a transaction executes. The node extends this interface with the client's permissions.

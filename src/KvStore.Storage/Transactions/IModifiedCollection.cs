@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Transactions;
+namespace KvStore.Storage;
 
 /// <summary>
 /// A collection whose metadata row is out of date. The metadata changes with every element, so it is kept in memory

@@ -1,6 +1,4 @@
-using KvStore.Storage.Trees;
-
-namespace KvStore.Storage.Transactions;
+namespace KvStore.Storage;
 
 /// <summary>
 /// Redis's operations on whole values, whatever their type: they take a collection's elements and the keyspace events

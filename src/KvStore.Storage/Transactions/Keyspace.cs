@@ -1,6 +1,4 @@
-using KvStore.Storage.Trees;
-
-namespace KvStore.Storage.Transactions;
+namespace KvStore.Storage;
 
 /// <summary>
 /// The keys of the namespace that a <see cref="Transaction"/> has selected: in order, with their types and TTLs but

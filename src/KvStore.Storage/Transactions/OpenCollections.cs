@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Transactions;
+namespace KvStore.Storage;
 
 /// <summary>The collections whose rows a <see cref="Transaction"/> has opened. A mutable structure.</summary>
 internal struct OpenCollections

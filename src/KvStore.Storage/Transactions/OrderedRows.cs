@@ -1,6 +1,4 @@
-using KvStore.Storage.Trees;
-
-namespace KvStore.Storage.Transactions;
+namespace KvStore.Storage;
 
 /// <summary>
 /// The rows of one <see cref="TreeId"/> in a <see cref="Transaction"/>: a snapshot of its <see cref="RowTree"/>

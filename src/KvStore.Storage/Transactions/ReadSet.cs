@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace KvStore.Storage.Transactions;
+namespace KvStore.Storage;
 
 /// <summary>
 /// The read set of a <see cref="Transaction"/>: what it has read, which must be unchanged for it to pass validation.

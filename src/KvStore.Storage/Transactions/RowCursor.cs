@@ -1,7 +1,6 @@
 using System.Collections;
-using KvStore.Storage.Trees;
 
-namespace KvStore.Storage.Transactions;
+namespace KvStore.Storage;
 
 /// <summary>
 /// A lazy scan of <see cref="OrderedRows"/>. <c>foreach</c> allocates nothing, and the rows refer to the memory of the

@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Transactions;
+namespace KvStore.Storage;
 
 /// <summary>
 /// The reads and buffered writes of one command, script or <c>MULTI</c> block. Only the resulting writes are logged, so

@@ -1,7 +1,6 @@
 using System.Runtime.InteropServices;
-using KvStore.Storage.Trees;
 
-namespace KvStore.Storage.Transactions;
+namespace KvStore.Storage;
 
 /// <summary>A transaction's last write to each key, in the order in which the keys were first written.</summary>
 /// <param name="capacity">The number of writes that most commands make.</param>

@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Trees;
+namespace KvStore.Storage;
 
 /// <summary>
 /// Advances a CLOCK hand over the leaves of a tree: clears the reference bit of those that were used since the last

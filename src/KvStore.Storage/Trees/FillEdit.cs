@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Trees;
+namespace KvStore.Storage;
 
 /// <summary>Implements <see cref="RowTree.Fill"/>.</summary>
 internal sealed class FillEdit(KeyRange range, List<Row> diskRows) : TreeEdit

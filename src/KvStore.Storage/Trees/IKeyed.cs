@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Trees;
+namespace KvStore.Storage;
 
 /// <summary>A write that <see cref="WriteSorter"/> can order.</summary>
 internal interface IKeyed

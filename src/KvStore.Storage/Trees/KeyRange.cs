@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Trees;
+namespace KvStore.Storage;
 
 /// <summary>A half-open range of keys in byte order. The default value contains every key.</summary>
 /// <param name="Start">The inclusive lower bound.</param>

@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Trees;
+namespace KvStore.Storage;
 
 /// <summary>Collects rows in key order and splits them into leaves. An instance is reused by one thread.</summary>
 internal sealed class LeafBuilder

@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Trees;
+namespace KvStore.Storage;
 
 /// <summary>
 /// Skips rows from one end of a key range by adding up the counts of whole subtrees. This finds the row with a given

@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Trees;
+namespace KvStore.Storage;
 
 /// <summary>A row of a <see cref="RowTree"/>, or a deletion of one.</summary>
 /// <param name="Key">The row's key within its tree. For a collection, this is the element's name.</param>

@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Trees;
+namespace KvStore.Storage;
 
 /// <summary>How much of its key range a <see cref="RowLeaf"/> holds.</summary>
 internal enum Residency : byte

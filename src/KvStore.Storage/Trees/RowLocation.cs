@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Trees;
+namespace KvStore.Storage;
 
 /// <summary>Where a row is. It is less than half the size of a <see cref="Row"/>, and so cheaper to sort.</summary>
 internal readonly record struct RowLocation(RowLeaf Leaf, int Position)

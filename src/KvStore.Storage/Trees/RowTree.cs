@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 
-namespace KvStore.Storage.Trees;
+namespace KvStore.Storage;
 
 /// <summary>
 /// An immutable, counted B+tree of rows, or one of its subtrees. An update copies the path to each changed leaf, so

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace KvStore.Storage.Trees;
+namespace KvStore.Storage;
 
 /// <summary>
 /// One pass over a <see cref="RowTree"/> in key order that replaces leaves. Subclasses choose the leaves and build

@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Trees;
+namespace KvStore.Storage;
 
 /// <summary>Implements <see cref="RowTree.Write"/>.</summary>
 /// <param name="writes">The writes, with distinct keys in ascending order.</param>

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace KvStore.Storage.Trees;
+namespace KvStore.Storage;
 
 /// <summary>Reduces a sequence of writes to the last write to each key, in key order.</summary>
 /// <remarks>

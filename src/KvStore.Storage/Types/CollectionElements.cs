@@ -1,6 +1,4 @@
-using KvStore.Storage.Transactions;
-
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>Reads a list, set or sorted set as a plain sequence, for commands like <c>SORT</c> that take any.</summary>
 public static class CollectionElements

@@ -1,8 +1,7 @@
 using System.Collections;
 using System.Runtime.CompilerServices;
-using KvStore.Storage.Trees;
 
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// Enumerates the rows of a hash or a set: either the result of <see cref="InsertionOrder.Sort"/>, for which

@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>The circle or box that a geo search covers.</summary>
 /// <param name="Width">The width of a box or the diameter of a circle, in meters.</param>

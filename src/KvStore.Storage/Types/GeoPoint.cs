@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// A coordinate in degrees. As in Redis, a geo member is a sorted set member whose score is a 52-bit geohash: the bits

@@ -1,8 +1,7 @@
 using System.Numerics;
 using System.Runtime.InteropServices;
-using KvStore.Storage.Transactions;
 
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// A HyperLogLog cardinality estimator (P. Flajolet, É. Fusy, O. Gandouet and F. Meunier, 2007) with 16,384 registers

@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// A set or a sorted set, for commands such as <c>ZUNION</c> that accept both. Members of a set have the score 1.

@@ -1,7 +1,4 @@
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
-
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// The sequence numbers by which small hashes and sets remember the order in which their elements were added.

@@ -1,6 +1,6 @@
 using System.Buffers.Text;
 
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>The text that Redis treats as a 64-bit integer.</summary>
 public static class IntegerText

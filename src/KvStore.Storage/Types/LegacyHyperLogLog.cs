@@ -1,7 +1,7 @@
 using System.IO.Hashing;
 using System.Numerics;
 
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// Reads a <see cref="HyperLogLog"/> that was stored in format 0. After the magic comes either one byte per register

@@ -1,7 +1,6 @@
 using System.Collections;
-using KvStore.Storage.Transactions;
 
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>A lazy scan of a <see cref="RedisSortedSet"/>. <c>foreach</c> allocates nothing.</summary>
 /// <remarks>The default value is an empty scan.</remarks>

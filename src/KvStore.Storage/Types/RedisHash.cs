@@ -1,7 +1,4 @@
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
-
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// A Redis hash in a transaction. Each field is a <see cref="Row"/> that holds its name, value and expiry. A field with

@@ -1,7 +1,4 @@
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
-
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// A Redis list in a transaction. Each element is a row keyed by a 64-bit position. Pushes leave a gap between

@@ -1,7 +1,4 @@
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
-
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// A Redis set in a transaction. The members occupy the slots 0 to <see cref="Count"/> - 1 without gaps, and each has

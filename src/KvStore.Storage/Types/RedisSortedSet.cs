@@ -1,7 +1,4 @@
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
-
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// A Redis sorted set in a transaction. Each member has two element rows. The member row is keyed by the member and

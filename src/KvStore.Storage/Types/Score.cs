@@ -1,7 +1,7 @@
 using System.Buffers.Text;
 using System.Text.Unicode;
 
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>Converts sorted set scores to and from their stored form and Redis's text form.</summary>
 public static class Score

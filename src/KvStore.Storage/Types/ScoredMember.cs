@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>A member of a sorted set with its score. Ordered by score, then by the member's bytes.</summary>
 public readonly record struct ScoredMember(ReadOnlyMemory<byte> Member, double Score) : IComparable<ScoredMember>

@@ -1,7 +1,4 @@
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
-
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// A hash, list, set, sorted set or stream, accessed through a transaction. The key holds the

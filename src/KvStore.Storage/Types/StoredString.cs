@@ -1,6 +1,4 @@
-using KvStore.Storage.Transactions;
-
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// Reads and changes parts of a string, at a cost that depends on the parts and not on the string's length. The string

@@ -1,4 +1,4 @@
-namespace KvStore.Transport.Http;
+namespace KvStore.Transport;
 
 /// <summary>
 /// Fails a request from anywhere below its endpoint. <see cref="ExceptionProblems"/> catches the exception and sends

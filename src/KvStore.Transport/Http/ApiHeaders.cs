@@ -1,4 +1,4 @@
-namespace KvStore.Transport.Http;
+namespace KvStore.Transport;
 
 /// <summary>The headers that the HTTP API defines.</summary>
 public static class ApiHeaders

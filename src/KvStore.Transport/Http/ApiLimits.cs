@@ -1,4 +1,4 @@
-namespace KvStore.Transport.Http;
+namespace KvStore.Transport;
 
 /// <summary>The limits on an HTTP request.</summary>
 public static class ApiLimits

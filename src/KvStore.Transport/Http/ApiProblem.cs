@@ -2,7 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using Microsoft.AspNetCore.WebUtilities;
 
-namespace KvStore.Transport.Http;
+namespace KvStore.Transport;
 
 /// <summary>
 /// An error response in the problem details format (RFC 9457). The nullable properties are extension members or

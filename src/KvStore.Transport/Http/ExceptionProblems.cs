@@ -2,7 +2,7 @@ using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Diagnostics;
 using Microsoft.AspNetCore.Http.Features;
 
-namespace KvStore.Transport.Http;
+namespace KvStore.Transport;
 
 /// <summary>Answers a request that has thrown with an <see cref="ApiProblem"/>, never with a stack trace.</summary>
 public static class ExceptionProblems

@@ -1,6 +1,6 @@
 using System.Text.Json;
 
-namespace KvStore.Transport.Http;
+namespace KvStore.Transport;
 
 /// <summary>The response of <c>GET /health</c>.</summary>
 /// <param name="Id">The node ID; null on the leader.</param>

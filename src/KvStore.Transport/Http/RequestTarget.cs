@@ -1,6 +1,6 @@
 using Microsoft.AspNetCore.Http.Features;
 
-namespace KvStore.Transport.Http;
+namespace KvStore.Transport;
 
 /// <summary>
 /// Reads a request's target as the client sent it. A key can be any text, so Kestrel's normalized path is unusable.

@@ -2,7 +2,7 @@ using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 
-namespace KvStore.Transport.Http;
+namespace KvStore.Transport;
 
 /// <summary>Source-generated JSON metadata for the bodies that both a node and a proxy send.</summary>
 [JsonSerializable(typeof(ApiProblem))]

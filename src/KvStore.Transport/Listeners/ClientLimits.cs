@@ -1,4 +1,4 @@
-namespace KvStore.Transport.Listeners;
+namespace KvStore.Transport;
 
 /// <summary>How many clients a process accepts, so that file descriptors remain for its other work.</summary>
 public static class ClientLimits

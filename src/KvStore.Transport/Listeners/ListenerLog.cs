@@ -1,4 +1,4 @@
-namespace KvStore.Transport.Listeners;
+namespace KvStore.Transport;
 
 /// <summary>The log messages that nodes and proxies share. Event IDs are unique across all projects.</summary>
 public static partial class ListenerLog

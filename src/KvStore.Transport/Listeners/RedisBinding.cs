@@ -1,11 +1,10 @@
 using System.Net;
 using System.Net.Sockets;
-using KvStore.Transport.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.Options;
 
-namespace KvStore.Transport.Listeners;
+namespace KvStore.Transport;
 
 /// <summary>Opens the port for Redis clients, on a node or on a proxy.</summary>
 public sealed class RedisBinding(

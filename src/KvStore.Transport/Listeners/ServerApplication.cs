@@ -1,8 +1,7 @@
 using System.Diagnostics.Metrics;
-using KvStore.Client.Configuration;
-using KvStore.Transport.Http;
+using KvStore.Client;
 
-namespace KvStore.Transport.Listeners;
+namespace KvStore.Transport;
 
 /// <summary>The steps of startup that a node and a proxy have in common.</summary>
 public static class ServerApplication

@@ -1,6 +1,6 @@
-using KvStore.Client.Configuration;
+using KvStore.Client;
 
-namespace KvStore.Transport.Listeners;
+namespace KvStore.Transport;
 
 /// <summary>Reads the settings that a node and a proxy have in common.</summary>
 public static class ServerSettings

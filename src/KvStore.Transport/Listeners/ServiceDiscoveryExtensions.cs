@@ -1,6 +1,6 @@
 using Microsoft.Extensions.ServiceDiscovery;
 
-namespace KvStore.Transport.Listeners;
+namespace KvStore.Transport;
 
 /// <summary>Resolves the addresses in <c>NODES</c>, which can be service discovery names.</summary>
 public static class ServiceDiscoveryExtensions

@@ -1,4 +1,4 @@
-namespace KvStore.Transport.Relay;
+namespace KvStore.Transport;
 
 /// <summary>The kinds of frame that a node sends to a proxy. See <see cref="RelayProtocol"/>.</summary>
 public enum RelayFrame : byte

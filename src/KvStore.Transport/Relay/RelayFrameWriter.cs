@@ -1,7 +1,7 @@
 using System.IO.Pipelines;
 using KvStore.Resp;
 
-namespace KvStore.Transport.Relay;
+namespace KvStore.Transport;
 
 /// <summary>
 /// Wraps everything that is written to it in <see cref="RelayFrame.Data"/> frames. It leaves room for the header in

@@ -1,7 +1,7 @@
 using System.Net;
 using KvStore.Resp;
 
-namespace KvStore.Transport.Relay;
+namespace KvStore.Transport;
 
 /// <summary>The first request of a relayed connection. It grants no permissions to the client.</summary>
 /// <param name="Secret">The cluster secret; empty if the proxy has none.</param>

@@ -1,6 +1,6 @@
 using KvStore.Resp;
 
-namespace KvStore.Transport.Relay;
+namespace KvStore.Transport;
 
 /// <summary>The protocol between a proxy and the Redis listener of a node, on one tunnel stream per client.</summary>
 /// <remarks>

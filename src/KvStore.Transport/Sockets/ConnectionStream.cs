@@ -1,7 +1,7 @@
 using System.Net;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Transport.Sockets;
+namespace KvStore.Transport;
 
 /// <summary>
 /// Adapts a connection to an asynchronous-only <see cref="Stream"/>, for APIs such as <c>SslStream</c> and

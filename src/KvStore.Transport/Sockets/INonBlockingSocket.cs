@@ -1,4 +1,4 @@
-namespace KvStore.Transport.Sockets;
+namespace KvStore.Transport;
 
 /// <summary>
 /// What a <see cref="SocketReader"/> and a <see cref="SocketWriter"/> operate on: a socket of the kernel, or a stream

@@ -1,4 +1,4 @@
-namespace KvStore.Transport.Sockets;
+namespace KvStore.Transport;
 
 /// <summary>A connection that reports how much of its output it has sent, and so no longer holds in memory.</summary>
 public interface ISendProgress

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace KvStore.Transport.Sockets;
+namespace KvStore.Transport;
 
 /// <summary>
 /// The Linux system calls and constants that the epoll transport uses. A call that fails returns -1 and leaves

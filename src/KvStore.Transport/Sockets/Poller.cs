@@ -2,7 +2,7 @@ using System.ComponentModel;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
-namespace KvStore.Transport.Sockets;
+namespace KvStore.Transport;
 
 /// <summary>
 /// An epoll event loop. One thread calls <see cref="Wait"/>, which runs the continuations of all ready sockets on that

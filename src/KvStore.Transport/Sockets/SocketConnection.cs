@@ -3,7 +3,7 @@ using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Transport.Sockets;
+namespace KvStore.Transport;
 
 /// <summary>
 /// A connection of the epoll transport. Its socket is read on its poller's thread and written on the thread that

@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 using System.Threading.Tasks.Sources;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Transport.Sockets;
+namespace KvStore.Transport;
 
 /// <summary>A <see cref="PipeReader"/> that receives directly from a non-blocking socket.</summary>
 /// <remarks>

@@ -1,4 +1,4 @@
-namespace KvStore.Transport.Sockets;
+namespace KvStore.Transport;
 
 /// <summary>
 /// The threads that poll client sockets. A request is read, executed and answered on one of them. Code that runs there

@@ -2,7 +2,7 @@ using System.IO.Pipelines;
 using System.Threading.Tasks.Sources;
 using KvStore.Resp;
 
-namespace KvStore.Transport.Sockets;
+namespace KvStore.Transport;
 
 /// <summary>
 /// A <see cref="PipeWriter"/> that sends to a non-blocking socket on the thread that writes. Data that the kernel does

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 
-namespace KvStore.Transport.Sockets;
+namespace KvStore.Transport;
 
 /// <summary>Outgoing TCP connections as streams, on either the epoll transport or the runtime's sockets.</summary>
 public static class TcpStreams

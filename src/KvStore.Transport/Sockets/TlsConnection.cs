@@ -2,7 +2,7 @@ using System.IO.Pipelines;
 using System.Net.Security;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Transport.Sockets;
+namespace KvStore.Transport;
 
 /// <summary>Server-side TLS over another connection, for Redis clients.</summary>
 /// <remarks>

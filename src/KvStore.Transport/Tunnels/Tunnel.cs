@@ -1,6 +1,6 @@
 using System.Net.Sockets;
 
-namespace KvStore.Transport.Tunnels;
+namespace KvStore.Transport;
 
 /// <summary>
 /// Carries many <see cref="TunnelStream"/>s over one connection. What they write during one iteration of a poller is

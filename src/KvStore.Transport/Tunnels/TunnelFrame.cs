@@ -1,4 +1,4 @@
-namespace KvStore.Transport.Tunnels;
+namespace KvStore.Transport;
 
 /// <summary>
 /// The kinds of frame in a <see cref="Tunnel"/>. A frame is this byte, a stream ID and a count, both as 4 bytes in

@@ -1,10 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
-using KvStore.Transport.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 
-namespace KvStore.Transport.Tunnels;
+namespace KvStore.Transport;
 
 /// <summary>The connection beneath a <see cref="Tunnel"/>. The caller disposes that connection.</summary>
 /// <param name="abort">Makes the pending read and write complete or fail. Called on any thread.</param>

@@ -1,9 +1,8 @@
 using System.Diagnostics.CodeAnalysis;
 using System.IO.Pipelines;
-using KvStore.Transport.Sockets;
 using Microsoft.AspNetCore.Connections;
 
-namespace KvStore.Transport.Tunnels;
+namespace KvStore.Transport;
 
 /// <summary>
 /// One connection within a <see cref="Tunnel"/>. It stands in for the kernel's socket beneath the usual reader and

@@ -1,7 +1,5 @@
 using System.Collections.Concurrent;
 using KvStore.Client;
-using KvStore.Client.Api;
-using KvStore.Client.Cluster;
 
 namespace KvStore.Web.Cluster;
 

@@ -1,4 +1,4 @@
-using KvStore.Client.Api;
+using KvStore.Client;
 
 namespace KvStore.Web.Cluster;
 

@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
 using KvStore.Client;
-using KvStore.Client.Api;
 
 namespace KvStore.Web.Cluster;
 

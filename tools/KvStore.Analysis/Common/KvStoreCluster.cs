@@ -1,6 +1,5 @@
 using System.Net;
 using KvStore.Client;
-using KvStore.Client.Api;
 
 namespace KvStore.Analysis.Common;
 

@@ -1,5 +1,5 @@
 using KvStore.Analysis.Common;
-using KvStore.Client.Configuration;
+using KvStore.Client;
 using Spectre.Console;
 using Spectre.Console.Cli;
 

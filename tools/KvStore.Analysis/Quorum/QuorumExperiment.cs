@@ -1,6 +1,5 @@
 using KvStore.Analysis.Common;
 using KvStore.Client;
-using KvStore.Client.Api;
 
 namespace KvStore.Analysis.Quorum;
 

@@ -1,5 +1,5 @@
 using KvStore.Cli.Infrastructure;
-using KvStore.Client.Api;
+using KvStore.Client;
 
 namespace KvStore.Cli.Cluster;
 

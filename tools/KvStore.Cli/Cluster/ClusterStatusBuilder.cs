@@ -1,6 +1,4 @@
 using KvStore.Client;
-using KvStore.Client.Api;
-using KvStore.Client.Cluster;
 
 namespace KvStore.Cli.Cluster;
 

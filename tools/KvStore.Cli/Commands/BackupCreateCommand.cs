@@ -3,7 +3,6 @@ using KvStore.Backup;
 using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client;
-using KvStore.Client.Api;
 
 namespace KvStore.Cli.Commands;
 

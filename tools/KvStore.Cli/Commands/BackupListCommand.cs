@@ -1,6 +1,5 @@
 using System.CommandLine;
 using KvStore.Backup;
-using KvStore.Backup.Targets;
 using KvStore.Cli.Infrastructure;
 
 namespace KvStore.Cli.Commands;

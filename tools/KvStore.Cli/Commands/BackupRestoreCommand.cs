@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
 using KvStore.Backup;
-using KvStore.Backup.Targets;
 using KvStore.Cli.Infrastructure;
 using KvStore.Storage;
 

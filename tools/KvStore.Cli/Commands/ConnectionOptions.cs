@@ -3,7 +3,6 @@ using System.CommandLine.Parsing;
 using System.Net.Http.Headers;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client;
-using KvStore.Client.Cluster;
 
 namespace KvStore.Cli.Commands;
 

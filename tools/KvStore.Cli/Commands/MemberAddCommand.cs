@@ -1,9 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
 using KvStore.Cli.Infrastructure;
-using KvStore.Client.Api;
-using KvStore.Client.Cluster;
-using KvStore.Client.Configuration;
+using KvStore.Client;
 
 namespace KvStore.Cli.Commands;
 

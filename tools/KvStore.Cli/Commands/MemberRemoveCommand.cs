@@ -1,7 +1,6 @@
 using System.CommandLine;
 using KvStore.Cli.Infrastructure;
-using KvStore.Client.Api;
-using KvStore.Client.Cluster;
+using KvStore.Client;
 
 namespace KvStore.Cli.Commands;
 

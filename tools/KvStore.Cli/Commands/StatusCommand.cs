@@ -1,7 +1,7 @@
 using System.CommandLine;
 using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
-using KvStore.Client.Api;
+using KvStore.Client;
 
 namespace KvStore.Cli.Commands;
 

@@ -2,7 +2,6 @@ using System.CommandLine;
 using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client;
-using KvStore.Client.Api;
 
 namespace KvStore.Cli.Commands;
 

@@ -1,6 +1,5 @@
 using KvStore.Rdb;
 using KvStore.Storage;
-using KvStore.Storage.Types;
 
 namespace KvStore.Cli.Import;
 

@@ -1,9 +1,8 @@
 using System.Net.Http.Headers;
 using System.Text.Encodings.Web;
 using System.Text.Json;
-using KvStore.Backup.Targets;
+using KvStore.Backup;
 using KvStore.Client;
-using KvStore.Client.Configuration;
 
 namespace KvStore.Cli.Infrastructure;
 

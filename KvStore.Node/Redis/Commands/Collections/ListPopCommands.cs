@@ -1,12 +1,8 @@
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Types;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Collections;
+namespace KvStore.Node.Redis;
 
 /// <summary>The commands that pop elements from a list or move them to another, and their blocking variants.</summary>
 /// <remarks>The handler of a blocking command makes one attempt; a nil reply makes the client wait.</remarks>

@@ -1,7 +1,7 @@
 using KvStore.Resp;
-using KvStore.Storage.Types;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Collections;
+namespace KvStore.Node.Redis;
 
 /// <summary>Collects sorted set members into an array of names, or of name and score pairs.</summary>
 internal ref struct MemberReplyBuilder(bool withScores)

@@ -1,7 +1,7 @@
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Collections;
+namespace KvStore.Node.Redis;
 
 /// <summary>Uniform sampling for <c>HRANDFIELD</c>, <c>SRANDMEMBER</c>, <c>ZRANDMEMBER</c> and <c>SPOP</c>.</summary>
 internal static class RandomSampling

@@ -1,8 +1,7 @@
 using KvStore.Resp;
-using KvStore.Storage.Trees;
-using KvStore.Storage.Types;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Collections;
+namespace KvStore.Node.Redis;
 
 /// <summary>How the bounds of a sorted set range are interpreted.</summary>
 internal enum RangeKind

@@ -1,8 +1,6 @@
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Types;
 
-namespace KvStore.Node.Redis.Commands.Collections;
+namespace KvStore.Node.Redis;
 
 /// <summary>One input of a union, intersection or difference.</summary>
 /// <param name="Set">A set or sorted set, or null for a missing key, which counts as empty.</param>

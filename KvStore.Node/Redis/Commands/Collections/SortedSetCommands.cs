@@ -1,14 +1,8 @@
-using KvStore.Node.Redis.Commands.Keys;
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
-using KvStore.Storage.Types;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Collections;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The sorted set commands for individual members, and the helpers that all commands on sorted sets share.

@@ -1,10 +1,8 @@
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using KvStore.Storage;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Keys;
+namespace KvStore.Node.Redis;
 
 /// <summary>The commands that set, read and remove the TTL of a key.</summary>
 internal static class ExpiryCommands

@@ -1,7 +1,7 @@
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Keys;
+namespace KvStore.Node.Redis;
 
 /// <summary>How a command expresses an expiry: in seconds or milliseconds, as a TTL or as a Unix time.</summary>
 /// <param name="UnitMs">The length of the unit in milliseconds.</param>

@@ -1,12 +1,8 @@
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Keys;
+namespace KvStore.Node.Redis;
 
 /// <summary>The commands that count or list the keys of a database. None of them reads a value.</summary>
 internal static class KeyspaceCommands

@@ -1,7 +1,6 @@
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Keys;
+namespace KvStore.Node.Redis;
 
 /// <summary>Chooses the key that <c>RANDOMKEY</c> returns.</summary>
 /// <remarks>

@@ -1,9 +1,8 @@
 using System.IO.Hashing;
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Keys;
+namespace KvStore.Node.Redis;
 
 /// <summary>Converts between the numeric cursors of the scan commands and the name at which a scan resumes.</summary>
 /// <remarks>

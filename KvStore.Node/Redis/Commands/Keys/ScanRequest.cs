@@ -1,8 +1,7 @@
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Keys;
+namespace KvStore.Node.Redis;
 
 /// <summary>The cursor and options of <c>SCAN</c>, <c>HSCAN</c>, <c>SSCAN</c> or <c>ZSCAN</c>.</summary>
 /// <param name="Count">How many keys or elements a page examines, before filtering.</param>

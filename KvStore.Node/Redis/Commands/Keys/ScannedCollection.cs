@@ -1,7 +1,6 @@
-using KvStore.Storage.Trees;
-using KvStore.Storage.Types;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Keys;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// A hash, set or sorted set as its scan command sees it. An element is a row with the name and the value to reply.

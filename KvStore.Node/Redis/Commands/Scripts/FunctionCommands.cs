@@ -1,12 +1,10 @@
-using KvStore.Node.Redis.Metadata;
 using KvStore.Rdb;
 using KvStore.Resp;
 using KvStore.Scripting;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Scripts;
+namespace KvStore.Node.Redis;
 
 /// <summary>The commands for Redis Functions: named Lua functions that are stored persistently in libraries.</summary>
 internal static class FunctionCommands

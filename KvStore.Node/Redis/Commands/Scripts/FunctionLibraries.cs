@@ -1,10 +1,8 @@
 using KvStore.Resp;
 using KvStore.Scripting;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
 
-namespace KvStore.Node.Redis.Commands.Scripts;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The stored function libraries. They are rows of the state machine, so they are replicated and survive a failover:

@@ -1,10 +1,7 @@
-using KvStore.Node.Redis.Connection;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
 
-namespace KvStore.Node.Redis.Commands.Scripts;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The scripts that <c>EVALSHA</c> can run. They are rows of the state machine, so they are replicated and survive a

@@ -1,8 +1,6 @@
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Commands.Scripts;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// A command that runs or manages scripts. The leader submits it to the replication loop even if it only reads,

@@ -1,12 +1,9 @@
-using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Scripting;
-using KvStore.Storage.Transactions;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using KvStore.Storage;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Scripts;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The commands for Lua scripts. A script executes optimistically like any other command, possibly more than once, and

@@ -1,12 +1,9 @@
 using System.Security.Cryptography;
-using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
-using static KvStore.Node.Redis.Connection.AsyncCommand;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using static KvStore.Node.Redis.AsyncCommand;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Server;
+namespace KvStore.Node.Redis;
 
 /// <summary>The <c>ACL</c> command, which manages users and their permissions.</summary>
 internal static class AclCommands

@@ -1,9 +1,7 @@
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Server;
+namespace KvStore.Node.Redis;
 
 /// <summary>The <c>CLIENT</c> command, which configures, inspects and closes connections.</summary>
 internal static class ClientCommands

@@ -1,15 +1,11 @@
 using KvStore.Node.Listeners;
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
-using KvStore.Node.Redis.Monitoring;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Transport.Listeners;
-using static KvStore.Node.Redis.Connection.AsyncCommand;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using KvStore.Transport;
+using static KvStore.Node.Redis.AsyncCommand;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Server;
+namespace KvStore.Node.Redis;
 
 /// <summary>The <c>CONFIG</c> command, with the Redis parameters that clients read or set when they connect.</summary>
 internal static class ConfigCommands

@@ -1,11 +1,7 @@
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
-using KvStore.Node.Redis.Monitoring;
-using KvStore.Node.Redis.PubSub;
 using KvStore.Resp;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Server;
+namespace KvStore.Node.Redis;
 
 /// <summary>The commands that report what clients are doing and how long it takes.</summary>
 internal static class MonitoringCommands

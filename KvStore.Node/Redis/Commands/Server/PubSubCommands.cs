@@ -1,12 +1,9 @@
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
-using KvStore.Node.Redis.PubSub;
 using KvStore.Resp;
 using KvStore.Storage;
-using static KvStore.Node.Redis.Connection.AsyncCommand;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using static KvStore.Node.Redis.AsyncCommand;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Server;
+namespace KvStore.Node.Redis;
 
 /// <summary>The pub/sub commands. Messages are relayed between the nodes directly, and never enter the log.</summary>
 internal static class PubSubCommands

@@ -1,10 +1,8 @@
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Replication;
 using KvStore.Resp;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Server;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The <c>SENTINEL</c> command. Every node acts as a Redis Sentinel, so a client that knows some of the nodes finds the

@@ -1,9 +1,7 @@
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Tracking;
 using KvStore.Resp;
 using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Server;
+namespace KvStore.Node.Redis;
 
 /// <summary>The handlers of the <c>CLIENT</c> subcommands for client-side caching.</summary>
 internal static class TrackingCommands

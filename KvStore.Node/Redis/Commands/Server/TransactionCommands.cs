@@ -1,10 +1,8 @@
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using KvStore.Storage;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Server;
+namespace KvStore.Node.Redis;
 
 /// <summary>The commands of Redis transactions. <see cref="MultiTransaction"/> executes their contents.</summary>
 internal static class TransactionCommands

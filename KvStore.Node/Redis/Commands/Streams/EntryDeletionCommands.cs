@@ -1,11 +1,8 @@
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Types;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using KvStore.Storage;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Streams;
+namespace KvStore.Node.Redis;
 
 /// <summary>The commands that delete stream entries by ID.</summary>
 /// <remarks>All IDs are parsed before the first deletion, so an invalid ID leaves the stream unchanged.</remarks>

@@ -2,7 +2,7 @@ using System.IO.Hashing;
 using KvStore.Resp;
 using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Streams;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The <c>IDMP</c> or <c>IDMPAUTO</c> option of <c>XADD</c>, which lets a producer retry without adding a duplicate.

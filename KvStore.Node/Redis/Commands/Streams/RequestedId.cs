@@ -1,8 +1,7 @@
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Types;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Streams;
+namespace KvStore.Node.Redis;
 
 /// <summary>The ID argument of <c>XADD</c>: <c>*</c>, <c>ms-*</c> or an explicit ID.</summary>
 /// <param name="MinId">The explicit ID, or the smallest ID that may be generated.</param>

@@ -1,8 +1,7 @@
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Types;
 
-namespace KvStore.Node.Redis.Commands.Streams;
+namespace KvStore.Node.Redis;
 
 /// <summary>Parses the arguments that several stream commands share.</summary>
 internal static class StreamArguments

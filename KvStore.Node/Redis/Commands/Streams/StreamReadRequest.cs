@@ -1,9 +1,7 @@
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Streams;
+namespace KvStore.Node.Redis;
 
 /// <summary>The arguments of <c>XREAD</c> or <c>XREADGROUP</c>.</summary>
 /// <param name="BlockMs">How long to wait for entries: 0 for no limit, null for not at all.</param>

@@ -1,7 +1,7 @@
 using KvStore.Resp;
-using KvStore.Storage.Types;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Streams;
+namespace KvStore.Node.Redis;
 
 /// <summary>Builds the replies that several stream commands share.</summary>
 internal static class StreamReplies

@@ -1,7 +1,7 @@
 using KvStore.Resp;
-using KvStore.Storage.Types;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Streams;
+namespace KvStore.Node.Redis;
 
 /// <summary>The options of <c>XADD</c> and <c>XTRIM</c>, and the trimming that they request.</summary>
 internal sealed class StreamWriteOptions

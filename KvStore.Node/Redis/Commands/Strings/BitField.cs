@@ -1,7 +1,7 @@
 using KvStore.Resp;
-using KvStore.Storage.Types;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Strings;
+namespace KvStore.Node.Redis;
 
 /// <summary>An integer at an arbitrary bit offset in a string, stored most significant bit first.</summary>
 /// <param name="IsSigned">Whether the integer is in two's complement.</param>

@@ -1,6 +1,6 @@
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Commands.Strings;
+namespace KvStore.Node.Redis;
 
 /// <summary>The <c>[start [end [BYTE | BIT]]]</c> arguments of <c>BITCOUNT</c> and <c>BITPOS</c>.</summary>
 /// <param name="Indexes">The inclusive range. Negative indexes count from the end of the string.</param>

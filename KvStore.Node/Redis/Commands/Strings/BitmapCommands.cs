@@ -1,14 +1,10 @@
 using System.Numerics;
 using System.Runtime.InteropServices;
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Types;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Strings;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The commands that treat a string as an array of bits. Bit 0 is the most significant bit of the first byte.

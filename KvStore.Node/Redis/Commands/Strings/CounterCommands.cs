@@ -1,12 +1,8 @@
-using KvStore.Node.Redis.Commands.Keys;
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Strings;
+namespace KvStore.Node.Redis;
 
 /// <summary>The commands that increment and decrement a number stored as a string.</summary>
 internal static class CounterCommands

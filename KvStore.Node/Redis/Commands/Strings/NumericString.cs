@@ -1,7 +1,7 @@
 using KvStore.Resp;
-using KvStore.Storage.Types;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Strings;
+namespace KvStore.Node.Redis;
 
 /// <summary>Arithmetic on numbers that are stored as text, for string counters and hash fields.</summary>
 /// <remarks>Floats are computed as <see cref="decimal"/>, where Redis uses <c>long double</c>.</remarks>

@@ -1,8 +1,7 @@
-using KvStore.Node.Redis.Commands.Keys;
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
+using KvStore.Storage;
 
-namespace KvStore.Node.Redis.Commands.Strings;
+namespace KvStore.Node.Redis;
 
 /// <summary>The options of the <c>SET</c> command.</summary>
 internal struct SetOptions

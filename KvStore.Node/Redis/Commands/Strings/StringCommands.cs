@@ -1,13 +1,8 @@
-using KvStore.Node.Redis.Commands.Keys;
-using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Types;
-using static KvStore.Node.Redis.Metadata.CommandFlags;
+using static KvStore.Node.Redis.CommandFlags;
 
-namespace KvStore.Node.Redis.Commands.Strings;
+namespace KvStore.Node.Redis;
 
 /// <summary>The commands that read and write string values.</summary>
 internal static class StringCommands

@@ -1,7 +1,7 @@
 using System.IO.Hashing;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis.Commands.Strings;
+namespace KvStore.Node.Redis;
 
 /// <summary>
 /// A compare-and-set condition of <c>SET</c> or <c>DELEX</c>: <c>IFEQ</c> or <c>IFNE</c> on the value itself,

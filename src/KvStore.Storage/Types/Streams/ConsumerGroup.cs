@@ -1,6 +1,4 @@
-using KvStore.Storage.Trees;
-
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// A consumer group of a <see cref="RedisStream"/>. The group, each consumer and each item of its

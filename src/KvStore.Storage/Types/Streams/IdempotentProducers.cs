@@ -1,7 +1,4 @@
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
-
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// A stream's deduplication table for <c>XADD IDMP</c>. It maps a producer and an idempotent ID to the entry that they

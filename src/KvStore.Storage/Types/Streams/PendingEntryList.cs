@@ -1,7 +1,4 @@
-using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
-
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// The pending entries list (PEL) of a <see cref="ConsumerGroup"/>: one row per entry that was delivered but not

@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>How deleting a stream entry treats references to it in consumer groups.</summary>
 public enum StreamDeletePolicy

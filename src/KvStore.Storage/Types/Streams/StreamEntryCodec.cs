@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// Reads and writes an encoded <see cref="StreamEntry"/> in place, without the message's objects and copies. Each item,

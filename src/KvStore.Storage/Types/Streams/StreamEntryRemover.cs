@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>Deletes stream entries according to a <see cref="StreamDeletePolicy"/>.</summary>
 public sealed class StreamEntryRemover(RedisStream stream, StreamDeletePolicy policy)

@@ -1,4 +1,4 @@
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>A stream entry ID: a Unix time in milliseconds and a sequence number within that millisecond.</summary>
 /// <param name="Value">The time in the high 64 bits and the sequence number in the low 64 bits.</param>

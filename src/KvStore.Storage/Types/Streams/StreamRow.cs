@@ -1,6 +1,4 @@
-using KvStore.Storage.Trees;
-
-namespace KvStore.Storage.Types;
+namespace KvStore.Storage;
 
 /// <summary>
 /// The key layout of a stream's element rows, which is part of the disk format. A key starts with a tag. A name that is

@@ -26,7 +26,7 @@ public sealed partial class DependencyTests
         ["src/KvStore.Web"] = "Client ServiceDefaults",
         ["KvStore.Node"] = "Backup Client Proxy Raft Rdb Resp Scripting ServiceDefaults Storage Transport",
         ["KvStore.AppHost"] = "Hosting",
-        ["tools/KvStore.Cli"] = "Backup Client Rdb Resp Storage",
+        ["tools/KvStore.Cli"] = "Backup Client Raft Rdb Resp Storage",
         ["tools/KvStore.Analysis"] = "Client Node Resp",
     };
 

@@ -6,7 +6,15 @@ namespace KvStore.Tests.Docs;
 public sealed partial class DocumentationLinkTests
 {
     private static readonly string[] DocsPages = Directory.GetFiles(Repository.GetPath("docs"), "*.md");
-    private static readonly string[] Pages = [.. DocsPages, .. Directory.GetFiles(Repository.Root, "*.md")];
+    private static readonly string[] Pages =
+    [
+        .. DocsPages,
+        .. Directory.GetFiles(Repository.Root, "*.md"),
+        .. Directory.GetFiles(Repository.Root, "README.md", SearchOption.AllDirectories)
+            .Where(page => Path.GetRelativePath(Repository.Root, page).Split(Path.DirectorySeparatorChar) is var path
+                && path.Any(name => name.StartsWith("KvStore.", StringComparison.Ordinal))
+                && !path.Any(name => name is "bin" or "obj")),
+    ];
 
     [Fact]
     public void Every_source_file_that_a_page_names_exists()
@@ -19,7 +27,7 @@ public sealed partial class DocumentationLinkTests
             from page in Pages
             from Match name in SourceFile().Matches(File.ReadAllText(page))
             where !files.Exists(file => file.EndsWith($"/{name.Value}", StringComparison.Ordinal))
-            select $"{Path.GetFileName(page)}: {name.Value}";
+            select $"{Path.GetRelativePath(Repository.Root, page)}: {name.Value}";
 
         AssertNone(missing);
     }
@@ -31,7 +39,7 @@ public sealed partial class DocumentationLinkTests
             from page in Pages
             from Match link in RelativeLink().Matches(File.ReadAllText(page))
             where !Resolves(page, link.Groups["path"].Value, link.Groups["anchor"].Value)
-            select $"{Path.GetFileName(page)}: {link.Value}";
+            select $"{Path.GetRelativePath(Repository.Root, page)}: {link.Value}";
 
         AssertNone(broken);
     }

@@ -1,3 +1,5 @@
+using System.Diagnostics.CodeAnalysis;
+
 namespace KvStore.Storage;
 
 /// <summary>
@@ -9,6 +11,7 @@ namespace KvStore.Storage;
 /// <see cref="Visible"/> and <see cref="LogTail"/>. An entry is written to the engine before the cache lets go of it,
 /// so a concurrent apply cannot hide a row from a reader.
 /// </remarks>
+[SuppressMessage("Design", "CA1001", Justification = "Only the store may close it, and does so through Close.")]
 public sealed class StateMachine
 {
     // A cached row costs the process about twice its size, because the rows that were replaced or evicted stay on the

@@ -7,7 +7,7 @@ namespace KvStore.Storage;
 /// <remarks>
 /// The catalog is one row of the state machine, so snapshots and backups include it. Until that row is written,
 /// database n is in namespace n. A flushed database gets a namespace that has never been used, and the keys of its
-/// abandoned namespace are deleted in the background by <see cref="Transactions.ActiveExpiration"/>.
+/// abandoned namespace are deleted in the background by active expiration.
 /// The catalog also holds <see cref="KeyspaceEvents"/>, because every transaction has it at hand and validates it.
 /// </remarks>
 public sealed class DatabaseCatalog

@@ -27,7 +27,7 @@ public sealed class SpareFollowersTests
     [Fact]
     public void Only_the_write_quorum_receives_an_entry_immediately()
     {
-        AdvanceTime(LeaderState.SpareFollowerInterval * 2);
+        AdvanceTime(EntrySender.SpareFollowerInterval * 2);
         Write();
         Assert.Equal(5, CountUpToDateFollowers()); // The first write after an idle period goes to all followers.
         AdvanceTime(TimeSpan.FromMilliseconds(1));
@@ -35,8 +35,8 @@ public sealed class SpareFollowersTests
         Write();
         Assert.Equal(3, CountUpToDateFollowers());
 
-        Assert.InRange(Leader.NextTimer - _now, TimeSpan.Zero, LeaderState.SpareFollowerInterval);
-        AdvanceTime(LeaderState.SpareFollowerInterval);
+        Assert.InRange(Leader.NextTimer - _now, TimeSpan.Zero, EntrySender.SpareFollowerInterval);
+        AdvanceTime(EntrySender.SpareFollowerInterval);
         Assert.Equal(5, CountUpToDateFollowers());
     }
 
@@ -45,7 +45,7 @@ public sealed class SpareFollowersTests
     {
         _isolated.Add("b");
         Write();
-        AdvanceTime(LeaderState.SpareFollowerInterval);
+        AdvanceTime(EntrySender.SpareFollowerInterval);
 
         Write();
 
@@ -63,7 +63,7 @@ public sealed class SpareFollowersTests
             Assert.InRange(Leader.Status.LastIndex, 0, 100);
         }
 
-        AdvanceTime(LeaderState.BatchingInterval);
+        AdvanceTime(EntrySender.BatchingInterval);
 
         Assert.Equal(Leader.Status.LastIndex + 1, follower.NextIndex);
     }

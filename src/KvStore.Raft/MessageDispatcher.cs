@@ -2,7 +2,13 @@ namespace KvStore.Raft;
 
 /// <summary>Checks the format, cluster and term of each received message, and passes it to its handler.</summary>
 internal sealed class MessageDispatcher(
-    RaftState state, Membership membership, Election election, SnapshotTransfer snapshots, LogFetch logFetch)
+    RaftState state,
+    Membership membership,
+    ElectionTimer timer,
+    PreVoting preVoting,
+    Election election,
+    SnapshotTransfer snapshots,
+    LogFetch logFetch)
 {
     /// <inheritdoc cref="RaftNode.Step"/>
     public void Step(string from, Message message)
@@ -61,16 +67,20 @@ internal sealed class MessageDispatcher(
                 OnNotMember(notice);
                 break;
             case PreVote request:
-                election.HandlePreVote(peer, request);
+                preVoting.HandlePreVote(peer, request);
                 break;
             case PreVoteResponse response:
-                election.HandlePreVoteResponse(peer, response);
+                preVoting.HandlePreVoteResponse(peer, response);
                 break;
             case RequestVote request:
                 election.HandleRequestVote(peer, request);
                 break;
             case VoteResponse response:
-                election.HandleVoteResponse(peer, response);
+                if (election.HandleVoteResponse(peer, response))
+                {
+                    election.BecomeLeader(preVoting.EstimatePeerClocks());
+                }
+
                 break;
             case TimeoutNow when IsCurrentLeader(peer) && state.CanCampaign:
                 election.Campaign();
@@ -82,7 +92,7 @@ internal sealed class MessageDispatcher(
                 Follow(peer).HandleAppendEntries(entries);
                 break;
             case AppendResponse response:
-                state.Leader?.HandleAppendResponse(peer, response);
+                state.Leader?.Tracker.HandleAppendResponse(peer, response);
                 break;
             case FetchRequest request:
                 logFetch.HandleFetchRequest(peer, request);
@@ -134,7 +144,7 @@ internal sealed class MessageDispatcher(
             $"Election Safety: both {knownLeaderId} and {leader.Id} are leader of term {state.Term}.");
         if (state.Follower is null)
         {
-            state.Follower = new FollowerState(state, leader, election, snapshots);
+            state.Follower = new FollowerState(state, leader, timer, preVoting, snapshots);
             state.Output.Emit(new RaftEvent.LeaderDiscovered(leader.Id, state.Term));
         }
 

@@ -25,7 +25,9 @@ public sealed class RaftNode
     private readonly RaftState _state;
     private readonly Membership _membership;
     private readonly SnapshotTransfer _snapshots;
+    private readonly ElectionTimer _timer;
     private readonly Election _election;
+    private readonly PreVoting _preVoting;
     private readonly LogFetch _logFetch;
     private readonly MessageDispatcher _dispatcher;
     private bool _hasTicked;
@@ -41,9 +43,12 @@ public sealed class RaftNode
         _state = new RaftState(options, storeId, hardState, bounds, random);
         _membership = new Membership(_state);
         _snapshots = new SnapshotTransfer(_state);
-        _election = new Election(_state, _membership, _snapshots);
-        _logFetch = new LogFetch(_state, _election, _snapshots);
-        _dispatcher = new MessageDispatcher(_state, _membership, _election, _snapshots, _logFetch);
+        _timer = new ElectionTimer(_state);
+        var crashLoops = new CrashLoopDetector();
+        _election = new Election(_state, _timer, crashLoops, _membership, _snapshots);
+        _preVoting = new PreVoting(_state, _timer, _election, crashLoops, _membership, _snapshots);
+        _logFetch = new LogFetch(_state, _timer, _election, _snapshots);
+        _dispatcher = new MessageDispatcher(_state, _membership, _timer, _preVoting, _election, _snapshots, _logFetch);
         Status = new RaftStatus(_state);
     }
 
@@ -62,7 +67,13 @@ public sealed class RaftNode
     {
         get
         {
-            var roleTimer = _state.IsHardStateDirty ? _state.Now : _state.Leader?.NextTimer ?? _election.NextTimer;
+            var roleTimer = _state switch
+            {
+                { IsHardStateDirty: true } => _state.Now,
+                { Leader: { } leader } => leader.NextTimer,
+                { IsCandidate: true } => _election.NextTimer,
+                _ => _preVoting.NextTimer,
+            };
             return TimeSpans.Min(TimeSpans.Min(roleTimer, _state.Visibility.NextTimer), _state.Now + MaxTickInterval);
         }
     }
@@ -83,6 +94,7 @@ public sealed class RaftNode
         _hasTicked = true;
         if (_state.WasProcessPaused)
         {
+            _timer.OnProcessPause(elapsed);
             _election.OnProcessPause(elapsed);
             _state.Leader?.Transfer.OnProcessPause();
         }
@@ -112,10 +124,10 @@ public sealed class RaftNode
         peer.NextNoticeAt = _state.Now;
         if (peer.IsMember)
         {
-            _state.Leader?.SendProbe(peer);
+            _state.Leader?.Tracker.SendProbe(peer);
         }
 
-        _election.OnConnectionChanged(peer);
+        _preVoting.OnConnectionChanged(peer);
         _state.Roster.Prune();
     }
 
@@ -231,11 +243,12 @@ public sealed class RaftNode
         _membership.MaybeCompleteRebuild();
         if (_election.HasWonAlone)
         {
-            _election.BecomeLeader();
+            _election.BecomeLeader(_preVoting.EstimatePeerClocks());
         }
         else if (_state.Leader is null)
         {
             _election.Tick();
+            _preVoting.Tick();
         }
 
         _state.Leader?.Tick();
@@ -243,7 +256,7 @@ public sealed class RaftNode
         _logFetch.RespondToRequests();
         _snapshots.AbortStalledTransfers();
         var hasLagElapsed = _state.Visibility.MakeDueEntriesVisible(_state.Output.NewlyVisible, _state.Now);
-        _state.Leader?.BroadcastEntries();
+        _state.Leader?.Sender.BroadcastEntries();
         _state.Follower?.CommitAndRespond(hasLagElapsed);
         return _state.Output.CreateReady();
     }

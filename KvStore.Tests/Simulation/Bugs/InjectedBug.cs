@@ -69,7 +69,7 @@ public enum InjectedBug
     [Mutation("""
         Status = new RaftStatus(_state);
         [[if (BUG && _state.VotedFor == options.NodeId && _state.Terms.LastTerm == _state.Term)
-            _election.BecomeLeader();]]
+            _election.BecomeLeader([]);]]
         """)]
     LeaderResumesTerm,
 

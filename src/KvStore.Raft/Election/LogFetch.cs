@@ -2,13 +2,13 @@ namespace KvStore.Raft;
 
 /// <summary>
 /// Lets a node that reaches a majority but has an outdated log copy the missing entries from a peer, so that it can be
-/// elected (Rule 5). <see cref="Election"/> sends the first request; this class handles both sides from there on.
+/// elected (Rule 5). <see cref="PreVoting"/> sends the first request; this class handles both sides from there on.
 /// </summary>
 /// <remarks>
 /// Fetching is safe because a log that ends in term T is a prefix of the log of T's leader, whichever node holds it.
 /// The requester therefore treats fetched entries as if that leader had sent them.
 /// </remarks>
-internal sealed class LogFetch(RaftState state, Election election, SnapshotTransfer snapshots)
+internal sealed class LogFetch(RaftState state, ElectionTimer timer, Election election, SnapshotTransfer snapshots)
 {
     private readonly Dictionary<Peer, FetchRequest> _pendingRequests = [];
 
@@ -51,7 +51,7 @@ internal sealed class LogFetch(RaftState state, Election election, SnapshotTrans
         }
         else
         {
-            election.SchedulePreVoteNow();
+            timer.ExpireNow();
         }
     }
 
@@ -74,7 +74,7 @@ internal sealed class LogFetch(RaftState state, Election election, SnapshotTrans
         if (isInstalled)
         {
             OnLogReplaced(state.Terms.LastTerm);
-            election.SchedulePreVoteNow();
+            timer.ExpireNow();
         }
     }
 

@@ -258,7 +258,7 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
         }
 
         _drain = null;
-        leader.SendHeartbeat(outgoing);
+        leader.Sender.SendHeartbeat(outgoing);
         return true;
     }
 

@@ -1,7 +1,8 @@
 namespace KvStore.Raft;
 
 /// <summary>The state and message handlers of a follower that knows the leader of its current term.</summary>
-internal sealed class FollowerState(RaftState state, Peer leader, Election election, SnapshotTransfer snapshots)
+internal sealed class FollowerState(
+    RaftState state, Peer leader, ElectionTimer timer, PreVoting preVoting, SnapshotTransfer snapshots)
 {
     // Whether a probe has established that the local log is a prefix of the leader's. Required to append or commit.
     private bool _isProbed;
@@ -41,7 +42,7 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
     /// <summary>Finds the match index with the leader's log and truncates the local log after it (Rule 8).</summary>
     public void HandleProbe(Probe probe)
     {
-        election.OnLeaderContact(probe.HasMajority);
+        timer.OnLeaderContact(probe.HasMajority);
 
         // Entries of the current term came from this leader, so a log that ends in this term matches completely.
         // A probe that does not cover those entries is a delayed one, and must not truncate them.
@@ -72,7 +73,7 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
     /// <summary>Appends the entries if they continue the local log without a gap (Rule 6).</summary>
     public void HandleAppendEntries(AppendEntries message)
     {
-        election.OnLeaderContact(message.HasMajority);
+        timer.OnLeaderContact(message.HasMajority);
 
         // Before the probe or after a process pause, the message may be too old for its time to be trusted.
         if (_isProbed && !state.WasProcessPaused)
@@ -147,7 +148,7 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
             HasGap = _hasGap,
             Round = _readIndexRound,
             WallClockMs = state.WallClockMs,
-            HasActiveMajority = state.IsPreferredLeader && election.HasActiveMajority,
+            HasActiveMajority = state.IsPreferredLeader && preVoting.HasActiveMajority,
             IsDamaged = state.IsDamaged,
             IsStopping = state.IsStopping,
             LeaseRequestMs = _leaseRequestMs,

@@ -1,0 +1,82 @@
+namespace KvStore.Raft;
+
+/// <summary>Decides when a node gives up on its leader and sends the next round of pre-votes (Rules 2 and 4).</summary>
+internal sealed class ElectionTimer(RaftState state)
+{
+    /// <summary>Replaces the longer election timeout when no leader is known or connected.</summary>
+    public static readonly TimeSpan NoLeaderTimeout = TimeSpan.FromSeconds(1.5);
+
+    /// <summary>The time between pre-vote rounds, and also the maximum jitter that is added to a timeout.</summary>
+    public static readonly TimeSpan PreVoteInterval = TimeSpan.FromSeconds(1);
+
+    /// <summary>When the next round of pre-votes is due; null until the first timeout is scheduled.</summary>
+    public TimeSpan? NextPreVoteAt { get; private set; }
+
+    /// <summary>Whether the timeout has elapsed without a leader, so that enough pre-votes start a campaign.</summary>
+    public bool IsPreCandidate { get; set; }
+
+    /// <summary>Restarts the timeout after a message from the current term's leader.</summary>
+    /// <param name="hasMajority">
+    /// Whether the leader is in contact with a majority. If not, this node treats it as absent (Rule 4).
+    /// </param>
+    public void OnLeaderContact(bool hasMajority)
+    {
+        state.IsCandidate = false;
+        if (hasMajority)
+        {
+            state.LastLeaderContactAt = state.Now;
+            IsPreCandidate = false;
+
+            // The preferred leader keeps sending pre-votes, to find out whether it could reach a majority as leader.
+            if (!state.IsPreferredLeader)
+            {
+                Reset(RaftState.ElectionTimeout);
+            }
+            else if (NextPreVoteAt > state.Now + PreVoteInterval)
+            {
+                ExpireNow(); // This node has just become the preferred leader.
+            }
+        }
+        else if (state.LastLeaderContactAt is not null)
+        {
+            state.LastLeaderContactAt = null;
+            Reset(TimeSpan.Zero);
+        }
+    }
+
+    /// <summary>Starts the shorter timeout, because the leader has disconnected or its term is over.</summary>
+    public void OnLeaderLost()
+    {
+        state.LastLeaderContactAt = null;
+        Reset(NoLeaderTimeout);
+    }
+
+    /// <summary>
+    /// Postpones the timeouts by the duration of a local process pause. The peers only appear silent because their
+    /// messages have not been read yet.
+    /// </summary>
+    public void OnProcessPause(TimeSpan duration)
+    {
+        foreach (var peer in state.Roster.All)
+        {
+            peer.LastContactAt += duration;
+        }
+
+        state.LastLeaderContactAt += duration;
+        NextPreVoteAt += duration;
+    }
+
+    /// <summary>Schedules the round after the one that starts now.</summary>
+    public void OnRoundStarted() => NextPreVoteAt = state.Now + PreVoteInterval;
+
+    /// <summary>Makes the next round of pre-votes due at once.</summary>
+    public void ExpireNow() => NextPreVoteAt = state.Now;
+
+    /// <summary>Schedules the next round after a timeout plus jitter, and ends the current one.</summary>
+    public void Reset(TimeSpan timeout)
+    {
+        var jitter = state.Random.NextDouble() * PreVoteInterval;
+        NextPreVoteAt = state.Now + timeout + jitter;
+        IsPreCandidate = false;
+    }
+}

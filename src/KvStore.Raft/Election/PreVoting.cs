@@ -1,0 +1,234 @@
+namespace KvStore.Raft;
+
+/// <summary>
+/// Finds out, without changing any term, whether this node could win an election, and answers the same question for
+/// its peers (Rule 2). The responses lead to a campaign, a log fetch (Rule 5) or a bootstrap (Rule 11).
+/// </summary>
+internal sealed class PreVoting(
+    RaftState state,
+    ElectionTimer timer,
+    Election election,
+    CrashLoopDetector crashLoops,
+    Membership membership,
+    SnapshotTransfer snapshots)
+{
+    private readonly Dictionary<Peer, PreVoteResult> _preVotes = [];
+
+    // A pre-vote's request ID is this base plus the send time in milliseconds. The base is random, so that a response
+    // to an earlier process of this node is not taken for a recent one.
+    private readonly long _requestIdBase = state.Random.NextInt64(1L << 48);
+
+    /// <summary>Whether enough nodes have recently responded to pre-votes to form an election quorum.</summary>
+    public bool HasActiveMajority => state.Quorum.CanElect(GetRecentPreVotes().Select(preVote => preVote.Peer));
+
+    /// <summary>When <see cref="Tick"/> next has work to do, unless this node is a candidate.</summary>
+    public TimeSpan NextTimer => timer.NextPreVoteAt ?? state.Now;
+
+    // Another fetch request would restart the snapshot, and a large snapshot would never complete.
+    private bool IsFetchingSnapshot => state.Now - snapshots.LastFetchedChunkAt < 2 * ElectionTimer.PreVoteInterval;
+
+    // Rule 11: only the first node in NODES may campaign with nothing but a bootstrap configuration in its log.
+    // Otherwise another node could activate that cluster while the first, having lost its disk, bootstraps a second.
+    private bool IsBootstrapNode =>
+        !state.BelongsToCluster && !ReplacesStore && state.BootstrapNodeId == state.Options.NodeId;
+
+    // Rule 20: however empty such a store is, the cluster of the damaged one exists.
+    private bool ReplacesStore => state.StoreState != StoreState.Normal;
+
+    /// <summary>Starts a round of pre-votes if one is due.</summary>
+    public void Tick()
+    {
+        if (timer.NextPreVoteAt is null)
+        {
+            timer.Reset(ElectionTimer.NoLeaderTimeout);
+
+            // The preferred leader gets a head start. A single node with an empty store waits instead: it may have lost
+            // its disk after its cluster grew, and the other members then connect to it.
+            if (state.Quorum.IsSoleVoter ? state.BelongsToCluster : state.IsPreferredLeader)
+            {
+                timer.ExpireNow();
+            }
+        }
+
+        if (state.IsCandidate || state.Now < timer.NextPreVoteAt)
+        {
+            return;
+        }
+
+        timer.OnRoundStarted();
+        if (IsBootstrapNode || (state.BelongsToCluster && state.CanCampaign))
+        {
+            timer.IsPreCandidate = !state.HasActiveLeader;
+            foreach (var peer in state.Peers)
+            {
+                SendPreVote(peer);
+            }
+
+            if (state.Quorum.IsSoleVoter)
+            {
+                OnPreVotesChanged();
+            }
+        }
+    }
+
+    /// <summary>Shortens the timeout if the leader has disconnected, or sends a pre-vote to a new connection.</summary>
+    public void OnConnectionChanged(Peer peer)
+    {
+        if (!peer.IsMember)
+        {
+            _preVotes.Remove(peer);
+        }
+
+        if (!peer.IsConnected && (state.Follower?.Leader.Id ?? state.VotedFor) == peer.Id)
+        {
+            crashLoops.OnLeaderDisconnected(peer, state.Now);
+        }
+
+        // A former leader that keeps connecting and disconnecting must not postpone the election each time.
+        if (!peer.IsConnected && state.Follower?.Leader == peer && state.LastLeaderContactAt is not null)
+        {
+            timer.OnLeaderLost();
+        }
+        else if (timer.IsPreCandidate && peer.IsMember)
+        {
+            SendPreVote(peer);
+        }
+    }
+
+    /// <summary>
+    /// Grants a pre-vote if this node is a voter, has no active leader, and the sender's log is at least as up-to-date
+    /// as its own (Rule 2).
+    /// </summary>
+    public void HandlePreVote(Peer peer, PreVote request)
+    {
+        var couldVote = !state.HasActiveLeader
+            && state.IsVoter
+            && !crashLoops.IsCrashLooping(peer, state.Now)
+            && !membership.IsFormerMember(peer, request.LastPosition);
+        var isUpToDate = election.IsUpToDate(request.LastPosition);
+        state.Output.Send(peer, new PreVoteResponse(
+            IsGranted: couldVote && isUpToDate,
+            HasNewerLog: couldVote && !isUpToDate,
+            state.Log.LastPosition,
+            BelongsToCluster: state.LastIndex > 0 || ReplacesStore,
+            request.RequestId,
+            state.ClockReading));
+    }
+
+    /// <summary>Records a pre-vote response, and campaigns if this node can now win.</summary>
+    public void HandlePreVoteResponse(Peer peer, PreVoteResponse response)
+    {
+        var sentAt = TimeSpan.FromMilliseconds(response.RequestId - _requestIdBase);
+        if (!peer.IsMember || sentAt > state.Now || state.Now - sentAt > RaftState.ResponseTimeout)
+        {
+            // A node that has lost its disk must not bootstrap a cluster on responses that predate the loss.
+            return;
+        }
+
+        _preVotes[peer] = new PreVoteResult(response, sentAt, ReceivedAt: state.Now);
+        election.ObservePreVoteTerm(response.Term);
+        OnPreVotesChanged();
+    }
+
+    /// <summary>Estimates each peer's current clock reading from its last pre-vote response.</summary>
+    /// <remarks>
+    /// The peer read its clock at some point between request and response, which gives a range. A synchronized node
+    /// picks the value closest to its own clock. Any other node assumes that the peer responded immediately, because
+    /// the response may have waited in the local receive buffer.
+    /// </remarks>
+    public IEnumerable<ClockReading> EstimatePeerClocks()
+    {
+        foreach (var (response, sentAt, receivedAt) in _preVotes.Values)
+        {
+            // A candidate sends no pre-votes, so the responses are older by the duration of the campaign.
+            if (state.Now - sentAt >= 2 * RaftState.ResponseTimeout)
+            {
+                continue;
+            }
+
+            var earliestMs = response.Clock.TimeMs + (long)(state.Now - receivedAt).TotalMilliseconds;
+            var latestMs = response.Clock.TimeMs + (long)(state.Now - sentAt).TotalMilliseconds;
+            var estimateMs = state.Clock.IsSynchronized
+                ? Math.Clamp(state.Clock.GetTimeMs(state.Now), earliestMs, latestMs)
+                : latestMs;
+            yield return response.Clock with { TimeMs = estimateMs };
+        }
+    }
+
+    private void OnPreVotesChanged()
+    {
+        if (!timer.IsPreCandidate || state.IsCandidate)
+        {
+            return;
+        }
+
+        if (IsBootstrapNode)
+        {
+            MaybeBootstrap();
+        }
+        else if (state.CanCampaign)
+        {
+            MaybeCampaign();
+        }
+    }
+
+    // Rule 11. Every node must respond, and no other node may be connected. Otherwise a first node that has lost its
+    // disk could bootstrap a second cluster next to the existing one.
+    private void MaybeBootstrap()
+    {
+        var preVotes = GetRecentPreVotes().ToList();
+        if (preVotes.Count == state.Peers.Count
+            && preVotes.TrueForAll(preVote => !preVote.Response.BelongsToCluster)
+            && !state.Roster.All.Any(static peer => peer is { IsMember: false, IsConnected: true }))
+        {
+            membership.Bootstrap(peer => _preVotes[peer].Response.StoreId);
+
+            // The cluster that a restored log comes from went on for an unknown number of terms, and clients still hold
+            // its log positions as ETags and tokens. The time in milliseconds exceeds all those terms, even if that
+            // cluster was itself restored, and it differs between two restores of the same backup.
+            var isRestored = state.LastIndex > 0;
+            election.Campaign(minTerm: isRestored ? state.WallClockMs : 0);
+        }
+    }
+
+    private void MaybeCampaign()
+    {
+        var voters = GetRecentPreVotes()
+            .Where(preVote => election.IsFromVoter(preVote.Peer, preVote.Response))
+            .ToList();
+        var granted = voters.FindAll(preVote => preVote.Response.IsGranted).ConvertAll(preVote => preVote.Peer);
+        if (state.Quorum.CanElect(granted))
+        {
+            election.Campaign();
+            return;
+        }
+
+        // Rule 5: a node that would win if its log were up-to-date fetches the missing entries first.
+        var newerLogs = voters.FindAll(preVote => preVote.Response.HasNewerLog);
+        var wouldWin = state.Quorum.CanElect(granted.Concat(newerLogs.Select(preVote => preVote.Peer)));
+        if (wouldWin && !IsFetchingSnapshot)
+        {
+            var (source, _) = newerLogs.MaxBy(
+                preVote => (preVote.Response.LastPosition.Term, preVote.Response.LastPosition.Index));
+            state.Output.Emit(new RaftEvent.LogFetchStarted(source.Id, state.LastIndex));
+            state.Output.Send(source, new FetchRequest(state.Terms.StartsSince(state.CommitIndex), state.LastIndex));
+            timer.IsPreCandidate = false; // Until the next round, which starts early when the fetch completes.
+        }
+    }
+
+    private IEnumerable<(Peer Peer, PreVoteResponse Response)> GetRecentPreVotes() =>
+        from preVote in _preVotes
+        where preVote.Key.IsMember && state.Now - preVote.Value.SentAt < RaftState.ResponseTimeout
+        select (preVote.Key, preVote.Value.Response);
+
+    private void SendPreVote(Peer peer)
+    {
+        if (peer.IsConnected)
+        {
+            var requestId = _requestIdBase + (long)state.Now.TotalMilliseconds;
+            state.Output.Send(peer, new PreVote(state.Log.LastPosition, requestId));
+        }
+    }
+
+    private readonly record struct PreVoteResult(PreVoteResponse Response, TimeSpan SentAt, TimeSpan ReceivedAt);
+}

@@ -1,0 +1,142 @@
+namespace KvStore.Raft;
+
+/// <summary>
+/// Keeps the leader's <see cref="Progress"/> of each follower true: a probe finds where the two logs match (Rule 8),
+/// and the follower's responses advance it from there.
+/// </summary>
+internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membership membership)
+{
+    private long _lastProbeNumber;
+
+    /// <summary>Suspends replication to a follower until it has reported its match index (Rule 8).</summary>
+    public void SendProbe(Peer peer)
+    {
+        var follower = leader.GetProgress(peer);
+        follower.IsProbed = false;
+        peer.SnapshotIndex = 0;
+        if (!peer.IsConnected)
+        {
+            return;
+        }
+
+        _lastProbeNumber++;
+        follower.PendingProbeNumber = _lastProbeNumber;
+        follower.ProbeSentAt = state.Now;
+
+        // Committed entries are identical on all nodes, so earlier terms need no comparison.
+        var terms = state.Terms.StartsSince(peer.CommitIndex);
+        var config = state.Log.ConfigAt(state.CommitIndex);
+        state.Output.Send(peer, new Probe(terms, state.LastIndex, _lastProbeNumber, leader.HasMajority, config));
+    }
+
+    /// <summary>Updates a follower's progress, and with it the commit index.</summary>
+    public void HandleAppendResponse(Peer peer, AppendResponse response)
+    {
+        var follower = leader.GetProgress(peer);
+        follower.HasResponded = true;
+        if (response.ProbeNumber > 0 && !follower.IsProbed && response.ProbeNumber == follower.PendingProbeNumber)
+        {
+            if (response.NeedsProbe)
+            {
+                // The follower's log has changed since it handled the probe, or the probe had too few terms.
+                SendProbe(peer);
+                return;
+            }
+
+            CompleteProbe(follower, response);
+        }
+
+        if (!follower.IsProbed)
+        {
+            return;
+        }
+
+        if (response.NeedsProbe || response.StoreId != follower.StoreId)
+        {
+            SendProbe(peer);
+            return;
+        }
+
+        follower.LastResponse = response;
+        follower.WallClockOffsetMs = response.WallClockMs - (long)state.Now.TotalMilliseconds;
+        AdvanceMatchIndex(follower, response.MatchIndex);
+        AdvanceVisible(follower, response);
+        if (response.HasGap && peer.SnapshotIndex == 0)
+        {
+            follower.Rewind();
+        }
+    }
+
+    private void CompleteProbe(Progress follower, AppendResponse response)
+    {
+        // A delayed duplicate of this response would report an outdated match index and look like a stale store.
+        follower.PendingProbeNumber = 0;
+        if (response.StoreId != follower.StoreId)
+        {
+            // Progress recorded for the follower's previous store does not apply to the new one.
+            follower.StoreId = response.StoreId;
+            follower.MatchIndex = 0;
+            follower.Visible.Reset(0);
+        }
+
+        follower.IsStaleStore = response.MatchIndex < follower.MatchIndex;
+        if (follower.IsStaleStore)
+        {
+            membership.UpdateVoters(leader.Followers);
+            var rejection = new Rejected("The store is a stale copy.", IsStaleStore: true, follower.StoreId);
+            state.Output.Send(follower.Peer, rejection);
+            return;
+        }
+
+        follower.IsProbed = true;
+        follower.NextIndex = response.MatchIndex + 1;
+        follower.CatchUpIndex = state.LastIndex;
+        membership.UpdateVoters(leader.Followers);
+    }
+
+    private void AdvanceMatchIndex(Progress follower, long matchIndex)
+    {
+        var peer = follower.Peer;
+        Invariant.Check(
+            matchIndex <= state.LastIndex,
+            $"Log Matching: {peer.Id} reports match index {matchIndex}, but the log ends at index {state.LastIndex}.");
+        if (matchIndex <= follower.MatchIndex)
+        {
+            return;
+        }
+
+        var firstNewIndex = Math.Max(follower.MatchIndex + 1, leader.TermStartIndex);
+        follower.MatchIndex = matchIndex;
+        follower.NextIndex = Math.Max(follower.NextIndex, matchIndex + 1);
+        if (peer.SnapshotIndex > 0 && matchIndex >= peer.SnapshotIndex)
+        {
+            peer.SnapshotIndex = 0;
+            follower.CatchUpIndex = state.LastIndex;
+        }
+
+        if (firstNewIndex <= matchIndex)
+        {
+            state.Output.ReportProgress(peer.Id, firstNewIndex, matchIndex, isVisible: false);
+        }
+
+        leader.MaybeCommit();
+    }
+
+    private void AdvanceVisible(Progress follower, AppendResponse response)
+    {
+        var firstNewIndex = follower.Visible.UpTo + 1;
+        follower.Visible.AddUpTo(response.VisibleIndex);
+        if (firstNewIndex <= follower.Visible.UpTo)
+        {
+            state.Output.ReportProgress(follower.Peer.Id, firstNewIndex, follower.Visible.UpTo, isVisible: true);
+        }
+
+        foreach (var index in response.VisibleAbove ?? [])
+        {
+            if (follower.Visible.Add(index))
+            {
+                state.Output.ReportProgress(follower.Peer.Id, index, index, isVisible: true);
+            }
+        }
+    }
+}

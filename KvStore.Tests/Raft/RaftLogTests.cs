@@ -34,6 +34,8 @@ public sealed class RaftLogTests
     [Fact]
     public void Compaction_respects_both_the_retained_size_and_the_index_limit()
     {
+        _log.CommitTo(_log.LastIndex);
+        _log.AppliedTo(_log.LastIndex);
         Assert.False(_log.Compact(retainedBytes: 1_000, upTo: 20));
 
         Assert.True(_log.Compact(retainedBytes: 500, upTo: 7));

@@ -13,6 +13,7 @@ namespace KvStore.Raft;
 /// <item>Call <see cref="Ready"/> and process the result.</item>
 /// <item>Call <see cref="Advance"/>.</item>
 /// </list>
+/// A call that is out of this order, or that would break a guarantee, throws <see cref="InvariantViolationException"/>.
 /// Comments in this project cite the numbered rules of docs/replication.md.
 /// </remarks>
 public sealed class RaftNode
@@ -31,6 +32,7 @@ public sealed class RaftNode
     private readonly LogFetch _logFetch;
     private readonly MessageDispatcher _dispatcher;
     private bool _hasTicked;
+    private bool _isAwaitingAdvance;
 
     /// <summary>Creates a follower from the persisted state.</summary>
     /// <param name="options">The node's startup options.</param>
@@ -83,6 +85,7 @@ public sealed class RaftNode
     /// <param name="wallClockMs">The wall clock in Unix milliseconds, one of many inputs to the cluster time.</param>
     public void Tick(TimeSpan now, long wallClockMs)
     {
+        CheckAcceptsInput();
         var elapsed = now - _state.Now;
         _state.WasProcessPaused = _hasTicked && elapsed > 2 * MaxTickInterval;
         if (!_hasTicked)
@@ -105,7 +108,11 @@ public sealed class RaftNode
     }
 
     /// <summary>Processes a message from a connected node, which need not be a member.</summary>
-    public void Step(string from, Message message) => _dispatcher.Step(from, message);
+    public void Step(string from, Message message)
+    {
+        CheckAcceptsInput();
+        _dispatcher.Step(from, message);
+    }
 
     /// <summary>Reports that the connection to a peer has opened or closed.</summary>
     /// <param name="peerId">The peer's node ID.</param>
@@ -115,6 +122,7 @@ public sealed class RaftNode
     /// <remarks>The peer need not be a member as far as this node knows.</remarks>
     public void SetConnected(string peerId, bool isConnected, int? format = null, string? url = null)
     {
+        CheckAcceptsInput();
         var peer = _state.Roster.GetOrAdd(peerId);
         peer.IsConnected = isConnected;
         peer.Format = format ?? peer.Format;
@@ -157,8 +165,7 @@ public sealed class RaftNode
     /// <param name="bytes">Their total size in the log.</param>
     public void Propose(int count, int bytes)
     {
-        Invariant.Check(
-            _state.Leader is not null, $"Election Safety: {_state.Options.NodeId} proposed entries but is not leader.");
+        CheckAcceptsInput();
         _state.AppendAsLeader(count, bytes);
     }
 
@@ -170,6 +177,7 @@ public sealed class RaftNode
     /// <returns>The index of the entry.</returns>
     public long Propose(ClusterSettings settings)
     {
+        CheckAcceptsInput();
         var config = _state.Log.ConfigAt(_state.LastIndex)! with { Settings = settings };
         return _state.AppendAsLeader(1, RaftLog.ConfigBytes, config.WithFittedSettings());
     }
@@ -225,7 +233,7 @@ public sealed class RaftNode
     }
 
     /// <summary>Reports the state machine's applied index, at which later snapshots are taken.</summary>
-    public void AppliedTo(long index) => _state.Log.AppliedIndex = index;
+    public void AppliedTo(long index) => _state.Log.AppliedTo(index);
 
     /// <summary>
     /// Discards the oldest entries (Rule 12), and reports it in <see cref="Ready.FirstIndex"/>. To amortize the cost,
@@ -240,6 +248,8 @@ public sealed class RaftNode
     /// <returns>The work that the driver must do before it calls <see cref="Advance"/>.</returns>
     public Ready Ready()
     {
+        CheckAcceptsInput();
+        _isAwaitingAdvance = true;
         _membership.MaybeCompleteRebuild();
         if (_election.HasWonAlone)
         {
@@ -265,8 +275,15 @@ public sealed class RaftNode
     /// <param name="syncTime">The duration of the fsync, which does not count against a leadership transfer.</param>
     public void Advance(TimeSpan syncTime)
     {
+        Invariant.Check(_isAwaitingAdvance, $"Durability: {nameof(Advance)} does not follow a {nameof(Ready)}.");
+        _isAwaitingAdvance = false;
         _state.Leader?.Transfer.OnSynced(syncTime);
         _state.CompleteStep();
         _state.Leader?.MaybeCommit(); // Rule 6: the leader's own copy counts only now that it is persisted.
     }
+
+    // Advance takes everything in the log for persisted, including what the last Ready did not contain.
+    private void CheckAcceptsInput() => Invariant.Check(
+        !_isAwaitingAdvance && !_state.IsHalted,
+        $"Durability: {_state.Options.NodeId} is halted, or its last {nameof(Ready)} has not been persisted.");
 }

@@ -50,10 +50,10 @@ internal sealed class RaftState
 
     public StepOutput Output { get; }
 
-    public long Term { get; set; }
+    public long Term { get; private set; }
 
     /// <summary>The node that this node voted for in the current term; empty for none.</summary>
-    public string VotedFor { get; set; }
+    public string VotedFor { get; private set; }
 
     /// <summary>This node's leader state; null unless it is the leader.</summary>
     public LeaderState? Leader { get; set; }
@@ -167,11 +167,33 @@ internal sealed class RaftState
     /// <summary>Whether a peer is connected and has sent a message within the response timeout.</summary>
     public bool IsActive(Peer peer) => peer.IsConnected && Now - peer.LastContactAt < ResponseTimeout;
 
+    /// <summary>Moves to a higher term, in which this node has no role and has not voted.</summary>
+    public void EnterTerm(long term)
+    {
+        Invariant.Check(term > Term, $"Election Safety: cannot move from term {Term} to term {term}.");
+        Term = term;
+        VotedFor = "";
+        Leader = null;
+        Follower = null;
+        IsCandidate = false;
+        IsHardStateDirty = true;
+        Clock.OnNewTerm();
+    }
+
+    /// <summary>Casts this node's only vote of the current term.</summary>
+    public void VoteFor(string nodeId)
+    {
+        Invariant.Check(VotedFor.Length == 0, $"Election Safety: votes for {VotedFor} and {nodeId} in term {Term}.");
+        VotedFor = nodeId;
+        IsHardStateDirty = true;
+    }
+
     /// <summary>Appends new entries of the current term.</summary>
     /// <param name="config">The configuration, if the first entry is a configuration entry.</param>
     /// <returns>The index of the first entry.</returns>
     public long AppendAsLeader(int count, int bytes, ClusterConfig? config = null)
     {
+        Invariant.Check(Leader is not null, $"Election Safety: {Options.NodeId} creates entries but is not leader.");
         var firstIndex = LastIndex + 1;
         TermStart[]? terms = Terms.LastTerm == Term ? null : [new TermStart(Term, firstIndex)];
         ConfigEntry[]? configs = config is null || Log.RepeatsLatestConfig(config) ? null : [new(firstIndex, config)];
@@ -192,6 +214,9 @@ internal sealed class RaftState
     /// <summary>Appends the entries of a message, skipping those that the log already has.</summary>
     public void AppendReceived(EntriesMessage message, IReadOnlyList<int>? lagMs)
     {
+        Invariant.Check(
+            Leader is null && message.FirstIndex <= LastIndex + 1,
+            $"Log Matching: received entry {message.FirstIndex} as the leader, or after entry {LastIndex}.");
         var firstIndex = LastIndex + 1;
         var count = (int)(message.LastIndex - LastIndex);
         if (count > 0)
@@ -210,6 +235,7 @@ internal sealed class RaftState
     /// </returns>
     public bool TryTruncate(long lastIndex, string peerId)
     {
+        Invariant.Check(Leader is null, $"Log Matching: the leader of term {Term} truncates its own log.");
         if (lastIndex < CommitIndex)
         {
             ExclusionReason = $"{peerId} lacks committed entries that {Options.NodeId} has, up to index {CommitIndex}, "
@@ -240,7 +266,7 @@ internal sealed class RaftState
         {
             // Voters are defined by the committed configuration, so its commitment must survive a restart.
             IsHardStateDirty |= Log.ConfigsBetween(CommitIndex + 1, index) is not null;
-            Log.CommitIndex = index;
+            Log.CommitTo(index);
             Roster.Update();
         }
     }
@@ -260,7 +286,7 @@ internal sealed class RaftState
     /// <summary>Marks this step's changes as persisted and clears its output.</summary>
     public void CompleteStep()
     {
-        Log.PersistedIndex = LastIndex;
+        Log.OnPersisted();
         StoreId = Output.NewStoreId ?? StoreId;
         IsHardStateDirty = false;
         Output.Clear();

@@ -30,6 +30,9 @@ internal sealed class StepOutput(RaftState state)
     /// <summary>Asks the driver to read log entries and send them before this step's fsync.</summary>
     public void SendEntries(Peer peer, EntriesMessage template)
     {
+        Invariant.Check(
+            template.FirstIndex >= state.FirstIndex && template.LastIndex <= state.LastIndex,
+            $"Log Matching: the log lacks the entries {template.FirstIndex} to {template.LastIndex} for {peer.Id}.");
         if (CanReadFormat(peer))
         {
             _sendRequests.Add(new SendRequest.Entries(peer.Id, WithHeader(template)));

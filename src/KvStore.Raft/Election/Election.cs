@@ -23,22 +23,14 @@ internal sealed class Election(
     public bool HasWonAlone => state is { IsCandidate: true, Quorum.IsSoleVoter: true, IsHardStateDirty: false };
 
     /// <summary>Moves to a higher term, as a follower that knows no leader yet (Rule 1).</summary>
-    /// <param name="votedFor">The node that gets this node's vote in the new term; empty for none yet.</param>
-    public void BecomeFollower(long term, string votedFor = "")
+    public void BecomeFollower(long term)
     {
-        Invariant.Check(term > state.Term, $"Election Safety: cannot move from term {state.Term} to term {term}.");
         if (state.Leader is not null)
         {
             state.Output.Emit(new RaftEvent.SteppedDown(term));
         }
 
-        state.Term = term;
-        state.VotedFor = votedFor;
-        state.Leader = null;
-        state.Follower = null;
-        state.IsCandidate = false;
-        state.IsHardStateDirty = true;
-        state.Clock.OnNewTerm();
+        state.EnterTerm(term);
         crashLoops.OnNewTerm(state.Now);
         timer.OnLeaderLost();
     }
@@ -82,8 +74,7 @@ internal sealed class Election(
             && IsUpToDate(request.LastPosition);
         if (isGranted && !hasVoted)
         {
-            state.VotedFor = peer.Id;
-            state.IsHardStateDirty = true;
+            state.VoteFor(peer.Id);
         }
 
         // Rule 17: having moved to the candidate's term, this node grants nothing more to earlier leaders.
@@ -133,6 +124,9 @@ internal sealed class Election(
     /// <param name="peerClocks">The readings from which the leader sets the cluster time.</param>
     public void BecomeLeader(IEnumerable<ClockReading> peerClocks)
     {
+        Invariant.Check(
+            state is { Leader: null, Follower: null } && state.VotedFor == state.Options.NodeId,
+            $"Election Safety: term {state.Term} already has a leader, or this node has not voted for itself.");
         state.IsCandidate = false;
         state.Leader = new LeaderState(state, membership, snapshots, [.. _previousLeases]);
         state.Leader.Start(peerClocks);
@@ -142,7 +136,8 @@ internal sealed class Election(
     public void Campaign(long minTerm = 0)
     {
         var nextTerm = Math.Max(state.Term, _highestPreVoteTerm) + 1;
-        BecomeFollower(Math.Max(nextTerm, minTerm), votedFor: state.Options.NodeId);
+        BecomeFollower(Math.Max(nextTerm, minTerm));
+        state.VoteFor(state.Options.NodeId);
         state.IsCandidate = true;
         _campaignDeadline = state.Now + RaftState.ResponseTimeout;
         _votes.Clear();

@@ -4,6 +4,10 @@ namespace KvStore.Raft;
 /// The log's metadata: its bounds, terms, configuration entries and size. The entries themselves are in the driver's
 /// store. Sizes are tracked per batch, which is a run of entries that was appended together.
 /// </summary>
+/// <remarks>
+/// Every change keeps <c>FirstIndex - 1 &lt;= AppliedIndex &lt;= CommitIndex &lt;= LastIndex</c>.
+/// Only the last of them can decrease.
+/// </remarks>
 internal sealed class RaftLog
 {
     /// <summary>The approximate size of a configuration entry in the log.</summary>
@@ -34,11 +38,11 @@ internal sealed class RaftLog
 
     public long LastIndex { get; private set; }
 
-    public long PersistedIndex { get; set; }
+    public long PersistedIndex { get; private set; }
 
-    public long CommitIndex { get; set; }
+    public long CommitIndex { get; private set; }
 
-    public long AppliedIndex { get; set; }
+    public long AppliedIndex { get; private set; }
 
     public LogTerms Terms { get; private set; }
 
@@ -74,6 +78,24 @@ internal sealed class RaftLog
 
         AddConfigs(configs ?? []);
         return Terms != previousTerms || _configs.Count > previousConfigCount;
+    }
+
+    public void OnPersisted() => PersistedIndex = LastIndex;
+
+    public void CommitTo(long index)
+    {
+        Invariant.Check(
+            CommitIndex <= index && index <= LastIndex,
+            $"Leader Completeness: cannot commit {index}; {CommitIndex} is committed and the log ends at {LastIndex}.");
+        CommitIndex = index;
+    }
+
+    public void AppliedTo(long index)
+    {
+        Invariant.Check(
+            AppliedIndex <= index && index <= CommitIndex,
+            $"Convergence: applied up to {index}, but {AppliedIndex} was applied and {CommitIndex} is committed.");
+        AppliedIndex = index;
     }
 
     /// <summary>Replaces all configurations with one that is in effect from an index on, or with none.</summary>
@@ -128,6 +150,8 @@ internal sealed class RaftLog
     /// <summary>Replaces the whole log with a snapshot, which is not persisted until the step ends.</summary>
     public void Restore(long lastIndex, LogTerms terms, ClusterConfig config)
     {
+        Invariant.Check(
+            lastIndex > LastIndex, $"Durability: a snapshot at index {lastIndex} would discard entry {LastIndex}.");
         ResetConfig(lastIndex, config);
         FirstIndex = lastIndex + 1;
         LastIndex = lastIndex;
@@ -180,6 +204,9 @@ internal sealed class RaftLog
         }
 
         FirstIndex = _batches[count - 1].LastIndex + 1;
+        Invariant.Check(
+            FirstIndex - 1 <= AppliedIndex,
+            $"Durability: compacted up to index {FirstIndex - 1}, but applied only up to {AppliedIndex}.");
         _startOffset = StartOffsetOf(count);
         _batches.RemoveRange(0, count);
         _configs.RemoveRange(0, Math.Max(0, CountConfigsUpTo(FirstIndex - 1) - 1));

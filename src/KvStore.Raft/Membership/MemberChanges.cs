@@ -160,7 +160,7 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
         if (request.Url is not null && member is null)
         {
             var learner = new Member(request.NodeId, StoreId: "", request.Url, MemberRole.Learner, WasAdded: true);
-            var index = state.AppendConfig(Config with { Members = [.. Config.Members, learner] });
+            var index = AppendStep(Config with { Members = [.. Config.Members, learner] });
             state.Output.Emit(new RaftEvent.LearnerAdded(learner.NodeId, request.Url, index));
         }
         else if (request.Url is null && member!.Role == MemberRole.Learner)
@@ -183,7 +183,7 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
                 && Config.Find(follower.Peer.Id) is { } member
                 && member.StoreId != follower.StoreId)
             {
-                var index = state.AppendConfig(Config.With(member with { StoreId = follower.StoreId }));
+                var index = AppendStep(Config.With(member with { StoreId = follower.StoreId }));
                 state.Output.Emit(new RaftEvent.LearnerPromoted(member.NodeId, index));
                 return true;
             }
@@ -222,7 +222,7 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
 
     private void EnterJointConfig(Member member)
     {
-        var index = state.AppendConfig(Config.With(member).WithFittedSettings());
+        var index = AppendStep(Config.With(member).WithFittedSettings());
         state.Output.Emit(new RaftEvent.JointConfigurationEntered(member.NodeId, member.Role, index));
     }
 
@@ -266,7 +266,7 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
     {
         var isAdded = member.Role == MemberRole.Incoming;
         var config = isAdded ? Config.With(member with { Role = MemberRole.Voter }) : Config.Without(member.NodeId);
-        var index = state.AppendConfig(config.WithFittedSettings());
+        var index = AppendStep(config.WithFittedSettings());
         state.Output.Emit(isAdded
             ? new RaftEvent.MemberAdded(member.NodeId, index)
             : new RaftEvent.MemberRemoved(member.NodeId, index));
@@ -291,8 +291,18 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
             return false;
         }
 
-        state.AppendConfig(config);
+        AppendStep(config);
         return true;
+    }
+
+    // The quorums of two configurations overlap only if those are one step apart.
+    private long AppendStep(ClusterConfig config)
+    {
+        var changingCount = config.Members.Count(member => member.Role is MemberRole.Incoming or MemberRole.Outgoing);
+        Invariant.Check(
+            IsConfigCommitted && changingCount <= 1,
+            $"Election Safety: entry {state.LastIndex + 1} would overlap another step of a membership change.");
+        return state.AppendConfig(config);
     }
 
     private string? GetAnnouncedUrl(Member member) =>

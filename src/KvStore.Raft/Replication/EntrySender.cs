@@ -83,6 +83,9 @@ internal sealed class EntrySender(RaftState state, LeaderState leader, SnapshotT
     private void SendNextEntries(Progress follower)
     {
         var firstIndex = follower.NextIndex;
+        Invariant.Check(
+            firstIndex > follower.MatchIndex,
+            $"Log Matching: {follower.Peer.Id} has match index {follower.MatchIndex}, but next index {firstIndex}.");
         var lastIndex = LastIndexOfNextMessage(follower);
         var lagMs = DrawLags(follower, firstIndex, lastIndex);
         follower.NextIndex = lastIndex + 1;

@@ -204,7 +204,9 @@ internal sealed class PreVoting(
         }
 
         // Rule 5: a node that would win if its log were up-to-date fetches the missing entries first.
-        var newerLogs = voters.FindAll(preVote => preVote.Response.HasNewerLog);
+        // A response from before the last fetch can name a log that is no longer newer.
+        var newerLogs = voters.FindAll(preVote =>
+            preVote.Response.HasNewerLog && state.Log.LastPosition.IsOlderThan(preVote.Response.LastPosition));
         var wouldWin = state.Quorum.CanElect(granted.Concat(newerLogs.Select(preVote => preVote.Peer)));
         if (wouldWin && !IsFetchingSnapshot)
         {

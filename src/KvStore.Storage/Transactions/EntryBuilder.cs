@@ -176,8 +176,9 @@ internal struct EntryBuilder
         }
 
         var entry = new Entry { DeletesAll = DeletesAll, Replaced = EncodeReplaced(sortedKeys) };
+        var rowCount = block.Count; // Building resets the builder.
         var packed = block.Build();
-        if (block.Count >= minPackedRows || sortedKeys.Length <= 1 || budget.WrittenBytes > Limits.LargeBytes)
+        if (rowCount >= minPackedRows || sortedKeys.Length <= 1 || budget.WrittenBytes > Limits.LargeBytes)
         {
             entry.PackedRows = packed;
             return entry;

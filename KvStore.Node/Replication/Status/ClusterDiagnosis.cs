@@ -10,7 +10,7 @@ internal sealed class ClusterDiagnosis(RaftStatus raft, IPeerNetwork network)
     /// <summary>Formats the error of a leader that reaches too few followers to confirm its leadership.</summary>
     public static string DescribeLostQuorum(RaftStatus raft)
     {
-        var followers = raft.Peers.Where(peer => peer.Role != MemberRole.Learner).ToList();
+        var followers = raft.Peers.Where(IsVoting).ToList();
         var inactive = followers.Where(peer => !raft.IsActive(peer)).Select(peer => peer.Id).ToList();
         return $"Only {followers.Count - inactive.Count} of {followers.Count} followers respond to this leader, "
             + $"so another node may have been elected: try {string.Join(", ", inactive)}.";
@@ -28,16 +28,8 @@ internal sealed class ClusterDiagnosis(RaftStatus raft, IPeerNetwork network)
             return null;
         }
 
-        string? refusals = null;
-        foreach (var peer in raft.Peers)
-        {
-            if (IsVoting(peer) && network.GetHandshakeError(peer.Id) is { } refusal)
-            {
-                refusals = refusals is null ? refusal : $"{refusals} {refusal}";
-            }
-        }
-
-        return refusals;
+        var refusals = raft.Peers.Where(IsVoting).Select(peer => network.GetHandshakeError(peer.Id)).OfType<string>();
+        return string.Join(' ', refusals) is { Length: > 0 } text ? text : null;
     }
 
     /// <summary>Returns why the cluster cannot accept writes, as this node sees it; null if it can.</summary>
@@ -60,12 +52,13 @@ internal sealed class ClusterDiagnosis(RaftStatus raft, IPeerNetwork network)
         {
             var peer = raft.Peers[i];
             var progress = followers.IsEmpty ? null : followers[i];
+            var (state, cause) = DiagnosePeer(peer, progress);
             statuses[i] = new PeerStatus(
                 NodeId: peer.Id,
                 Role: peer.Role,
-                Condition: DiagnosePeer(peer, progress),
-                RejectionReason: peer.RejectionReason,
-                SnapshotIndex: peer.SnapshotIndex,
+                IsConnected: peer.IsConnected,
+                State: state,
+                Cause: cause,
                 StoreId: peer.StoreId.Length > 0 ? peer.StoreId : null,
                 MatchIndex: progress?.MatchIndex ?? 0,
                 VisibleIndex: progress?.Visible.UpTo ?? 0,
@@ -103,12 +96,11 @@ internal sealed class ClusterDiagnosis(RaftStatus raft, IPeerNetwork network)
 
     private string DescribeMissingLeader()
     {
-        foreach (var peer in raft.Peers)
+        var refusing = raft.Peers.FirstOrDefault(
+            peer => IsVoting(peer) && peer is { RejectionReason: not null, IsConnected: true });
+        if (refusing?.RejectionReason is { } reason)
         {
-            if (IsVoting(peer) && peer is { RejectionReason: { } reason, IsConnected: true })
-            {
-                return reason;
-            }
+            return reason;
         }
 
         var nodes = raft.FollowerCount + 1;
@@ -141,44 +133,30 @@ internal sealed class ClusterDiagnosis(RaftStatus raft, IPeerNetwork network)
         string.Join(", ", raft.Peers.Where(peer => !peer.IsConnected && IsVoting(peer)).Select(peer => peer.Id));
 
     // A node that cannot open its store stays connected, but accepts no entries until it may rebuild.
-    private int CountFollowersWithoutStore()
-    {
-        var count = 0;
-        foreach (var follower in raft.Followers)
-        {
-            count += follower is { Peer.IsConnected: true, IsDamaged: true, IsVoter: false } && IsVoting(follower.Peer)
-                ? 1
-                : 0;
-        }
+    private int CountFollowersWithoutStore() => raft.Followers.Count(
+        follower => follower is { Peer.IsConnected: true, IsDamaged: true, IsVoter: false } && IsVoting(follower.Peer));
 
-        return count;
-    }
+    private int CountConnectedPeers() => raft.Peers.Count(peer => peer.IsConnected && IsVoting(peer));
 
-    private int CountConnectedPeers()
-    {
-        var count = 0;
-        foreach (var peer in raft.Peers)
-        {
-            count += peer.IsConnected && IsVoting(peer) ? 1 : 0;
-        }
-
-        return count;
-    }
-
+    /// <summary>Returns the most important fact about a peer.</summary>
     /// <param name="progress">The peer's replication progress; null unless this node is the leader.</param>
-    private PeerCondition DiagnosePeer(Peer peer, Progress? progress) => peer switch
+    private (string State, string? Cause) DiagnosePeer(Peer peer, Progress? progress) => peer switch
     {
-        { IsConnected: false } => PeerCondition.Disconnected,
-        { RejectionReason: not null } => PeerCondition.Refusing,
-        _ when !raft.IsActive(peer) => PeerCondition.Unresponsive,
-        _ when progress is null => PeerCondition.Healthy,
-        _ when progress.IsDamaged => PeerCondition.Damaged,
-        _ when progress.IsPaused => PeerCondition.Paused,
-        { SnapshotIndex: > 0 } => PeerCondition.InstallingSnapshot,
-        _ when !progress.IsProbed => PeerCondition.Unprobed,
-        _ when progress.MatchIndex < Math.Min(progress.CatchUpIndex, raft.LastIndex) => PeerCondition.CatchingUp,
-        { Role: MemberRole.Learner } => PeerCondition.NewMember,
-        _ when !progress.IsVoter => PeerCondition.Learner,
-        _ => PeerCondition.Healthy,
+        { IsConnected: false } => ("unreachable", $"There is no connection to {peer.Id}."),
+        { RejectionReason: { } reason } => ("refused", reason),
+        _ when !raft.IsActive(peer) =>
+            ("unreachable", $"{peer.Id} is connected but not responding: its disk hangs or its machine is overloaded."),
+        _ when progress is null => ("healthy", null),
+        _ when progress.IsDamaged =>
+            ("damaged", $"The data of {peer.Id} is damaged, and the node asks to rebuild it."),
+        _ when progress.IsPaused => ("paused", $"The operator has paused replication to {peer.Id}."),
+        { SnapshotIndex: > 0 } => ("snapshot", $"{peer.Id} is installing a snapshot at version {peer.SnapshotIndex}."),
+        _ when !progress.IsProbed => ("catching-up", $"{peer.Id} has not reported its log position yet."),
+        _ when progress.MatchIndex < Math.Min(progress.CatchUpIndex, raft.LastIndex) =>
+            ("catching-up", $"{peer.Id} is receiving the entries that it missed."),
+        { Role: MemberRole.Learner } =>
+            ("catching-up", $"{peer.Id} is a new member, and a learner until it is promoted."),
+        _ when !progress.IsVoter => ("new-disk", $"{peer.Id} has a new store and is a learner until it is promoted."),
+        _ => ("healthy", null),
     };
 }

@@ -50,6 +50,7 @@ internal static class ReplicaServices
             options.NodeId,
             provider.GetRequiredService<Replica>(),
             provider.GetRequiredService<LoopSignal>(),
+            provider.GetRequiredService<NodeThreads>(),
             provider.GetRequiredService<PeerNetwork>().CheckKeepAlives,
             GetTime(provider)));
         services.AddSingleton<ReplicationLoop>();
@@ -67,8 +68,10 @@ internal static class ReplicaServices
     public static void StartReplica(this IServiceProvider provider)
     {
         _ = provider.GetRequiredService<NodeStore>();
-        _ = provider.GetRequiredService<ReplicationLoop>();
-        ObserveMetrics(provider, provider.GetRequiredService<LoopMaintenance>());
+        provider.GetRequiredService<LoopThread>().Start();
+        var maintenance = provider.GetRequiredService<LoopMaintenance>();
+        maintenance.Start();
+        ObserveMetrics(provider, maintenance);
     }
 
     private static Replica OpenReplica(IServiceProvider provider, NodeOptions options)

@@ -29,7 +29,8 @@ public sealed class WatchdogTests
         var health = new StoreHealth(options);
         var replica = new Replica(options, store, health, network, workers, time, new Random(1), NullLogger.Instance);
         using var diskRecovered = new ManualResetEventSlim();
-        using var loop = new LoopThread("leader", replica, signal, network.CheckKeepAlives, time);
+        using var loop = new LoopThread("leader", replica, signal, workers, network.CheckKeepAlives, time);
+        loop.Start();
 
         // The rest of the test must not run on the loop, because disposing the loop joins its thread.
         var readStarted = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);

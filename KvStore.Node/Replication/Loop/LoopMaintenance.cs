@@ -6,22 +6,17 @@ namespace KvStore.Node.Replication;
 /// The periodic work beside the replication loop. It sweeps expired keys, which reads the disk and therefore runs on
 /// the thread pool, and samples the followers' lag for the metrics.
 /// </summary>
-internal sealed class LoopMaintenance : IDisposable
+internal sealed class LoopMaintenance(Replica replica, LoopThread thread) : IDisposable
 {
     private static readonly TimeSpan SweepInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan BacklogSweepInterval = TimeSpan.FromMilliseconds(10);
 
-    private readonly Replica _replica;
-    private readonly LoopThread _thread;
     private readonly CancellationTokenSource _stopping = new();
-    private readonly Task _running;
+    private Task _running = Task.CompletedTask;
     private volatile IReadOnlyList<(string Id, long Entries, Func<TimeSpan> Age)> _followerLags = [];
 
-    /// <summary>Starts the work.</summary>
-    public LoopMaintenance(Replica replica, LoopThread thread)
+    public void Start()
     {
-        _replica = replica;
-        _thread = thread;
         using var detached = ExecutionContext.SuppressFlow();
         _running = Task.Run(RunAsync);
     }
@@ -38,7 +33,7 @@ internal sealed class LoopMaintenance : IDisposable
         _stopping.Dispose();
     }
 
-    private void SampleFollowerLags(Replica replica)
+    private void SampleFollowerLags()
     {
         var followers = replica.Status is { IsLeader: true } status ? status.Peers : [];
         _followerLags =
@@ -51,14 +46,14 @@ internal sealed class LoopMaintenance : IDisposable
         {
             try
             {
-                var hasMoreExpired = _replica.Expiration.Sweep(_replica.Status.IsLeader);
-                _replica.Post(SampleFollowerLags);
+                var hasMoreExpired = replica.Expiration.Sweep(replica.Status.IsLeader);
+                replica.Post(_ => SampleFollowerLags());
                 await Task.Delay(hasMoreExpired ? BacklogSweepInterval : SweepInterval, _stopping.Token)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
             catch (StorageException e)
             {
-                _thread.FailFast(e);
+                thread.FailFast(e);
             }
         }
     }

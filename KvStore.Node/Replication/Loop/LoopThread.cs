@@ -8,7 +8,14 @@ namespace KvStore.Node.Replication;
 /// watchdog. The process is killed if the disk fails or hangs during an iteration, because the cluster copes better
 /// with a dead node than with one whose fsync never returns.
 /// </summary>
-internal sealed partial class LoopThread : IDisposable
+/// <param name="checkKeepAlives">Called before each iteration, with whether the process was paused.</param>
+internal sealed partial class LoopThread(
+    string nodeId,
+    Replica replica,
+    LoopSignal signal,
+    NodeThreads workers,
+    Action<bool> checkKeepAlives,
+    TimeProvider time) : IDisposable
 {
     private const int StallWarningSeconds = 3;
     private const int MaxIterationSeconds = 10;
@@ -18,36 +25,13 @@ internal sealed partial class LoopThread : IDisposable
     private static readonly TimeSpan ProcessPauseThreshold = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan WatchdogInterval = TimeSpan.FromSeconds(1);
 
-    private readonly string _nodeId;
-    private readonly Replica _replica;
-    private readonly LoopSignal _signal;
-    private readonly Action<bool> _checkKeepAlives;
-    private readonly TimeProvider _time;
-    private readonly ITimer _watchdog;
-    private readonly Thread _thread;
+    private ITimer? _watchdog;
+    private Thread? _thread;
 
     // The age of the current iteration. It counts watchdog ticks instead of reading a clock, so that a paused process
     // is not mistaken for a hung disk.
     private volatile int _iterationSeconds = Idle;
     private volatile bool _isStopping;
-
-    /// <summary>Starts the thread and the watchdog.</summary>
-    /// <param name="checkKeepAlives">Called before each iteration, with whether the process was paused.</param>
-    public LoopThread(
-        string nodeId, Replica replica, LoopSignal signal, Action<bool> checkKeepAlives, TimeProvider time)
-    {
-        _nodeId = nodeId;
-        _replica = replica;
-        _signal = signal;
-        _checkKeepAlives = checkKeepAlives;
-        _time = time;
-
-        // The loop outlives whatever started it, and must not keep that caller's activity current.
-        using var detached = ExecutionContext.SuppressFlow();
-        _watchdog = time.CreateTimer(_ => OnWatchdogTick(), null, WatchdogInterval, WatchdogInterval);
-        _thread = new Thread(Run) { Name = "replica", IsBackground = true };
-        _thread.Start();
-    }
 
     /// <summary>Whether the calling thread is a replication loop, where slow work delays every write.</summary>
     [field: ThreadStatic]
@@ -64,27 +48,34 @@ internal sealed partial class LoopThread : IDisposable
                 return null;
             }
 
-            return $"The disk of {_nodeId} has not responded for {seconds} s. The node exits after "
+            return $"The disk of {nodeId} has not responded for {seconds} s. The node exits after "
                 + $"{MaxIterationSeconds} s; restart it once the disk is repaired.";
         }
+    }
+
+    /// <summary>Starts the thread and the watchdog.</summary>
+    public void Start()
+    {
+        // The loop outlives whatever started it, and must not keep that caller's activity current.
+        using var detached = ExecutionContext.SuppressFlow();
+        _watchdog = time.CreateTimer(_ => OnWatchdogTick(), null, WatchdogInterval, WatchdogInterval);
+        _thread = new Thread(Run) { Name = "replica", IsBackground = true };
+        _thread.Start();
     }
 
     /// <summary>Kills the process because of a disk failure.</summary>
     public void FailFast(StorageException e) => FailFast(
         $"its disk failed. {e.Message} Restart the node once the disk is repaired; no acknowledged write is lost.");
 
-    /// <summary>Waits for the current iteration, and starts no other. It can be called repeatedly.</summary>
+    /// <summary>Stops the loop and the work that it has started, after which the store can be closed.</summary>
     public void Dispose()
     {
-        if (_isStopping)
-        {
-            return;
-        }
-
         _isStopping = true;
-        _signal.Wake();
-        _thread.Join();
-        _watchdog.Dispose();
+        signal.Wake();
+        _thread?.Join();
+        _watchdog?.Dispose();
+        workers.Stop();
+        replica.Sender.CloseSnapshots();
     }
 
     private void Run()
@@ -95,13 +86,13 @@ internal sealed partial class LoopThread : IDisposable
             var timeout = TimeSpan.Zero;
             while (!_isStopping)
             {
-                var waitStartedAt = _time.GetTimestamp();
-                _signal.Wait(timeout);
-                var wasProcessPaused = _time.GetElapsedTime(waitStartedAt) > timeout + ProcessPauseThreshold;
+                var waitStartedAt = time.GetTimestamp();
+                signal.Wait(timeout);
+                var wasProcessPaused = time.GetElapsedTime(waitStartedAt) > timeout + ProcessPauseThreshold;
 
                 _iterationSeconds = -1; // The first tick comes after less than a full second, so it does not count.
-                _checkKeepAlives(wasProcessPaused);
-                timeout = _replica.RunIteration();
+                checkKeepAlives(wasProcessPaused);
+                timeout = replica.RunIteration();
                 _iterationSeconds = Idle;
             }
         }
@@ -127,7 +118,7 @@ internal sealed partial class LoopThread : IDisposable
     // failed disk, and only a restart can establish what reached it.
     private void FailFast(string reason)
     {
-        Console.Error.WriteLine($"{_nodeId} is exiting because {reason}");
+        Console.Error.WriteLine($"{nodeId} is exiting because {reason}");
         ShutDownAllSockets();
         using var process = Process.GetCurrentProcess();
         process.Kill();

@@ -4,8 +4,7 @@ namespace KvStore.Node.Replication;
 /// The way onto the replication loop: runs functions on the thread that owns the <see cref="Replica"/>, and returns
 /// their results as tasks. Thread-safe. No member blocks on the loop.
 /// </summary>
-/// <param name="thread">The running loop, which this instance stops when it is disposed.</param>
-internal sealed class ReplicationLoop(Replica replica, NodeThreads workers, LoopThread thread) : IDisposable
+internal sealed class ReplicationLoop(Replica replica)
 {
     // The loop adds a timeout to a timestamp, so it needs a finite one.
     private static readonly TimeSpan NoTimeout = TimeSpan.FromDays(100_000);
@@ -86,13 +85,5 @@ internal sealed class ReplicationLoop(Replica replica, NodeThreads workers, Loop
                 completion.SetException(e);
             }
         }
-    }
-
-    /// <summary>Stops the loop and the work that it has started, after which the store can be closed.</summary>
-    public void Dispose()
-    {
-        thread.Dispose();
-        workers.Stop();
-        replica.Sender.CloseSnapshots();
     }
 }

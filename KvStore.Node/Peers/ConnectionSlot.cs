@@ -152,7 +152,7 @@ internal sealed class ConnectionSlot(bool hasPriority, TimeProvider time)
         public CancellationToken Replaced => _replaced.Token;
 
         /// <summary>The connection, once the handshake is complete.</summary>
-        public IPeerConnection? Connection { get; set; }
+        public PeerConnection? Connection { get; set; }
 
         internal long? RequestedAt { get; set; }
 

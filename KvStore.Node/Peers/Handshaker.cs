@@ -42,8 +42,7 @@ internal sealed class Handshaker(
     /// <summary>Records what a peer has said in a successful handshake.</summary>
     public void Apply(RemoteNode peer, Handshake handshake, IPAddress? ip)
     {
-        var configuredUrl = handshake.ConfiguredUrl?.GetLeftPart(UriPartial.Authority);
-        peer.ApplyHandshake(handshake.PublicUrl, handshake.RedisUrl, configuredUrl, handshake.Format);
+        peer.ApplyHandshake(handshake);
         if (handshake.ClusterId == nodeStatus.Current.ClusterId)
         {
             ips.Learn(handshake.KnownIps);

@@ -1,8 +1,8 @@
 using System.IO.Pipelines;
-using System.Net;
 using KvStore.Client;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
+using KvStore.Transport;
 
 namespace KvStore.Node.Peers;
 
@@ -28,8 +28,11 @@ internal sealed class PeerAcceptor(
     /// <summary>Decides on another node's upgrade request and, if it is accepted, serves the connection.</summary>
     /// <param name="hasSecret">Whether the request presented the peers' token, or none is required.</param>
     /// <param name="upgrade">Sends the response, and returns the connection.</param>
-    /// <returns>Null once an accepted connection has closed; otherwise why the request is refused.</returns>
-    public async Task<Refusal?> AcceptAsync(HttpContext context, bool hasSecret, Func<Task<IDuplexPipe>> upgrade)
+    /// <returns>
+    /// Null once an accepted connection has closed; otherwise the refusal. Its status is 503 if the request can succeed
+    /// later, and 410 if another node has the sender's ID.
+    /// </returns>
+    public async Task<ApiProblem?> AcceptAsync(HttpContext context, bool hasSecret, Func<Task<IDuplexPipe>> upgrade)
     {
         var request = Handshake.Read(name => context.Request.Headers[name]);
         var member = peers.Find(request.From) is { IsMember: true } known ? known : null;
@@ -46,20 +49,20 @@ internal sealed class PeerAcceptor(
                 member.RecordRefusal(error);
             }
 
-            return new Refusal(hasSecret ? HttpStatusCode.Conflict : HttpStatusCode.Unauthorized, error);
+            return new ApiProblem(hasSecret ? StatusCodes.Status409Conflict : StatusCodes.Status401Unauthorized, error);
         }
 
         if (member is not null && IsPreviousOwner(request, member))
         {
-            return new Refusal(
-                HttpStatusCode.Gone,
+            return new ApiProblem(
+                StatusCodes.Status410Gone,
                 $"The member {member.Id} is at {member.Address}, and not at {request.PeerUrl}. If this is a removed "
                 + "node whose ID has been reused, stop it. To move a member, remove it and add it again.");
         }
 
         if (peers.FindOrAdd(request.From) is not { } peer)
         {
-            return new Refusal(HttpStatusCode.ServiceUnavailable, $"Too many nodes are connected to {options.NodeId}.");
+            return ApiProblem.Unavailable($"Too many nodes are connected to {options.NodeId}.");
         }
 
         var claim = new ConnectionSlot.Claim();
@@ -85,7 +88,7 @@ internal sealed class PeerAcceptor(
         }
     }
 
-    private async Task<Refusal?> ClaimSlotAsync(
+    private async Task<ApiProblem?> ClaimSlotAsync(
         RemoteNode peer, ConnectionSlot.Claim claim, Handshake request, CancellationToken aborted)
     {
         var arrivedAt = time.GetTimestamp();
@@ -96,11 +99,10 @@ internal sealed class PeerAcceptor(
                 case ConnectionSlot.Decision.Accepted:
                     return null;
                 case ConnectionSlot.Decision.Superseded:
-                    return new Refusal(
-                        HttpStatusCode.ServiceUnavailable, $"{options.NodeId} is connecting to {peer.Id} already.");
+                    return ApiProblem.Unavailable($"{options.NodeId} is connecting to {peer.Id} already.");
                 case ConnectionSlot.Decision.Duplicate:
-                    return new Refusal(
-                        HttpStatusCode.Conflict,
+                    return new ApiProblem(
+                        StatusCodes.Status409Conflict,
                         $"There are two nodes named {peer.Id}: stop one, or give it another NODE_ID.");
                 default:
                     await Task.Delay(LivenessPollInterval, time, aborted);
@@ -160,9 +162,4 @@ internal sealed class PeerAcceptor(
         member is { WasAdded: true, Address: { } address }
         && request.PeerUrl?.Authority != address.Authority
         && request.CommitIndex <= nodeStatus.Current.CommitIndex;
-
-    /// <summary>Why an upgrade request is refused.</summary>
-    /// <param name="Status">503 if the request can succeed later, and 410 if another node has the sender's ID.</param>
-    /// <param name="Reason">A message for the operator.</param>
-    public sealed record Refusal(HttpStatusCode Status, string Reason);
 }

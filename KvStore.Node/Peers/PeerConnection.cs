@@ -9,14 +9,13 @@ namespace KvStore.Node.Peers;
 /// A connection to a peer: one stream of <see cref="MessageCodec"/> frames in each direction. Messages are one-way; the
 /// connection does not match responses to requests.
 /// </summary>
-/// <remarks>Only the replication loop sends, so the send buffers need no lock.</remarks>
+/// <remarks>Only the replication loop sends and checks the keep-alives, so the send buffers need no lock.</remarks>
 /// <param name="onMessage">Called for each received message.</param>
 /// <param name="onWritable">
 /// Called when more data might be waiting for <see cref="SendBuffered"/>, such as after an asynchronous write.
 /// </param>
 internal sealed class PeerConnection(
     IDuplexPipe pipe, Action<PeerConnection, Message> onMessage, Action onWritable, TimeProvider time)
-    : IPeerConnection
 {
     private const int MaxPendingBytes = 64 << 20;
     private const int MaxPendingPublicationBytes = 4 << 20; // Small, because log entries queue behind publications.
@@ -44,8 +43,10 @@ internal sealed class PeerConnection(
     /// <summary>Returns whether this node has subscribers. Without any, published messages are not decoded.</summary>
     public Func<bool> HasSubscribers { get; init; } = static () => true;
 
+    /// <summary>The timestamp at which the peer last sent anything, including a keep-alive. Thread-safe.</summary>
     public long LastReceivedAt => Volatile.Read(ref _lastReceivedAt);
 
+    /// <summary>Buffers a Raft message. If the buffer is full the message is dropped, and Raft retransmits.</summary>
     public void Send(Message message)
     {
         if (_pending.WrittenCount < MaxPendingBytes) // Otherwise the message is dropped, to bound memory.
@@ -54,6 +55,8 @@ internal sealed class PeerConnection(
         }
     }
 
+    /// <summary>Buffers pub/sub messages. If the buffer is full they are lost.</summary>
+    /// <param name="publications">The messages, already in wire format. They must not change.</param>
     public void Publish(ReadOnlyMemory<byte> publications)
     {
         if (publications.Length > Limits.LargeBytes || _fragments.IsSending)
@@ -67,6 +70,7 @@ internal sealed class PeerConnection(
         }
     }
 
+    /// <summary>Transmits everything that is buffered, in one write.</summary>
     public void SendBuffered()
     {
         _fragments.WriteTo(_pending);
@@ -98,6 +102,10 @@ internal sealed class PeerConnection(
         _ = WriteAsync(_inFlight.WrittenMemory);
     }
 
+    /// <summary>Buffers a keep-alive if one is due, and aborts the connection if the peer has been silent.</summary>
+    /// <param name="wasProcessPaused">
+    /// Whether this process was paused. Received data might be unread then, so silence is not the peer's fault.
+    /// </param>
     public void CheckKeepAlive(bool wasProcessPaused)
     {
         if (wasProcessPaused)
@@ -153,6 +161,7 @@ internal sealed class PeerConnection(
         }
     }
 
+    /// <summary>Closes the connection. Thread-safe.</summary>
     public void Abort() => pipe.Input.CancelPendingRead(); // ReadAsync returns, and its caller closes the connection.
 
     private static bool IsDisconnect(Exception e) =>

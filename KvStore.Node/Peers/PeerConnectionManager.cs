@@ -98,7 +98,7 @@ internal sealed class PeerConnectionManager(
 
     // Makes a new connection the peer's current one, and aborts the one that it replaces.
     private static void Register(
-        Replica replica, RemoteNode peer, IPeerConnection connection, CancellationToken replaced)
+        Replica replica, RemoteNode peer, PeerConnection connection, CancellationToken replaced)
     {
         if (replaced.IsCancellationRequested)
         {
@@ -121,7 +121,7 @@ internal sealed class PeerConnectionManager(
         replica.SetConnected(peer.Id, true, peer.Format, peer.ConfiguredUrl);
     }
 
-    private static void Unregister(Replica replica, RemoteNode peer, IPeerConnection connection)
+    private static void Unregister(Replica replica, RemoteNode peer, PeerConnection connection)
     {
         if (peer.Connection == connection)
         {
@@ -131,7 +131,7 @@ internal sealed class PeerConnectionManager(
     }
 
     // A message from a connection that has been replaced is dropped.
-    private void Receive(RemoteNode peer, IPeerConnection connection, Message message) => loop.Post(replica =>
+    private void Receive(RemoteNode peer, PeerConnection connection, Message message) => loop.Post(replica =>
     {
         if (peer.Connection == connection)
         {

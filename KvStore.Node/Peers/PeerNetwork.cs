@@ -28,7 +28,7 @@ internal sealed class PeerNetwork(PeerDirectory peers) : IPeerNetwork
     public string? GetHandshakeError(string peer) =>
         peers.Find(peer) is { IsRefused: true, Connection: null } refused ? refused.ConnectionError : null;
 
-    /// <inheritdoc cref="IPeerConnection.CheckKeepAlive"/>
+    /// <inheritdoc cref="PeerConnection.CheckKeepAlive"/>
     public void CheckKeepAlives(bool wasProcessPaused)
     {
         foreach (var peer in peers.All)

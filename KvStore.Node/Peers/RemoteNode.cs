@@ -57,7 +57,7 @@ internal sealed class RemoteNode(string id, string ownId, TimeProvider time)
     public ConnectionSlot Slot { get; } = new(hasPriority: string.CompareOrdinal(ownId, id) < 0, time);
 
     /// <summary>The current connection, or null. Only the replication loop sets it and sends on it.</summary>
-    public IPeerConnection? Connection { get; set; }
+    public PeerConnection? Connection { get; set; }
 
     // Both directions fail over and over, so a fixed precedence keeps the message from alternating.
     private Failure? CurrentFailure => (_dialFailure, _refusal) switch
@@ -68,12 +68,12 @@ internal sealed class RemoteNode(string id, string ownId, TimeProvider time)
     };
 
     /// <summary>Stores what the node advertised in a successful handshake, and clears the errors.</summary>
-    public void ApplyHandshake(string? publicUrl, string? redisUrl, string? configuredUrl, int format)
+    public void ApplyHandshake(Handshake handshake)
     {
-        Format = format;
-        _publicUrl = publicUrl ?? _publicUrl;
-        RedisUrl = Uri.TryCreate(redisUrl, UriKind.Absolute, out var url) ? url : null;
-        ConfiguredUrl = configuredUrl;
+        Format = handshake.Format;
+        _publicUrl = handshake.PublicUrl ?? _publicUrl;
+        RedisUrl = Uri.TryCreate(handshake.RedisUrl, UriKind.Absolute, out var url) ? url : null;
+        ConfiguredUrl = handshake.ConfiguredUrl?.GetLeftPart(UriPartial.Authority);
         _dialFailure = null;
         _refusal = null;
     }

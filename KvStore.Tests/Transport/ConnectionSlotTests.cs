@@ -74,13 +74,16 @@ public sealed class ConnectionSlotTests
     public void A_new_process_replaces_a_silent_one_but_not_a_live_one(bool isAlive)
     {
         var slot = new ConnectionSlot(hasPriority: true, _time);
-        var connection = new StubConnection { LastReceivedAt = _time.GetTimestamp() };
+        var connection = new PeerConnection(new StreamPipe(Stream.Null), static (_, _) => { }, static () => { }, _time);
         slot.Accept(new Claim { Connection = connection }, "old", sequence: 9, _time.GetTimestamp());
         var arrivedAt = _time.GetTimestamp();
         Assert.Equal(Decision.Undecided, slot.Accept(new Claim(), "new", sequence: 1, arrivedAt));
 
         _time.Advance(SilenceTimeout);
-        connection.LastReceivedAt = isAlive ? _time.GetTimestamp() : connection.LastReceivedAt;
+        if (isAlive)
+        {
+            connection.CheckKeepAlive(wasProcessPaused: true); // Counts the peer as heard from just now.
+        }
 
         Assert.Equal(
             isAlive ? Decision.Duplicate : Decision.Accepted, slot.Accept(new Claim(), "new", sequence: 1, arrivedAt));
@@ -95,19 +98,4 @@ public sealed class ConnectionSlotTests
 
     private Decision Accept(ConnectionSlot slot, string processId, long sequence) =>
         slot.Accept(new Claim(), processId, sequence, _time.GetTimestamp());
-
-    private sealed class StubConnection : IPeerConnection
-    {
-        public long LastReceivedAt { get; set; }
-
-        public void Send(Message message) => throw new NotSupportedException();
-
-        public void Publish(ReadOnlyMemory<byte> publications) => throw new NotSupportedException();
-
-        public void SendBuffered() => throw new NotSupportedException();
-
-        public void CheckKeepAlive(bool wasProcessPaused) => throw new NotSupportedException();
-
-        public void Abort() => throw new NotSupportedException();
-    }
 }

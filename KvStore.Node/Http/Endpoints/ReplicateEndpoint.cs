@@ -41,7 +41,7 @@ internal static class ReplicateEndpoint
         // The handshake also rejects an unauthenticated peer, so that the reason appears in this node's status.
         if (await acceptor.AcceptAsync(context, isAuthenticated, UpgradeAsync) is { } refusal)
         {
-            return new ApiProblem((int)refusal.Status, refusal.Reason);
+            return refusal;
         }
 
         context.Abort(); // Otherwise Kestrel would wait for unsent data to drain.

@@ -30,12 +30,20 @@ internal static class NodeApplication
     /// <param name="configureServices">Runs after the node's own registrations, so that tests can replace one.</param>
     /// <exception cref="SettingsException">A setting is missing or invalid.</exception>
     /// <exception cref="StorageException">The store cannot be opened, or belongs to another node.</exception>
+    /// <exception cref="IOException">The process's limit of open files is too low for a node.</exception>
     public static WebApplication Build(string[] args, Action<IServiceCollection>? configureServices = null)
     {
         // Options are bound once, so configuration files are not watched. A watcher would also be notified of every
         // database write below the working directory.
         var builder = WebApplication.CreateSlimBuilder(["--hostBuilder:reloadConfigOnChange=false", .. args]);
         var options = NodeOptions.Read(builder.Configuration);
+        if (ClientLimits.MaxOpenFiles <= ClientLimits.ReservedFiles)
+        {
+            throw new IOException(
+                $"The limit of open files is {ClientLimits.MaxOpenFiles}, "
+                + $"but a node needs more than {ClientLimits.ReservedFiles}: raise the limit (ulimit -n).");
+        }
+
         builder.AddServiceDefaults();
         builder.UseApiServer(NodeOptions.FirstDefaultPort + options.NodeIndex);
         builder.Services.AddNode(options);

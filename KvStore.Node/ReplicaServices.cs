@@ -100,7 +100,7 @@ internal static class ReplicaServices
         var supervisor = provider.GetRequiredService<StoreSupervisor>();
         var quota = replica.Quota;
         var executor = replica.Executor;
-        metrics.CreateInstruments(() => (replica.Status.Term, replica.Status.IsLeader), maintenance.GetFollowerLags);
+        metrics.ObserveReplication(() => (replica.Status.Term, replica.Status.IsLeader), maintenance.GetFollowerLags);
         metrics.ObserveAvailability(
             () => replica.Status.HasLeader,
             () => replica.Status.GetFollowerHealth(),

@@ -10,7 +10,7 @@ namespace KvStore.Node.Listeners;
 /// Tracks the connections of the HTTP and Redis listeners. It limits their number, so that file descriptors remain for
 /// the database and the peers, and closes them at shutdown, so that a stalled client cannot delay it.
 /// </summary>
-internal sealed class ClientConnections
+internal sealed class ClientConnections(CommandQueue commands, TimeProvider time)
 {
     private const int MaxQuietPeriodWaits = 4;
 
@@ -19,24 +19,8 @@ internal sealed class ClientConnections
     private static readonly TimeSpan QuietPeriod = TimeSpan.FromMilliseconds(500);
 
     private readonly ConcurrentDictionary<ConnectionContext, bool> _connections = []; // Used as a set.
-    private readonly CommandQueue _commands;
-    private readonly TimeProvider _time;
     private volatile bool _isShuttingDown;
     private volatile bool _hasRecentRedirect;
-
-    /// <exception cref="IOException">The process's limit of open files is too low for a node.</exception>
-    public ClientConnections(CommandQueue commands, TimeProvider time)
-    {
-        if (ClientLimits.MaxOpenFiles <= ClientLimits.ReservedFiles)
-        {
-            throw new IOException(
-                $"The limit of open files is {ClientLimits.MaxOpenFiles}, "
-                + $"but a node needs more than {ClientLimits.ReservedFiles}: raise the limit (ulimit -n).");
-        }
-
-        _commands = commands;
-        _time = time;
-    }
 
     /// <summary>The error message for a client that exceeds <see cref="ClientLimits.MaxClients"/>.</summary>
     public static string LimitMessage { get; } =
@@ -92,7 +76,7 @@ internal sealed class ClientConnections
         _isShuttingDown = true;
         for (var i = 0; i < MaxQuietPeriodWaits && Interlocked.Exchange(ref _hasRecentRedirect, false); i++)
         {
-            await Task.Delay(QuietPeriod, _time);
+            await Task.Delay(QuietPeriod, time);
         }
     }
 
@@ -112,8 +96,8 @@ internal sealed class ClientConnections
     /// <summary>Waits for the writes in flight and a grace period, then aborts the remaining connections.</summary>
     public async Task CloseAllAsync()
     {
-        await _commands.DrainAsync();
-        await Task.Delay(ShutdownGracePeriod, _time);
+        await commands.DrainAsync();
+        await Task.Delay(ShutdownGracePeriod, time);
         foreach (var connection in _connections.Keys)
         {
             connection.Abort();

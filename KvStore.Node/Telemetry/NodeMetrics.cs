@@ -6,44 +6,34 @@ namespace KvStore.Node.Telemetry;
 /// <summary>The node's metrics. Durations are in seconds.</summary>
 internal sealed class NodeMetrics(IMeterFactory factory)
 {
+    private const string MeterName = "KvStore.Node";
+    private const string FollowerTag = "kvstore.follower";
+
     private static readonly InstrumentAdvice<double> DurationBuckets = new()
     {
         HistogramBucketBoundaries =
             [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 10],
     };
 
-    private readonly Meter _meter = factory.Create("KvStore.Node");
-    private Histogram<double>? _duration;
-    private Histogram<double>? _overhead;
-    private Histogram<double>? _fsyncDuration;
+    private readonly Meter _meter = factory.Create(MeterName);
+    private readonly Histogram<double> _duration = CreateHistogram(
+        factory, "kvstore.write.duration", "Time from a write's arrival to its response, by kvstore.outcome.");
+    private readonly Histogram<double> _overhead = CreateHistogram(
+        factory, "kvstore.write.overhead", "Write duration minus the simulated lag that the write had to wait for.");
+    private readonly Histogram<double> _fsyncDuration = CreateHistogram(
+        factory, "kvstore.fsync.duration", "Time to write one batch of log entries to disk and fsync it.");
     private long _unknownOutcomes;
 
-    /// <summary>Creates the instruments. Nothing is recorded before this call.</summary>
+    /// <summary>Creates the instruments that report on the node's role and on replication.</summary>
     /// <param name="getRole">Returns the node's term and whether it is the leader.</param>
     /// <param name="getLags">
     /// Returns, for each follower, the number of entries that are not visible there and the age of the oldest one. It
     /// returns nothing unless this node is the leader.
     /// </param>
-    public void CreateInstruments(
+    public void ObserveReplication(
         Func<(long Term, bool IsLeader)> getRole,
         Func<IEnumerable<(string Follower, long Entries, TimeSpan Age)>> getLags)
     {
-        _duration = _meter.CreateHistogram(
-            "kvstore.write.duration",
-            unit: "s",
-            description: "Time from a write's arrival to its response, by kvstore.outcome.",
-            advice: DurationBuckets);
-        _overhead = _meter.CreateHistogram(
-            "kvstore.write.overhead",
-            unit: "s",
-            description: "Write duration minus the simulated lag that the write had to wait for.",
-            advice: DurationBuckets);
-        _fsyncDuration = _meter.CreateHistogram(
-            "kvstore.fsync.duration",
-            unit: "s",
-            description: "Time to write one batch of log entries to disk and fsync it.",
-            advice: DurationBuckets);
-
         // A histogram's series appears with its first value, so a rate over it misses the first unknown outcome.
         _meter.CreateObservableCounter(
             "kvstore.write.unknown_outcomes",
@@ -56,12 +46,12 @@ internal sealed class NodeMetrics(IMeterFactory factory)
             "kvstore.term", () => getRole().Term, description: "The Raft term, which increases with each election.");
         _meter.CreateObservableGauge(
             "kvstore.replication.lag.entries",
-            () => getLags().Select(lag => ForFollower(lag.Follower, lag.Entries)),
+            () => getLags().Select(lag => Measure(lag.Entries, FollowerTag, lag.Follower)),
             unit: "{entry}",
             description: "Number of entries that are not yet visible on a follower.");
         _meter.CreateObservableGauge(
             "kvstore.replication.lag.time",
-            () => getLags().Select(lag => ForFollower(lag.Follower, lag.Age.TotalSeconds)),
+            () => getLags().Select(lag => Measure(lag.Age.TotalSeconds, FollowerTag, lag.Follower)),
             unit: "s",
             description: "Age of the oldest entry that is not yet visible on a follower.");
     }
@@ -83,12 +73,11 @@ internal sealed class NodeMetrics(IMeterFactory factory)
             description: "1 if the node is in contact with a leader, or is the leader and can commit; otherwise 0.");
         _meter.CreateObservableGauge(
             "kvstore.follower.healthy",
-            () => getFollowers().Select(follower => ForFollower(follower.Follower, follower.IsHealthy ? 1 : 0)),
+            () => getFollowers().Select(health => Measure(health.IsHealthy ? 1 : 0, FollowerTag, health.Follower)),
             description: "1 if the leader sees a follower as a reachable voter that has caught up; otherwise 0.");
         _meter.CreateObservableGauge(
             "kvstore.quorum.followers",
-            () => getQuorums().Select(quorum => new Measurement<int>(
-                quorum.Followers, new KeyValuePair<string, object?>("kvstore.quorum", quorum.Purpose))),
+            () => getQuorums().Select(quorum => Measure(quorum.Followers, "kvstore.quorum", quorum.Purpose)),
             unit: "{follower}",
             description: "Number of nodes besides the leader or candidate that a write or an election needs.");
     }
@@ -100,8 +89,7 @@ internal sealed class NodeMetrics(IMeterFactory factory)
     {
         _meter.CreateObservableGauge(
             "kvstore.members",
-            () => getCounts().Select(members => new Measurement<int>(
-                members.Count, new KeyValuePair<string, object?>("kvstore.role", members.Role))),
+            () => getCounts().Select(members => Measure(members.Count, "kvstore.role", members.Role)),
             unit: "{member}",
             description: "Number of members, including the leader, by kvstore.role.");
         _meter.CreateObservableGauge(
@@ -113,8 +101,8 @@ internal sealed class NodeMetrics(IMeterFactory factory)
     /// <summary>Creates the gauge of alarms. It reports every kind, so that a cleared alarm reads 0.</summary>
     public void ObserveAlarms(Alarms alarms) => _meter.CreateObservableGauge(
         "kvstore.alarm",
-        () => Enum.GetValues<AlarmKind>().Select(kind => new Measurement<int>(
-            alarms.IsActive(kind) ? 1 : 0, new KeyValuePair<string, object?>("kvstore.kind", Alarms.GetName(kind)))),
+        () => Enum.GetValues<AlarmKind>()
+            .Select(kind => Measure(alarms.IsActive(kind) ? 1 : 0, "kvstore.kind", Alarms.GetName(kind))),
         description: "1 while the node has raised the alarm of kvstore.kind, otherwise 0.");
 
     /// <summary>Creates the gauges of the data directory and its volume.</summary>
@@ -197,10 +185,10 @@ internal sealed class NodeMetrics(IMeterFactory factory)
     /// <param name="lag">The simulated lag that a successful write had to wait for.</param>
     public void RecordWrite(string outcome, TimeSpan duration, TimeSpan lag)
     {
-        _duration?.Record(duration.TotalSeconds, new KeyValuePair<string, object?>("kvstore.outcome", outcome));
+        _duration.Record(duration.TotalSeconds, new KeyValuePair<string, object?>("kvstore.outcome", outcome));
         if (outcome == "success")
         {
-            _overhead?.Record((duration - lag).TotalSeconds);
+            _overhead.Record((duration - lag).TotalSeconds);
         }
         else if (outcome == "unknown")
         {
@@ -209,8 +197,11 @@ internal sealed class NodeMetrics(IMeterFactory factory)
     }
 
     /// <summary>Records one fsync of the log. It does not allocate, so the replication loop can call it.</summary>
-    public void RecordFsync(TimeSpan duration) => _fsyncDuration?.Record(duration.TotalSeconds);
+    public void RecordFsync(TimeSpan duration) => _fsyncDuration.Record(duration.TotalSeconds);
 
-    private static Measurement<T> ForFollower<T>(string follower, T value)
-        where T : struct => new(value, new KeyValuePair<string, object?>("kvstore.follower", follower));
+    private static Histogram<double> CreateHistogram(IMeterFactory factory, string name, string description) =>
+        factory.Create(MeterName).CreateHistogram(name, unit: "s", description, advice: DurationBuckets);
+
+    private static Measurement<T> Measure<T>(T value, string tagName, string tagValue)
+        where T : struct => new(value, new KeyValuePair<string, object?>(tagName, tagValue));
 }

@@ -10,21 +10,11 @@ namespace KvStore.Node.Http;
 /// Basic authentication (RFC 7617), or with the default user's password as a bearer token. A request needs the
 /// permissions of the equivalent Redis command.
 /// </summary>
-internal sealed class Caller
+/// <param name="restrictedUser">The caller's user; null if the caller has every permission.</param>
+internal sealed class Caller(HttpContext context, UserStore users, User? restrictedUser)
 {
-    private readonly HttpContext _context;
-    private readonly UserStore _users;
-    private readonly User? _restrictedUser; // Null if the caller has every permission.
-
-    private Caller(HttpContext context, UserStore users, User? restrictedUser)
-    {
-        _context = context;
-        _users = users;
-        _restrictedUser = restrictedUser;
-    }
-
     /// <summary>Whether the caller lacks at least one permission.</summary>
-    public bool IsRestricted => _restrictedUser is not null;
+    public bool IsRestricted => restrictedUser is not null;
 
     /// <summary>
     /// Identifies the sender of a request. The caller is unrestricted if there is neither a password nor an ACL
@@ -52,8 +42,8 @@ internal sealed class Caller
             return;
         }
 
-        var user = _restrictedUser!;
-        _users.Log.Add(denial.ReasonName, AclContext.TopLevel, denial.Subject, user.Name, DescribeClient(_context));
+        var user = restrictedUser!;
+        users.Log.Add(denial.ReasonName, AclContext.TopLevel, denial.Subject, user.Name, DescribeClient(context));
         throw new ApiException(new ApiProblem(
             StatusCodes.Status403Forbidden,
             $"{denial.Describe(user)}. Grant them with ACL SETUSER from a Redis client."));
@@ -66,7 +56,7 @@ internal sealed class Caller
     /// <exception cref="ApiException">422: there is no such database. 403: the ACL denies <c>SELECT</c>.</exception>
     public int SelectDatabase()
     {
-        var request = _context.Request;
+        var request = context.Request;
         if (!request.QueryString.HasValue || (string?)request.Query["db"] is not { } text)
         {
             return 0;
@@ -151,12 +141,12 @@ internal sealed class Caller
     // Returns why the ACL denies the command, or null if it is allowed.
     private AclDenial? CheckAcl(string commandName, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
     {
-        if (_restrictedUser is null)
+        if (restrictedUser is null)
         {
             return null;
         }
 
         var name = Encoding.UTF8.GetBytes(commandName);
-        return _restrictedUser.Check(_users.Commands.Find(name)!, Arguments.Create([name, .. arguments]));
+        return restrictedUser.Check(users.Commands.Find(name)!, Arguments.Create([name, .. arguments]));
     }
 }

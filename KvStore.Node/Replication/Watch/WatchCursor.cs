@@ -9,26 +9,18 @@ namespace KvStore.Node.Replication;
 /// <see cref="NextIndex"/> with <see cref="StoreViews.CreateChangeReader"/>, and pass each to <see cref="Advance"/>.
 /// It can be used on any thread, but not concurrently.
 /// </remarks>
-internal sealed class WatchCursor
+internal sealed class WatchCursor(int database, long nextIndex, LogPosition? lastEventId)
 {
-    private readonly int _database;
     private int? _namespace; // Holds the database as of the cursor's position.
 
-    private WatchCursor(int database, long nextIndex, LogPosition? lastEventId)
-    {
-        _database = database;
-        NextIndex = nextIndex;
-        ResumeId = lastEventId;
-    }
-
     /// <summary>The index of the first entry that the watcher has not passed.</summary>
-    public long NextIndex { get; private set; }
+    public long NextIndex { get; private set; } = nextIndex;
 
     /// <summary>
     /// The position of the last entry that the watcher has passed. Null while the watcher waits for an entry that this
     /// node has not committed, because the term of that entry can still change.
     /// </summary>
-    public LogPosition? ResumeId { get; private set; }
+    public LogPosition? ResumeId { get; private set; } = lastEventId;
 
     /// <summary>Whether this node has committed the entry before <see cref="NextIndex"/>.</summary>
     public bool IsAnchored => _namespace is not null;
@@ -73,12 +65,12 @@ internal sealed class WatchCursor
 
         // Earlier catalogs are not kept. The stream would end at the replacement anyway, if not before.
         var catalog = replica.Store.State.GetCatalogAt(raft.ApplicableIndex);
-        if (catalog.GetAssignedIndex(_database) > start.Index)
+        if (catalog.GetAssignedIndex(database) > start.Index)
         {
-            throw ChangesLostException.DatabaseReplaced(_database, catalog.GetAssignedIndex(_database));
+            throw ChangesLostException.DatabaseReplaced(database, catalog.GetAssignedIndex(database));
         }
 
-        _namespace = catalog.GetNamespace(_database);
+        _namespace = catalog.GetNamespace(database);
         ResumeId = start;
         return true;
     }
@@ -96,9 +88,9 @@ internal sealed class WatchCursor
             $"Watch Consistency: a watcher was given entry {entry.Position}, but waits for index {NextIndex}.");
 
         // The log does not name the deleted keys, and clients ignore event types that they do not know.
-        if (entry.ReplacedDatabases.Contains(_database))
+        if (entry.ReplacedDatabases.Contains(database))
         {
-            throw ChangesLostException.DatabaseReplaced(_database, NextIndex);
+            throw ChangesLostException.DatabaseReplaced(database, NextIndex);
         }
 
         var events = new List<TEvent>();

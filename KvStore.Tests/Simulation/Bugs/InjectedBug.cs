@@ -132,7 +132,7 @@ public enum InjectedBug
     WatchIdPrecedesCommit,
 
     /// <summary>A watch continues after its database has been flushed or swapped.</summary>
-    [Mutation("if ([[!BUG && ]]entry.ReplacedDatabases.Contains(_database))")]
+    [Mutation("if ([[!BUG && ]]entry.ReplacedDatabases.Contains(database))")]
     WatchIgnoresFlush,
 
     /// <summary>A swap of databases does not wake the clients that are blocked on the keys that it brings in.</summary>

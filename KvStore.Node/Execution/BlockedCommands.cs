@@ -86,7 +86,7 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
 
         var keys = entry.AffectsUnlistedKeys
             ? _byKey.Keys
-            : entry.GetKeyMutations().Select(write => catalog.Resolve(write.Key.Memory))
+            : entry.GetKeyMutations().Select(mutation => catalog.Resolve(mutation.Key.Memory))
                 .OfType<DatabaseKey>();
         foreach (var key in keys.Where(_byKey.ContainsKey))
         {

@@ -38,17 +38,12 @@ internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executo
         {
             _deletion = new PendingCommand(StoredKey.Decode(keys[0]).ToArray(), arrivedAt: 0)
             {
-                Execute = DeleteExpired,
+                Execute = txn => _hasMoreExpired = ActiveExpiration.DeleteExpired(txn, keys),
             };
             _ = executor.SubmitAsync(_deletion);
         }
 
         return hasMoreKeys || (keys.Count > 0 && _hasMoreExpired);
-
-        void DeleteExpired(Transaction txn)
-        {
-            _hasMoreExpired = ActiveExpiration.DeleteExpired(txn, keys);
-        }
     }
 
     private List<byte[]> FindExpired(out bool hasMoreKeys)

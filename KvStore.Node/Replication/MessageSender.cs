@@ -38,14 +38,12 @@ internal sealed class MessageSender(
     /// <summary>Releases the snapshots that the Raft core is no longer sending.</summary>
     public void CloseFinishedSnapshots()
     {
-        if (_snapshotSenders.Count == 0)
+        foreach (var peerId in _snapshotSenders.Keys) // A dictionary allows removals while it is enumerated.
         {
-            return;
-        }
-
-        foreach (var peerId in _snapshotSenders.Keys.Where(id => raft.FindPeer(id)?.SnapshotIndex is not > 0).ToList())
-        {
-            CloseSnapshot(peerId);
+            if (raft.FindPeer(peerId)?.SnapshotIndex is not > 0)
+            {
+                CloseSnapshot(peerId);
+            }
         }
     }
 

@@ -114,18 +114,9 @@ internal static class ClusterEndpoints
             return (current, current.Peers.Select(replica.Views.CreateLagReader).ToList());
         });
 
-        List<FollowerInfo>? followers = null;
-        List<OtherNodeInfo>? otherNodes = null;
-        if (status.IsLeader)
-        {
-            followers = [.. status.Peers.Zip(
-                lagReaders, (follower, readLag) => DescribeFollower(follower, readLag(), status.Term, peers))];
-        }
-        else
-        {
-            otherNodes = [.. status.Peers.Select(peer => DescribeOtherNode(peer, peers))];
-        }
-
+        var followers = status.Peers.Zip(
+            lagReaders, (follower, readLag) => DescribeFollower(follower, readLag(), status.Term, peers));
+        var otherNodes = status.Peers.Select(peer => DescribeOtherNode(peer, peers));
         return JsonResponse.Create(new ReplicationInfo(
             status.Role,
             status.NodeId,
@@ -141,8 +132,8 @@ internal static class ClusterEndpoints
             status.Settings?.WriteQuorum,
             status.Settings?.PreferredLeader,
             status.Problem,
-            followers,
-            otherNodes,
+            status.IsLeader ? followers.ToList() : null,
+            status.IsLeader ? null : otherNodes.ToList(),
             alarms.Active,
             new DiskInfo(directorySize.GetBytes(), volume.Measure().AvailableBytes),
             DescribeBackups(backups.Agent),

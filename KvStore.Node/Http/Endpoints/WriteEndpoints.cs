@@ -156,38 +156,22 @@ internal sealed class WriteEndpoints(
             token));
     }
 
-    private ApiProblem CreateProblem(WriteResult result, WriteRequest request, LogPosition sessionPosition)
+    private ApiProblem CreateProblem(WriteResult result, WriteRequest request, LogPosition session) => result switch
     {
-        switch (result)
-        {
-            case WriteResult.Unknown unknown:
-                var position = new LogPosition(unknown.Term, unknown.Index);
-                return WriteProblems.Unknown(unknown, CreateToken(sessionPosition, position));
+        WriteResult.Unknown unknown =>
+            WriteProblems.Unknown(unknown, CreateToken(session, new LogPosition(unknown.Term, unknown.Index))),
+        WriteResult.Rejected { IsOutOfSpace: true } rejected => WriteProblems.OutOfSpace(rejected.Reason),
+        WriteResult.Rejected rejected =>
+            ApiProblem.WriteRejected(rejected.Reason) with { IsNotLeader = rejected.IsFinal },
+        WriteResult.NotLeader(var leaderId) =>
+            ApiProblem.WriteRejected("This node is no longer the leader.").AsNotLeader(peers.Find(leaderId)?.Url),
 
-            case WriteResult.Rejected { IsOutOfSpace: true } rejected:
-                return WriteProblems.OutOfSpace(rejected.Reason);
-
-            case WriteResult.Rejected rejected:
-                return ApiProblem.WriteRejected(rejected.Reason) with { IsNotLeader = rejected.IsFinal };
-
-            case WriteResult.NotLeader notLeader:
-                var leaderUrl = peers.Find(notLeader.LeaderId)?.Url;
-                return ApiProblem.WriteRejected("This node is no longer the leader.").AsNotLeader(leaderUrl);
-
-            case WriteResult.Unchanged unchanged:
-                // A request changes nothing only if it has failed or it deletes a key that does not exist.
-                var problem = request.Failure ?? ApiProblem.KeyNotFound;
-                return problem with { Token = CreateToken(sessionPosition, unchanged.At) };
-
-            case WriteResult.SessionLost:
-                return SessionToken.SessionLost(sessionPosition) with { Outcome = ApiProblem.RejectedOutcome };
-
-            case WriteResult.IdempotencyConflict:
-                return WriteProblems.Unprocessable(
-                    $"The {ApiHeaders.IdempotencyKey} was already used for a different write. Use a new one.");
-
-            default:
-                throw new UnreachableException();
-        }
-    }
+        // A request changes nothing only if it has failed or it deletes a key that does not exist.
+        WriteResult.Unchanged unchanged =>
+            (request.Failure ?? ApiProblem.KeyNotFound) with { Token = CreateToken(session, unchanged.At) },
+        WriteResult.SessionLost => SessionToken.SessionLost(session) with { Outcome = ApiProblem.RejectedOutcome },
+        WriteResult.IdempotencyConflict => WriteProblems.Unprocessable(
+            $"The {ApiHeaders.IdempotencyKey} was already used for a different write. Use a new one."),
+        _ => throw new UnreachableException(),
+    };
 }

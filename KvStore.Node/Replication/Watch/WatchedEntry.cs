@@ -21,11 +21,11 @@ internal static class WatchedEntry
     {
         var position = new LogPosition(entry.Term, entry.Index);
         var changes =
-            from write in entry.GetMutationsWithWholeStrings()
-            where !ElementRow.IsElementKey(write.Key.Span)
-            let key = StoredKey.Decode(write.Key.Memory)
-            let value = ReadResult.FromRow(write.ToRow(), position)
-            select (StoredKey.GetNamespace(write.Key.Span), key, createEvent(key, value));
+            from mutation in entry.GetMutationsWithWholeStrings()
+            where !ElementRow.IsElementKey(mutation.Key.Span)
+            let key = StoredKey.Decode(mutation.Key.Memory)
+            let value = ReadResult.FromRow(mutation.ToRow(), position)
+            select (StoredKey.GetNamespace(mutation.Key.Span), key, createEvent(key, value));
         return new WatchedEntry<TEvent>(position, entry.GetReplacedDatabases(), [.. changes]);
     }
 }

@@ -398,7 +398,8 @@ internal sealed class Replica
     {
         if (Membership.Publish())
         {
-            Statistics.Followers = Membership.VotingPeerIds;
+            var voters = Raft.PeerMembers.Where(peer => peer.Role != MemberRole.Learner);
+            Statistics.Followers = [.. voters.Select(peer => peer.NodeId)];
             StatusPublisher.Refresh();
         }
     }

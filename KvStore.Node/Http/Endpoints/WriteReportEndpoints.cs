@@ -88,8 +88,7 @@ internal static class WriteReportEndpoints
         var (keyText, keyBase64) = storedKey is null ? ("", null) : KeyEncoding.ToTextOrBase64(key.Span);
 
         // Timelines are kept only for recent writes.
-        var statistics = replica.Statistics;
-        var timeline = statistics.Find(new LogPosition(write.Term, write.Index));
+        var timeline = replica.Statistics.Find(new LogPosition(write.Term, write.Index));
         return new WriteStatusInfo(
             write.Index,
             write.Term,
@@ -97,8 +96,8 @@ internal static class WriteReportEndpoints
             ReplicatedTo: replica.Raft.CountAcknowledgements(write.Index),
             write.WriteQuorum,
             Committed: write.Index <= replica.Raft.CommitIndex,
-            StoredAfterSeconds: timeline is null ? null : SecondsUntil(timeline.PersistedAt, timeline, statistics),
-            Followers: timeline is null ? null : DescribeFollowers(timeline, statistics))
+            StoredAfterSeconds: timeline is null ? null : SecondsUntil(timeline.PersistedAt, timeline),
+            Followers: timeline is null ? null : DescribeFollowers(timeline))
         {
             KeyBase64 = keyBase64,
             Db = storedKey is null ? null : FindDatabase(storedKey, write.Index, replica),
@@ -115,13 +114,13 @@ internal static class WriteReportEndpoints
                 : null;
     }
 
-    private static List<WriteFollowerInfo> DescribeFollowers(WriteTimeline timeline, WriteStatistics statistics) =>
+    private static List<WriteFollowerInfo> DescribeFollowers(WriteTimeline timeline) =>
     [
         .. timeline.Followers.Select((followerId, i) => new WriteFollowerInfo(
             followerId,
             ToSeconds(timeline[i].Lag),
-            SecondsUntil(timeline[i].PersistedAt, timeline, statistics),
-            SecondsUntil(timeline[i].AcknowledgedAt, timeline, statistics))),
+            SecondsUntil(timeline[i].PersistedAt, timeline),
+            SecondsUntil(timeline[i].AcknowledgedAt, timeline))),
     ];
 
     private static async Task<IResult> GetStatisticsAsync(HttpContext context, ReplicationLoop loop)
@@ -138,40 +137,38 @@ internal static class WriteReportEndpoints
             .Select((latency, quorum) =>
                 new QuorumLatencyInfo(quorum, latency.Count, ToSeconds(latency.Sum), ToSeconds(latency.LagSum)))
             .Where(latency => latency.Count > 0);
-        var slowest = statistics.Slowest
-            .Where(timeline => caller.CanRead(timeline.Key))
-            .Select(timeline => DescribeSlowWrite(timeline, statistics));
+        var slowest = statistics.Slowest.Where(timeline => caller.CanRead(timeline.Key)).Select(DescribeSlowWrite);
         return new WriteStatisticsInfo(
             statistics.WriteCount,
             settings?.MinDelayMs ?? 0,
             settings?.MaxDelayMs ?? 0,
             settings?.WriteQuorum ?? 0,
-            statistics.Last is { } last ? DescribeLastWrite(last, statistics) : null,
+            statistics.Last is { } last ? DescribeLastWrite(last) : null,
             [.. latencyByQuorum],
             [.. slowest]);
     }
 
-    private static SlowWriteInfo DescribeSlowWrite(WriteTimeline timeline, WriteStatistics statistics)
+    private static SlowWriteInfo DescribeSlowWrite(WriteTimeline timeline)
     {
         var (text, base64) = timeline.Key is [] ? ("", null) : KeyEncoding.ToTextOrBase64(timeline.Key);
-        var latency = ToSeconds(statistics.GetLatency(timeline));
+        var latency = ToSeconds(timeline.Latency);
         return new SlowWriteInfo(timeline.Position.Index, text, latency, timeline.TraceId) { KeyBase64 = base64 };
     }
 
-    private static LastWriteInfo DescribeLastWrite(WriteTimeline timeline, WriteStatistics statistics)
+    private static LastWriteInfo DescribeLastWrite(WriteTimeline timeline)
     {
         var confirmations = timeline.GetAcknowledgingFollowers().Select(i => new ConfirmationInfo(
-            timeline.Followers[i], SecondsUntil(timeline[i].AcknowledgedAt, timeline, statistics)!.Value));
+            timeline.Followers[i], SecondsUntil(timeline[i].AcknowledgedAt, timeline)!.Value));
         return new LastWriteInfo(
             timeline.Position.Index,
             timeline.WriteQuorum,
-            ToSeconds(statistics.GetLatency(timeline)),
+            ToSeconds(timeline.Latency),
             [.. confirmations]);
     }
 
     // Returns the time from the write's arrival to an event, or null if the event has not happened (timestamp 0).
-    private static double? SecondsUntil(long timestamp, WriteTimeline timeline, WriteStatistics statistics) =>
-        timestamp == 0 ? null : ToSeconds(statistics.GetElapsed(timeline, timestamp));
+    private static double? SecondsUntil(long timestamp, WriteTimeline timeline) =>
+        timestamp == 0 ? null : ToSeconds(timeline.GetElapsed(timestamp));
 
     private static double ToSeconds(TimeSpan duration) => Math.Round(duration.TotalSeconds, 6);
 }

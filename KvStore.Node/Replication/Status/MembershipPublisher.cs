@@ -17,9 +17,6 @@ internal sealed class MembershipPublisher(string nodeId, RaftStatus raft, IPeerN
     /// <inheritdoc cref="ReplicaStatus.HasRejoined"/>
     public bool HasRejoined { get; private set; }
 
-    /// <summary>The IDs of the followers that can acknowledge a write. The array must not change.</summary>
-    public string[] VotingPeerIds { get; private set; } = [];
-
     /// <summary>Why this node serves no clients, as a message for them; null if it is a voter. Thread-safe.</summary>
     public string? Problem => _status switch
     {
@@ -45,7 +42,6 @@ internal sealed class MembershipPublisher(string nodeId, RaftStatus raft, IPeerN
         var hasJustBeenRemoved = raft.IsRemoved && _status != MemberStatus.Removed;
         _status = raft.MemberStatus;
         _peers = raft.PeerMembers;
-        VotingPeerIds = [.. _peers.Where(peer => peer.Role != MemberRole.Learner).Select(peer => peer.NodeId)];
         network.SetPeers(_peers);
         if (hasJustBeenRemoved)
         {

@@ -30,14 +30,8 @@ internal sealed class WriteStatistics(TimeProvider time)
     public IEnumerable<WriteTimeline> Slowest => _timelines
         .OfType<WriteTimeline>()
         .Where(write => write.CompletedAt > 0)
-        .OrderByDescending(GetLatency)
+        .OrderByDescending(write => write.Latency)
         .Take(SlowestCount);
-
-    /// <summary>Returns the time from a write's arrival to its completion.</summary>
-    public TimeSpan GetLatency(WriteTimeline write) => GetElapsed(write, write.CompletedAt);
-
-    /// <summary>Returns the time from a write's arrival to a timestamp.</summary>
-    public TimeSpan GetElapsed(WriteTimeline write, long timestamp) => time.GetElapsedTime(write.ArrivedAt, timestamp);
 
     /// <summary>Starts the timeline of a write that was appended to the log.</summary>
     public void OnLogged(LoggedWrite write)
@@ -46,7 +40,7 @@ internal sealed class WriteStatistics(TimeProvider time)
         {
             _timelines = _timelines.Length > 0 ? _timelines : new WriteTimeline?[TimelineCapacity];
             ref var timeline = ref _timelines[GetSlot(write.Position.Index)];
-            timeline ??= new WriteTimeline();
+            timeline ??= new WriteTimeline(time);
             timeline.Begin(write, Followers);
         }
     }

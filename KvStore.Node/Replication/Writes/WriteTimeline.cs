@@ -12,7 +12,7 @@ namespace KvStore.Node.Replication;
 /// (the leader's own fsync, not the Raft commit), and one <c>replicate followerN</c> per follower, which is the parent
 /// of that follower's own spans. Instances are used only on the replication loop, which reuses them for later writes.
 /// </remarks>
-internal sealed class WriteTimeline
+internal sealed class WriteTimeline(TimeProvider time)
 {
     private FollowerTimes[] _followerTimes = [];
     private ActivityContext _request;
@@ -40,10 +40,16 @@ internal sealed class WriteTimeline
     /// <summary>When the write's result was determined.</summary>
     public long CompletedAt { get; private set; }
 
+    /// <summary>The time from the write's arrival to its completion.</summary>
+    public TimeSpan Latency => GetElapsed(CompletedAt);
+
     private bool IsSampled => _request.TraceFlags.HasFlag(ActivityTraceFlags.Recorded);
 
     /// <summary>The timestamps of a follower, by its index in <see cref="Followers"/>.</summary>
     public ref readonly FollowerTimes this[int follower] => ref _followerTimes[follower];
+
+    /// <summary>Returns the time from the write's arrival to a timestamp.</summary>
+    public TimeSpan GetElapsed(long timestamp) => time.GetElapsedTime(ArrivedAt, timestamp);
 
     /// <summary>Resets this instance for a write that was just appended to the log.</summary>
     public void Begin(LoggedWrite write, string[] followers)

@@ -97,6 +97,19 @@ public sealed class PayloadTests
     }
 
     [Fact]
+    public void Empty_consumer_groups_and_libraries_count_toward_the_memory_limit()
+    {
+        const int MaxBytes = 10_000;
+        byte[] emptyStreamWith1000Groups = [0, 0, 0, 0, 0x43, 0xE8, .. new byte[5 * 1_000]];
+        var stream = RdbPayload.Wrap(RdbType.Stream, emptyStreamWith1000Groups, version: 9);
+        var libraries = RdbPayload.WriteLibraries(new ReadOnlyMemory<byte>[1_000]);
+
+        Assert.Equal(1_000, RdbPayload.Read(stream, long.MaxValue).Stream!.Groups.Count);
+        Assert.Throws<RdbException>(() => RdbPayload.Read(stream, MaxBytes));
+        Assert.Throws<RdbException>(() => RdbPayload.ReadLibraries(libraries, MaxBytes));
+    }
+
+    [Fact]
     public void A_compression_bomb_is_rejected()
     {
         // One literal byte followed by back references of 264 bytes each expands to almost 1 MiB.

@@ -94,7 +94,7 @@ public static class RdbPayload
         Join([type], value, version);
 
     /// <summary>Extracts the source code of each library from a <c>FUNCTION DUMP</c> payload.</summary>
-    /// <param name="maxBytes">The limit on the memory that compressed sources may expand to.</param>
+    /// <param name="maxBytes">The limit on the memory that the sources may expand to.</param>
     /// <exception cref="RdbException">The payload contains anything other than function libraries.</exception>
     public static List<ReadOnlyMemory<byte>> ReadLibraries(ReadOnlyMemory<byte> payload, long maxBytes)
     {
@@ -103,6 +103,7 @@ public static class RdbPayload
         while (input.HasBufferedData)
         {
             RdbException.ThrowIf(input.ReadByte() != RdbOpcode.FunctionLibrary);
+            input.ChargeBytes(RdbReader.ElementOverheadBytes);
             sources.Add(input.ReadString());
         }
 

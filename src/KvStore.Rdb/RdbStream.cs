@@ -15,6 +15,7 @@ public sealed record RdbStream(
 {
     private const int DeletedFlag = 1;
     private const int SameFieldsFlag = 2;
+    private const int GroupOverheadBytes = 256; // The memory of an empty group, which is encoded in five bytes.
 
     /// <summary>Parses a stream.</summary>
     /// <param name="version">The encoding: 1 for Redis 5, 2 for 7.0, 3 for 7.2, 4 for 8.6 and 5 for 8.8.</param>
@@ -115,6 +116,7 @@ public sealed record RdbStream(
 
     private static RdbConsumerGroup ReadGroup(RdbReader input, int version)
     {
+        input.ChargeBytes(GroupOverheadBytes);
         var name = input.ReadString();
         var state = new ConsumerGroupState
         {

@@ -96,13 +96,14 @@ public sealed class BackupRestorer
 
     private async Task InstallAsync(BackupSnapshot snapshot, CancellationToken cancellationToken)
     {
-        _totalBytes = snapshot.SizeBytes + PlanReplay(snapshot.Index).Sum(segment => segment.Object.SizeBytes);
+        var snapshotBytes = snapshot.SizeBytes;
+        _totalBytes = snapshotBytes + PlanReplay(snapshot.Index).Sum(segment => segment.Object.SizeBytes);
         var parts = await snapshot.ReadPartNamesAsync(_target, cancellationToken);
         await foreach (var content in _target.ReadAllVerifiedAsync(parts, cancellationToken))
         {
             var chunk = SnapshotChunk.Parser.ParseFrom(content);
             _store.AddChunk(chunk);
-            _doneBytes = snapshot.SizeBytes * (chunk.Number + 1) / parts.Count;
+            _doneBytes = snapshotBytes * (chunk.Number + 1) / parts.Count;
             _progress?.Report(new BackupProgress(BackupPhase.Snapshot, _doneBytes, _totalBytes));
         }
     }

@@ -25,7 +25,7 @@ public sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
     /// <summary>The cluster time at which the cluster had this state.</summary>
     public DateTimeOffset Time => DateTimeOffset.FromUnixTimeMilliseconds(TimeMs);
 
-    /// <summary>The stored size of all objects.</summary>
+    /// <summary>The stored size of all objects. It is added up on each call.</summary>
     public long SizeBytes => Objects.Sum(item => item.SizeBytes);
 
     /// <summary>Chooses the folder for a new snapshot.</summary>

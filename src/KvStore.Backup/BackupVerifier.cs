@@ -32,17 +32,18 @@ public static class BackupVerifier
         var objectCount = 0;
         foreach (var snapshot in snapshots)
         {
+            var snapshotBytes = snapshot.SizeBytes;
             IReadOnlyList<string> parts = [];
             await CheckAsync(
                 snapshot.Manifest!, async () => parts = await snapshot.ReadPartNamesAsync(target, cancellationToken));
             foreach (var (position, part) in parts.Index())
             {
                 await CheckAsync(snapshot.Manifest!, () => target.ReadVerifiedAsync(part, cancellationToken));
-                var partBytes = snapshot.SizeBytes * (position + 1) / parts.Count;
+                var partBytes = snapshotBytes * (position + 1) / parts.Count;
                 progress?.Report(new BackupProgress(BackupPhase.Snapshot, doneBytes + partBytes, totalBytes));
             }
 
-            doneBytes += snapshot.SizeBytes;
+            doneBytes += snapshotBytes;
         }
 
         foreach (var segment in history.Segments)

@@ -130,6 +130,42 @@ public sealed class SnapshotCommandTests : IDisposable
     }
 
     [Fact]
+    public async Task A_file_that_is_cut_at_any_block_or_has_any_damage_in_a_header_is_refused()
+    {
+        const int BlockBytes = 512;
+        const int EndMarkerBytes = 2 * BlockBytes;
+        await SaveStoreAsync(CreateRandomBytes(1_000));
+        var intact = await File.ReadAllBytesAsync(SnapshotPath);
+        var cut = Enumerable.Range(0, (intact.Length - EndMarkerBytes) / BlockBytes)
+            .Select(blocks => intact[..(blocks * BlockBytes)]);
+
+        foreach (var (number, bytes) in cut.Concat(Enumerable.Range(0, BlockBytes).Select(Damage)).Index())
+        {
+            await File.WriteAllBytesAsync(SnapshotPath, bytes);
+            var exception = Record.Exception(() => BackupFile.Open(SnapshotPath, default).Dispose());
+            Assert.True(exception is BackupException, $"File {number}: {exception}");
+        }
+
+        byte[] Damage(int offset) => [.. intact[..offset], (byte)(intact[offset] ^ 0xC1), .. intact[(offset + 1)..]];
+    }
+
+    [Fact]
+    public async Task A_file_whose_objects_have_foreign_names_is_refused()
+    {
+        var suffix = $"-00000000-{new string('0', 64)}";
+        await using (var archive = new TarWriter(File.Create(SnapshotPath)))
+        {
+            foreach (var stem in (string[])["part-000000", "manifest-1"])
+            {
+                var name = $"../snapshots/0000000000000001-1-1/{stem}{suffix}";
+                await archive.WriteEntryAsync(new UstarTarEntry(TarEntryType.RegularFile, name));
+            }
+        }
+
+        Assert.Throws<BackupException>(() => BackupFile.Open(SnapshotPath, default));
+    }
+
+    [Fact]
     public async Task A_corrupt_download_is_not_saved()
     {
         var builder = WebApplication.CreateSlimBuilder();

@@ -20,21 +20,25 @@ public sealed class BackupFile : IBackupTarget
 
     private readonly FileStream _file;
     private readonly Dictionary<string, FileObject> _objects;
+    private readonly IReadOnlyList<BackupObject> _listing;
 
     private BackupFile(string path, FileStream file, IEnumerable<FileObject> objects)
     {
         Location = path;
         _file = file;
         _objects = objects.DistinctBy(item => item.Object.Name).ToDictionary(item => item.Object.Name);
+        _listing = ObjectName.Normalize(_objects.Values.Select(item => item.Object), $"{ClusterId}/");
+        History = new BackupHistory(ClusterId, _listing);
     }
+
+    /// <summary>What the file holds: exactly one snapshot, whose objects are all listed.</summary>
+    public BackupHistory History { get; }
 
     /// <summary>The path of the file.</summary>
     public string Location { get; }
 
     // A tar archive starts with the name of its first member, without the folder.
     private static ReadOnlySpan<byte> Magic => "part-"u8;
-
-    private IEnumerable<BackupObject> Listing => _objects.Values.Select(item => item.Object);
 
     /// <summary>Writes a snapshot file to a stream, which need not be seekable and stays open.</summary>
     /// <param name="dutyCycle">
@@ -82,18 +86,18 @@ public sealed class BackupFile : IBackupTarget
                 ? ListMembers(file)
                 : LegacySnapshotFile.ListObjects(file, cancellationToken);
             var backup = new BackupFile(path, file, objects);
-            return BackupSnapshot.ParseAll(backup.Listing).ToList() is [{ IsComplete: true }]
+            return backup.History is { Snapshots: [_], IncompleteSnapshots: [], Segments: [] }
                 ? backup
                 : throw new InvalidDataException();
         }
-        catch (Exception e) when (e is InvalidDataException or EndOfStreamException)
+        catch (Exception e)
         {
             file.Dispose();
-            throw new BackupException($"{path} is not a snapshot, or is truncated or corrupt. Use another snapshot.");
-        }
-        catch
-        {
-            file.Dispose();
+            if (e is InvalidDataException or EndOfStreamException or OverflowException or NotSupportedException)
+            {
+                throw new BackupException($"{path} is not a snapshot, or is truncated or corrupt. Use another one.");
+            }
+
             throw;
         }
     }
@@ -104,7 +108,7 @@ public sealed class BackupFile : IBackupTarget
 
     /// <inheritdoc/>
     public Task<IReadOnlyList<BackupObject>> ListAsync(string prefix, CancellationToken cancellationToken) =>
-        Task.FromResult(ObjectName.Normalize(Listing, prefix));
+        Task.FromResult(ObjectName.Normalize(_listing, prefix));
 
     Task IBackupTarget.PutAsync(string name, ReadOnlyMemory<byte> content, CancellationToken cancellationToken) =>
         throw new NotSupportedException("A snapshot file is read-only.");

@@ -144,10 +144,9 @@ internal sealed class SnapshotSaveCommand : CliCommand
     private static async Task<long> VerifyAsync(string path, CancellationToken cancellationToken)
     {
         using var file = BackupFile.Open(path, cancellationToken);
-        var history = (await BackupCatalog.LoadAsync(file, cancellationToken)).Histories[0];
-        var result = await BackupVerifier.VerifyAsync(file, history, progress: null, cancellationToken);
+        var result = await BackupVerifier.VerifyAsync(file, file.History, progress: null, cancellationToken);
         return result.Damaged is [var damaged, ..]
             ? throw new CliException($"The snapshot is corrupt: {damaged.Name} {damaged.Problem}. Try again.")
-            : history.Snapshots[0].Index;
+            : file.History.Snapshots[0].Index;
     }
 }

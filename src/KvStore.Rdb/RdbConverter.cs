@@ -94,7 +94,7 @@ public static class RdbConverter
             hash.AddNew(field.Name, field.Value, field.ExpiresAtMs);
         }
 
-        // If every field has expired, the flush must still delete the key.
+        // If every field has expired, saving must still delete the key.
         hash.Collection.MarkModified();
     }
 

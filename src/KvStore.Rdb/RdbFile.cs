@@ -74,7 +74,9 @@ public sealed class RdbFile(RdbReader input)
 
         if (version >= MinVersionWithChecksum)
         {
-            VerifyChecksum();
+            var actual = input.GetChecksum();
+            var expected = (ulong)input.ReadInteger(sizeof(long)); // Zero if the server has checksums disabled.
+            RdbException.ThrowIf(expected != 0 && expected != actual, "The RDB file is corrupt: checksum mismatch");
         }
     }
 
@@ -102,12 +104,5 @@ public sealed class RdbFile(RdbReader input)
             && ushort.TryParse(header.AsSpan(magic.Length), CultureInfo.InvariantCulture, out var version)
             ? version
             : throw new RdbException("The input is not an RDB file");
-    }
-
-    private void VerifyChecksum()
-    {
-        var actual = input.GetChecksum();
-        var expected = (ulong)input.ReadInteger(sizeof(long)); // Zero if the server has checksums disabled.
-        RdbException.ThrowIf(expected != 0 && expected != actual, "The RDB file is corrupt: checksum mismatch");
     }
 }

@@ -177,9 +177,8 @@ public static class RdbPayload
 
     private static void WriteTime(ArrayBufferWriter<byte> output, long timeMs)
     {
-        Span<byte> bytes = stackalloc byte[sizeof(long)];
-        BinaryPrimitives.WriteInt64LittleEndian(bytes, timeMs);
-        output.Write(bytes);
+        BinaryPrimitives.WriteInt64LittleEndian(output.GetSpan(sizeof(long)), timeMs);
+        output.Advance(sizeof(long));
     }
 
     private static void WriteStreamId(ArrayBufferWriter<byte> output, StreamId id)

@@ -16,7 +16,7 @@ public sealed class RdbReader
     private const int MinBufferBytes = 64 << 10;
     private const int NotCapturing = -1;
 
-    private readonly long _budget = long.MaxValue;
+    private readonly long _maxBytes = long.MaxValue;
     private readonly Stream? _stream;
     private byte[] _buffer = []; // Backs _data when reading from a stream.
     private ReadOnlyMemory<byte> _data; // The input that is in memory. The three offsets below are relative to it.
@@ -24,7 +24,7 @@ public sealed class RdbReader
     private int _checksumOffset;
     private int _captureOffset = NotCapturing;
     private long _discardedBytes; // The input before _data.
-    private long _remainingBudget;
+    private long _chargedBytes;
     private Crc64? _checksum;
 
     /// <summary>Creates a reader of input that is in memory.</summary>
@@ -32,16 +32,11 @@ public sealed class RdbReader
     public RdbReader(ReadOnlyMemory<byte> bytes, long maxBytes = long.MaxValue)
     {
         _data = bytes;
-        _budget = maxBytes;
-        _remainingBudget = maxBytes;
+        _maxBytes = maxBytes;
     }
 
     /// <summary>Creates a reader that blocks on a stream, which the caller disposes.</summary>
-    public RdbReader(Stream stream)
-    {
-        _stream = stream;
-        _remainingBudget = long.MaxValue;
-    }
+    public RdbReader(Stream stream) => _stream = stream;
 
     /// <summary>The number of bytes consumed so far.</summary>
     public long Position => _discardedBytes + _offset;
@@ -91,11 +86,11 @@ public sealed class RdbReader
     /// <exception cref="RdbException">The budget is exceeded.</exception>
     internal void ChargeBytes(long bytes)
     {
-        _remainingBudget -= bytes;
-        if (_remainingBudget < 0)
+        _chargedBytes += bytes;
+        if (_chargedBytes > _maxBytes)
         {
-            throw new RdbException(CommandException.DescribeLimit(
-                "The value is too large", _budget - _remainingBudget, _budget, "bytes or more"));
+            throw new RdbException(
+                CommandException.DescribeLimit("The value is too large", _chargedBytes, _maxBytes, "bytes or more"));
         }
     }
 
@@ -120,15 +115,9 @@ public sealed class RdbReader
     /// <summary>Reads a signed little-endian integer of 1 to 8 bytes.</summary>
     internal long ReadInteger(int byteCount)
     {
-        var bytes = Read(byteCount).Span;
-        var number = 0UL;
-        for (var i = 0; i < byteCount; i++)
-        {
-            number |= (ulong)bytes[i] << (8 * i);
-        }
-
-        var signExtensionBits = 64 - (8 * byteCount);
-        return (long)(number << signExtensionBits) >> signExtensionBits;
+        // Reversing puts the number into the highest bytes, from where the shift extends its sign.
+        var number = (long)BinaryPrimitives.ReverseEndianness(ReadBigEndian(byteCount));
+        return number >> (8 * (sizeof(long) - byteCount));
     }
 
     /// <summary>Reads an unsigned big-endian integer of 1 to 8 bytes.</summary>
@@ -142,8 +131,6 @@ public sealed class RdbReader
 
         return number;
     }
-
-    internal double ReadDouble() => BitConverter.Int64BitsToDouble(ReadInteger(sizeof(double)));
 
     /// <summary>Reads an unsigned integer in RDB's variable-size length encoding.</summary>
     internal ulong ReadLength()

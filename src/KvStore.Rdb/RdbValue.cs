@@ -94,14 +94,9 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
     private static RdbValue ReadStream(RdbReader input, int version) =>
         new(DataType.Stream, [], RdbStream.Read(input, version));
 
-    private static IEnumerable<ReadOnlyMemory<byte>[]> ChunkExactly(IEnumerable<ReadOnlyMemory<byte>> items, int size)
-    {
-        foreach (var chunk in items.Chunk(size))
-        {
-            RdbException.ThrowIf(chunk.Length < size);
-            yield return chunk;
-        }
-    }
+    private static IEnumerable<ReadOnlyMemory<byte>[]> ChunkExactly(
+        IEnumerable<ReadOnlyMemory<byte>> items, int size) =>
+        items.Chunk(size).Select(chunk => chunk.Length == size ? chunk : throw new RdbException());
 
     // Reads a count, and then that many elements.
     private static IEnumerable<T> ReadElements<T>(RdbReader input, Func<RdbReader, T> readElement)
@@ -149,7 +144,7 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
     }
 
     private static RdbElement ReadMemberWithBinaryScore(RdbReader input) =>
-        new(input.ReadString(), Score: input.ReadDouble());
+        new(input.ReadString(), Score: BitConverter.Int64BitsToDouble(input.ReadInteger(sizeof(double))));
 
     private static RdbElement ReadMemberWithTextScore(RdbReader input)
     {

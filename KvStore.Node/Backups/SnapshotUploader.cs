@@ -41,7 +41,7 @@ internal sealed class SnapshotUploader(BackupContext context)
             {
                 var startedAt = context.Time.GetTimestamp();
                 var chunk = reader.ReadChunk();
-                snapshot ??= BackupSnapshot.Create(location, chunk.Index, chunk.TimeMs);
+                snapshot ??= BackupSnapshot.Create(location.ClusterId, location.Random, chunk.Index, chunk.TimeMs);
 
                 // The first attempt compresses and hashes the part before it returns its task.
                 var upload = RetryAsync(

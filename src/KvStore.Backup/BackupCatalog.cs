@@ -40,7 +40,7 @@ public sealed record BackupCatalog(string Location, IReadOnlyList<BackupHistory>
         var histories = listing
             .GroupBy(item => item.Name.Split('/', 2)[0])
             .Select(objects => new BackupHistory(objects.Key, [.. objects]))
-            .Where(history => history.Snapshots.Count + history.IncompleteSnapshots.Count + history.Segments.Count > 0)
+            .Where(history => history.AllSnapshots.Any() || history.Segments.Count > 0)
             .OrderBy(history => history.Ranges is [.., var last] ? last.LastTimeMs : 0);
         return new BackupCatalog(target.Location, [.. histories]);
     }

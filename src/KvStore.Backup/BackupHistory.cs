@@ -28,6 +28,9 @@ public sealed class BackupHistory
     /// <summary>The snapshots that are being written, were abandoned, or have lost a part.</summary>
     public IReadOnlyList<BackupSnapshot> IncompleteSnapshots { get; }
 
+    /// <summary>The complete snapshots, and then the incomplete ones.</summary>
+    public IEnumerable<BackupSnapshot> AllSnapshots => Snapshots.Concat(IncompleteSnapshots);
+
     /// <summary>The archived log, ordered by first index.</summary>
     public IReadOnlyList<LogSegment> Segments { get; }
 

@@ -103,8 +103,7 @@ public sealed class BackupRestorer
         {
             var chunk = SnapshotChunk.Parser.ParseFrom(content);
             _store.AddChunk(chunk);
-            _doneBytes = snapshotBytes * (chunk.Number + 1) / parts.Count;
-            _progress?.Report(new BackupProgress(BackupPhase.Snapshot, _doneBytes, _totalBytes));
+            ReportProgress(snapshotBytes * (chunk.Number + 1) / parts.Count);
         }
     }
 
@@ -145,36 +144,30 @@ public sealed class BackupRestorer
     {
         _totalBytes = _doneBytes + segments.Sum(segment => segment.Object.SizeBytes);
         var names = segments.ConvertAll(segment => segment.Name);
-        var position = 0;
-        await foreach (var content in _target.ReadAllVerifiedAsync(names, cancellationToken))
+        await foreach (var (position, content) in _target.ReadAllVerifiedAsync(names, cancellationToken).Index())
         {
-            var segment = segments[position++];
-            var isPointReached = Replay(segment, content);
-            _doneBytes = isPointReached ? _totalBytes : _doneBytes + segment.Object.SizeBytes;
-            _progress?.Report(new BackupProgress(BackupPhase.Log, _doneBytes, _totalBytes));
-            if (isPointReached)
+            var segment = segments[position];
+            foreach (var entry in segment.Decode(content).Skip((int)(_store.Index + 1 - segment.FirstIndex)))
             {
-                return true;
+                if (entry.Index > LastIndex || _point.IsBefore(entry.Index, entry.TimeMs))
+                {
+                    ReportProgress(_totalBytes);
+                    return true;
+                }
+
+                _store.AddEntry(entry, segment.Format);
             }
+
+            ReportProgress(_doneBytes + segment.Object.SizeBytes);
         }
 
         return false;
     }
 
-    /// <returns>Whether the segment has an entry after the point.</returns>
-    private bool Replay(LogSegment segment, byte[] content)
+    private void ReportProgress(long doneBytes)
     {
-        foreach (var entry in segment.Decode(content).Skip((int)(_store.Index + 1 - segment.FirstIndex)))
-        {
-            if (entry.Index > LastIndex || _point.IsBefore(entry.Index, entry.TimeMs))
-            {
-                return true;
-            }
-
-            _store.AddEntry(entry, segment.Format);
-        }
-
-        return false;
+        _doneBytes = doneBytes;
+        _progress?.Report(new BackupProgress(doneBytes, _totalBytes));
     }
 
     // Returns the segments after an index, up to the first that extends beyond the point.

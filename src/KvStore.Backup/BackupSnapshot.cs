@@ -29,8 +29,12 @@ public sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
     public long SizeBytes => Objects.Sum(item => item.SizeBytes);
 
     /// <summary>Chooses the folder for a new snapshot.</summary>
-    public static BackupSnapshot Create(BackupLocation location, long index, long timeMs) =>
-        Create(location.ClusterId, location.Random, index, timeMs);
+    public static BackupSnapshot Create(string clusterId, Random random, long index, long timeMs)
+    {
+        var folder = string.Create(
+            CultureInfo.InvariantCulture, $"{clusterId}/snapshots/{index:D16}-{timeMs}-{random.Next()}/");
+        return new BackupSnapshot(folder, index, timeMs);
+    }
 
     /// <summary>Returns the snapshots, complete or not, in a sorted listing.</summary>
     internal static IEnumerable<BackupSnapshot> ParseAll(IEnumerable<BackupObject> listing) => listing
@@ -42,11 +46,8 @@ public sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
     /// <summary>Uploads one part and reads it back.</summary>
     /// <inheritdoc cref="VerifiedObjects.WriteVerifiedAsync" path="/exception"/>
     public Task<BackupObject> WritePartAsync(
-        BackupLocation location, SnapshotChunk chunk, CancellationToken cancellationToken)
-    {
-        var stem = GetPartStem(chunk.Number);
-        return location.Target.WriteVerifiedAsync(stem, chunk.ToByteArray(), location.Random, cancellationToken);
-    }
+        BackupLocation location, SnapshotChunk chunk, CancellationToken cancellationToken) =>
+        location.WriteVerifiedAsync(GetPartStem(chunk.Number), chunk.ToByteArray(), cancellationToken);
 
     /// <summary>Uploads the manifest, and returns the complete snapshot.</summary>
     /// <inheritdoc cref="VerifiedObjects.WriteVerifiedAsync" path="/exception"/>
@@ -54,8 +55,7 @@ public sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
         BackupLocation location, IReadOnlyList<BackupObject> parts, CancellationToken cancellationToken)
     {
         var stem = GetManifestStem(parts.Count);
-        var content = EncodeManifest(parts);
-        var manifest = await location.Target.WriteVerifiedAsync(stem, content, location.Random, cancellationToken);
+        var manifest = await location.WriteVerifiedAsync(stem, EncodeManifest(parts), cancellationToken);
         return this with { Manifest = manifest.Name, Objects = [manifest, .. parts], IsComplete = true };
     }
 
@@ -79,13 +79,6 @@ public sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
         }
 
         return ParseManifest(await target.ReadVerifiedAsync(Manifest!, cancellationToken));
-    }
-
-    internal static BackupSnapshot Create(string clusterId, Random random, long index, long timeMs)
-    {
-        var folder = string.Create(
-            CultureInfo.InvariantCulture, $"{clusterId}/snapshots/{index:D16}-{timeMs}-{random.Next()}/");
-        return new BackupSnapshot(folder, index, timeMs);
     }
 
     internal string GetPartStem(int number) => string.Create(CultureInfo.InvariantCulture, $"{Folder}part-{number:D6}");

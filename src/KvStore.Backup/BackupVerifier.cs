@@ -1,15 +1,11 @@
 namespace KvStore.Backup;
 
-/// <summary>An object that is missing or damaged.</summary>
-/// <param name="Problem">A phrase that follows the name, such as <c>is missing</c>.</param>
-public sealed record DamagedObject(string Name, string Problem);
-
 /// <summary>The outcome of verifying one cluster's backups.</summary>
 /// <param name="Intact">The history without the damaged objects. Its ranges are what can be restored.</param>
 /// <param name="ObjectCount">The number of objects that were checked.</param>
 /// <param name="SizeBytes">The stored size of those objects.</param>
 public sealed record VerifyResult(
-    BackupHistory Intact, IReadOnlyList<DamagedObject> Damaged, int ObjectCount, long SizeBytes);
+    BackupHistory Intact, IReadOnlyList<DamagedObjectException> Damaged, int ObjectCount, long SizeBytes);
 
 /// <summary>Downloads every object of a history, and checks its hash and its content.</summary>
 public static class BackupVerifier
@@ -24,10 +20,10 @@ public static class BackupVerifier
         IProgress<BackupProgress>? progress,
         CancellationToken cancellationToken)
     {
-        var snapshots = history.Snapshots.Concat(history.IncompleteSnapshots.Where(HasManifest)).ToList();
+        var snapshots = history.AllSnapshots.Where(snapshot => snapshot.Manifest is not null).ToList();
         var totalBytes = snapshots.Sum(snapshot => snapshot.SizeBytes)
             + history.Segments.Sum(segment => segment.Object.SizeBytes);
-        var damaged = new List<(string Owner, DamagedObject Object)>(); // The owner is a manifest or a segment.
+        var damaged = new List<(string Owner, DamagedObjectException Error)>(); // The owner is a manifest or a segment.
         var doneBytes = 0L;
         var objectCount = 0;
         foreach (var snapshot in snapshots)
@@ -40,7 +36,7 @@ public static class BackupVerifier
             {
                 await CheckAsync(snapshot.Manifest!, () => target.ReadVerifiedAsync(part, cancellationToken));
                 var partBytes = snapshotBytes * (position + 1) / parts.Count;
-                progress?.Report(new BackupProgress(BackupPhase.Snapshot, doneBytes + partBytes, totalBytes));
+                progress?.Report(new BackupProgress(doneBytes + partBytes, totalBytes));
             }
 
             doneBytes += snapshotBytes;
@@ -50,12 +46,12 @@ public static class BackupVerifier
         {
             await CheckSegmentAsync(segment);
             doneBytes += segment.Object.SizeBytes;
-            progress?.Report(new BackupProgress(BackupPhase.Log, doneBytes, totalBytes));
+            progress?.Report(new BackupProgress(doneBytes, totalBytes));
         }
 
         // A running cluster has meanwhile merged segments and deleted expired objects, which is no damage.
         var current = await BackupHistory.LoadAsync(target, history.ClusterId, cancellationToken);
-        var listed = current.Snapshots.Concat(current.IncompleteSnapshots).Select(snapshot => snapshot.Manifest)
+        var listed = current.AllSnapshots.Select(snapshot => snapshot.Manifest)
             .Concat(current.Segments.Select(segment => segment.Name))
             .ToHashSet();
         var lastIndex = history.Segments.Select(segment => segment.LastIndex).DefaultIfEmpty().Max();
@@ -74,7 +70,7 @@ public static class BackupVerifier
             .Where(item => !failed.Contains(item.Name));
         return new VerifyResult(
             new BackupHistory(history.ClusterId, [.. intact]),
-            [.. damaged.Where(damage => listed.Contains(damage.Owner)).Select(damage => damage.Object)],
+            [.. damaged.Where(damage => listed.Contains(damage.Owner)).Select(damage => damage.Error)],
             objectCount,
             totalBytes);
 
@@ -91,10 +87,8 @@ public static class BackupVerifier
             }
             catch (DamagedObjectException e)
             {
-                damaged.Add((owner, new DamagedObject(e.Name, e.Problem)));
+                damaged.Add((owner, e));
             }
         }
     }
-
-    private static bool HasManifest(BackupSnapshot snapshot) => snapshot.Manifest is not null;
 }

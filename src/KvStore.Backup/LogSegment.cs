@@ -36,8 +36,7 @@ public sealed record LogSegment(BackupObject Object, long FirstIndex, long LastI
         var prefix = GetHourPrefix(location.ClusterId, timeMs);
         var stem = string.Create(
             CultureInfo.InvariantCulture, $"{prefix}{entries.LastIndex:D16}-{entries.FirstIndex}-{timeMs}-{format}");
-        var item = await location.Target.WriteVerifiedAsync(
-            stem, entries.Batch.Memory, location.Random, cancellationToken);
+        var item = await location.WriteVerifiedAsync(stem, entries.Batch.Memory, cancellationToken);
         return new LogSegment(item, entries.FirstIndex, entries.LastIndex, timeMs, format);
     }
 

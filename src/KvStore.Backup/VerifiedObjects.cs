@@ -26,26 +26,19 @@ public static class VerifiedObjects
     /// <exception cref="DamagedObjectException">The target did not return what was written.</exception>
     /// <exception cref="BackupTargetException">The target failed.</exception>
     internal static async Task<BackupObject> WriteVerifiedAsync(
-        this IBackupTarget target,
-        string stem,
-        ReadOnlyMemory<byte> content,
-        Random random,
-        CancellationToken cancellationToken)
+        this BackupLocation location, string stem, ReadOnlyMemory<byte> content, CancellationToken cancellationToken)
     {
-        var buffer = ArrayPool<byte>.Shared.Rent(GetMaxStoredBytes(content.Length));
-        var stored = buffer.AsMemory(0, Encode(content.Span, buffer));
-        var name = CreateName(stem, stored.Span, random);
-        await target.PutAsync(name, stored, cancellationToken);
-        var copy = await target.GetAsync(name, cancellationToken);
-        var isIntact = copy is not null && stored.Span.SequenceEqual(copy);
-        ArrayPool<byte>.Shared.Return(buffer); // Not after an exception, when the upload may still be reading it.
-        if (!isIntact)
+        var target = location.Target;
+        var (item, stored) = Pack(stem, content.Span, location.Random);
+        await target.PutAsync(item.Name, stored, cancellationToken);
+        var copy = await target.GetAsync(item.Name, cancellationToken);
+        if (copy is null || !stored.AsSpan().SequenceEqual(copy))
         {
-            await target.DeleteIfDamagedAsync(name, cancellationToken);
-            throw new DamagedObjectException(name, $"was not stored correctly by {target.Location}");
+            await target.DeleteIfDamagedAsync(item.Name, cancellationToken);
+            throw new DamagedObjectException(item.Name, $"was not stored correctly by {target.Location}");
         }
 
-        return new BackupObject(name, stored.Length);
+        return item;
     }
 
     /// <summary>Downloads an object, checks its hash, and returns its content.</summary>
@@ -54,7 +47,7 @@ public static class VerifiedObjects
     /// <exception cref="BackupTargetException">The target failed.</exception>
     public static async Task<byte[]> ReadVerifiedAsync(
         this IBackupTarget target, string name, CancellationToken cancellationToken) =>
-        Decode(name, await target.GetIntactAsync(name, cancellationToken));
+        Unpack(name, await target.GetIntactAsync(name, cancellationToken));
 
     /// <summary>Returns the contents of several objects in order, and downloads a few ahead.</summary>
     /// <inheritdoc cref="ReadVerifiedAsync" path="/exception"/>
@@ -129,36 +122,27 @@ public static class VerifiedObjects
         return length > 0 && name[length] == '-' && name[^(HashDigits + 1)] == '-' ? name[..length] : null;
     }
 
-    /// <summary>Returns an object's name and stored bytes, for a caller that stores it by itself.</summary>
+    /// <summary>Compresses an object's content, and returns its new name and the bytes to store.</summary>
     internal static (BackupObject Object, byte[] Stored) Pack(string stem, ReadOnlySpan<byte> content, Random random)
     {
-        var buffer = ArrayPool<byte>.Shared.Rent(GetMaxStoredBytes(content.Length));
-        var stored = buffer[..Encode(content, buffer)];
+        var buffer = ArrayPool<byte>.Shared.Rent(HeaderBytes + BrotliEncoder.GetMaxCompressedLength(content.Length));
+        buffer[0] = Version;
+        BinaryPrimitives.WriteInt32LittleEndian(buffer.AsSpan(1), content.Length);
+        var body = buffer.AsSpan(HeaderBytes);
+        var stored = BrotliEncoder.TryCompress(content, body, out var bodyBytes, BrotliQuality, BrotliWindowBits)
+            ? buffer[..(HeaderBytes + bodyBytes)]
+            : throw new InvalidOperationException("The buffer for the compressed object is too small.");
         ArrayPool<byte>.Shared.Return(buffer);
-        return (new BackupObject(CreateName(stem, stored, random), stored.Length), stored);
+        var name = $"{stem}-{random.GetHexString(NonceDigits, lowercase: true)}-{ComputeHash(stored)}";
+        return (new BackupObject(name, stored.Length), stored);
     }
-
-    private static int GetMaxStoredBytes(int contentBytes) =>
-        HeaderBytes + BrotliEncoder.GetMaxCompressedLength(contentBytes);
-
-    private static string CreateName(string stem, ReadOnlySpan<byte> stored, Random random) =>
-        $"{stem}-{random.GetHexString(NonceDigits, lowercase: true)}-{ComputeHash(stored)}";
 
     private static string ComputeHash(ReadOnlySpan<byte> stored) => Convert.ToHexStringLower(SHA256.HashData(stored));
 
     private static bool MatchesName(byte[] stored, string name) =>
         name.EndsWith(ComputeHash(stored), StringComparison.Ordinal);
 
-    private static int Encode(ReadOnlySpan<byte> content, Span<byte> stored)
-    {
-        stored[0] = Version;
-        BinaryPrimitives.WriteInt32LittleEndian(stored[1..], content.Length);
-        return BrotliEncoder.TryCompress(content, stored[HeaderBytes..], out var bytes, BrotliQuality, BrotliWindowBits)
-            ? HeaderBytes + bytes
-            : throw new InvalidOperationException("The buffer for the compressed object is too small.");
-    }
-
-    private static byte[] Decode(string name, byte[] stored)
+    private static byte[] Unpack(string name, byte[] stored)
     {
         if (stored is not [Version, _, _, _, _, ..])
         {

@@ -194,7 +194,8 @@ public sealed class BackupScenarioTests
     {
         StartBackups();
         var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
-        var snapshot = BackupSnapshot.Create(location, LastIndex + 5, _cluster.World.Time.NowMs);
+        var snapshot = BackupSnapshot.Create(
+            location.ClusterId, location.Random, LastIndex + 5, _cluster.World.Time.NowMs);
         var part = Complete(snapshot.WritePartAsync(location, new SnapshotChunk(), default));
         Backups.Storage.Unreliable.Add(Complete(snapshot.WriteManifestAsync(location, [part], default)).Manifest!);
 
@@ -321,7 +322,8 @@ public sealed class BackupScenarioTests
         other["notes.txt"] = [1];
         other.ToList().ForEach(item => Target.Objects.Add(item.Key, item.Value));
         var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
-        var abandoned = BackupSnapshot.Create(location, LastIndex, _cluster.World.Time.NowMs);
+        var abandoned = BackupSnapshot.Create(
+            location.ClusterId, location.Random, LastIndex, _cluster.World.Time.NowMs);
         var orphan = Complete(abandoned.WritePartAsync(location, new SnapshotChunk(), default));
         AssertRefused(new RestorePoint(Index: LastIndex), "several clusters");
 

@@ -60,8 +60,8 @@ internal abstract class BackupCommand : CliCommand
     {
         range.FirstIndex,
         range.LastIndex,
-        FirstTime = BackupRange.Format(range.FirstTime),
-        LastTime = BackupRange.Format(range.LastTime),
+        FirstTime = BackupRange.Format(range.FirstTimeMs),
+        LastTime = BackupRange.Format(range.LastTimeMs),
     };
 
     protected abstract Task<ExitCode> ExecuteAsync(

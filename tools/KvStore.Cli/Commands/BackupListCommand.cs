@@ -53,14 +53,14 @@ internal sealed class BackupListCommand : BackupCommand
         Snapshots = GetSnapshots(history).Select(snapshot => new
         {
             snapshot.Index,
-            Time = BackupRange.Format(snapshot.Time),
+            Time = BackupRange.Format(snapshot.TimeMs),
             snapshot.SizeBytes,
             Complete = snapshot.IsComplete,
         }),
     };
 
     private static IEnumerable<BackupSnapshot> GetSnapshots(BackupHistory history) =>
-        history.Snapshots.Concat(history.IncompleteSnapshots).OrderBy(snapshot => snapshot.TimeMs);
+        history.AllSnapshots.OrderBy(snapshot => snapshot.TimeMs);
 
     private void Write(BackupHistory history)
     {
@@ -72,7 +72,7 @@ internal sealed class BackupListCommand : BackupCommand
         Context.Output.WriteLine();
         var rows = GetSnapshots(history).Select(snapshot => new[]
         {
-            BackupRange.Format(snapshot.Time),
+            BackupRange.Format(snapshot.TimeMs),
             $"{snapshot.Index}",
             ByteSize.Format(snapshot.SizeBytes),
             snapshot.IsComplete ? "complete" : "incomplete",

@@ -2,7 +2,6 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using KvStore.Backup;
 using KvStore.Cli.Infrastructure;
-using KvStore.Storage;
 
 namespace KvStore.Cli.Commands;
 
@@ -56,7 +55,9 @@ internal sealed class BackupRestoreCommand : BackupCommand
         {
             using var progress = new BackupProgressReporter(Context, "restored");
             var restored = await BackupRestorer.RestoreAsync(target, point, store, progress, cancellationToken);
-            return (restored, CountKeys(store));
+
+            // The count tells the operator at once whether the point lies before or after a flush.
+            return (restored, store.State.CountKeys());
         });
 
         foreach (var warning in result.Warnings)
@@ -88,9 +89,6 @@ internal sealed class BackupRestoreCommand : BackupCommand
 
         return ExitCode.Success;
     }
-
-    // The count tells the operator at once whether the point lies before or after a flush.
-    private static long CountKeys(NodeStore store) => store.State.CountKeys();
 
     private void ValidatePoint(CommandResult result)
     {

@@ -61,7 +61,7 @@ internal sealed class BackupVerifyCommand : BackupCommand
         result.Intact.ClusterId,
         result.ObjectCount,
         result.SizeBytes,
-        result.Damaged,
+        Damaged = result.Damaged.Select(damage => new { damage.Name, damage.Problem }),
         Ranges = result.Intact.Ranges.Select(ToJson),
         Gaps = result.Intact.Gaps.Select(ToJson),
     };

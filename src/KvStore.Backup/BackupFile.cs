@@ -93,7 +93,9 @@ public sealed class BackupFile : IBackupTarget
         catch (Exception e)
         {
             file.Dispose();
-            if (e is InvalidDataException or EndOfStreamException or OverflowException or NotSupportedException)
+
+            // TarReader does not check a header's checksum, and throws whatever the parser of a damaged field does.
+            if (e is EndOfStreamException or not (IOException or OperationCanceledException))
             {
                 throw new BackupException($"{path} is not a snapshot, or is truncated or corrupt. Use another one.");
             }

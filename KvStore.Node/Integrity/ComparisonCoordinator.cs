@@ -44,7 +44,7 @@ internal sealed partial class ComparisonCoordinator(
                 : options.ScrubInterval;
             return interval > TimeSpan.Zero
                 && !Known.IsRunning
-                && clock.NowMs - Known.BaselineMs >= interval.TotalMilliseconds;
+                && clock.NowMs - Known.IntervalStartMs >= interval.TotalMilliseconds;
         }
     }
 
@@ -75,7 +75,7 @@ internal sealed partial class ComparisonCoordinator(
             FinishRound(round);
         }
 
-        if (Known.BaselineMs == 0 && options.ScrubInterval > TimeSpan.Zero)
+        if (Known.IntervalStartMs == 0 && options.ScrubInterval > TimeSpan.Zero)
         {
             Publish(Known with { ScheduledAtMs = clock.NowMs });
         }

@@ -24,7 +24,7 @@ internal sealed record ComparisonProgress
     /// <summary>The latest pass that is complete.</summary>
     public long CompletedPassMs { get; init; }
 
-    /// <summary>The latest pass in which hashes differed and none had a majority.</summary>
+    /// <summary>The latest pass in which hashes differed and none outvoted the others.</summary>
     public long DisputedPassMs { get; init; }
 
     /// <summary>Whether a pass is in progress.</summary>
@@ -37,7 +37,7 @@ internal sealed record ComparisonProgress
 
     /// <summary>The time from which the next pass and the age of the last one are counted; 0 if unknown.</summary>
     [JsonIgnore]
-    public long BaselineMs => CompletedPassMs > 0 ? CompletedPassMs : ScheduledAtMs;
+    public long IntervalStartMs => CompletedPassMs > 0 ? CompletedPassMs : ScheduledAtMs;
 
     /// <summary>Combines the knowledge of two nodes.</summary>
     public ComparisonProgress Merge(ComparisonProgress other)

@@ -97,8 +97,8 @@ internal sealed partial class FileScrubber(
         }
     }
 
-    private TimeSpan GetComparisonAge() => comparison.Progress.BaselineMs is > 0 and var baselineMs
-        ? TimeSpan.FromMilliseconds(Math.Max(0, clock.NowMs - baselineMs))
+    private TimeSpan GetComparisonAge() => comparison.Progress.IntervalStartMs is > 0 and var startMs
+        ? TimeSpan.FromMilliseconds(Math.Max(0, clock.NowMs - startMs))
         : TimeSpan.Zero;
 
     // A file that is deleted during the pass needs no check: compaction has verified what it copied from it.

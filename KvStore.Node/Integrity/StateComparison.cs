@@ -12,43 +12,27 @@ namespace KvStore.Node.Integrity;
 /// <see cref="ComparisonCoordinator"/>.
 /// </summary>
 /// <remarks>Members must be used on the replication loop unless they are documented as thread-safe.</remarks>
-internal sealed class StateComparison
+/// <param name="runOnWorker">Runs its first argument on a worker thread, and then its second on the loop.</param>
+internal sealed class StateComparison(
+    ReplicaOptions options,
+    NodeStore store,
+    RaftStatus raft,
+    ClusterTime clock,
+    IPeerNetwork network,
+    Action<Action, Action> runOnWorker,
+    StoreHealth health,
+    Alarms alarms,
+    ILogger log)
 {
-    private readonly ReplicaOptions _options;
-    private readonly RaftStatus _raft;
-    private readonly ClusterTime _clock;
-    private readonly ILogger _log;
-    private readonly ComparisonProgressStore _progress;
-    private readonly ScrubSender _sender;
+    private readonly ComparisonProgressStore _progress = new(store, alarms);
     private long _term; // The term to which the fields below belong.
     private bool _hasReportedProgress;
     private ComparisonCoordinator? _coordinator; // Null unless this node leads.
 
-    /// <param name="runOnWorker">Runs its first argument on a worker thread, and then its second on the loop.</param>
-    public StateComparison(
-        ReplicaOptions options,
-        NodeStore store,
-        RaftStatus raft,
-        ClusterTime clock,
-        IPeerNetwork network,
-        Action<Action, Action> runOnWorker,
-        StoreHealth health,
-        Alarms alarms,
-        ILogger log)
-    {
-        _options = options;
-        _raft = raft;
-        _clock = clock;
-        _log = log;
-        _progress = new ComparisonProgressStore(store, alarms);
-        _sender = new ScrubSender(options.NodeId, store, raft, network, Receive);
-        Hasher = new RangeHasher(store, raft, _progress, _sender, runOnWorker, health, log);
-    }
-
     /// <summary>Raised on the loop when an operator has requested a scrub, from this node or another.</summary>
     public event Action? ScrubRequested;
 
-    public RangeHasher Hasher { get; }
+    public RangeHasher Hasher => field ??= new(store, raft, _progress, Sender, runOnWorker, health, log);
 
     /// <inheritdoc cref="ComparisonProgressStore.Current"/>
     public ComparisonProgress Progress => _progress.Current;
@@ -56,8 +40,10 @@ internal sealed class StateComparison
     /// <inheritdoc cref="ComparisonCoordinator.NextTimer"/>
     public TimeSpan NextTimer => _coordinator?.NextTimer ?? TimeSpan.MaxValue;
 
+    private ScrubSender Sender => field ??= new(options.NodeId, store, raft, network, Receive);
+
     /// <summary>Starts a scrub on all connected nodes. The leader abandons its current pass for a new one.</summary>
-    public void RequestScrub() => _sender.Broadcast(new ScrubRequest());
+    public void RequestScrub() => Sender.Broadcast(new ScrubRequest());
 
     /// <summary>Does what is due. Call it in each iteration, after the store has written the log.</summary>
     public void Tick()
@@ -67,10 +53,10 @@ internal sealed class StateComparison
         {
             _coordinator.Tick();
         }
-        else if (!_hasReportedProgress && _options.ScrubInterval > TimeSpan.Zero && _raft.LeaderId is { } leaderId)
+        else if (!_hasReportedProgress && options.ScrubInterval > TimeSpan.Zero && raft.LeaderId is { } leaderId)
         {
             _hasReportedProgress = true;
-            _sender.Send(leaderId, new ProgressReport(Progress));
+            Sender.Send(leaderId, new ProgressReport(Progress));
         }
 
         Hasher.HashIfDue();
@@ -79,13 +65,13 @@ internal sealed class StateComparison
     /// <summary>Processes a message from a peer, or from this node itself.</summary>
     public void Receive(string from, ScrubMessage message)
     {
-        if (message.ClusterId != _raft.ClusterId)
+        if (message.ClusterId != raft.ClusterId)
         {
             return;
         }
 
         UpdateRole();
-        var isFromLeader = message.Term == _term && from == _raft.LeaderId;
+        var isFromLeader = message.Term == _term && from == raft.LeaderId;
         switch (message)
         {
             case HashRequest request when isFromLeader:
@@ -109,26 +95,26 @@ internal sealed class StateComparison
 
     private void UpdateRole()
     {
-        if (_term != _raft.Term)
+        if (_term != raft.Term)
         {
-            _term = _raft.Term;
+            _term = raft.Term;
             _hasReportedProgress = false;
             _coordinator = null;
             Hasher.LeaveRound();
         }
 
-        _coordinator = _raft.Role == Role.Leader
-            ? _coordinator ?? new ComparisonCoordinator(_options, _raft, _clock, _progress, _sender, _log)
+        _coordinator = raft.Role == Role.Leader
+            ? _coordinator ?? new ComparisonCoordinator(options, raft, clock, _progress, Sender, log)
             : null;
     }
 
     private void HandleProgressReport(string from, ComparisonProgress reported)
     {
         _progress.Merge(reported);
-        var isSenderBehind = from != _options.NodeId && reported.Merge(Progress) != reported;
+        var isSenderBehind = from != options.NodeId && reported.Merge(Progress) != reported;
         if (_coordinator is not null && isSenderBehind)
         {
-            _sender.Send(from, new ProgressReport(Progress));
+            Sender.Send(from, new ProgressReport(Progress));
         }
     }
 }

@@ -9,6 +9,8 @@ namespace KvStore.Node.Replication;
 /// </summary>
 internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode raft)
 {
+    private const int CatchUpSizeFactor = 4;
+
     // Followers and watchers have this long to read the deletes.
     private static readonly TimeSpan GracePeriod = TimeSpan.FromSeconds(10);
 
@@ -78,8 +80,7 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
             return;
         }
 
-        var catchUpLimit = CatchUpRetention.GetCompactionLimit(raft.Status, limits, _retainedBytes, _isDiskLow);
-        var upTo = Math.Min(_compactionLimit, catchUpLimit);
+        var upTo = Math.Min(_compactionLimit, GetCatchUpLimit());
         if (hasObsoleteEntries)
         {
             raft.CompactLog(Math.Min(upTo, _obsoleteIndex), marginBytes);
@@ -89,5 +90,39 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
         {
             raft.CompactLog(upTo, _retainedBytes);
         }
+    }
+
+    // Keeps the entries of peers that are behind, so that they do not need one snapshot after another.
+    private long GetCatchUpLimit()
+    {
+        var limit = long.MaxValue;
+        foreach (var peer in raft.Status.KnownNodes)
+        {
+            if (peer.SnapshotIndex > 0 && CanKeepEntriesAfter(peer.SnapshotIndex, peer))
+            {
+                limit = Math.Min(limit, peer.SnapshotIndex);
+            }
+        }
+
+        foreach (var follower in raft.Status.Followers)
+        {
+            if (follower is { IsProbed: true, IsPaused: false, Peer.SnapshotIndex: 0 }
+                && CanKeepEntriesAfter(follower.MatchIndex, follower.Peer))
+            {
+                limit = Math.Min(limit, follower.MatchIndex);
+            }
+        }
+
+        return limit;
+    }
+
+    // The log kept for a peer is limited to a multiple of the retained size, plus the size of the latest snapshot that
+    // the peer was sent (the Bounded Resources invariant). No fixed limit would do, because a larger snapshot takes
+    // longer. With this one, a single snapshot of any size is enough if it is transferred faster than the log grows.
+    private bool CanKeepEntriesAfter(long index, Peer peer)
+    {
+        var snapshotBytes = _isDiskLow ? 0 : (long)peer.LastChunkNumber * limits.MaxMessageBytes;
+        var maxBytes = (CatchUpSizeFactor * _retainedBytes) + snapshotBytes;
+        return index >= raft.Status.FirstIndex - 1 && raft.Status.GetLogBytesAfter(index) <= maxBytes;
     }
 }

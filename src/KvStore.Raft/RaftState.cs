@@ -251,7 +251,7 @@ internal sealed class RaftState
             Log.Truncate(lastIndex);
             Visibility.Truncate(lastIndex);
             IsHardStateDirty = true;
-            Output.AddLogChange(new LogChange.Truncate(lastIndex, peerId));
+            Output.AddLogChange(new LogChange.Truncate(lastIndex));
             Output.Emit(new RaftEvent.LogTruncated(peerId, lastIndex));
             Roster.Update();
         }

@@ -48,6 +48,8 @@ public enum InjectedBug
     LongestLogWins,
 
     /// <summary>A learner counts as a voter as soon as it has caught up.</summary>
+    [Mutation("[[public bool IsCaughtUp { get; private set; } ]]public Peer Leader => leader;")]
+    [Mutation("[[IsCaughtUp = message.FirstIndex == state.LastIndex + 1; ]]if (!_isProbed || message.FirstIndex >")]
     [Mutation("IsVoter => [[(BUG && Follower?.IsCaughtUp == true) || ]]Log.ConfigAt(CommitIndex)")]
     [Mutation("follower.IsStoreListed = [[BUG || ]]isListed")]
     [Mutation("&& [[(BUG || ]]state.Log.ConfigAt(state.LastIndex)?.GetStoreId(peer.Id) == response.StoreId[[)]];")]

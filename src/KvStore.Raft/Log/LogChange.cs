@@ -4,8 +4,7 @@ namespace KvStore.Raft;
 public abstract record LogChange
 {
     /// <summary>Removes all entries after <paramref name="LastIndex"/>.</summary>
-    /// <param name="PeerId">The peer whose log lacks those entries.</param>
-    public sealed record Truncate(long LastIndex, string PeerId) : LogChange;
+    public sealed record Truncate(long LastIndex) : LogChange;
 
     /// <summary>Appends the entries of a received message, starting at <paramref name="FirstIndex"/>.</summary>
     public sealed record Append(EntriesMessage Message, long FirstIndex) : LogChange;

@@ -19,9 +19,6 @@ internal sealed class FollowerState(
 
     public NodeHealth LeaderHealth { get; private set; }
 
-    /// <summary>Whether the last <see cref="AppendEntries"/> started right after the end of the local log.</summary>
-    public bool IsCaughtUp { get; private set; }
-
     /// <summary>Whether this node has committed all that the leader has, including an entry of its term.</summary>
     public bool HasCommittedAll =>
         _isProbed && state.CommitIndex >= _leaderCommitIndex && state.CommitPosition.Term == state.Term;
@@ -92,7 +89,6 @@ internal sealed class FollowerState(
         _followerVisibleIndexes = message.VisibleIndexes;
         LeaderHealth = message.Health;
         _needsResponse |= message.Count == 0 || !_isProbed;
-        IsCaughtUp = message.FirstIndex == state.LastIndex + 1;
         if (!_isProbed || message.FirstIndex > state.LastIndex + 1)
         {
             // Every report of a gap makes the leader retransmit, so report it once, and then only with heartbeats.

@@ -43,6 +43,7 @@ public sealed class RaftNode
     public RaftNode(RaftOptions options, string storeId, HardState hardState, LogBounds bounds, Random random)
     {
         _state = new RaftState(options, storeId, hardState, bounds, random);
+        _state.Roster.Update();
         _membership = new Membership(_state);
         _snapshots = new SnapshotTransfer(_state);
         _timer = new ElectionTimer(_state);

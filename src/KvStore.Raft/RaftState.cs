@@ -4,7 +4,8 @@ namespace KvStore.Raft;
 /// The state that all roles share, and the changes to it: term, vote and log, as in figure 2 of the Raft paper, plus
 /// the store's condition and the clocks. <see cref="RaftStatus"/> documents the members that the driver sees.
 /// </summary>
-internal sealed class RaftState
+internal sealed class RaftState(
+    RaftOptions options, string storeId, HardState hardState, LogBounds bounds, Random random)
 {
     /// <summary>How long a request waits for its response. A peer that is silent for this long is inactive.</summary>
     public static readonly TimeSpan ResponseTimeout = TimeSpan.FromSeconds(4);
@@ -13,47 +14,27 @@ internal sealed class RaftState
     public static readonly TimeSpan ElectionTimeout = TimeSpan.FromSeconds(6);
 
     // A store that was restored from a snapshot file has a format but no configuration yet.
-    private readonly int _initialFormat;
+    private readonly int _initialFormat = hardState.Format;
+    private readonly LogPosition? _initialRemovedAt = hardState.RemovedAt;
 
-    public RaftState(RaftOptions options, string storeId, HardState hardState, LogBounds bounds, Random random)
-    {
-        _initialFormat = hardState.Format;
-        Options = options;
-        Random = random;
-        Term = hardState.Term;
-        VotedFor = hardState.VotedFor;
-        ClusterId = hardState.ClusterId;
-        BootstrapIndex = hardState.BootstrapIndex;
-        StartupSettings = hardState.StartupSettings;
-        StoreId = storeId;
-        StoreState = options.StoreState;
-        IsDamaged = options.StoreState == StoreState.Placeholder;
-        Log = new RaftLog(hardState, bounds);
-        Visibility = new VisibilityTracker(bounds.LastIndex);
-        Clock = new ClusterClock(Math.Max(hardState.ClusterTimeMs, bounds.TimeMs));
-        Output = new StepOutput(this);
-        Roster = new Roster(this, hardState.RemovedAt);
-        Roster.Update();
-    }
+    public RaftOptions Options { get; } = options;
 
-    public RaftOptions Options { get; }
+    public Random Random { get; } = random;
 
-    public Random Random { get; }
+    public RaftLog Log { get; } = new(hardState, bounds);
 
-    public RaftLog Log { get; }
+    public VisibilityTracker Visibility { get; } = new(bounds.LastIndex);
 
-    public VisibilityTracker Visibility { get; }
+    public ClusterClock Clock { get; } = new(Math.Max(hardState.ClusterTimeMs, bounds.TimeMs));
 
-    public ClusterClock Clock { get; }
+    public Roster Roster => field ??= new(this, _initialRemovedAt);
 
-    public Roster Roster { get; }
+    public StepOutput Output => field ??= new(this);
 
-    public StepOutput Output { get; }
-
-    public long Term { get; private set; }
+    public long Term { get; private set; } = hardState.Term;
 
     /// <summary>The node that this node voted for in the current term; empty for none.</summary>
-    public string VotedFor { get; private set; }
+    public string VotedFor { get; private set; } = hardState.VotedFor;
 
     /// <summary>This node's leader state; null unless it is the leader.</summary>
     public LeaderState? Leader { get; set; }
@@ -72,23 +53,22 @@ internal sealed class RaftState
     /// <summary>The latest lease that this node has granted, which it reports with its votes.</summary>
     public GrantedLease GrantedLease { get; set; }
 
-    public string ClusterId { get; set; }
+    public string ClusterId { get; set; } = hardState.ClusterId;
 
     /// <inheritdoc cref="HardState.BootstrapIndex"/>
-    public long BootstrapIndex { get; set; }
+    public long BootstrapIndex { get; set; } = hardState.BootstrapIndex;
 
     /// <inheritdoc cref="HardState.StartupSettings"/>
-    public ClusterSettings? StartupSettings { get; set; }
+    public ClusterSettings? StartupSettings { get; set; } = hardState.StartupSettings;
 
     /// <summary>Whether the next <see cref="Ready"/> must include the <see cref="HardState"/>.</summary>
     public bool IsHardStateDirty { get; set; }
 
-    /// <summary>The ID of this node's store.</summary>
-    public string StoreId { get; private set; }
+    public string StoreId { get; private set; } = storeId;
 
-    public StoreState StoreState { get; set; }
+    public StoreState StoreState { get; set; } = options.StoreState;
 
-    public bool IsDamaged { get; set; }
+    public bool IsDamaged { get; set; } = options.StoreState == StoreState.Placeholder;
 
     public bool MayRebuild { get; set; }
 

@@ -20,18 +20,12 @@ public sealed class RaftStatus
     public long Term => _state.Term;
 
     /// <summary>The node's role in the current term.</summary>
-    public Role Role
+    public Role Role => _state switch
     {
-        get
-        {
-            if (_state.Leader is not null)
-            {
-                return Role.Leader;
-            }
-
-            return _state.IsCandidate ? Role.Candidate : Role.Follower;
-        }
-    }
+        { Leader: not null } => Role.Leader,
+        { IsCandidate: true } => Role.Candidate,
+        _ => Role.Follower,
+    };
 
     /// <summary>The leader of the current term, even if it is inactive; null if this node knows none.</summary>
     public string? LeaderId => _state.Leader is not null ? _state.Options.NodeId : _state.Follower?.Leader.Id;

@@ -19,13 +19,8 @@ internal sealed class StepOutput(RaftState state)
     public bool IsCompacted { get; set; }
 
     /// <summary>Sends a message before this step's fsync. The message must not depend on unpersisted state.</summary>
-    public void Send(Peer peer, Message message)
-    {
-        if (CanReadFormat(peer))
-        {
-            _sendRequests.Add(new SendRequest.WithoutPayload(peer.Id, WithHeader(message)));
-        }
-    }
+    public void Send(Peer peer, Message message) =>
+        AddRequest(peer, new SendRequest.WithoutPayload(peer.Id, WithHeader(message)));
 
     /// <summary>Asks the driver to read log entries and send them before this step's fsync.</summary>
     public void SendEntries(Peer peer, EntriesMessage template)
@@ -33,20 +28,12 @@ internal sealed class StepOutput(RaftState state)
         Invariant.Check(
             template.FirstIndex >= state.FirstIndex && template.LastIndex <= state.LastIndex,
             $"Log Matching: the log lacks the entries {template.FirstIndex} to {template.LastIndex} for {peer.Id}.");
-        if (CanReadFormat(peer))
-        {
-            _sendRequests.Add(new SendRequest.Entries(peer.Id, WithHeader(template)));
-        }
+        AddRequest(peer, new SendRequest.Entries(peer.Id, WithHeader(template)));
     }
 
     /// <summary>Asks the driver to read the next snapshot chunk and send it.</summary>
-    public void SendChunk(Peer peer, InstallSnapshot template)
-    {
-        if (CanReadFormat(peer))
-        {
-            _sendRequests.Add(new SendRequest.Chunk(peer.Id, WithHeader(template)));
-        }
-    }
+    public void SendChunk(Peer peer, InstallSnapshot template) =>
+        AddRequest(peer, new SendRequest.Chunk(peer.Id, WithHeader(template)));
 
     /// <summary>Sends a message after this step's fsync.</summary>
     public void SendAfterSync(Peer peer, Message message)
@@ -85,6 +72,14 @@ internal sealed class StepOutput(RaftState state)
         NewlyVisible.Clear();
         NewStoreId = null;
         IsCompacted = false;
+    }
+
+    private void AddRequest(Peer peer, SendRequest request)
+    {
+        if (CanReadFormat(peer))
+        {
+            _sendRequests.Add(request);
+        }
     }
 
     // Rule 16: nothing is sent to a peer that cannot read the cluster's format.

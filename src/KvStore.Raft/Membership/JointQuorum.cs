@@ -4,34 +4,25 @@ namespace KvStore.Raft;
 /// The quorums of one configuration, as seen by one node (Rule 22; section 6 of the Raft paper). Every decision needs
 /// its quorum in both the old and the new half.
 /// </summary>
-internal sealed class JointQuorum
+/// <param name="members">The members; none for a node that has not joined a cluster.</param>
+/// <param name="nodeId">The node that counts.</param>
+internal sealed class JointQuorum(IReadOnlyList<Member> members, string nodeId)
 {
-    /// <param name="members">The members; none for a node that has not joined a cluster.</param>
-    /// <param name="nodeId">The node that counts.</param>
-    public JointQuorum(IReadOnlyList<Member> members, string nodeId)
-    {
-        Old = Quorums.ForClusterSize(members.Count(member => member.Role.IsInOldConfig));
-        New = Quorums.ForClusterSize(members.Count(member => member.Role.IsInNewConfig));
-        OwnRole = members.FirstOrDefault(member => member.NodeId == nodeId)?.Role ?? MemberRole.Learner;
-        IsJoint = members.Any(member => member.Role is MemberRole.Incoming or MemberRole.Outgoing);
-        VoterCount = members.Count(member => member.Role != MemberRole.Learner);
-        HasLearners = VoterCount < members.Count;
-    }
+    public Quorums Old { get; } = Quorums.ForClusterSize(members.Count(member => member.Role.IsInOldConfig));
 
-    public Quorums Old { get; }
-
-    public Quorums New { get; }
+    public Quorums New { get; } = Quorums.ForClusterSize(members.Count(member => member.Role.IsInNewConfig));
 
     /// <summary>This node's role; <see cref="MemberRole.Learner"/> if it is not a member.</summary>
-    public MemberRole OwnRole { get; }
+    public MemberRole OwnRole { get; } =
+        members.FirstOrDefault(member => member.NodeId == nodeId)?.Role ?? MemberRole.Learner;
 
     /// <summary>Whether the halves differ.</summary>
-    public bool IsJoint { get; }
+    public bool IsJoint { get; } = members.Any(member => member.Role is MemberRole.Incoming or MemberRole.Outgoing);
 
     /// <summary>The number of members that are in at least one half.</summary>
-    public int VoterCount { get; }
+    public int VoterCount { get; } = members.Count(member => member.Role != MemberRole.Learner);
 
-    public bool HasLearners { get; }
+    public bool HasLearners { get; } = members.Any(member => member.Role == MemberRole.Learner);
 
     /// <summary>Whether this node is an election quorum on its own.</summary>
     public bool IsSoleVoter => VoterCount == 1 && OwnRole == MemberRole.Voter;

@@ -213,7 +213,7 @@ public sealed class RaftNode
 
     /// <summary>
     /// Reports that the store is damaged (Rule 20). The node keeps voting and replicating until
-    /// <see cref="RaftStatus.MayRebuild"/>, but hands leadership to a healthy node and sends no snapshots.
+    /// <see cref="RaftStatus.MayRebuild"/>, but sends no snapshots. If it leads, the driver should transfer leadership.
     /// </summary>
     public void MarkDamaged() => _state.IsDamaged = true;
 

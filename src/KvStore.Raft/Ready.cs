@@ -4,7 +4,7 @@ namespace KvStore.Raft;
 /// The output of one step of a <see cref="RaftNode"/>. The driver processes the members in the order in which they are
 /// declared, and then calls <see cref="RaftNode.Advance"/>, which clears the lists for reuse.
 /// </summary>
-/// <param name="Events">The events to log.</param>
+/// <param name="Events">The events to log, and to base the driver's own decisions on.</param>
 /// <param name="LogChanges">The changes to make to the log, in order. This step's fsync persists them.</param>
 /// <param name="FirstIndex">The log's new first index after compaction; null if nothing is compacted.</param>
 /// <param name="ProgressUpdates">The entries that followers have acknowledged.</param>

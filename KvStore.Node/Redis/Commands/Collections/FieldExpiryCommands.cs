@@ -22,51 +22,27 @@ internal static class FieldExpiryCommands
 
     public static DataCommand[] All { get; } =
     [
-        new("httl", arity: -5, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HTtl),
-        new("hpttl", arity: -5, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HPTtl),
-        new("hexpiretime", arity: -5, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HExpireTime),
-        new("hpexpiretime", arity: -5, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HPExpireTime),
-        new("hexpire", arity: -6, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HExpire),
-        new("hpexpire", arity: -6, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HPExpire),
-        new("hexpireat", arity: -6, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HExpireAt),
-        new("hpexpireat", arity: -6, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HPExpireAt),
+        new("httl", arity: -5, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetExpiries(txn, request, ExpiryFormat.Seconds)),
+        new("hpttl", arity: -5, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetExpiries(txn, request, ExpiryFormat.Milliseconds)),
+        new("hexpiretime", arity: -5, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetExpiries(txn, request, ExpiryFormat.UnixSeconds)),
+        new("hpexpiretime", arity: -5, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetExpiries(txn, request, ExpiryFormat.UnixMilliseconds)),
+        new("hexpire", arity: -6, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write),
+            (txn, request) => SetExpiries(txn, request, ExpiryFormat.Seconds)),
+        new("hpexpire", arity: -6, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write),
+            (txn, request) => SetExpiries(txn, request, ExpiryFormat.Milliseconds)),
+        new("hexpireat", arity: -6, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write),
+            (txn, request) => SetExpiries(txn, request, ExpiryFormat.UnixSeconds)),
+        new("hpexpireat", arity: -6, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write),
+            (txn, request) => SetExpiries(txn, request, ExpiryFormat.UnixMilliseconds)),
         new("hpersist", arity: -5, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HPersist),
         new("hsetex", arity: -6, Write | DenyOom | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HSetEx),
         new("hgetex", arity: -5, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.ReadWrite), HGetEx),
         new("hgetdel", arity: -5, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.ReadWrite), HGetDel),
     ];
-
-    /// <summary><c>HTTL key FIELDS numfields field [field ...]</c></summary>
-    private static Reply HTtl(Transaction txn, Arguments request) => GetExpiries(txn, request, ExpiryFormat.Seconds);
-
-    /// <summary><c>HPTTL key FIELDS numfields field [field ...]</c></summary>
-    private static Reply HPTtl(Transaction txn, Arguments request) =>
-        GetExpiries(txn, request, ExpiryFormat.Milliseconds);
-
-    /// <summary><c>HEXPIRETIME key FIELDS numfields field [field ...]</c></summary>
-    private static Reply HExpireTime(Transaction txn, Arguments request) =>
-        GetExpiries(txn, request, ExpiryFormat.UnixSeconds);
-
-    /// <summary><c>HPEXPIRETIME key FIELDS numfields field [field ...]</c></summary>
-    private static Reply HPExpireTime(Transaction txn, Arguments request) =>
-        GetExpiries(txn, request, ExpiryFormat.UnixMilliseconds);
-
-    /// <summary><c>HEXPIRE key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]</c></summary>
-    private static Reply HExpire(Transaction txn, Arguments request) => SetExpiries(txn, request, ExpiryFormat.Seconds);
-
-    /// <summary><c>HPEXPIRE key milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]</c></summary>
-    private static Reply HPExpire(Transaction txn, Arguments request) =>
-        SetExpiries(txn, request, ExpiryFormat.Milliseconds);
-
-    /// <summary><c>HEXPIREAT key unix-seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]</c></summary>
-    private static Reply HExpireAt(Transaction txn, Arguments request) =>
-        SetExpiries(txn, request, ExpiryFormat.UnixSeconds);
-
-    /// <summary>
-    /// <c>HPEXPIREAT key unix-milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]</c>
-    /// </summary>
-    private static Reply HPExpireAt(Transaction txn, Arguments request) =>
-        SetExpiries(txn, request, ExpiryFormat.UnixMilliseconds);
 
     /// <summary><c>HPERSIST key FIELDS numfields field [field ...]</c></summary>
     private static Reply HPersist(Transaction txn, Arguments request)
@@ -182,6 +158,10 @@ internal static class FieldExpiryCommands
         return reply;
     }
 
+    /// <summary>
+    /// <c>HTTL key FIELDS numfields field [field ...]</c>, and likewise <c>HPTTL</c>, <c>HEXPIRETIME</c> and
+    /// <c>HPEXPIRETIME</c>.
+    /// </summary>
     private static Reply GetExpiries(Transaction txn, Arguments request, ExpiryFormat format)
     {
         var hash = RedisHash.Find(txn, request[1]);
@@ -201,6 +181,10 @@ internal static class FieldExpiryCommands
         }
     }
 
+    /// <summary>
+    /// <c>HEXPIRE key time [NX | XX | GT | LT] FIELDS numfields field [field ...]</c>, and likewise <c>HPEXPIRE</c>,
+    /// <c>HEXPIREAT</c> and <c>HPEXPIREAT</c>.
+    /// </summary>
     private static Reply SetExpiries(Transaction txn, Arguments request, ExpiryFormat format)
     {
         var hash = RedisHash.Find(txn, request[1]);

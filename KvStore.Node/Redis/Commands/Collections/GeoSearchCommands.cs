@@ -25,44 +25,20 @@ internal static class GeoSearchCommands
 
     public static DataCommand[] All { get; } =
     [
-        new("geosearch", arity: -7, ReadOnly, AclCategories.Geo, KeySpec.One(KeyAccess.Read), GeoSearch),
+        new("geosearch", arity: -7, ReadOnly, AclCategories.Geo, KeySpec.One(KeyAccess.Read),
+            (txn, request) => Search(txn, request, isStore: false)),
         new("geosearchstore", arity: -8, Write | DenyOom, AclCategories.Geo,
-            KeySpec.Range(1, 2, KeyAccess.Write, KeyAccess.Read), GeoSearchStore),
-        new("georadius", arity: -6, Write | DenyOom, AclCategories.Geo, CreateKeySpec(RadiusAfterPoint), GeoRadius),
-        new("georadius_ro", arity: -6, ReadOnly, AclCategories.Geo, KeySpec.One(KeyAccess.Read), GeoRadiusReadOnly),
-        new("georadiusbymember", arity: -5, Write | DenyOom, AclCategories.Geo,
-            CreateKeySpec(RadiusAfterMember), GeoRadiusByMember),
-        new("georadiusbymember_ro", arity: -5, ReadOnly, AclCategories.Geo,
-            KeySpec.One(KeyAccess.Read), GeoRadiusByMemberReadOnly),
+            KeySpec.Range(1, 2, KeyAccess.Write, KeyAccess.Read),
+            (txn, request) => Search(txn, request, isStore: true)),
+        new("georadius", arity: -6, Write | DenyOom, AclCategories.Geo, CreateKeySpec(RadiusAfterPoint),
+            (txn, request) => SearchRadius(txn, request, RadiusAfterPoint, allowsStore: true)),
+        new("georadius_ro", arity: -6, ReadOnly, AclCategories.Geo, KeySpec.One(KeyAccess.Read),
+            (txn, request) => SearchRadius(txn, request, RadiusAfterPoint, allowsStore: false)),
+        new("georadiusbymember", arity: -5, Write | DenyOom, AclCategories.Geo, CreateKeySpec(RadiusAfterMember),
+            (txn, request) => SearchRadius(txn, request, RadiusAfterMember, allowsStore: true)),
+        new("georadiusbymember_ro", arity: -5, ReadOnly, AclCategories.Geo, KeySpec.One(KeyAccess.Read),
+            (txn, request) => SearchRadius(txn, request, RadiusAfterMember, allowsStore: false)),
     ];
-
-    /// <summary>
-    /// <c>GEOSEARCH key FROMMEMBER member | FROMLONLAT longitude latitude BYRADIUS radius unit | BYBOX width height
-    /// unit [options]</c>
-    /// </summary>
-    private static Reply GeoSearch(Transaction txn, Arguments request) => Search(txn, request, isStore: false);
-
-    /// <summary>
-    /// <c>GEOSEARCHSTORE destination source FROMMEMBER member | FROMLONLAT longitude latitude BYRADIUS radius unit |
-    /// BYBOX width height unit [options] [STOREDIST]</c>
-    /// </summary>
-    private static Reply GeoSearchStore(Transaction txn, Arguments request) => Search(txn, request, isStore: true);
-
-    /// <summary><c>GEORADIUS key longitude latitude radius unit [options] [STORE key | STOREDIST key]</c></summary>
-    private static Reply GeoRadius(Transaction txn, Arguments request) =>
-        SearchRadius(txn, request, RadiusAfterPoint, allowsStore: true);
-
-    /// <summary><c>GEORADIUS_RO key longitude latitude radius unit [options]</c></summary>
-    private static Reply GeoRadiusReadOnly(Transaction txn, Arguments request) =>
-        SearchRadius(txn, request, RadiusAfterPoint, allowsStore: false);
-
-    /// <summary><c>GEORADIUSBYMEMBER key member radius unit [options] [STORE key | STOREDIST key]</c></summary>
-    private static Reply GeoRadiusByMember(Transaction txn, Arguments request) =>
-        SearchRadius(txn, request, RadiusAfterMember, allowsStore: true);
-
-    /// <summary><c>GEORADIUSBYMEMBER_RO key member radius unit [options]</c></summary>
-    private static Reply GeoRadiusByMemberReadOnly(Transaction txn, Arguments request) =>
-        SearchRadius(txn, request, RadiusAfterMember, allowsStore: false);
 
     private static KeySpec CreateKeySpec(int radiusIndex)
     {
@@ -74,6 +50,10 @@ internal static class GeoSearchCommands
                 .Select(option => request[option.ArgumentIndex]);
     }
 
+    /// <summary>
+    /// <c>GEOSEARCH key FROMMEMBER member | FROMLONLAT longitude latitude BYRADIUS radius unit | BYBOX width height
+    /// unit [options]</c>. <c>GEOSEARCHSTORE</c> starts with a destination, and also accepts <c>STOREDIST</c>.
+    /// </summary>
     private static Reply Search(Transaction txn, Arguments request, bool isStore)
     {
         var command = request.GetString(0);
@@ -101,6 +81,10 @@ internal static class GeoSearchCommands
         return Execute(txn, set, new Query(point, member, shape, options, destination), "geosearchstore");
     }
 
+    /// <summary>
+    /// <c>GEORADIUS key longitude latitude radius unit [options] [STORE key | STOREDIST key]</c>.
+    /// <c>GEORADIUSBYMEMBER</c> has a member in place of the coordinates. The <c>_RO</c> variants cannot store.
+    /// </summary>
     private static Reply SearchRadius(Transaction txn, Arguments request, int radiusIndex, bool allowsStore)
     {
         const string EventName = "georadiusstore";

@@ -12,39 +12,25 @@ internal static class ListPopCommands
 
     public static DataCommand[] All { get; } =
     [
-        new("lpop", arity: -2, Write | Fast, AclCategories.List, KeySpec.One(KeyAccess.ReadWrite), LPop),
-        new("rpop", arity: -2, Write | Fast, AclCategories.List, KeySpec.One(KeyAccess.ReadWrite), RPop),
-        new("lmpop", arity: -4, Write, AclCategories.List, KeySpec.Counted(countIndex: 1, KeyAccess.ReadWrite), LMPop),
+        new("lpop", arity: -2, Write | Fast, AclCategories.List, KeySpec.One(KeyAccess.ReadWrite),
+            (txn, request) => Pop(txn, request, isLeft: true)),
+        new("rpop", arity: -2, Write | Fast, AclCategories.List, KeySpec.One(KeyAccess.ReadWrite),
+            (txn, request) => Pop(txn, request, isLeft: false)),
+        new("lmpop", arity: -4, Write, AclCategories.List, KeySpec.Counted(countIndex: 1, KeyAccess.ReadWrite),
+            (txn, request) => MultiPop(txn, request, numKeysIndex: 1)),
         new("lmove", arity: 5, Write | DenyOom, AclCategories.List, SourceAndDestination, LMove),
         new("rpoplpush", arity: 3, Write | DenyOom, AclCategories.List, SourceAndDestination, RPopLPush),
-        new BlockingCommand("blpop", arity: -3, Write, AclCategories.List,
-            KeySpec.Range(1, -2, KeyAccess.ReadWrite), BLPop, WaitForAnyKey),
-        new BlockingCommand("brpop", arity: -3, Write, AclCategories.List,
-            KeySpec.Range(1, -2, KeyAccess.ReadWrite), BRPop, WaitForAnyKey),
+        new BlockingCommand("blpop", arity: -3, Write, AclCategories.List, KeySpec.Range(1, -2, KeyAccess.ReadWrite),
+            (txn, request) => PopFromAnyKey(txn, request, isLeft: true), WaitForAnyKey),
+        new BlockingCommand("brpop", arity: -3, Write, AclCategories.List, KeySpec.Range(1, -2, KeyAccess.ReadWrite),
+            (txn, request) => PopFromAnyKey(txn, request, isLeft: false), WaitForAnyKey),
         new BlockingCommand("blmpop", arity: -5, Write, AclCategories.List,
-            KeySpec.Counted(countIndex: 2, KeyAccess.ReadWrite), BLMPop, WaitForCountedKeys),
+            KeySpec.Counted(countIndex: 2, KeyAccess.ReadWrite),
+            (txn, request) => MultiPop(txn, request, numKeysIndex: 2), WaitForCountedKeys),
         new BlockingCommand("blmove", arity: 6, Write, AclCategories.List, SourceAndDestination, LMove, WaitForSource),
         new BlockingCommand("brpoplpush", arity: 4, Write, AclCategories.List,
             SourceAndDestination, RPopLPush, WaitForSource),
     ];
-
-    /// <summary><c>LPOP key [count]</c></summary>
-    private static Reply LPop(Transaction txn, Arguments request) => Pop(txn, request, isLeft: true);
-
-    /// <summary><c>RPOP key [count]</c></summary>
-    private static Reply RPop(Transaction txn, Arguments request) => Pop(txn, request, isLeft: false);
-
-    /// <summary><c>BLPOP key [key ...] timeout</c></summary>
-    private static Reply BLPop(Transaction txn, Arguments request) => PopFromAnyKey(txn, request, isLeft: true);
-
-    /// <summary><c>BRPOP key [key ...] timeout</c></summary>
-    private static Reply BRPop(Transaction txn, Arguments request) => PopFromAnyKey(txn, request, isLeft: false);
-
-    /// <summary><c>LMPOP numkeys key [key ...] LEFT | RIGHT [COUNT count]</c></summary>
-    private static Reply LMPop(Transaction txn, Arguments request) => MultiPop(txn, request, numKeysIndex: 1);
-
-    /// <summary><c>BLMPOP timeout numkeys key [key ...] LEFT | RIGHT [COUNT count]</c></summary>
-    private static Reply BLMPop(Transaction txn, Arguments request) => MultiPop(txn, request, numKeysIndex: 2);
 
     /// <summary><c>LMOVE source destination LEFT | RIGHT LEFT | RIGHT</c>. <c>BLMOVE</c> appends a timeout.</summary>
     private static Reply LMove(Transaction txn, Arguments request) =>
@@ -67,6 +53,7 @@ internal static class ListPopCommands
         return isLeft;
     }
 
+    /// <summary><c>LPOP key [count]</c>, and likewise <c>RPOP</c>.</summary>
     private static Reply Pop(Transaction txn, Arguments request, bool isLeft)
     {
         CommandException.ThrowIfWrongArity(request.Count > 3, request);
@@ -80,11 +67,15 @@ internal static class ListPopCommands
         return hasCount ? PopElements(list, count, isLeft) : PopElement(list, isLeft);
     }
 
+    /// <summary><c>BLPOP key [key ...] timeout</c>, and likewise <c>BRPOP</c>.</summary>
     private static Reply PopFromAnyKey(Transaction txn, Arguments request, bool isLeft) => KeyWait.PopFromFirst(
         request.Rest.SkipLast(1),
         key => RedisList.Find(txn, key),
         (key, list) => new Reply[] { key, PopElement(list, isLeft) });
 
+    /// <summary>
+    /// <c>LMPOP numkeys key [key ...] LEFT | RIGHT [COUNT count]</c>. <c>BLMPOP</c> starts with a timeout.
+    /// </summary>
     private static Reply MultiPop(Transaction txn, Arguments request, int numKeysIndex)
     {
         var keys = request.GetKeys(numKeysIndex, CommandException.InvalidNumKeys);

@@ -23,46 +23,33 @@ internal static class SetAlgebraCommands
 
     public static DataCommand[] All { get; } =
     [
-        new("sunion", arity: -2, ReadOnly, AclCategories.Set, Sources, SUnion),
-        new("sinter", arity: -2, ReadOnly, AclCategories.Set, Sources, SInter),
-        new("sdiff", arity: -2, ReadOnly, AclCategories.Set, Sources, SDiff),
-        new("sunionstore", arity: -3, Write | DenyOom, AclCategories.Set, DestinationAndSources, SUnionStore),
-        new("sinterstore", arity: -3, Write | DenyOom, AclCategories.Set, DestinationAndSources, SInterStore),
-        new("sdiffstore", arity: -3, Write | DenyOom, AclCategories.Set, DestinationAndSources, SDiffStore),
+        new("sunion", arity: -2, ReadOnly, AclCategories.Set, Sources,
+            (txn, request) => GetSet(txn, request, Operation.Union)),
+        new("sinter", arity: -2, ReadOnly, AclCategories.Set, Sources,
+            (txn, request) => GetSet(txn, request, Operation.Intersection)),
+        new("sdiff", arity: -2, ReadOnly, AclCategories.Set, Sources,
+            (txn, request) => GetSet(txn, request, Operation.Difference)),
+        new("sunionstore", arity: -3, Write | DenyOom, AclCategories.Set, DestinationAndSources,
+            (txn, request) => StoreSet(txn, request, Operation.Union)),
+        new("sinterstore", arity: -3, Write | DenyOom, AclCategories.Set, DestinationAndSources,
+            (txn, request) => StoreSet(txn, request, Operation.Intersection)),
+        new("sdiffstore", arity: -3, Write | DenyOom, AclCategories.Set, DestinationAndSources,
+            (txn, request) => StoreSet(txn, request, Operation.Difference)),
         new("sintercard", arity: -3, ReadOnly, AclCategories.Set, CountedSources, SInterCard),
-        new("zunion", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources, ZUnion),
-        new("zinter", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources, ZInter),
-        new("zdiff", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources, ZDiff),
-        new("zunionstore", arity: -4, Write | DenyOom, AclCategories.SortedSet,
-            DestinationAndCountedSources, ZUnionStore),
-        new("zinterstore", arity: -4, Write | DenyOom, AclCategories.SortedSet,
-            DestinationAndCountedSources, ZInterStore),
-        new("zdiffstore", arity: -4, Write | DenyOom, AclCategories.SortedSet,
-            DestinationAndCountedSources, ZDiffStore),
+        new("zunion", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources,
+            (txn, request) => GetSortedSet(txn, request, Operation.Union)),
+        new("zinter", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources,
+            (txn, request) => GetSortedSet(txn, request, Operation.Intersection)),
+        new("zdiff", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources,
+            (txn, request) => GetSortedSet(txn, request, Operation.Difference)),
+        new("zunionstore", arity: -4, Write | DenyOom, AclCategories.SortedSet, DestinationAndCountedSources,
+            (txn, request) => StoreSortedSet(txn, request, Operation.Union)),
+        new("zinterstore", arity: -4, Write | DenyOom, AclCategories.SortedSet, DestinationAndCountedSources,
+            (txn, request) => StoreSortedSet(txn, request, Operation.Intersection)),
+        new("zdiffstore", arity: -4, Write | DenyOom, AclCategories.SortedSet, DestinationAndCountedSources,
+            (txn, request) => StoreSortedSet(txn, request, Operation.Difference)),
         new("zintercard", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources, ZInterCard),
     ];
-
-    /// <summary><c>SUNION key [key ...]</c></summary>
-    private static Reply SUnion(Transaction txn, Arguments request) =>
-        ToSetReply(CombineSets(txn, request.Rest, Operation.Union));
-
-    /// <summary><c>SINTER key [key ...]</c></summary>
-    private static Reply SInter(Transaction txn, Arguments request) =>
-        ToSetReply(CombineSets(txn, request.Rest, Operation.Intersection));
-
-    /// <summary><c>SDIFF key [key ...]</c></summary>
-    private static Reply SDiff(Transaction txn, Arguments request) =>
-        ToSetReply(CombineSets(txn, request.Rest, Operation.Difference));
-
-    /// <summary><c>SUNIONSTORE destination key [key ...]</c></summary>
-    private static Reply SUnionStore(Transaction txn, Arguments request) => StoreSet(txn, request, Operation.Union);
-
-    /// <summary><c>SINTERSTORE destination key [key ...]</c></summary>
-    private static Reply SInterStore(Transaction txn, Arguments request) =>
-        StoreSet(txn, request, Operation.Intersection);
-
-    /// <summary><c>SDIFFSTORE destination key [key ...]</c></summary>
-    private static Reply SDiffStore(Transaction txn, Arguments request) => StoreSet(txn, request, Operation.Difference);
 
     /// <summary><c>SINTERCARD numkeys key [key ...] [LIMIT limit]</c></summary>
     private static Reply SInterCard(Transaction txn, Arguments request)
@@ -73,36 +60,6 @@ internal static class SetAlgebraCommands
         return Intersect(FindSets(txn, keys), Math.Max).Take(limit).Count();
     }
 
-    /// <summary>
-    /// <c>ZUNION numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX | COUNT] [WITHSCORES]</c>
-    /// </summary>
-    private static Reply ZUnion(Transaction txn, Arguments request) => GetSortedSet(txn, request, Operation.Union);
-
-    /// <summary>
-    /// <c>ZINTER numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX | COUNT] [WITHSCORES]</c>
-    /// </summary>
-    private static Reply ZInter(Transaction txn, Arguments request) =>
-        GetSortedSet(txn, request, Operation.Intersection);
-
-    /// <summary><c>ZDIFF numkeys key [key ...] [WITHSCORES]</c></summary>
-    private static Reply ZDiff(Transaction txn, Arguments request) => GetSortedSet(txn, request, Operation.Difference);
-
-    /// <summary>
-    /// <c>ZUNIONSTORE destination numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX | COUNT]</c>
-    /// </summary>
-    private static Reply ZUnionStore(Transaction txn, Arguments request) =>
-        StoreSortedSet(txn, request, Operation.Union);
-
-    /// <summary>
-    /// <c>ZINTERSTORE destination numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX | COUNT]</c>
-    /// </summary>
-    private static Reply ZInterStore(Transaction txn, Arguments request) =>
-        StoreSortedSet(txn, request, Operation.Intersection);
-
-    /// <summary><c>ZDIFFSTORE destination numkeys key [key ...]</c></summary>
-    private static Reply ZDiffStore(Transaction txn, Arguments request) =>
-        StoreSortedSet(txn, request, Operation.Difference);
-
     /// <summary><c>ZINTERCARD numkeys key [key ...] [LIMIT limit]</c></summary>
     private static Reply ZInterCard(Transaction txn, Arguments request)
     {
@@ -111,8 +68,9 @@ internal static class SetAlgebraCommands
         return Intersect(operands, Math.Max).Take(limit).Count();
     }
 
-    private static Reply ToSetReply(IEnumerable<ScoredMember> members) =>
-        Reply.Array(members.Select(member => (Reply)member.Member)).As(ReplyKind.Set);
+    /// <summary><c>SUNION key [key ...]</c>, and likewise <c>SINTER</c> and <c>SDIFF</c>.</summary>
+    private static Reply GetSet(Transaction txn, Arguments request, Operation operation) =>
+        Reply.Array(CombineSets(txn, request.Rest, operation).Select(member => (Reply)member.Member)).As(ReplyKind.Set);
 
     private static int ParseLimit(Arguments request, int keyCount)
     {
@@ -136,6 +94,9 @@ internal static class SetAlgebraCommands
         Transaction txn, IEnumerable<ReadOnlyMemory<byte>> keys, Operation operation) =>
         Combine(operation, FindSets(txn, keys), Math.Max);
 
+    /// <summary>
+    /// <c>SUNIONSTORE destination key [key ...]</c>, and likewise <c>SINTERSTORE</c> and <c>SDIFFSTORE</c>.
+    /// </summary>
     private static long StoreSet(Transaction txn, Arguments request, Operation operation)
     {
         // The result is read in full before the destination is replaced, because it can be one of the sources.
@@ -150,12 +111,20 @@ internal static class SetAlgebraCommands
     // The keyspace event of each command that stores its result has the command's name.
     private static string GetEventName(Arguments request) => request.GetString(0).ToLowerInvariant();
 
+    /// <summary>
+    /// <c>ZUNION numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX | COUNT] [WITHSCORES]</c>, and
+    /// likewise <c>ZINTER</c>. <c>ZDIFF</c> has neither <c>WEIGHTS</c> nor <c>AGGREGATE</c>.
+    /// </summary>
     private static Reply GetSortedSet(Transaction txn, Arguments request, Operation operation)
     {
         var (members, withScores) = CombineSortedSets(txn, request, operation, isStore: false);
         return SortedSetCommands.ToReply(members, withScores);
     }
 
+    /// <summary>
+    /// <c>ZUNIONSTORE destination numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX | COUNT]</c>,
+    /// and likewise <c>ZINTERSTORE</c>. <c>ZDIFFSTORE</c> has no options.
+    /// </summary>
     private static Reply StoreSortedSet(Transaction txn, Arguments request, Operation operation)
     {
         var (members, _) = CombineSortedSets(txn, request, operation, isStore: true);

@@ -20,8 +20,10 @@ internal static class SortedSetCommands
         new("zscore", arity: 3, ReadOnly | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read), ZScore),
         new("zmscore", arity: -3, ReadOnly | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read), ZMScore),
         new("zcard", arity: 2, ReadOnly | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.None), ZCard),
-        new("zrank", arity: -3, ReadOnly | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read), ZRank),
-        new("zrevrank", arity: -3, ReadOnly | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read), ZRevRank),
+        new("zrank", arity: -3, ReadOnly | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetRank(txn, request, isReverse: false)),
+        new("zrevrank", arity: -3, ReadOnly | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetRank(txn, request, isReverse: true)),
         new("zrandmember", arity: -2, ReadOnly, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read), ZRandMember),
         new("zscan", arity: -3, ReadOnly, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read), ZScan),
     ];
@@ -155,12 +157,6 @@ internal static class SortedSetCommands
     /// <summary><c>ZCARD key</c></summary>
     private static Reply ZCard(Transaction txn, Arguments request) => RedisSortedSet.Find(txn, request[1])?.Count ?? 0;
 
-    /// <summary><c>ZRANK key member [WITHSCORE]</c></summary>
-    private static Reply ZRank(Transaction txn, Arguments request) => GetRank(txn, request, isReverse: false);
-
-    /// <summary><c>ZREVRANK key member [WITHSCORE]</c></summary>
-    private static Reply ZRevRank(Transaction txn, Arguments request) => GetRank(txn, request, isReverse: true);
-
     /// <summary><c>ZRANDMEMBER key [count [WITHSCORES]]</c></summary>
     private static Reply ZRandMember(Transaction txn, Arguments request)
     {
@@ -226,6 +222,7 @@ internal static class SortedSetCommands
         return true;
     }
 
+    /// <summary><c>ZRANK key member [WITHSCORE]</c>, and likewise <c>ZREVRANK</c>.</summary>
     private static Reply GetRank(Transaction txn, Arguments request, bool isReverse)
     {
         var withScore = request.ParseOptions(3, "WITHSCORE").Has("WITHSCORE");

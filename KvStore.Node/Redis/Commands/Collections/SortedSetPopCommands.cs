@@ -13,35 +13,22 @@ internal static class SortedSetPopCommands
 {
     public static DataCommand[] All { get; } =
     [
-        new("zpopmin", arity: -2, Write | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.ReadWrite), ZPopMin),
-        new("zpopmax", arity: -2, Write | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.ReadWrite), ZPopMax),
-        new("zmpop", arity: -4, Write, AclCategories.SortedSet,
-            KeySpec.Counted(countIndex: 1, KeyAccess.ReadWrite), ZMPop),
+        new("zpopmin", arity: -2, Write | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.ReadWrite),
+            (txn, request) => Pop(txn, request, isMax: false)),
+        new("zpopmax", arity: -2, Write | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.ReadWrite),
+            (txn, request) => Pop(txn, request, isMax: true)),
+        new("zmpop", arity: -4, Write, AclCategories.SortedSet, KeySpec.Counted(countIndex: 1, KeyAccess.ReadWrite),
+            (txn, request) => MultiPop(txn, request, numKeysIndex: 1)),
         new BlockingCommand("bzpopmin", arity: -3, Write | Fast, AclCategories.SortedSet,
-            KeySpec.Range(1, -2, KeyAccess.ReadWrite), BZPopMin, WaitForAnyKey),
+            KeySpec.Range(1, -2, KeyAccess.ReadWrite),
+            (txn, request) => PopFromAnyKey(txn, request, isMax: false), WaitForAnyKey),
         new BlockingCommand("bzpopmax", arity: -3, Write | Fast, AclCategories.SortedSet,
-            KeySpec.Range(1, -2, KeyAccess.ReadWrite), BZPopMax, WaitForAnyKey),
+            KeySpec.Range(1, -2, KeyAccess.ReadWrite),
+            (txn, request) => PopFromAnyKey(txn, request, isMax: true), WaitForAnyKey),
         new BlockingCommand("bzmpop", arity: -5, Write, AclCategories.SortedSet,
-            KeySpec.Counted(countIndex: 2, KeyAccess.ReadWrite), BZMPop, WaitForCountedKeys),
+            KeySpec.Counted(countIndex: 2, KeyAccess.ReadWrite),
+            (txn, request) => MultiPop(txn, request, numKeysIndex: 2), WaitForCountedKeys),
     ];
-
-    /// <summary><c>ZPOPMIN key [count]</c></summary>
-    private static Reply ZPopMin(Transaction txn, Arguments request) => Pop(txn, request, isMax: false);
-
-    /// <summary><c>ZPOPMAX key [count]</c></summary>
-    private static Reply ZPopMax(Transaction txn, Arguments request) => Pop(txn, request, isMax: true);
-
-    /// <summary><c>BZPOPMIN key [key ...] timeout</c></summary>
-    private static Reply BZPopMin(Transaction txn, Arguments request) => PopFromAnyKey(txn, request, isMax: false);
-
-    /// <summary><c>BZPOPMAX key [key ...] timeout</c></summary>
-    private static Reply BZPopMax(Transaction txn, Arguments request) => PopFromAnyKey(txn, request, isMax: true);
-
-    /// <summary><c>ZMPOP numkeys key [key ...] MIN | MAX [COUNT count]</c></summary>
-    private static Reply ZMPop(Transaction txn, Arguments request) => MultiPop(txn, request, numKeysIndex: 1);
-
-    /// <summary><c>BZMPOP timeout numkeys key [key ...] MIN | MAX [COUNT count]</c></summary>
-    private static Reply BZMPop(Transaction txn, Arguments request) => MultiPop(txn, request, numKeysIndex: 2);
 
     private static KeyWait WaitForAnyKey(Arguments request) => KeyWait.ForKeys(DataType.SortedSet, request);
 
@@ -53,6 +40,7 @@ internal static class SortedSetPopCommands
         set.Collection.Notify(isMax ? "zpopmax" : "zpopmin");
     }
 
+    /// <summary><c>ZPOPMIN key [count]</c>, and likewise <c>ZPOPMAX</c>.</summary>
     private static Reply Pop(Transaction txn, Arguments request, bool isMax)
     {
         CommandException.ThrowIf(request.Count > 3);
@@ -70,6 +58,7 @@ internal static class SortedSetPopCommands
         return hasCount ? reply : reply with { Kind = ReplyKind.Array };
     }
 
+    /// <summary><c>BZPOPMIN key [key ...] timeout</c>, and likewise <c>BZPOPMAX</c>.</summary>
     private static Reply PopFromAnyKey(Transaction txn, Arguments request, bool isMax)
     {
         return KeyWait.PopFromFirst(request.Rest.SkipLast(1), key => RedisSortedSet.Find(txn, key), PopFrom);
@@ -83,6 +72,9 @@ internal static class SortedSetPopCommands
         }
     }
 
+    /// <summary>
+    /// <c>ZMPOP numkeys key [key ...] MIN | MAX [COUNT count]</c>. <c>BZMPOP</c> starts with a timeout.
+    /// </summary>
     private static Reply MultiPop(Transaction txn, Arguments request, int numKeysIndex)
     {
         var keys = request.GetKeys(numKeysIndex, CommandException.InvalidNumKeys);

@@ -9,53 +9,31 @@ internal static class SortedSetRangeCommands
 {
     public static DataCommand[] All { get; } =
     [
-        new("zcount", arity: 4, ReadOnly | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read), ZCount),
-        new("zlexcount", arity: 4, ReadOnly | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read), ZLexCount),
-        new("zrange", arity: -4, ReadOnly, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read), ZRange),
-        new("zrevrange", arity: -4, ReadOnly, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read), ZRevRange),
-        new("zrangebyscore", arity: -4, ReadOnly, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read), ZRangeByScore),
-        new("zrevrangebyscore", arity: -4, ReadOnly, AclCategories.SortedSet,
-            KeySpec.One(KeyAccess.Read), ZRevRangeByScore),
-        new("zrangebylex", arity: -4, ReadOnly, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read), ZRangeByLex),
-        new("zrevrangebylex", arity: -4, ReadOnly, AclCategories.SortedSet,
-            KeySpec.One(KeyAccess.Read), ZRevRangeByLex),
+        new("zcount", arity: 4, ReadOnly | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read),
+            (txn, request) => CountRange(txn, request, RangeKind.Score)),
+        new("zlexcount", arity: 4, ReadOnly | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read),
+            (txn, request) => CountRange(txn, request, RangeKind.Lex)),
+        new("zrange", arity: -4, ReadOnly, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetRange(txn, request, kind: null, isReverse: false)),
+        new("zrevrange", arity: -4, ReadOnly, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetRange(txn, request, RangeKind.Rank, isReverse: true)),
+        new("zrangebyscore", arity: -4, ReadOnly, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetRange(txn, request, RangeKind.Score, isReverse: false)),
+        new("zrevrangebyscore", arity: -4, ReadOnly, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetRange(txn, request, RangeKind.Score, isReverse: true)),
+        new("zrangebylex", arity: -4, ReadOnly, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetRange(txn, request, RangeKind.Lex, isReverse: false)),
+        new("zrevrangebylex", arity: -4, ReadOnly, AclCategories.SortedSet, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetRange(txn, request, RangeKind.Lex, isReverse: true)),
         new("zrangestore", arity: -5, Write | DenyOom, AclCategories.SortedSet,
             KeySpec.Range(1, 2, KeyAccess.Write, KeyAccess.Read), ZRangeStore),
-        new("zremrangebyrank", arity: 4, Write, AclCategories.SortedSet, KeySpec.One(KeyAccess.Write), ZRemRangeByRank),
-        new("zremrangebyscore", arity: 4, Write, AclCategories.SortedSet,
-            KeySpec.One(KeyAccess.Write), ZRemRangeByScore),
-        new("zremrangebylex", arity: 4, Write, AclCategories.SortedSet, KeySpec.One(KeyAccess.Write), ZRemRangeByLex),
+        new("zremrangebyrank", arity: 4, Write, AclCategories.SortedSet, KeySpec.One(KeyAccess.Write),
+            (txn, request) => RemoveRange(txn, request, RangeKind.Rank, "zremrangebyrank")),
+        new("zremrangebyscore", arity: 4, Write, AclCategories.SortedSet, KeySpec.One(KeyAccess.Write),
+            (txn, request) => RemoveRange(txn, request, RangeKind.Score, "zremrangebyscore")),
+        new("zremrangebylex", arity: 4, Write, AclCategories.SortedSet, KeySpec.One(KeyAccess.Write),
+            (txn, request) => RemoveRange(txn, request, RangeKind.Lex, "zremrangebylex")),
     ];
-
-    /// <summary><c>ZCOUNT key min max</c></summary>
-    private static Reply ZCount(Transaction txn, Arguments request) => CountRange(txn, request, RangeKind.Score);
-
-    /// <summary><c>ZLEXCOUNT key min max</c></summary>
-    private static Reply ZLexCount(Transaction txn, Arguments request) => CountRange(txn, request, RangeKind.Lex);
-
-    /// <summary><c>ZRANGE key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]</c></summary>
-    private static Reply ZRange(Transaction txn, Arguments request) =>
-        GetRange(txn, request, kind: null, isReverse: false);
-
-    /// <summary><c>ZREVRANGE key start stop [WITHSCORES]</c></summary>
-    private static Reply ZRevRange(Transaction txn, Arguments request) =>
-        GetRange(txn, request, RangeKind.Rank, isReverse: true);
-
-    /// <summary><c>ZRANGEBYSCORE key min max [WITHSCORES] [LIMIT offset count]</c></summary>
-    private static Reply ZRangeByScore(Transaction txn, Arguments request) =>
-        GetRange(txn, request, RangeKind.Score, isReverse: false);
-
-    /// <summary><c>ZREVRANGEBYSCORE key max min [WITHSCORES] [LIMIT offset count]</c></summary>
-    private static Reply ZRevRangeByScore(Transaction txn, Arguments request) =>
-        GetRange(txn, request, RangeKind.Score, isReverse: true);
-
-    /// <summary><c>ZRANGEBYLEX key min max [LIMIT offset count]</c></summary>
-    private static Reply ZRangeByLex(Transaction txn, Arguments request) =>
-        GetRange(txn, request, RangeKind.Lex, isReverse: false);
-
-    /// <summary><c>ZREVRANGEBYLEX key max min [LIMIT offset count]</c></summary>
-    private static Reply ZRevRangeByLex(Transaction txn, Arguments request) =>
-        GetRange(txn, request, RangeKind.Lex, isReverse: true);
 
     /// <summary><c>ZRANGESTORE destination source min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]</c></summary>
     private static Reply ZRangeStore(Transaction txn, Arguments request)
@@ -66,24 +44,17 @@ internal static class SortedSetRangeCommands
         return SortedSetCommands.Store(txn, request[1], members, "zrangestore");
     }
 
-    /// <summary><c>ZREMRANGEBYRANK key start stop</c></summary>
-    private static Reply ZRemRangeByRank(Transaction txn, Arguments request) =>
-        RemoveRange(txn, request, RangeKind.Rank, "zremrangebyrank");
-
-    /// <summary><c>ZREMRANGEBYSCORE key min max</c></summary>
-    private static Reply ZRemRangeByScore(Transaction txn, Arguments request) =>
-        RemoveRange(txn, request, RangeKind.Score, "zremrangebyscore");
-
-    /// <summary><c>ZREMRANGEBYLEX key min max</c></summary>
-    private static Reply ZRemRangeByLex(Transaction txn, Arguments request) =>
-        RemoveRange(txn, request, RangeKind.Lex, "zremrangebylex");
-
+    /// <summary><c>ZCOUNT key min max</c>, and likewise <c>ZLEXCOUNT</c>.</summary>
     private static long CountRange(Transaction txn, Arguments request, RangeKind kind)
     {
         var range = RangeRequest.Parse(request, boundsIndex: 2, kind);
         return RedisSortedSet.Find(txn, request[1])?.CountRange(range.Bounds) ?? 0;
     }
 
+    /// <summary>
+    /// <c>ZRANGE key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]</c>, and the commands such as
+    /// <c>ZREVRANGEBYSCORE</c>, whose names imply the kind of range and its direction.
+    /// </summary>
     private static Reply GetRange(Transaction txn, Arguments request, RangeKind? kind, bool isReverse)
     {
         var range = RangeRequest.Parse(request, boundsIndex: 2, kind, isReverse);
@@ -97,6 +68,9 @@ internal static class SortedSetRangeCommands
         return reply.Build();
     }
 
+    /// <summary>
+    /// <c>ZREMRANGEBYRANK key start stop</c>, and likewise <c>ZREMRANGEBYSCORE</c> and <c>ZREMRANGEBYLEX</c>.
+    /// </summary>
     private static int RemoveRange(Transaction txn, Arguments request, RangeKind kind, string eventName)
     {
         var range = RangeRequest.Parse(request, boundsIndex: 2, kind);

@@ -12,14 +12,22 @@ internal static class ExpiryCommands
 
     public static DataCommand[] All { get; } =
     [
-        new("ttl", arity: 2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Read), Ttl),
-        new("pttl", arity: 2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Read), PTtl),
-        new("expiretime", arity: 2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Read), ExpireTime),
-        new("pexpiretime", arity: 2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Read), PExpireTime),
-        new("expire", arity: -3, Write | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Write), Expire),
-        new("pexpire", arity: -3, Write | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Write), PExpire),
-        new("expireat", arity: -3, Write | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Write), ExpireAt),
-        new("pexpireat", arity: -3, Write | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Write), PExpireAt),
+        new("ttl", arity: 2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetExpiry(txn, request, ExpiryFormat.Seconds)),
+        new("pttl", arity: 2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetExpiry(txn, request, ExpiryFormat.Milliseconds)),
+        new("expiretime", arity: 2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetExpiry(txn, request, ExpiryFormat.UnixSeconds)),
+        new("pexpiretime", arity: 2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetExpiry(txn, request, ExpiryFormat.UnixMilliseconds)),
+        new("expire", arity: -3, Write | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Write),
+            (txn, request) => SetExpiry(txn, request, ExpiryFormat.Seconds)),
+        new("pexpire", arity: -3, Write | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Write),
+            (txn, request) => SetExpiry(txn, request, ExpiryFormat.Milliseconds)),
+        new("expireat", arity: -3, Write | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Write),
+            (txn, request) => SetExpiry(txn, request, ExpiryFormat.UnixSeconds)),
+        new("pexpireat", arity: -3, Write | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Write),
+            (txn, request) => SetExpiry(txn, request, ExpiryFormat.UnixMilliseconds)),
         new("persist", arity: 2, Write | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.Write), Persist),
     ];
 
@@ -36,35 +44,6 @@ internal static class ExpiryCommands
         _ => throw new ArgumentOutOfRangeException(nameof(option)),
     };
 
-    /// <summary><c>TTL key</c></summary>
-    private static Reply Ttl(Transaction txn, Arguments request) => GetExpiry(txn, request, ExpiryFormat.Seconds);
-
-    /// <summary><c>PTTL key</c></summary>
-    private static Reply PTtl(Transaction txn, Arguments request) => GetExpiry(txn, request, ExpiryFormat.Milliseconds);
-
-    /// <summary><c>EXPIRETIME key</c></summary>
-    private static Reply ExpireTime(Transaction txn, Arguments request) =>
-        GetExpiry(txn, request, ExpiryFormat.UnixSeconds);
-
-    /// <summary><c>PEXPIRETIME key</c></summary>
-    private static Reply PExpireTime(Transaction txn, Arguments request) =>
-        GetExpiry(txn, request, ExpiryFormat.UnixMilliseconds);
-
-    /// <summary><c>EXPIRE key seconds [NX | XX | GT | LT]</c></summary>
-    private static Reply Expire(Transaction txn, Arguments request) => SetExpiry(txn, request, ExpiryFormat.Seconds);
-
-    /// <summary><c>PEXPIRE key milliseconds [NX | XX | GT | LT]</c></summary>
-    private static Reply PExpire(Transaction txn, Arguments request) =>
-        SetExpiry(txn, request, ExpiryFormat.Milliseconds);
-
-    /// <summary><c>EXPIREAT key unix-seconds [NX | XX | GT | LT]</c></summary>
-    private static Reply ExpireAt(Transaction txn, Arguments request) =>
-        SetExpiry(txn, request, ExpiryFormat.UnixSeconds);
-
-    /// <summary><c>PEXPIREAT key unix-milliseconds [NX | XX | GT | LT]</c></summary>
-    private static Reply PExpireAt(Transaction txn, Arguments request) =>
-        SetExpiry(txn, request, ExpiryFormat.UnixMilliseconds);
-
     /// <summary><c>PERSIST key</c></summary>
     private static Reply Persist(Transaction txn, Arguments request)
     {
@@ -77,6 +56,7 @@ internal static class ExpiryCommands
         return 1;
     }
 
+    /// <summary><c>TTL key</c>, and likewise <c>PTTL</c>, <c>EXPIRETIME</c> and <c>PEXPIRETIME</c>.</summary>
     private static long GetExpiry(Transaction txn, Arguments request, ExpiryFormat format)
     {
         var stored = txn.Read(request[1].Span);
@@ -94,6 +74,9 @@ internal static class ExpiryCommands
         return (long)Math.Round(milliseconds / (decimal)format.UnitMs, MidpointRounding.AwayFromZero);
     }
 
+    /// <summary>
+    /// <c>EXPIRE key time [NX | XX | GT | LT]</c>, and likewise <c>PEXPIRE</c>, <c>EXPIREAT</c> and <c>PEXPIREAT</c>.
+    /// </summary>
     private static Reply SetExpiry(Transaction txn, Arguments request, ExpiryFormat format)
     {
         var conditions = ParseConditions(request);

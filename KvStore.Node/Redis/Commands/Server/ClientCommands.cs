@@ -27,7 +27,7 @@ internal static class ClientCommands
             },
             new("getname", arity: 2, AclCategories.None, "GETNAME", GetName),
             new("getredir", arity: 2, AclCategories.None, "GETREDIR", TrackingCommands.GetRedirect),
-            new("id", arity: 2, AclCategories.None, "ID", GetId),
+            new("id", arity: 2, AclCategories.None, "ID", (connection, _) => connection.Id),
             new("info", arity: 2, AclCategories.None, "INFO", Info),
             new("kill", arity: -3, AclCategories.Admin, KillUsage, Kill),
             new("list", arity: -2, AclCategories.Admin, "LIST [TYPE <type>] [ID <id> ...]", List),
@@ -57,8 +57,6 @@ internal static class ClientCommands
     }
 
     private static bool IsPrintableWord(string text) => text.All(character => character is > ' ' and <= '~');
-
-    private static Reply GetId(RedisConnection connection, Arguments request) => connection.Id;
 
     private static Reply GetName(RedisConnection connection, Arguments request) =>
         connection.Name.Length > 0 ? connection.Name : Reply.Null;

@@ -27,7 +27,8 @@ internal static class IntrospectionCommands
     [
         new("command", arity: -1, Loading | Stale, AclCategories.Connection,
         [
-            new("count", arity: -2, AclCategories.None, "COUNT", Count),
+            new("count", arity: -2, AclCategories.None, "COUNT",
+                (connection, _) => connection.Server.Commands.All.Count),
             new("docs", arity: -2, AclCategories.None, "DOCS", Docs),
             new("getkeys", arity: -3, AclCategories.None, "GETKEYS <command>", GetKeys),
             new("getkeysandflags", arity: -3, AclCategories.None, "GETKEYSANDFLAGS <command>", GetKeysAndFlags),
@@ -39,8 +40,6 @@ internal static class IntrospectionCommands
                 request.Count == 1 ? DescribeAll(connection) : throw Subcommand.Unknown(request),
         },
     ];
-
-    private static Reply Count(RedisConnection connection, Arguments request) => connection.Server.Commands.All.Count;
 
     // The documentation only feeds interactive hints, and redis-cli works without it.
     private static Reply Docs(RedisConnection connection, Arguments request) => Reply.Map();

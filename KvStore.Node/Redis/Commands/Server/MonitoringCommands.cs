@@ -15,7 +15,7 @@ internal static class MonitoringCommands
         new ConnectionCommand("slowlog", arity: -2, NoScript | Loading | Stale, AclCategories.None,
         [
             new("get", arity: -2, AclCategories.Admin, "GET [<count>]", GetSlowLog) { MaxArity = 3 },
-            new("len", arity: 2, AclCategories.Admin, "LEN", GetSlowLogLength),
+            new("len", arity: 2, AclCategories.Admin, "LEN", (connection, _) => connection.Server.SlowLog.Count),
             new("reset", arity: 2, AclCategories.Admin, "RESET", ResetSlowLog),
         ]),
 
@@ -46,9 +46,6 @@ internal static class MonitoringCommands
         var limit = count is < 0 or > SlowLog.MaxEntries ? SlowLog.MaxEntries : (int)count;
         return connection.Server.SlowLog.GetNewest(limit);
     }
-
-    private static Reply GetSlowLogLength(RedisConnection connection, Arguments request) =>
-        connection.Server.SlowLog.Count;
 
     private static Reply ResetSlowLog(RedisConnection connection, Arguments request)
     {

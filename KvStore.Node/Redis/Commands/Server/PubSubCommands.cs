@@ -17,54 +17,47 @@ internal static class PubSubCommands
 
     public static ExecutableCommand[] All { get; } =
     [
-        // An AsyncCommand waits for all earlier replies, so no message can overtake the confirmation of its
-        // subscription.
-        new AsyncCommand("subscribe", arity: -2, Subscription, AclCategories.PubSub,
-            (connection, request) => Subscribe(connection, request, ChannelKind.Plain))
-        {
-            Channels = ChannelArguments.All,
-        },
-        new AsyncCommand("psubscribe", arity: -2, Subscription, AclCategories.PubSub,
-            (connection, request) => Subscribe(connection, request, ChannelKind.Pattern))
-        {
-            Channels = ChannelArguments.Patterns,
-        },
-        new AsyncCommand("ssubscribe", arity: -2, Subscription, AclCategories.PubSub,
-            (connection, request) => Subscribe(connection, request, ChannelKind.Sharded))
-        {
-            Channels = ChannelArguments.All,
-        },
-        new AsyncCommand("unsubscribe", arity: -1, Subscription, AclCategories.PubSub,
-            (connection, request) => Unsubscribe(connection, request, ChannelKind.Plain)),
-        new AsyncCommand("punsubscribe", arity: -1, Subscription, AclCategories.PubSub,
-            (connection, request) => Unsubscribe(connection, request, ChannelKind.Pattern)),
-        new AsyncCommand("sunsubscribe", arity: -1, Subscription, AclCategories.PubSub,
-            (connection, request) => Unsubscribe(connection, request, ChannelKind.Sharded)),
-        new DataCommand("publish", arity: 3, Common | Fast, AclCategories.PubSub, KeySpec.None,
-            (_, request) => Publish(request, PublicationKind.Plain))
-        {
-            Channels = ChannelArguments.First,
-        },
-        new DataCommand("spublish", arity: 3, Common | Fast, AclCategories.PubSub, KeySpec.None,
-            (_, request) => Publish(request, PublicationKind.Sharded))
-        {
-            Channels = ChannelArguments.First,
-        },
+        DeclareSubscribe("subscribe", ChannelKind.Plain),
+        DeclareSubscribe("psubscribe", ChannelKind.Pattern),
+        DeclareSubscribe("ssubscribe", ChannelKind.Sharded),
+        DeclareUnsubscribe("unsubscribe", ChannelKind.Plain),
+        DeclareUnsubscribe("punsubscribe", ChannelKind.Pattern),
+        DeclareUnsubscribe("sunsubscribe", ChannelKind.Sharded),
+        DeclarePublish("publish", PublicationKind.Plain),
+        DeclarePublish("spublish", PublicationKind.Sharded),
         new AsyncCommand("pubsub", arity: -2, Common, AclCategories.None,
         [
-            new("channels", arity: -2, AclCategories.PubSub, "CHANNELS [<pattern>]", Sync(ListChannels))
+            new("channels", arity: -2, AclCategories.PubSub, "CHANNELS [<pattern>]", ListChannels(ChannelKind.Plain))
             {
                 MaxArity = 3,
             },
             new("numpat", arity: 2, AclCategories.PubSub, "NUMPAT", Sync(CountPatterns)),
             new("numsub", arity: -2, AclCategories.PubSub, "NUMSUB [<channel> ...]", CountSubscribersAsync),
-            new("shardchannels", arity: -2, AclCategories.PubSub, "SHARDCHANNELS [<pattern>]", Sync(ListShardChannels))
+            new("shardchannels", arity: -2, AclCategories.PubSub, "SHARDCHANNELS [<pattern>]",
+                ListChannels(ChannelKind.Sharded))
             {
                 MaxArity = 3,
             },
             new("shardnumsub", arity: -2, AclCategories.PubSub, "SHARDNUMSUB [<channel> ...]", CountSubscribersAsync),
         ]),
     ];
+
+    // An AsyncCommand waits for all earlier replies, so no message can overtake the confirmation of its subscription.
+    private static AsyncCommand DeclareSubscribe(string name, ChannelKind kind) =>
+        new(name, arity: -2, Subscription, AclCategories.PubSub, (client, request) => Subscribe(client, request, kind))
+        {
+            Channels = kind == ChannelKind.Pattern ? ChannelArguments.Patterns : ChannelArguments.All,
+        };
+
+    private static AsyncCommand DeclareUnsubscribe(string name, ChannelKind kind) =>
+        new(name, arity: -1, Subscription, AclCategories.PubSub,
+            (client, request) => Unsubscribe(client, request, kind));
+
+    private static DataCommand DeclarePublish(string name, PublicationKind kind) =>
+        new(name, arity: 3, Common | Fast, AclCategories.PubSub, KeySpec.None, (_, request) => Publish(request, kind))
+        {
+            Channels = ChannelArguments.First,
+        };
 
     // A handler may run more than once, so it only attaches the message to its reply. The reply queue publishes it.
     private static Reply Publish(Arguments request, PublicationKind kind)
@@ -127,17 +120,11 @@ internal static class PubSubCommands
         return Reply.Push(request.GetString(0).ToLowerInvariant(), name, count);
     }
 
-    private static Reply ListChannels(RedisConnection connection, Arguments request) =>
-        ListActiveNames(connection, request, ChannelKind.Plain);
-
-    private static Reply ListShardChannels(RedisConnection connection, Arguments request) =>
-        ListActiveNames(connection, request, ChannelKind.Sharded);
-
-    private static Reply ListActiveNames(RedisConnection connection, Arguments request, ChannelKind kind) =>
+    private static AsyncHandler ListChannels(ChannelKind kind) => Sync((connection, request) =>
         connection.Server.PubSub.GetActiveNames(kind)
             .Where(name => request.Count == 2 || Glob.IsMatch(request[2].Span, name.Span))
             .Select(name => (Reply)name.Memory)
-            .ToArray();
+            .ToArray());
 
     private static Reply CountPatterns(RedisConnection connection, Arguments request) =>
         connection.Server.PubSub.GetActiveNames(ChannelKind.Pattern).Count;

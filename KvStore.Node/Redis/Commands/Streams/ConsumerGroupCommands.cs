@@ -35,7 +35,8 @@ internal static class ConsumerGroupCommands
             new("setid", arity: -5, AclCategories.Write, "SETID <key> <group> <id>|$ [ENTRIESREAD <count>]", SetId),
         ]),
         new BlockingCommand("xreadgroup", arity: -7, Write, AclCategories.Stream,
-            KeySpec.Movable(FindReadKeys, KeyAccess.Read), XReadGroup, WaitForEntries),
+            KeySpec.Movable(request => StreamReadRequest.FindKeys(request, isGroup: true), KeyAccess.Read),
+            XReadGroup, request => StreamReadRequest.Parse(request, isGroup: true).CreateWait()),
     ];
 
     /// <summary>Looks up a stream and one of its groups.</summary>
@@ -167,12 +168,6 @@ internal static class ConsumerGroupCommands
         return StreamReplies.FormatStreams(
             positions.ConvertAll(position => ReadStream(txn, read, position.Key, position.AfterId)));
     }
-
-    private static IEnumerable<ReadOnlyMemory<byte>> FindReadKeys(Arguments request) =>
-        StreamReadRequest.FindKeys(request, isGroup: true);
-
-    private static KeyWait? WaitForEntries(Arguments request) =>
-        StreamReadRequest.Parse(request, isGroup: true).CreateWait();
 
     private static RedisStream GetStream(Transaction txn, ReadOnlyMemory<byte> key) =>
         RedisStream.Find(txn, key) ?? throw new CommandException(NoSuchStream);

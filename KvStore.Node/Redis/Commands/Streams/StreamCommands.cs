@@ -11,12 +11,15 @@ internal static class StreamCommands
     [
         new("xadd", arity: -5, Write | DenyOom | Fast, AclCategories.Stream, KeySpec.One(KeyAccess.Write), XAdd),
         new("xlen", arity: 2, ReadOnly | Fast, AclCategories.Stream, KeySpec.One(KeyAccess.None), XLen),
-        new("xrange", arity: -4, ReadOnly, AclCategories.Stream, KeySpec.One(KeyAccess.Read), XRange),
-        new("xrevrange", arity: -4, ReadOnly, AclCategories.Stream, KeySpec.One(KeyAccess.Read), XRevRange),
+        new("xrange", arity: -4, ReadOnly, AclCategories.Stream, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetRange(txn, request, isReverse: false)),
+        new("xrevrange", arity: -4, ReadOnly, AclCategories.Stream, KeySpec.One(KeyAccess.Read),
+            (txn, request) => GetRange(txn, request, isReverse: true)),
         new("xtrim", arity: -4, Write, AclCategories.Stream, KeySpec.One(KeyAccess.Write), XTrim),
         new("xsetid", arity: -3, Write | DenyOom | Fast, AclCategories.Stream, KeySpec.One(KeyAccess.Write), XSetId),
         new BlockingCommand("xread", arity: -4, ReadOnly, AclCategories.Stream,
-            KeySpec.Movable(FindReadKeys, KeyAccess.Read), XRead, WaitForEntries),
+            KeySpec.Movable(request => StreamReadRequest.FindKeys(request, isGroup: false), KeyAccess.Read),
+            XRead, WaitForEntries),
     ];
 
     /// <summary>
@@ -61,12 +64,6 @@ internal static class StreamCommands
 
     /// <summary><c>XLEN key</c></summary>
     private static Reply XLen(Transaction txn, Arguments request) => RedisStream.Find(txn, request[1])?.Count ?? 0;
-
-    /// <summary><c>XRANGE key start end [COUNT count]</c></summary>
-    private static Reply XRange(Transaction txn, Arguments request) => GetRange(txn, request, isReverse: false);
-
-    /// <summary><c>XREVRANGE key end start [COUNT count]</c></summary>
-    private static Reply XRevRange(Transaction txn, Arguments request) => GetRange(txn, request, isReverse: true);
 
     /// <summary><c>XTRIM key MAXLEN | MINID [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]</c></summary>
     private static Reply XTrim(Transaction txn, Arguments request)
@@ -135,9 +132,6 @@ internal static class StreamCommands
         return entry;
     }
 
-    private static IEnumerable<ReadOnlyMemory<byte>> FindReadKeys(Arguments request) =>
-        StreamReadRequest.FindKeys(request, isGroup: false);
-
     // Every attempt of a blocked XREAD shares one parsed request, which remembers the ID that "$" resolved to.
     private static KeyWait? WaitForEntries(Arguments request)
     {
@@ -145,6 +139,7 @@ internal static class StreamCommands
         return read.CreateWait((txn, _) => ReadStreams(txn, read));
     }
 
+    /// <summary><c>XRANGE key start end [COUNT count]</c>. <c>XREVRANGE</c> has the end first.</summary>
     private static Reply GetRange(Transaction txn, Arguments request, bool isReverse)
     {
         var start = StreamArguments.ParseBound(request, isReverse ? 3 : 2, isUpper: false);

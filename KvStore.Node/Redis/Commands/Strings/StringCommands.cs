@@ -16,8 +16,10 @@ internal static class StringCommands
         new("substr", arity: 4, ReadOnly, AclCategories.String, KeySpec.One(KeyAccess.Read), GetRange),
         new("set", arity: -3, Write | DenyOom, AclCategories.String, KeySpec.One(GetKeyAccessOfSet), Set),
         new("setnx", arity: 3, Write | DenyOom | Fast, AclCategories.String, KeySpec.One(KeyAccess.Write), MSetNx),
-        new("setex", arity: 4, Write | DenyOom, AclCategories.String, KeySpec.One(KeyAccess.Write), SetEx),
-        new("psetex", arity: 4, Write | DenyOom, AclCategories.String, KeySpec.One(KeyAccess.Write), PSetEx),
+        new("setex", arity: 4, Write | DenyOom, AclCategories.String, KeySpec.One(KeyAccess.Write),
+            (txn, request) => SetEx(txn, request, ExpiryFormat.Seconds)),
+        new("psetex", arity: 4, Write | DenyOom, AclCategories.String, KeySpec.One(KeyAccess.Write),
+            (txn, request) => SetEx(txn, request, ExpiryFormat.Milliseconds)),
         new("mset", arity: -3, Write | DenyOom, AclCategories.String,
             KeySpec.Range(1, -1, KeyAccess.Write) with { Step = 2 }, MSet),
         new("msetnx", arity: -3, Write | DenyOom, AclCategories.String,
@@ -108,17 +110,10 @@ internal static class StringCommands
             ? KeyAccess.ReadWrite
             : KeyAccess.Write;
 
-    /// <summary><c>SETEX key seconds value</c></summary>
-    private static Reply SetEx(Transaction txn, Arguments request)
+    /// <summary><c>SETEX key time value</c>, and likewise <c>PSETEX</c>.</summary>
+    private static Reply SetEx(Transaction txn, Arguments request, ExpiryFormat format)
     {
-        txn.SetString(request[1], request[3], ExpiryFormat.Seconds.Parse(txn, request, 2));
-        return Reply.Ok;
-    }
-
-    /// <summary><c>PSETEX key milliseconds value</c></summary>
-    private static Reply PSetEx(Transaction txn, Arguments request)
-    {
-        txn.SetString(request[1], request[3], ExpiryFormat.Milliseconds.Parse(txn, request, 2));
+        txn.SetString(request[1], request[3], format.Parse(txn, request, 2));
         return Reply.Ok;
     }
 

@@ -76,6 +76,16 @@ public readonly struct RequestOptions
         return index > 0 ? _request.GetInteger(index, error, min) : null;
     }
 
+    /// <summary>Throws if an argument follows the options that were parsed.</summary>
+    /// <param name="describe">Returns the error reply for that argument.</param>
+    public void ThrowIfAnyRemain(Func<string, string> describe)
+    {
+        if (NextIndex < _request.Count)
+        {
+            throw new CommandException(describe(_request.GetString(NextIndex)));
+        }
+    }
+
     private static (string Name, int ArgumentCount)? Match(ReadOnlySpan<byte> text, ReadOnlySpan<string> known)
     {
         foreach (var spec in known)

@@ -195,18 +195,8 @@ internal sealed class UserStore(NodeStore store, ClusterTime clock, NodeOptions 
         };
     }
 
-    private Dictionary<string, User> ParseUsers(Row[] rows)
-    {
-        var users = new Dictionary<string, User>();
-        foreach (var row in rows)
-        {
-            var name = Encoding.UTF8.GetString(row.Key.Span);
-            if (name.Length > 0) // The empty name is the count row.
-            {
-                users.Add(name, Parse(name, row.Value.Span));
-            }
-        }
-
-        return users;
-    }
+    private Dictionary<string, User> ParseUsers(Row[] rows) => rows
+        .Where(row => !row.Key.Span.SequenceEqual(CountRowKey))
+        .Select(row => Parse(Encoding.UTF8.GetString(row.Key.Span), row.Value.Span))
+        .ToDictionary(user => user.Name);
 }

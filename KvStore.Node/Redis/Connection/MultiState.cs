@@ -12,17 +12,16 @@ internal sealed class MultiState
 
     private readonly List<(Command Command, Arguments Request)> _queued = [];
     private int _receivedCount;
-    private long _receivedBytes;
 
     public IReadOnlyList<(Command Command, Arguments Request)> Queued => _queued;
 
     public int Count => _queued.Count;
 
     /// <summary>Whether the commands are so many or so large that they must execute on a dedicated thread.</summary>
-    public bool IsLongRunning => Count > LongRunningThreshold || _receivedBytes > Limits.LargeBytes;
+    public bool IsLongRunning => Count > LongRunningThreshold || ReceivedBytes > Limits.LargeBytes;
 
     /// <summary>The size of the requests so far.</summary>
-    public long ReceivedBytes => _receivedBytes;
+    public long ReceivedBytes { get; private set; }
 
     /// <summary>Whether a command was rejected instead of queued, in which case <c>EXEC</c> must abort.</summary>
     public bool HasErrors => _receivedCount > Count;
@@ -34,7 +33,7 @@ internal sealed class MultiState
     public void OnReceived(Arguments request)
     {
         _receivedCount++;
-        _receivedBytes += request.ByteCount;
+        ReceivedBytes += request.ByteCount;
     }
 
     /// <summary>Queues the request that was received last.</summary>
@@ -42,7 +41,7 @@ internal sealed class MultiState
     public void Add(Command command, Arguments request)
     {
         CommandException.ThrowIfOverLimit(TooLarge, _receivedCount, MaxCommands, "commands");
-        CommandException.ThrowIfOverLimit(TooLarge, _receivedBytes, Limits.MaxRequestBytes);
+        CommandException.ThrowIfOverLimit(TooLarge, ReceivedBytes, Limits.MaxRequestBytes);
 
         // After a rejected request, EXEC is going to abort, so the later ones need not be kept.
         if (_receivedCount == Count + 1)

@@ -26,15 +26,8 @@ internal sealed class BlockingCommand(
 
     public override Reply ExecuteNested(Transaction txn, Arguments request)
     {
-        try
-        {
-            parseWait(request); // The timeout is unused, but must still be valid.
-            return Handler(txn, request);
-        }
-        catch (CommandException e)
-        {
-            return e.Reply;
-        }
+        parseWait(request); // The timeout is unused, but must still be valid.
+        return Handler(txn, request);
     }
 
     private async ValueTask ExecuteBlockingAsync(RedisConnection connection, Arguments request, KeyWait wait)

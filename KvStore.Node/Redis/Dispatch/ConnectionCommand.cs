@@ -28,6 +28,10 @@ internal sealed class ConnectionCommand : ExecutableCommand
         : base(name, arity, flags, categories, KeySpec.None, subcommands) =>
         _handler = (connection, request) => SelectHandler(request, Fallback)(connection, request);
 
+    /// <summary>Creates the <c>HELP</c> subcommand of a container.</summary>
+    public ConnectionCommand(Command container, Reply help)
+        : base(container) => _handler = (_, _) => help;
+
     /// <summary>The handler of a container for requests that match no implemented subcommand.</summary>
     public ConnectionHandler? Fallback { get; init; }
 

@@ -60,6 +60,7 @@ internal class DataCommand : ExecutableCommand
     public virtual bool RunsOnFollower(Arguments request) => !IsWrite;
 
     /// <summary>Executes a request inside <c>EXEC</c> or a script, where commands never block.</summary>
+    /// <exception cref="CommandException">The request is invalid.</exception>
     public virtual Reply ExecuteNested(Transaction txn, Arguments request) => Handler(txn, request);
 
     /// <summary>

@@ -8,7 +8,7 @@ namespace KvStore.Node.Redis;
 /// </summary>
 internal abstract class ExecutableCommand : Command
 {
-    private HelpCommand? _helpCommand;
+    private ConnectionCommand? _helpCommand;
 
     /// <inheritdoc />
     protected ExecutableCommand(
@@ -22,7 +22,8 @@ internal abstract class ExecutableCommand : Command
     {
     }
 
-    private ExecutableCommand(Command container)
+    /// <inheritdoc />
+    protected ExecutableCommand(Command container)
         : base(container)
     {
     }
@@ -34,7 +35,8 @@ internal abstract class ExecutableCommand : Command
         var command = (ExecutableCommand)commands.Get(request);
         if (request.Count == 2 && command.Subcommands.Count > 0 && request.Is(1, "HELP"u8) && command.Help is { } help)
         {
-            return command._helpCommand ??= new HelpCommand(command, help);
+            // HELP bypasses its container, whose arity, key positions and handler all assume a real subcommand.
+            return command._helpCommand ??= new ConnectionCommand(command, help);
         }
 
         CommandException.ThrowIfWrongArity(!command.AcceptsArgumentCount(request.Count), request);
@@ -54,17 +56,4 @@ internal abstract class ExecutableCommand : Command
     /// <exception cref="CommandException">The command failed; the exception carries the error reply.</exception>
     public virtual Task<Reply> ExecuteAfterTransactionAsync(RedisConnection connection, Arguments request) =>
         throw new UnreachableException();
-
-    // HELP bypasses its container, whose arity, key positions and handler all assume a real subcommand.
-    private sealed class HelpCommand(Command container, Reply help) : ExecutableCommand(container)
-    {
-        public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
-        {
-            connection.Replies.Add(help);
-            return ValueTask.CompletedTask;
-        }
-
-        public override Task<Reply> ExecuteAfterTransactionAsync(RedisConnection connection, Arguments request) =>
-            Task.FromResult(help);
-    }
 }

@@ -11,32 +11,19 @@ namespace KvStore.Node.Redis;
 /// A transaction can be executed several times, or not take effect at all. Commands that act on the connection or the
 /// node, such as <c>CLIENT SETNAME</c>, therefore execute only after it has succeeded.
 /// </remarks>
-internal sealed class MultiTransaction
+internal sealed class MultiTransaction(MultiState multi)
 {
     private const int MaxReplyBytes = 8 << 20;
 
     private static readonly string TooManyReplyBytes =
         $"ERR the command was skipped, because the transaction's server commands have returned {MaxReplyBytes} bytes";
 
-    private readonly List<(DataCommand Command, Arguments Request)> _dataCommands;
-    private readonly List<(int Position, ExecutableCommand Command, Arguments Request)> _connectionCommands = [];
-
-    public MultiTransaction(MultiState multi)
-    {
-        _dataCommands = new(multi.Count);
-        for (var position = 0; position < multi.Count; position++)
-        {
-            var (command, request) = multi.Queued[position];
-            if (command is DataCommand dataCommand)
-            {
-                _dataCommands.Add((dataCommand, request));
-            }
-            else
-            {
-                _connectionCommands.Add((position, (ExecutableCommand)command, request));
-            }
-        }
-    }
+    private readonly List<(DataCommand Command, Arguments Request)> _dataCommands =
+    [
+        .. from queued in multi.Queued
+           where queued.Command is DataCommand
+           select ((DataCommand)queued.Command, queued.Request),
+    ];
 
     public bool IsWrite => _dataCommands.Exists(queued => queued.Command.IsWrite);
 
@@ -47,7 +34,7 @@ internal sealed class MultiTransaction
     public bool HasScripts =>
         _dataCommands.Exists(queued => queued.Command.Categories.HasFlag(AclCategories.Scripting));
 
-    public bool HasConnectionCommands => _connectionCommands.Count > 0;
+    public bool HasConnectionCommands => _dataCommands.Count < multi.Count;
 
     /// <summary>Whether the client's later commands depend on this transaction for their database.</summary>
     public bool SelectsDatabase => _dataCommands.Exists(queued => queued.Command.Has(CommandFlags.SelectsDatabase));
@@ -58,18 +45,10 @@ internal sealed class MultiTransaction
     public long EstimateBytes() => _dataCommands.Sum(queued => queued.Command.EstimateBytes(queued.Request));
 
     /// <summary>Returns the first key, which represents the transaction; empty if there is none.</summary>
-    public ReadOnlyMemory<byte> GetFirstKey()
-    {
-        foreach (var (command, request) in _dataCommands)
-        {
-            if (command.Keys.HasFixedKeys)
-            {
-                return request[command.Keys.First];
-            }
-        }
-
-        return default;
-    }
+    public ReadOnlyMemory<byte> GetFirstKey() =>
+        _dataCommands.Find(queued => queued.Command.Keys.HasFixedKeys) is ({ } command, var request)
+            ? request[command.Keys.First]
+            : default;
 
     /// <summary>Registers the keys that the commands will read, for client-side caching.</summary>
     public void TrackKeys(RedisConnection connection)
@@ -121,7 +100,8 @@ internal sealed class MultiTransaction
 
         var replies = execReply.Items!.ToList();
         var bytes = 0L;
-        foreach (var (position, command, request) in _connectionCommands)
+        var connectionCommands = multi.Queued.Index().Where(queued => queued.Item.Command is not DataCommand);
+        foreach (var (position, (command, request)) in connectionCommands)
         {
             Reply reply;
             try
@@ -129,7 +109,7 @@ internal sealed class MultiTransaction
                 CommandException.ThrowIf(bytes > MaxReplyBytes, TooManyReplyBytes);
                 connection.Session.Refresh();
                 connection.Session.Authorize(command, request, AclContext.Multi);
-                reply = await command.ExecuteAfterTransactionAsync(connection, request);
+                reply = await ((ExecutableCommand)command).ExecuteAfterTransactionAsync(connection, request);
             }
             catch (CommandException e)
             {

@@ -39,21 +39,11 @@ internal sealed class ServerStatistics : IDisposable
     public long this[Counter counter] => GetTotal((int)counter);
 
     /// <summary>Returns the commands that have been called, with their total duration in timestamp ticks.</summary>
-    public List<(Command Command, long Calls, long Ticks)> GetCommandCalls()
-    {
-        var result = new List<(Command, long, long)>();
-        foreach (var command in _commands.All)
-        {
-            var slot = GetSlot(command);
-            var calls = GetTotal(slot);
-            if (calls > 0)
-            {
-                result.Add((command, calls, GetTotal(slot + 1)));
-            }
-        }
-
-        return result;
-    }
+    public IEnumerable<(Command Command, long Calls, long Ticks)> GetCommandCalls() =>
+        from command in _commands.All
+        let calls = GetTotal(GetSlot(command))
+        where calls > 0
+        select (command, calls, GetTotal(GetSlot(command) + 1));
 
     /// <summary>Returns the number of calls of all commands.</summary>
     public long GetTotalCalls() => GetCommandCalls().Sum(command => command.Calls);

@@ -107,11 +107,7 @@ internal static class ExpiryCommands
     private static IReadOnlyList<(string Name, int ArgumentIndex)> ParseConditions(Arguments request)
     {
         var options = new RequestOptions(request, 3, "NX", "XX", "GT", "LT");
-        if (options.NextIndex < request.Count)
-        {
-            throw new CommandException($"ERR Unsupported option {request.GetString(options.NextIndex)}");
-        }
-
+        options.ThrowIfAnyRemain(argument => $"ERR Unsupported option {argument}");
         CommandException.ThrowIf(
             options.Has("NX") && (options.Has("XX") || options.Has("GT") || options.Has("LT")),
             "ERR NX and XX, GT or LT options at the same time are not compatible");

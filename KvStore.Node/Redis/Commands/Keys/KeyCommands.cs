@@ -118,23 +118,20 @@ internal static class KeyCommands
         }
 
         txn.Select(target);
-        var isFree = txn.Read(key.Span).Value is null;
-        if (isFree)
+        if (txn.Read(key.Span).Value is not null)
         {
-            txn.PutExisting(key, stored);
-        }
-
-        txn.Select(selected);
-        if (isFree)
-        {
-            txn.DeleteRow(key);
-            txn.Notify(KeyspaceEventFlags.Generic, "move_from", key);
-            txn.Select(target);
-            txn.Notify(KeyspaceEventFlags.Generic, "move_to", key);
             txn.Select(selected);
+            return 0;
         }
 
-        return isFree ? 1 : 0;
+        txn.PutExisting(key, stored);
+        txn.Select(selected);
+        txn.DeleteRow(key);
+        txn.Notify(KeyspaceEventFlags.Generic, "move_from", key);
+        txn.Select(target);
+        txn.Notify(KeyspaceEventFlags.Generic, "move_to", key);
+        txn.Select(selected);
+        return 1;
     }
 
     private static bool TryRename(

@@ -74,11 +74,7 @@ internal static class FunctionCommands
     private static Reply List(Transaction txn, Arguments request)
     {
         var options = new RequestOptions(request, 2, "LIBRARYNAME 1", "WITHCODE");
-        if (options.NextIndex < request.Count)
-        {
-            throw new CommandException($"ERR Unknown argument {request.GetString(options.NextIndex)}");
-        }
-
+        options.ThrowIfAnyRemain(argument => $"ERR Unknown argument {argument}");
         var pattern = options["LIBRARYNAME"] ?? "*"u8.ToArray();
         return Reply.Array(FunctionLibraries.GetAll(txn)
             .Where(library => Glob.IsMatch(pattern.Span, Encoding.UTF8.GetBytes(library.Name)))

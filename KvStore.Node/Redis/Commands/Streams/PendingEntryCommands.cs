@@ -130,11 +130,7 @@ internal static class PendingEntryCommands
             .ToList();
         var options = new RequestOptions(
             request, 5 + ids.Count, "JUSTID", "FORCE", "IDLE 1", "TIME 1", "RETRYCOUNT 1", "LASTID 1");
-        if (options.NextIndex < request.Count)
-        {
-            throw new CommandException($"ERR Unrecognized XCLAIM option '{request.GetString(options.NextIndex)}'");
-        }
-
+        options.ThrowIfAnyRemain(argument => $"ERR Unrecognized XCLAIM option '{argument}'");
         var deliveryTimeMs = ParseDeliveryTime(options, nowMs);
         var retryCount = options.GetInteger("RETRYCOUNT");
         var justIds = options.Has("JUSTID");
@@ -243,11 +239,7 @@ internal static class PendingEntryCommands
         }
 
         var trailing = new RequestOptions(request, index, "FORCE", "RETRYCOUNT 1");
-        if (trailing.NextIndex < request.Count)
-        {
-            throw new CommandException($"ERR Unrecognized XNACK option '{request.GetString(trailing.NextIndex)}'");
-        }
-
+        trailing.ThrowIfAnyRemain(argument => $"ERR Unrecognized XNACK option '{argument}'");
         var retryCount = trailing.GetInteger("RETRYCOUNT") ?? leading.GetInteger("RETRYCOUNT");
         CommandException.ThrowIf(retryCount < 0, "ERR Invalid RETRYCOUNT value, must be >= 0");
         return (ids.ConvertAll(StreamArguments.ParseId), retryCount, leading.Has("FORCE") || trailing.Has("FORCE"));

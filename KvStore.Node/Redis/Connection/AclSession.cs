@@ -21,7 +21,6 @@ internal sealed class AclSession(RedisConnection connection)
         {
             field = value;
             _isUnrestricted = value is { IsRestricted: false };
-            connection.IsUnauthenticated = value is null;
         }
     }
 

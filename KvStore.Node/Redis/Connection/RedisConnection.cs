@@ -81,7 +81,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     public AclSession Session { get => field ??= new(this); private set; }
 
     /// <summary>Whether the client has yet to authenticate, in which case its requests must be small.</summary>
-    public bool IsUnauthenticated { get; set; }
+    public bool IsUnauthenticated => !HasSession || Session.User is null;
 
     /// <summary>Whether <see cref="TryStartSession"/> has succeeded.</summary>
     public bool HasSession { get; private set; }
@@ -181,8 +181,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <returns>Null on success; otherwise the error with which the client's requests are answered.</returns>
     public string? TryStartSession()
     {
-        IsUnauthenticated = true;
-        if (Server.Unavailability is { } reason)
+        if (Server.Node.Unavailability is { } reason)
         {
             return $"LOADING {reason}";
         }

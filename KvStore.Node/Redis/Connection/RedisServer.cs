@@ -9,79 +9,50 @@ using KvStore.Storage;
 namespace KvStore.Node.Redis;
 
 /// <summary>The state that all Redis clients of a node share.</summary>
-internal sealed class RedisServer(
-    NodeOptions options,
-    ReplicationLoop loop,
-    NodeStatus status,
-    NodeStore store,
-    CommandExecutor executor,
-    ReadExecutor reads,
-    PeerDirectory peers,
-    AdvertisedAddresses addresses,
-    ClusterTime clock,
-    TimeProvider time,
-    NodeMetrics metrics,
-    CommandTable commands,
-    UserStore users,
-    PubSubBroker pubSub,
-    ServerStatistics statistics,
-    IInfoReport info,
-    IHostApplicationLifetime lifetime) : IDisposable
+internal sealed record RedisServer(
+    NodeOptions Options,
+    ReplicationLoop Loop,
+    NodeStatus Node,
+    NodeStore Store,
+    CommandExecutor Executor,
+    ReadExecutor Reads,
+    PeerDirectory Peers,
+    AdvertisedAddresses Addresses,
+    ClusterTime Clock,
+    TimeProvider Time,
+    NodeMetrics Metrics,
+    CommandTable Commands,
+    UserStore Users,
+    PubSubBroker PubSub,
+    ServerStatistics Statistics,
+    IInfoReport Info,
+    IHostApplicationLifetime Lifetime) : IDisposable
 {
-    public NodeOptions Options => options;
-
-    public ReplicationLoop Loop => loop;
-
     /// <inheritdoc cref="NodeStatus.Current"/>
-    public ReplicaStatus Status => status.Current;
-
-    /// <inheritdoc cref="NodeStatus.Unavailability"/>
-    public string? Unavailability => status.Unavailability;
+    public ReplicaStatus Status => Node.Current;
 
     /// <inheritdoc cref="StateMachine.Visible"/>
-    public KeySource Visible => store.State.Visible;
-
-    public CommandExecutor Executor => executor;
-
-    public ReadExecutor Reads => reads;
-
-    public PeerDirectory Peers => peers;
-
-    public ClusterTime Clock => clock;
-
-    public TimeProvider Time => time;
-
-    public NodeMetrics Metrics => metrics;
+    public KeySource Visible => Store.State.Visible;
 
     /// <summary>The address at which Redis clients reach this node.</summary>
-    public Uri Url => new(addresses.RedisUrl);
+    public Uri Url => new(Addresses.RedisUrl);
 
-    public CommandTable Commands => commands;
-
-    public UserStore Users => users;
-
-    public PubSubBroker PubSub => pubSub;
-
-    public ServerStatistics Statistics => statistics;
-
-    public SlowLog SlowLog { get; } = new(clock, time);
+    public SlowLog SlowLog { get; } = new(Clock, Time);
 
     public LocalScriptCache LocalScripts { get; } = new();
 
-    public InlineReadTransactions InlineReads { get; } = new(store.State.Visible);
+    public InlineReadTransactions InlineReads { get; } = new(Store.State.Visible);
 
     /// <summary>The memory for large requests. Unread large replies can take as much again.</summary>
     public LargeRequestBudget RequestBudget { get; } =
-        new(Math.Max(Limits.MaxRequestBytes, options.CacheBytes / 2), TimeProvider.System);
+        new(Math.Max(Limits.MaxRequestBytes, Options.CacheBytes / 2), TimeProvider.System);
 
     public LargeReplyBudget ReplyBudget { get; } = new();
 
     /// <summary>A token that is canceled when the node begins to shut down.</summary>
-    public CancellationToken Stopping => lifetime.ApplicationStopping;
+    public CancellationToken Stopping => Lifetime.ApplicationStopping;
 
-    public IInfoReport Info => info;
-
-    public TrackingTable Tracking { get; } = new(store);
+    public TrackingTable Tracking { get; } = new(Store);
 
     /// <summary>Each open connection, with the task that serves it. Only the listener modifies it.</summary>
     public ConcurrentDictionary<RedisConnection, Task> ServingTasks { get; } = [];
@@ -95,7 +66,7 @@ internal sealed class RedisServer(
     /// <summary>Returns the error for a write on a follower.</summary>
     public string FormatReadOnlyError(string leaderId)
     {
-        var leader = peers.Find(leaderId)?.RedisUrl?.Authority ?? leaderId;
+        var leader = Peers.Find(leaderId)?.RedisUrl?.Authority ?? leaderId;
         return $"READONLY You can't write against a read only replica. The leader is {leader}.";
     }
 

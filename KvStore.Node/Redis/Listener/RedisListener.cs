@@ -1,11 +1,8 @@
 using System.Net;
 using KvStore.Node.Configuration;
 using KvStore.Node.Listeners;
-using KvStore.Node.Peers;
-using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Resp;
-using KvStore.Storage;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 
@@ -18,9 +15,6 @@ namespace KvStore.Node.Redis;
 internal sealed class RedisListener(
     RedisServer server,
     NodeOptions options,
-    ReplicationLoop loop,
-    NodeStore store,
-    AdvertisedAddresses addresses,
     RedisBinding binding,
     ClientConnections clients,
     ILogger<RedisListener> logger) : IHostedService
@@ -46,7 +40,7 @@ internal sealed class RedisListener(
         var socketBytes = options.Certificates?.LocalCertificate is null ? MaxUnsentBytes : TlsConnection.SocketBytes;
         var listener = await binding.BindAsync(port, options.UsesRuntimeSockets, socketBytes, cancellationToken);
         logger.ListeningForRedis($"{listener.EndPoint}");
-        addresses.RedisPort = ((IPEndPoint)listener.EndPoint).Port;
+        server.Addresses.RedisPort = ((IPEndPoint)listener.EndPoint).Port;
         _runTask = RunAsync(listener);
     }
 
@@ -65,7 +59,7 @@ internal sealed class RedisListener(
                 new MembershipNotifier(server).RunAsync(stopping),
                 CloseUnauthorizedClientsAsync(stopping),
                 server.PubSub.RunAsync(stopping),
-                KeyspaceNotifications.RunAsync(loop, store, server.PubSub, stopping),
+                KeyspaceNotifications.RunAsync(server.Loop, server.Store, server.PubSub, stopping),
                 server.Tracking.RunAsync(stopping));
             await backgroundTasks.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await listener.UnbindAsync();
@@ -203,7 +197,7 @@ internal sealed class RedisListener(
                 connection.Kill();
             }
 
-            await loop.ReadWhenAsync(_ => !server.Users.IsCurrent(snapshot), static _ => true, stopping);
+            await server.Loop.ReadWhenAsync(_ => !server.Users.IsCurrent(snapshot), static _ => true, stopping);
         }
     }
 }

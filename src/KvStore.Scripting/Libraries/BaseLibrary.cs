@@ -130,11 +130,8 @@ internal static class BaseLibrary
     {
         var table = call.GetWritableTable(0);
         var metatable = call.GetAny(1).Type == LuaValueType.Nil ? null : call.GetTable(1);
-        if (table.Metatable?["__metatable"] is { Type: not LuaValueType.Nil })
-        {
-            throw call.Error("cannot change a protected metatable");
-        }
-
+        call.ThrowIf(
+            table.Metatable?["__metatable"] is { Type: not LuaValueType.Nil }, "cannot change a protected metatable");
         table.Metatable = metatable;
         return call.Return(call[0]);
     }
@@ -158,11 +155,7 @@ internal static class BaseLibrary
 
         var index = call.GetInt32(0);
         var first = index < 0 ? call.Count + index : index;
-        if (first < 1)
-        {
-            throw call.Error("bad argument #1 to 'select' (index out of range)");
-        }
-
+        call.ThrowIf(first < 1, "bad argument #1 to 'select' (index out of range)");
         return call.Return(call.Arguments[Math.Min(first, call.Count)..]);
     }
 
@@ -209,11 +202,7 @@ internal static class BaseLibrary
     {
         var value = call.GetAny(0);
         var radix = call.GetInt32(1, 10);
-        if (radix is < 2 or > 36)
-        {
-            throw call.Error("bad argument #2 to 'tonumber' (base out of range)");
-        }
-
+        call.ThrowIf(radix is < 2 or > 36, "bad argument #2 to 'tonumber' (base out of range)");
         var number = radix == 10 ? LuaConvert.AsNumber(value) : ParseUnsigned(call.GetString(0), radix);
         return call.Return(number.HasValue ? number.Value : LuaValue.Nil);
     }
@@ -272,11 +261,7 @@ internal static class BaseLibrary
         long first = call.GetTableIndex(1, 1);
         long last = call.GetTableIndex(2, LuaOperators.GetLength(table));
         var count = Math.Max(last - first + 1, 0);
-        if (count > MaxResults)
-        {
-            throw call.Error("too many results to unpack");
-        }
-
+        call.ThrowIf(count > MaxResults, "too many results to unpack");
         return call.Return([.. Enumerable.Range(0, (int)count).Select(i => table[first + i])]);
     }
 }

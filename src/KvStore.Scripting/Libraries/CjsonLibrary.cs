@@ -123,11 +123,9 @@ internal static class CjsonLibrary
     private static void EncodeNumber(LuaCall call, StringBuilder output, double number)
     {
         var options = call.Context.CjsonOptions;
-        if (!double.IsFinite(number) && !options.EncodeInvalidNumbers)
-        {
-            throw call.Error("Cannot serialise number: must not be NaN or Inf");
-        }
-
+        call.ThrowIf(
+            !double.IsFinite(number) && !options.EncodeInvalidNumbers,
+            "Cannot serialise number: must not be NaN or Inf");
         output.Append(NumberFormat.General(number, options.NumberPrecision));
     }
 

@@ -40,11 +40,7 @@ internal static class MessagePackLibrary
 
     private static int Pack(LuaCall call)
     {
-        if (call.Count == 0)
-        {
-            throw call.Error("bad argument #0 to 'pack' (MessagePack pack needs input.)");
-        }
-
+        call.ThrowIf(call.Count == 0, "bad argument #0 to 'pack' (MessagePack pack needs input.)");
         var output = new StringBuilder();
         for (var i = 0; i < call.Count; i++)
         {
@@ -182,11 +178,7 @@ internal static class MessagePackLibrary
         var reader = new Reader(call, input) { Position = offset };
         while (reader.Position < input.Length && values.Count < limit)
         {
-            if (values.Count == BaseLibrary.MaxResults)
-            {
-                throw call.Error("too many results to unpack");
-            }
-
+            call.ThrowIf(values.Count == BaseLibrary.MaxResults, "too many results to unpack");
             values.Add(reader.ReadValue());
         }
 
@@ -228,11 +220,7 @@ internal static class MessagePackLibrary
 
         private string ReadString(ulong length)
         {
-            if (length > (ulong)(input.Length - Position))
-            {
-                throw call.Error("Missing bytes in input.");
-            }
-
+            call.ThrowIf(length > (ulong)(input.Length - Position), "Missing bytes in input.");
             var text = input.Substring(Position, (int)length);
             Position += text.Length;
             return text;

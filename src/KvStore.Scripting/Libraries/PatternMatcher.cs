@@ -100,11 +100,7 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
     private int MatchRest(int textPos, int patternPos)
     {
         _depth++;
-        if (_depth > MaxDepth)
-        {
-            throw call.Error("pattern too complex");
-        }
-
+        call.ThrowIf(_depth > MaxDepth, "pattern too complex");
         var end = MatchSequence(textPos, patternPos);
         _depth--;
         return end;
@@ -198,11 +194,7 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
 
     private int MatchCaptureStart(int textPos, int patternPos, int captureKind)
     {
-        if (_captures.Count == MaxCaptures)
-        {
-            throw call.Error("too many captures");
-        }
-
+        call.ThrowIf(_captures.Count == MaxCaptures, "too many captures");
         _captures.Add((textPos, captureKind));
         var end = MatchRest(textPos, patternPos);
         if (end == NoMatch)
@@ -216,11 +208,7 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
     private int MatchCaptureEnd(int textPos, int patternPos)
     {
         var index = _captures.FindLastIndex(static capture => capture.Length == UnfinishedCapture);
-        if (index < 0)
-        {
-            throw call.Error("invalid pattern capture");
-        }
-
+        call.ThrowIf(index < 0, "invalid pattern capture");
         var start = _captures[index].Start;
         _captures[index] = (start, textPos - start);
         var end = MatchRest(textPos, patternPos);
@@ -235,11 +223,7 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
     /// <summary>Matches <c>%bxy</c>: text from an x to the y that balances it.</summary>
     private int MatchBalanced(int textPos, int patternPos)
     {
-        if (patternPos + 1 >= pattern.Length)
-        {
-            throw call.Error("unbalanced pattern");
-        }
-
+        call.ThrowIf(patternPos + 1 >= pattern.Length, "unbalanced pattern");
         var open = pattern[patternPos];
         var close = pattern[patternPos + 1];
         var nesting = 0;
@@ -267,11 +251,7 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
     /// <summary>Matches <c>%f[set]</c>: the boundary between a character outside the set and one inside it.</summary>
     private int MatchFrontier(int textPos, int setStart, out int setEnd)
     {
-        if (PeekPattern(setStart) != '[')
-        {
-            throw call.Error("missing '[' after '%f' in pattern");
-        }
-
+        call.ThrowIf(PeekPattern(setStart) != '[', "missing '[' after '%f' in pattern");
         setEnd = FindItemEnd(setStart);
         var previous = textPos > 0 ? text[textPos - 1] : '\0';
         var current = textPos < text.Length ? text[textPos] : '\0';
@@ -280,11 +260,9 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
 
     private int MatchBackReference(int textPos, int captureIndex)
     {
-        if (captureIndex < 0 || captureIndex >= _captures.Count || _captures[captureIndex].Length < 0)
-        {
-            throw call.Error("invalid capture index");
-        }
-
+        call.ThrowIf(
+            captureIndex < 0 || captureIndex >= _captures.Count || _captures[captureIndex].Length < 0,
+            "invalid capture index");
         var (start, length) = _captures[captureIndex];
         var isRepeated = text.AsSpan(textPos).StartsWith(text.AsSpan(start, length), StringComparison.Ordinal);
         return isRepeated ? textPos + length : NoMatch;
@@ -310,10 +288,7 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
         do
         {
             position += PeekPattern(position) == '%' ? 2 : 1;
-            if (position >= pattern.Length)
-            {
-                throw call.Error("malformed pattern (missing ']')");
-            }
+            call.ThrowIf(position >= pattern.Length, "malformed pattern (missing ']')");
         }
         while (pattern[position] != ']');
 

@@ -50,11 +50,9 @@ internal static class RedisLibrary
     private static int ExecuteCommand(LuaCall call, bool raisesErrors)
     {
         var context = call.Context;
-        if (context.RegisteredFunctions is not null)
-        {
-            throw call.Error("commands can only be called inside a function, not while the library is loading");
-        }
-
+        call.ThrowIf(
+            context.RegisteredFunctions is not null,
+            "commands can only be called inside a function, not while the library is loading");
         Reply reply;
         if (call.Count == 0)
         {
@@ -174,22 +172,17 @@ internal static class RedisLibrary
 
         foreach (var (key, _) in table)
         {
-            if (LuaConvert.AsString(key) is not ("function_name" or "callback" or "description" or "flags"))
-            {
-                throw call.Error("unknown argument given to redis.register_function");
-            }
+            call.ThrowIf(
+                LuaConvert.AsString(key) is not ("function_name" or "callback" or "description" or "flags"),
+                "unknown argument given to redis.register_function");
         }
 
-        if (table["description"].Type != LuaValueType.Nil && LuaConvert.AsString(table["description"]) is null)
-        {
-            throw call.Error("description argument given to redis.register_function must be a string");
-        }
-
-        if (table["flags"].Type is not (LuaValueType.Nil or LuaValueType.Table))
-        {
-            throw call.Error("flags argument to redis.register_function must be a table representing function flags");
-        }
-
+        call.ThrowIf(
+            table["description"].Type != LuaValueType.Nil && LuaConvert.AsString(table["description"]) is null,
+            "description argument given to redis.register_function must be a string");
+        call.ThrowIf(
+            table["flags"].Type is not (LuaValueType.Nil or LuaValueType.Table),
+            "flags argument to redis.register_function must be a table representing function flags");
         var name = LuaConvert.AsString(table["function_name"])
             ?? throw call.Error("redis.register_function must get a function name argument");
         string[] flags = table["flags"].TryRead<LuaTable>(out var flagTable)
@@ -231,38 +224,22 @@ internal static class RedisLibrary
 
     private static int Sha1Hex(LuaCall call)
     {
-        if (call.Count != 1)
-        {
-            throw call.Error("wrong number of arguments");
-        }
-
+        call.ThrowIf(call.Count != 1, "wrong number of arguments");
         return call.Return(ComputeSha1(Encoding.Latin1.GetBytes(call.GetString(0))));
     }
 
     // The message is dropped, because a script may be re-executed and would then log more than once.
     private static int Log(LuaCall call)
     {
-        if (call.Count < 2)
-        {
-            throw call.Error("redis.log() requires two arguments or more.");
-        }
-
-        if (call.GetNumber(0) is < 0 or > 3)
-        {
-            throw call.Error("Invalid debug level.");
-        }
-
+        call.ThrowIf(call.Count < 2, "redis.log() requires two arguments or more.");
+        call.ThrowIf(call.GetNumber(0) is < 0 or > 3, "Invalid debug level.");
         return call.Return();
     }
 
     private static int SetResp(LuaCall call)
     {
         var version = call.GetNumber(0);
-        if (version is not (2 or 3))
-        {
-            throw call.Error("RESP version must be 2 or 3.");
-        }
-
+        call.ThrowIf(version is not (2 or 3), "RESP version must be 2 or 3.");
         call.Context.IsResp3 = version == 3;
         return call.Return();
     }

@@ -49,11 +49,9 @@ internal static class StringFormatter
     {
         var widthAndPrecision = modifiers.TrimStart(FlagCharacters);
         var numbers = widthAndPrecision.Split('.');
-        if (numbers.Length > 2 || numbers.Any(static digits => digits.Length > MaxWidthDigits))
-        {
-            throw call.Error("invalid format (width or precision too long)");
-        }
-
+        call.ThrowIf(
+            numbers.Length > 2 || numbers.Any(static digits => digits.Length > MaxWidthDigits),
+            "invalid format (width or precision too long)");
         return new Specifier(
             Flags: modifiers[..^widthAndPrecision.Length],
             Width: ParseDigits(numbers[0]),

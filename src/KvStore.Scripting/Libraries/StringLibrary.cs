@@ -41,11 +41,7 @@ internal static class StringLibrary
         var text = call.GetString(0);
         var first = call.GetInt32(1, 1);
         var bytes = Slice(text, first, call.GetInt32(2, first));
-        if (bytes.Length > BaseLibrary.MaxResults)
-        {
-            throw call.Error("string slice too long");
-        }
-
+        call.ThrowIf(bytes.Length > BaseLibrary.MaxResults, "string slice too long");
         return call.Return([.. bytes.Select(static c => (LuaValue)(int)c)]);
     }
 

@@ -70,11 +70,9 @@ internal static class StructLibrary
                 { Code: 's' } => MeasureTerminatedString(call, data, offset),
                 _ => field.Size,
             };
-            if (offset < 0 || size < 0 || size > data.Length - offset || values.Count == BaseLibrary.MaxResults)
-            {
-                throw call.Error("data string too short");
-            }
-
+            call.ThrowIf(
+                offset < 0 || size < 0 || size > data.Length - offset || values.Count == BaseLibrary.MaxResults,
+                "data string too short");
             if (field.Code != 'x')
             {
                 values.Add(Decode(field, data.Substring(offset, size)));
@@ -127,11 +125,7 @@ internal static class StructLibrary
         var size = 0;
         foreach (var field in ParseFormat(call, call.GetString(0)))
         {
-            if (field.Size == 0)
-            {
-                throw call.Error("variable-size format in 'size'");
-            }
-
+            call.ThrowIf(field.Size == 0, "variable-size format in 'size'");
             size += field.GetPadding(size) + field.Size;
         }
 

@@ -56,11 +56,7 @@ internal static class TableLibrary
 
         ChargeTraversal(call, length);
         var index = call.GetInt32(1);
-        if (index < 1 || index > length + 1)
-        {
-            throw call.Error("bad argument #2 to 'insert' (position out of bounds)");
-        }
-
+        call.ThrowIf(index < 1 || index > length + 1, "bad argument #2 to 'insert' (position out of bounds)");
         table.Insert(index, call[2]);
         return call.Return();
     }

@@ -79,11 +79,7 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
     {
         var context = Context;
         context.CallDepth++;
-        if (context.CallDepth > MaxCallDepth)
-        {
-            throw Error("stack overflow");
-        }
-
+        ThrowIf(context.CallDepth > MaxCallDepth, "stack overflow");
         try
         {
             return GetResult(State.CallAsync(function, arguments));
@@ -133,6 +129,15 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
     {
         var actualType = index < Count ? this[index].TypeToString() : "no value";
         return Error($"bad argument #{index + 1} to '{FunctionName}' ({expectedType} expected, got {actualType})");
+    }
+
+    /// <summary>Throws an <see cref="Error"/> if a condition is true.</summary>
+    public void ThrowIf(bool condition, string message)
+    {
+        if (condition)
+        {
+            throw Error(message);
+        }
     }
 
     /// <summary>Creates a Lua error, which the script can catch with <c>pcall</c>.</summary>

@@ -23,7 +23,7 @@ public sealed class RequestLogTests
         log.Append(Encoding.ASCII.GetBytes(answered + unanswered));
         log.Advance(answered.Length, replayPosition: 0);
 
-        Assert.Equal(canRepeat, new RequestInspector(ProxyCommands.Classifier).CanRepeat(log));
+        Assert.Equal(canRepeat, ProxyCommands.Classifier.CanRepeat(log));
     }
 
     [Fact]
@@ -32,7 +32,7 @@ public sealed class RequestLogTests
         using var log = new RequestLog();
         log.Append(RedisClient.Encode($"APPEND key {new string('x', 4 << 20)}"));
 
-        Assert.False(new RequestInspector(ProxyCommands.Classifier).CanRepeat(log));
+        Assert.False(ProxyCommands.Classifier.CanRepeat(log));
     }
 
     [Fact]

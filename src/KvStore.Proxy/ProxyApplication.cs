@@ -19,7 +19,7 @@ public static class ProxyApplication
         builder.UseApiServer(ProxyOptions.DefaultHttpPort);
         builder.AddHttpRelay(options);
         builder.Services.AddSingleton(options);
-        builder.Services.AddSingleton(new RequestInspector(commands));
+        builder.Services.AddSingleton(commands);
         builder.Services.AddSingleton(TimeProvider.System);
         builder.Services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
         builder.Services.AddSingleton<ProxyMetrics>();

@@ -98,7 +98,7 @@ internal sealed class RedisListener(
     {
         if (options.Certificates?.LocalCertificate is { } certificate)
         {
-            transport = new TlsConnection(transport, certificate, RedisBinding.PlaintextError, MaxUnsentBytes);
+            transport = new TlsConnection(transport, certificate, MaxUnsentBytes);
         }
 
         StartServing(transport);

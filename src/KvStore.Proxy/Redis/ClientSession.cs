@@ -61,7 +61,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             endpoint.Tracker.ReportFailure(connection.Leader);
             if (!_state.CanMove
                 || finalFrame is RelayFrame.InDoubt
-                || (finalFrame is null && !endpoint.Inspector.CanRepeat(_state.Requests)))
+                || (finalFrame is null && !endpoint.Commands.CanRepeat(_state.Requests)))
             {
                 endpoint.Metrics.RecordRedisUnknownOutcome();
                 return;
@@ -99,7 +99,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         finally
         {
             _input.Stop();
-            connection.Abort();
+            connection.Stream.Abort();
             await finished.CancelAsync();
             await Task.WhenAll(sending, watching);
         }
@@ -110,14 +110,14 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         var isReadingClient = false;
         try
         {
-            connection.Output.Write(_state.Requests.Unanswered.Span);
-            while (!(await connection.Output.FlushAsync()).IsCompleted && !_input.IsStopped)
+            connection.Stream.Output.Write(_state.Requests.Unanswered.Span);
+            while (!(await connection.Stream.Output.FlushAsync()).IsCompleted && !_input.IsStopped)
             {
                 if (_input.IsDone || endpoint.Stopping.IsCancellationRequested)
                 {
                     // The node answers what it has received, cancels a blocked command, and closes the session.
                     _input.IsDone = true;
-                    await connection.ShutdownSendAsync();
+                    await connection.Stream.ShutdownSendAsync();
                     return;
                 }
 
@@ -133,7 +133,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 foreach (var segment in received.Buffer)
                 {
                     _state.Requests.Append(segment.Span);
-                    connection.Output.Write(segment.Span);
+                    connection.Stream.Output.Write(segment.Span);
                 }
 
                 _input.Reader.AdvanceTo(received.Buffer.End);
@@ -146,7 +146,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             if (isReadingClient)
             {
                 _input.IsDone = true;
-                connection.Abort();
+                connection.Stream.Abort();
             }
         }
     }
@@ -158,7 +158,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             ReadResult received;
             try
             {
-                received = await connection.Input.ReadAsync();
+                received = await connection.Stream.Input.ReadAsync();
             }
             catch (Exception e) when (ClientInput.IsConnectionFailure(e))
             {
@@ -168,7 +168,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             _isLeaderSilent = false;
             var unread = received.Buffer;
             var finalFrame = _state.ReadFrames(ref unread, _output);
-            connection.Input.AdvanceTo(unread.Start, unread.End);
+            connection.Stream.Input.AdvanceTo(unread.Start, unread.End);
 
             var sending = _output.FlushAsync();
             var result = sending.IsCompletedSuccessfully ? sending.Result : await WaitForClientAsync(sending);
@@ -210,7 +210,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             var isClientHeldUp = sending.IsCompleted && !_state.Requests.HasUnanswered;
             if (!_isWaitingForClient && (_isLeaderSilent || isClientHeldUp))
             {
-                connection.Abort();
+                connection.Stream.Abort();
             }
         }
     }

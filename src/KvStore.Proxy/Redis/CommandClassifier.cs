@@ -8,4 +8,44 @@ namespace KvStore.Proxy;
 /// been executed. It must return false for an unknown command.
 /// </param>
 /// <param name="IsBlocking">Returns whether a request can block its client, like <c>BRPOP</c>.</param>
-public sealed record CommandClassifier(Func<Arguments, bool> IsRepeatable, Func<Arguments, bool> IsBlocking);
+public sealed record CommandClassifier(Func<Arguments, bool> IsRepeatable, Func<Arguments, bool> IsBlocking)
+{
+    /// <summary>Returns whether the unanswered requests can be sent again, even if they have been executed.</summary>
+    internal bool CanRepeat(RequestLog log)
+    {
+        // The answered requests are the ones that an open MULTI has queued.
+        var hasExec = Parse(log.Unanswered).Any(request => request.Is(0, "EXEC"u8));
+        return AreRepeatable(log.Unanswered) && (!hasExec || AreRepeatable(log.Answered));
+    }
+
+    /// <summary>Counts the complete requests before the first one that can block its client.</summary>
+    internal int CountUntilBlocking(ReadOnlyMemory<byte> bytes) =>
+        Parse(bytes).TakeWhile(request => !IsBlocking(request)).Count();
+
+    // Returns the complete requests, each of which is valid until the next one is read.
+    private static IEnumerable<Arguments> Parse(ReadOnlyMemory<byte> bytes)
+    {
+        var reader = new RequestReader();
+        var input = new ReadOnlySequence<byte>(bytes);
+        while (reader.TryRead(ref input, out var request))
+        {
+            yield return request;
+        }
+    }
+
+    // Whatever the reader stops at counts as a write. Empty lines, which get no reply, are skipped.
+    private bool AreRepeatable(ReadOnlyMemory<byte> bytes)
+    {
+        var reader = new RequestReader();
+        var input = new ReadOnlySequence<byte>(bytes);
+        while (reader.TryRead(ref input, out var request))
+        {
+            if (!IsRepeatable(request))
+            {
+                return false;
+            }
+        }
+
+        return input.IsEmpty;
+    }
+}

@@ -9,7 +9,7 @@ internal sealed class RedisEndpoint(
     ProxyOptions options,
     LeaderTracker tracker,
     RedisBinding binding,
-    RequestInspector inspector,
+    CommandClassifier commands,
     ProxyMetrics metrics,
     TimeProvider time,
     IHostApplicationLifetime lifetime,
@@ -38,7 +38,7 @@ internal sealed class RedisEndpoint(
 
     public LeaderTracker Tracker => tracker;
 
-    public RequestInspector Inspector => inspector;
+    public CommandClassifier Commands => commands;
 
     public ProxyMetrics Metrics => metrics;
 
@@ -130,7 +130,7 @@ internal sealed class RedisEndpoint(
         var client = transport;
         if (options.Certificates?.LocalCertificate is { } certificate)
         {
-            client = new TlsConnection(transport, certificate, RedisBinding.PlaintextError, MaxUnsentBytes);
+            client = new TlsConnection(transport, certificate, MaxUnsentBytes);
         }
 
         // Serving can finish synchronously and remove the entry, so a placeholder goes in first.

@@ -126,12 +126,12 @@ internal sealed class SessionAttacher(
         var isAttached = false;
         try
         {
-            await using (timeout.Token.Register(connection.Abort))
+            await using (timeout.Token.Register(connection.Stream.Abort))
             {
                 var secret = endpoint.Options.ClusterSecret ?? "";
                 var handshake = new RelayHandshake(secret, id, (IPEndPoint)client.RemoteEndPoint!, 0, 0);
-                state.WriteRestoration(connection.Output, handshake);
-                await connection.Output.FlushAsync(CancellationToken.None);
+                state.WriteRestoration(connection.Stream.Output, handshake);
+                await connection.Stream.Output.FlushAsync(CancellationToken.None);
                 isAttached = await ReadHandshakeResponseAsync(connection);
             }
 
@@ -157,7 +157,7 @@ internal sealed class SessionAttacher(
     // Returns whether the node has accepted the session.
     private async Task<bool> ReadHandshakeResponseAsync(LeaderConnection connection)
     {
-        var response = (await connection.Input.ReadAtLeastAsync(RelayProtocol.HeaderBytes)).Buffer;
+        var response = (await connection.Stream.Input.ReadAtLeastAsync(RelayProtocol.HeaderBytes)).Buffer;
         if (response.Length < RelayProtocol.HeaderBytes)
         {
             throw new IOException("The node closed the connection.");
@@ -166,7 +166,7 @@ internal sealed class SessionAttacher(
         switch ((RelayFrame)response.FirstSpan[0])
         {
             case RelayFrame.Attached:
-                connection.Input.AdvanceTo(response.GetPosition(RelayProtocol.HeaderBytes));
+                connection.Stream.Input.AdvanceTo(response.GetPosition(RelayProtocol.HeaderBytes));
                 return true;
             case RelayFrame.Detached:
                 throw new IOException("The node no longer leads, or reaches too few followers.");
@@ -218,7 +218,7 @@ internal sealed class SessionAttacher(
         }
 
         // The workers of job queues exit on an error reply to their blocking command, but reconnect without one.
-        var count = endpoint.Inspector.CountUntilBlocking(waiting);
+        var count = endpoint.Commands.CountUntilBlocking(waiting);
         var error = Reply.Error($"TRYAGAIN {DescribeUnavailability(hasTimedOut)} Nothing was written.");
         for (var i = 0; i < count; i++)
         {

@@ -15,10 +15,6 @@ public sealed class RedisBinding(
 {
     private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(10);
 
-    /// <summary>The reply to a client that connects to a TLS port without TLS.</summary>
-    public static byte[] PlaintextError { get; } =
-        [.. "-ERR This port requires TLS: connect with rediss://, or redis-cli --tls.\r\n"u8];
-
     /// <summary>
     /// Accepts connections until the listener is closed or <paramref name="stopping"/> is canceled. A failure affects
     /// at most one connection.

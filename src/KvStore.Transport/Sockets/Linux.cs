@@ -56,9 +56,6 @@ internal static unsafe partial class Linux
         return epoll_ctl(epoll, operation, fd, epollEvent);
     }
 
-    public static int EpollWait(int epoll, byte* events, int maxEvents, int timeoutMs) =>
-        epoll_wait(epoll, events, maxEvents, timeoutMs);
-
     public static void SignalEventFd(int eventFd)
     {
         var one = 1L;
@@ -79,8 +76,8 @@ internal static unsafe partial class Linux
     [LibraryImport("libc", SetLastError = true)]
     private static partial int epoll_ctl(int epoll, int operation, int fd, byte* epollEvent);
 
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial int epoll_wait(int epoll, byte* events, int maxEvents, int timeoutMs);
+    [LibraryImport("libc", EntryPoint = "epoll_wait", SetLastError = true)]
+    public static partial int EpollWait(int epoll, byte* events, int maxEvents, int timeoutMs);
 
     [LibraryImport("libc", SetLastError = true)]
     private static partial int eventfd(uint count, int flags);

@@ -27,7 +27,6 @@ internal sealed class SocketReader(INonBlockingSocket socket) : PipeReader, IVal
     private bool _isCanceled;
     private bool _isHungUp;
     private bool _isCompleted;
-    private bool _isClosed;
 
     // Whether a read can complete without receiving from the socket.
     private bool HasResult => _hasUnexaminedData || _isCanceled || _isCompleted;
@@ -150,7 +149,6 @@ internal sealed class SocketReader(INonBlockingSocket socket) : PipeReader, IVal
     {
         lock (_gate)
         {
-            _isClosed = true;
             _isCompleted = true;
             ReturnBuffer();
             if (_isReadPending)
@@ -189,7 +187,7 @@ internal sealed class SocketReader(INonBlockingSocket socket) : PipeReader, IVal
     // Returns whether data, the end of the stream or an error was received.
     private bool TryReceive()
     {
-        if (!_isReadable || _isCompleted || _isClosed)
+        if (!_isReadable || _isCompleted)
         {
             return false;
         }

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 
 namespace KvStore.Transport;
 
@@ -26,25 +27,14 @@ public sealed class SocketTransport(SocketThreads threads, int maxUnsentBytes, I
     /// <exception cref="AddressInUseException">Another socket is already bound to the endpoint.</exception>
     public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default)
     {
-        var socket = new Socket(endpoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         try
         {
-            socket.DualMode = endpoint is IPEndPoint { Address: var address } && address.Equals(IPAddress.IPv6Any);
-        }
-        catch (NotSupportedException)
-        {
-            // Only IPv6 sockets have a dual mode.
-        }
-
-        try
-        {
-            socket.Bind(endpoint);
+            var socket = SocketTransportOptions.CreateDefaultBoundListenSocket(endpoint);
             socket.Listen(ListenBacklog);
             return new(new Listener(socket, CreateConnection));
         }
         catch (SocketException e) when (e.SocketErrorCode == SocketError.AddressAlreadyInUse)
         {
-            socket.Dispose();
             throw new AddressInUseException(e.Message, e);
         }
     }
@@ -72,11 +62,8 @@ public sealed class SocketTransport(SocketThreads threads, int maxUnsentBytes, I
                     client = await socket.AcceptAsync(cancellationToken);
                     return createConnection(client);
                 }
-                catch (SocketException e) when (e.SocketErrorCode == SocketError.OperationAborted)
-                {
-                    return null;
-                }
-                catch (ObjectDisposedException)
+                catch (Exception e) when (
+                    e is ObjectDisposedException or SocketException { SocketErrorCode: SocketError.OperationAborted })
                 {
                     return null; // The listener was unbound.
                 }

@@ -24,6 +24,8 @@ public sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe, ISend
     private const byte HandshakeRecordType = 22;
 
     private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(10);
+    private static readonly byte[] PlaintextError =
+        [.. "-ERR This port requires TLS: connect with rediss://, or redis-cli --tls.\r\n"u8];
 
     private readonly ConnectionContext _connection;
     private readonly Pipe _received = CreatePipe(MaxUnreadBytes);
@@ -34,13 +36,8 @@ public sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe, ISend
 
     /// <summary>Starts the TLS handshake on a connection, and takes ownership of that connection.</summary>
     /// <param name="certificate">The server certificate.</param>
-    /// <param name="plaintextError">The reply that is sent, unencrypted, to a client that does not use TLS.</param>
     /// <param name="maxUnsentBytes">The number of unsent bytes above which a send waits.</param>
-    public TlsConnection(
-        ConnectionContext connection,
-        SslStreamCertificateContext certificate,
-        byte[] plaintextError,
-        int maxUnsentBytes)
+    public TlsConnection(ConnectionContext connection, SslStreamCertificateContext certificate, int maxUnsentBytes)
     {
         _connection = connection;
         _sent = CreatePipe(maxUnsentBytes);
@@ -49,7 +46,7 @@ public sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe, ISend
         LocalEndPoint = connection.LocalEndPoint;
         RemoteEndPoint = connection.RemoteEndPoint;
         Features.Set(connection.Features.Get<SocketConnection>());
-        _sending = HandshakeAndSendAsync(certificate, plaintextError);
+        _sending = HandshakeAndSendAsync(certificate);
     }
 
     PipeReader IDuplexPipe.Input => _received.Reader;
@@ -79,7 +76,7 @@ public sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe, ISend
         resumeWriterThreshold: maxBytes / 2,
         useSynchronizationContext: false));
 
-    private async Task HandshakeAndSendAsync(SslStreamCertificateContext certificate, byte[] plaintextError)
+    private async Task HandshakeAndSendAsync(SslStreamCertificateContext certificate)
     {
         try
         {
@@ -89,7 +86,7 @@ public sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe, ISend
             _connection.Transport.Input.AdvanceTo(first.Buffer.Start);
             if (!isTls)
             {
-                await _connection.Transport.Output.WriteAsync(plaintextError);
+                await _connection.Transport.Output.WriteAsync(PlaintextError);
                 await _received.Writer.CompleteAsync();
                 return;
             }

@@ -15,6 +15,23 @@ public sealed class ReplyTests
         Assert.Equal(Limits.LargeBytes, ReplyWriter.MaxCopiedBytes);
     }
 
+    [Theory]
+    [InlineData("0", true)]
+    [InlineData("-9223372036854775808", true)]
+    [InlineData("9223372036854775808", false)]
+    [InlineData("-0", false)]
+    [InlineData("+1", false)]
+    [InlineData("01", false)]
+    [InlineData("1 ", false)]
+    [InlineData("", false)]
+    public void The_protocol_and_the_store_agree_on_what_an_integer_is(string text, bool isInteger)
+    {
+        var bytes = Encoding.ASCII.GetBytes(text);
+
+        Assert.Equal(isInteger, Arguments.TryParseInteger(bytes, out _));
+        Assert.Equal(isInteger, IntegerText.TryParse(bytes, out _));
+    }
+
     [Fact]
     public async Task A_nested_reply_that_spans_many_buffers_is_written_completely()
     {

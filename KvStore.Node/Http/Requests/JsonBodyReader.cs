@@ -85,7 +85,7 @@ internal sealed class JsonBodyReader
     }
 
     /// <summary>
-    /// Reads a value of at most <see cref="Limits.MaxHttpValueBytes"/> bytes from a text field or a base64 field.
+    /// Reads a value of at most <see cref="ApiLimits.MaxValueBytes"/> bytes from a text field or a base64 field.
     /// </summary>
     public byte[] ReadValue(string textName, string base64Name)
     {
@@ -96,12 +96,12 @@ internal sealed class JsonBodyReader
         }
 
         var value = isBase64 ? ReadBase64(base64Name) : Encoding.UTF8.GetBytes(ReadString(textName) ?? "");
-        if (value.Length > Limits.MaxHttpValueBytes)
+        if (value.Length > ApiLimits.MaxValueBytes)
         {
             _isValueTooLarge = true;
             AddFieldError(
                 isBase64 ? base64Name : textName,
-                $"must be at most {Limits.MaxHttpValueBytes} bytes (1 MiB), but is {value.Length} bytes.");
+                $"must be at most {ApiLimits.MaxValueBytes} bytes (1 MiB), but is {value.Length} bytes.");
         }
 
         return value;

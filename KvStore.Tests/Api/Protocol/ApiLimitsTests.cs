@@ -10,7 +10,6 @@ public sealed class ApiLimitsTests
     public void The_limits_of_the_API_are_those_of_the_store()
     {
         Assert.Equal(Limits.MaxTextKeyBytes, ApiLimits.MaxKeyBytes);
-        Assert.Equal(Limits.MaxHttpValueBytes, ApiLimits.MaxValueBytes);
         Assert.InRange(ApiLimits.MaxTargetBytes, 4 * Limits.MaxKeyBytes, 5 * Limits.MaxKeyBytes);
     }
 }

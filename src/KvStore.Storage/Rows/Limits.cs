@@ -23,9 +23,6 @@ public static class Limits
     /// </summary>
     public const int MaxMemberBytes = 8 << 20;
 
-    /// <summary>The size limit of a value that is written over HTTP.</summary>
-    public const int MaxHttpValueBytes = 1 << 20;
-
     /// <summary>
     /// The size limit of a Redis request or reply. It leaves room for other arguments beside the largest value.
     /// </summary>

@@ -166,15 +166,15 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
         var target = new ImportTarget(new RedisEndpoint(address, Certificates: null));
         var databases = new DatabaseMap(namedSource: null, namedTarget: null, target, CancellationToken.None);
         using var forwarder = new WriteForwarder(target, databases, streamDatabase: 1, CancellationToken.None);
-        forwarder.Add(["SET"u8.ToArray(), "k"u8.ToArray(), "v"u8.ToArray()], RedisClient.Encode("SET k v"));
+        forwarder.Add(RespClient.Command("SET k v"));
         await ExecuteOnTargetAsync("ACL SETUSER importer -select");
 
-        var flush = Task.Run(forwarder.Flush);
+        var sending = Task.Run(forwarder.SendBatch);
         await Eventually.IsTrueAsync(
             "SELECT to be refused",
             async () => (await ExecuteOnTargetAsync("ACL LOG")).Contains("importer", StringComparison.Ordinal));
         await ExecuteOnTargetAsync("ACL SETUSER importer +select");
-        await flush;
+        await sending;
 
         await ExecuteOnTargetAsync("ACL DELUSER importer");
         Assert.Equal(":0", await ExecuteOnTargetAsync("EXISTS k"));

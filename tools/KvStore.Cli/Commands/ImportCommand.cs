@@ -151,7 +151,7 @@ internal sealed class ImportCommand : CliCommand
     private async Task<ImportReport> ImportAsync(ParseResult parseResult, CancellationToken interrupt)
     {
         var source = parseResult.GetRequiredValue(_source);
-        var target = CreateEndpoint(parseResult.GetRequiredValue(_target));
+        var endpoint = CreateEndpoint(parseResult.GetRequiredValue(_target));
         var isFile = File.Exists(source);
 
         // While changes are streamed, Ctrl+C is the normal way to finish. In the other modes it aborts the import.
@@ -161,7 +161,9 @@ internal sealed class ImportCommand : CliCommand
         using var notice = streamsChanges ? interrupt.Register(AnnounceVerification) : default;
 
         var database = parseResult.GetValue(_database) ?? GetNamedDatabase(source);
-        var importer = new Importer(database, target, _context, abort);
+        var target = new ImportTarget(endpoint);
+        var databases = new DatabaseMap(database, endpoint.Database, target, abort);
+        var importer = new Importer(target, databases, _context, abort);
         var import = Task.Run(
             () => isFile ? importer.ImportFile(source) : importer.ImportServer(CreateEndpoint(source), stopStreaming),
             abort);

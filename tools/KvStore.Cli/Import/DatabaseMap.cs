@@ -69,7 +69,7 @@ internal sealed class DatabaseMap(
     private string? TrySelect(int database)
     {
         using var connection = new TargetConnection(target, cancellationToken);
-        var reply = connection.Send(1, client => client.Enqueue("SELECT", Encoding.ASCII.GetBytes($"{database}")))[0];
+        var reply = connection.Send(RespClient.Command($"SELECT {database}"))[0];
         return reply.Kind == ReplyKind.Error ? reply.ToText() : null;
     }
 }

@@ -8,33 +8,21 @@ namespace KvStore.Cli.Import;
 /// Runs one import in up to three phases: copy all keys, forward the source's writes, and verify every key. The methods
 /// block, and an import that fails can safely be run again.
 /// </summary>
-internal sealed class Importer
+/// <param name="context">Receives progress messages on standard error.</param>
+/// <param name="cancellationToken">Aborts the import between two batches.</param>
+internal sealed class Importer(
+    ImportTarget target, DatabaseMap databases, CliContext context, CancellationToken cancellationToken)
 {
-    private readonly ImportTarget _target;
-    private readonly DatabaseMap _databases;
-    private readonly CliContext _context;
-    private readonly CancellationToken _cancellationToken;
     private readonly List<ReportItem> _missing = [];
     private readonly List<ReportItem> _skipped = [];
-
-    /// <param name="sourceDatabase">The only database to copy, or null; see <see cref="DatabaseMap"/>.</param>
-    /// <param name="context">Receives progress messages on standard error.</param>
-    /// <param name="cancellationToken">Aborts the import between two batches.</param>
-    public Importer(int? sourceDatabase, RedisEndpoint target, CliContext context, CancellationToken cancellationToken)
-    {
-        _target = new ImportTarget(target);
-        _databases = new DatabaseMap(sourceDatabase, target.Database, _target, cancellationToken);
-        _context = context;
-        _cancellationToken = cancellationToken;
-    }
 
     /// <summary>Imports the keys and the function libraries of an RDB file.</summary>
     /// <exception cref="IOException">The file is unreadable, or the target is unavailable.</exception>
     /// <exception cref="RdbException">The file is corrupt, or its format is too new.</exception>
     public ImportReport ImportFile(string path)
     {
-        _target.CheckConnection();
-        _databases.CheckTarget();
+        target.CheckConnection();
+        databases.CheckTarget();
         using var stream = File.OpenRead(path);
         var firstPass = new RdbFile(new RdbReader(stream));
         var sizes = new SortedDictionary<int, long>();
@@ -54,8 +42,8 @@ internal sealed class Importer
     /// <exception cref="RdbException">The source's RDB format is too new.</exception>
     public ImportReport ImportServer(RedisEndpoint source, CancellationToken stopStreaming)
     {
-        _target.CheckConnection();
-        _databases.CheckTarget();
+        target.CheckConnection();
+        databases.CheckTarget();
 
         // Everything except the keys is read first, so that a missing permission is reported before the long copy.
         using (var client = new RespClient(source))
@@ -66,7 +54,7 @@ internal sealed class Importer
         var sizes = ReadDatabaseSizes(source);
         foreach (var omitted in DescribeOmittedDatabases(sizes))
         {
-            _context.Error.WriteLine($"Not importing {omitted}.");
+            context.Error.WriteLine($"Not importing {omitted}.");
         }
 
         var keyCount = sizes.Where(size => IsCopied(size.Key)).Sum(size => size.Value);
@@ -75,16 +63,16 @@ internal sealed class Importer
         if (replication is not null)
         {
             var streamDatabase = replication.Snapshot.StreamDatabase;
-            replication.StartForwarding(new WriteForwarder(_target, _databases, streamDatabase, _cancellationToken));
+            replication.StartForwarding(new WriteForwarder(target, databases, streamDatabase, cancellationToken));
             StreamWrites(replication, source, stopStreaming);
         }
 
         // The source may have started to use other databases meanwhile.
-        var deferredCount = replication?.DeferredCount;
+        var skippedCount = replication?.SkippedCount;
         sizes = ReadDatabaseSizes(source);
         ReportOmittedDatabases(sizes);
         var verified = Verify(Scan(source, sizes), keys => Reread(source, replication, keys), () => keyCount);
-        if (replication?.DeferredCount != deferredCount)
+        if (replication?.SkippedCount != skippedCount)
         {
             var reason = "keys that came from a database that is not imported while the copy was verified; "
                 + "stop writing to the source and run the import again";
@@ -119,7 +107,7 @@ internal sealed class Importer
         return KeyReader.Read(client, [.. keys.Select(key => key.Name)]);
     }
 
-    private bool IsCopied(int database) => _databases.ToTarget(database) is not null;
+    private bool IsCopied(int database) => databases.ToTarget(database) is not null;
 
     private IEnumerable<RdbKey> Scan(RedisEndpoint source, SortedDictionary<int, long> sizes) =>
         KeyReader.ReadAll(source, sizes.Keys.Where(IsCopied));
@@ -132,7 +120,7 @@ internal sealed class Importer
         }
         catch (ReplicationRefusedException e)
         {
-            _context.Error.WriteLine($"{e.Message} Copying keys with SCAN and DUMP; later writes are not streamed.");
+            context.Error.WriteLine($"{e.Message} Copying keys with SCAN and DUMP; later writes are not streamed.");
             return null;
         }
     }
@@ -150,8 +138,8 @@ internal sealed class Importer
 
         if (!stopStreaming.IsCancellationRequested)
         {
-            _context.Error.WriteLine("The target has caught up. Streaming writes; press Ctrl+C to verify and finish.");
-            Task.WaitAny([replication.Forwarding, Task.Delay(Timeout.Infinite, stopStreaming)], _cancellationToken);
+            context.Error.WriteLine("The target has caught up. Streaming writes; press Ctrl+C to verify and finish.");
+            Task.WaitAny([replication.Forwarding, Task.Delay(Timeout.Infinite, stopStreaming)], cancellationToken);
         }
 
         if (!replication.Forwarding.IsCompleted)
@@ -163,15 +151,15 @@ internal sealed class Importer
 
         if (replication.Forwarding.Exception is { } failure)
         {
-            _context.Error.WriteLine($"Streaming has stopped. {failure.InnerException!.Message}");
+            context.Error.WriteLine($"Streaming has stopped. {failure.InnerException!.Message}");
         }
     }
 
     /// <returns>The number of keys sent.</returns>
     private long Copy(IEnumerable<RdbKey> keys, Func<long> getTotal)
     {
-        using var progress = new ProgressReporter(_context, count => $"{count:N0} keys copied", getTotal);
-        new KeyCopier(_target, _databases, count => progress.Add(count), _cancellationToken)
+        using var progress = new ProgressReporter(context, count => $"{count:N0} keys copied", getTotal);
+        new KeyCopier(target, databases, progress, cancellationToken)
             .Copy(keys.Where(key => IsCopied(key.Database) && key.Problem is null));
         return progress.Count;
     }
@@ -179,8 +167,8 @@ internal sealed class Importer
     /// <returns>The number of keys compared.</returns>
     private long Verify(IEnumerable<RdbKey> keys, KeyCopier.Reread reread, Func<long> getTotal)
     {
-        using var progress = new ProgressReporter(_context, count => $"{count:N0} keys verified", getTotal);
-        var copier = new KeyCopier(_target, _databases, count => progress.Add(count), _cancellationToken);
+        using var progress = new ProgressReporter(context, count => $"{count:N0} keys verified", getTotal);
+        var copier = new KeyCopier(target, databases, progress, cancellationToken);
         _missing.AddRange(copier.Verify(SkipEmpty(keys.Where(key => IsCopied(key.Database))), reread));
         return progress.Count;
     }
@@ -202,10 +190,10 @@ internal sealed class Importer
 
     private void CopyFunctionLibraries(IEnumerable<ReadOnlyMemory<byte>> libraries)
     {
-        using var connection = new TargetConnection(_target, _cancellationToken);
+        using var connection = new TargetConnection(target, cancellationToken);
         foreach (var library in libraries)
         {
-            var reply = connection.Send(1, client => client.Enqueue("FUNCTION LOAD REPLACE", library))[0];
+            var reply = connection.Send(RespClient.Command("FUNCTION LOAD REPLACE", library))[0];
             if (reply.Kind == ReplyKind.Error)
             {
                 _missing.Add(new ReportItem(Database: null, $"a function library: {reply.ToText()}"));
@@ -214,28 +202,28 @@ internal sealed class Importer
     }
 
     private IEnumerable<ReportItem> DescribeOmittedDatabases(SortedDictionary<int, long> sizes) =>
-        sizes.Where(size => !IsCopied(size.Key)).Select(size => _databases.DescribeOmitted(size.Key, size.Value));
+        sizes.Where(size => !IsCopied(size.Key)).Select(size => databases.DescribeOmitted(size.Key, size.Value));
 
     private void ReportOmittedDatabases(SortedDictionary<int, long> sizes) =>
-        (_databases.IsSourceChosen ? _skipped : _missing).AddRange(DescribeOmittedDatabases(sizes));
+        (databases.IsSourceChosen ? _skipped : _missing).AddRange(DescribeOmittedDatabases(sizes));
 
     /// <summary>Finds keys that only the target has, such as those deleted from the source between two runs.</summary>
     private List<ReportItem> FindExtraKeys(RedisEndpoint sourceEndpoint)
     {
         using var source = new RespClient(sourceEndpoint);
-        using var target = _target.ConnectToLeader();
+        using var leader = target.ConnectToLeader();
         var sourceSizes = KeyReader.ReadDatabaseSizes(source);
         var extraKeys = new List<ReportItem>();
-        foreach (var (database, keyCount) in KeyReader.ReadDatabaseSizes(target))
+        foreach (var (database, keyCount) in KeyReader.ReadDatabaseSizes(leader))
         {
-            if (_databases.ToSource(database) is not { } sourceDatabase
+            if (databases.ToSource(database) is not { } sourceDatabase
                 || keyCount <= sourceSizes.GetValueOrDefault(sourceDatabase))
             {
                 continue;
             }
 
-            target.Select(database);
-            foreach (var names in KeyReader.ScanNames(target))
+            leader.Select(database);
+            foreach (var names in KeyReader.ScanNames(leader))
             {
                 // If the source has no keys in this database, it may not be able to select it.
                 var absent = sourceSizes.ContainsKey(sourceDatabase) ? FindAbsent(sourceDatabase, names) : names;
@@ -248,9 +236,8 @@ internal sealed class Importer
         ReadOnlyMemory<byte>[] FindAbsent(int database, ReadOnlyMemory<byte>[] names)
         {
             source.Select(database);
-            Array.ForEach(names, name => source.Enqueue("EXISTS", name));
-            source.Flush();
-            return Array.FindAll(names, _ => source.ReadReply().Number == 0);
+            var replies = source.ExecuteAll(Array.ConvertAll(names, name => RespClient.Command("EXISTS", name)));
+            return [.. names.Where((_, i) => replies[i].Number == 0)];
         }
     }
 }

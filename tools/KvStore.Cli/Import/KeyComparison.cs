@@ -14,8 +14,7 @@ internal static class KeyComparison
     public static List<RdbKey> FindDifferent(TargetConnection target, IReadOnlyList<RdbKey> keys)
     {
         const int Stride = KeyReader.CommandsPerKey;
-        var names = keys.Select(key => key.Name);
-        var replies = target.Send(Stride * keys.Count, client => KeyReader.EnqueueReads(client, names));
+        var replies = target.Send(KeyReader.CreateReads(keys.Select(key => key.Name)));
         return [.. keys.Where((key, i) => !MatchesTarget(target, key, replies.AsSpan(Stride * i, Stride)))];
     }
 
@@ -23,7 +22,7 @@ internal static class KeyComparison
     public static bool IsUnchanged(RdbKey before, RdbKey after) => HaveSameExpiry(before, after)
         && before.Payload.GetValueOrDefault().Span.SequenceEqual(after.Payload.GetValueOrDefault().Span);
 
-    /// <param name="replies">The target's replies to <see cref="KeyReader.EnqueueReads"/> for this key.</param>
+    /// <param name="replies">The target's replies to <see cref="KeyReader.CreateReads"/> for this key.</param>
     private static bool MatchesTarget(TargetConnection target, RdbKey key, ReadOnlySpan<Reply> replies)
     {
         // A key or a hash field may have expired since it was read, or since the RDB file was written.
@@ -48,14 +47,14 @@ internal static class KeyComparison
         // DUMP fails for a value that is too large for one reply. Only the lengths can be compared then.
         if (dump.Kind == ReplyKind.Error)
         {
-            var length = target.Send(1, client => client.Enqueue(GetLengthCommand(value.Type), key.Name))[0];
+            var length = target.Send(RespClient.Command(GetLengthCommand(value.Type), key.Name))[0];
             var expectedLength = value.Type == DataType.String
                 ? value.Elements[0].Name.Length
                 : value.Stream?.Entries.Count ?? value.Elements.Count;
             return length.Kind == ReplyKind.Integer && length.Number == expectedLength;
         }
 
-        var copy = KeyReader.ParseKey(key.Name, dump, ttl: replies[1], expireTime: replies[2]);
+        var copy = KeyReader.ParseKey(key.Name, replies);
         return copy?.Value is not null
             && HaveSameExpiry(key, copy)
             && SerializeCanonically(copy.Value).AsSpan().SequenceEqual(SerializeCanonically(value));

@@ -1,3 +1,4 @@
+using KvStore.Cli.Infrastructure;
 using KvStore.Rdb;
 using KvStore.Storage;
 
@@ -5,9 +6,9 @@ namespace KvStore.Cli.Import;
 
 /// <summary>Copies keys to the target and verifies them, in batches over several parallel connections.</summary>
 /// <param name="databases">Must have a target database for every key that is passed in.</param>
-/// <param name="reportProgress">Called from any thread with the size of each finished batch.</param>
+/// <param name="progress">Counts the keys of each finished batch.</param>
 internal sealed class KeyCopier(
-    ImportTarget target, DatabaseMap databases, Action<int> reportProgress, CancellationToken cancellationToken)
+    ImportTarget target, DatabaseMap databases, ProgressReporter progress, CancellationToken cancellationToken)
 {
     private const int ConnectionCount = 3; // The leader executes at most three large writes concurrently.
     private const int MaxBatchKeys = 1_500; // With larger batches, the leader spends half its time in the GC.
@@ -78,7 +79,8 @@ internal sealed class KeyCopier(
         var bytes = 0L;
         foreach (var key in keys)
         {
-            if (batch.Count > 0 && batch[0].Database != key.Database)
+            var isFull = batch.Count == MaxBatchKeys || bytes >= MaxBatchBytes;
+            if (isFull || (batch.Count > 0 && batch[0].Database != key.Database))
             {
                 yield return batch;
                 batch = [];
@@ -87,12 +89,6 @@ internal sealed class KeyCopier(
 
             batch.Add(key);
             bytes += key.Payload?.Length ?? MaxBatchBytes; // The payload is null if the key is very large.
-            if (batch.Count == MaxBatchKeys || bytes >= MaxBatchBytes)
-            {
-                yield return batch;
-                batch = [];
-                bytes = 0;
-            }
         }
 
         if (batch.Count > 0)
@@ -111,7 +107,7 @@ internal sealed class KeyCopier(
             {
                 connection.Database = databases.ToTarget(batch[0].Database)!.Value;
                 action(connection, batch);
-                reportProgress(batch.Count);
+                progress.Add(batch.Count);
                 return connection;
             },
             localFinally: connection => connection.Dispose());

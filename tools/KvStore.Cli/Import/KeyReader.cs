@@ -6,10 +6,12 @@ namespace KvStore.Cli.Import;
 /// <summary>Reads the keys of a running server with <c>SCAN</c> and <c>DUMP</c>.</summary>
 internal static class KeyReader
 {
-    /// <summary>How many commands <see cref="EnqueueReads"/> adds for each key.</summary>
+    /// <summary>How many commands <see cref="CreateReads"/> returns for each key.</summary>
     public const int CommandsPerKey = 3;
 
     private const int ScanCount = 500;
+
+    private static readonly string[] ReadCommands = ["DUMP", "PTTL", "PEXPIRETIME"];
 
     /// <summary>Lazily reads all keys of some databases. As with any <c>SCAN</c>, a key may come twice.</summary>
     public static IEnumerable<RdbKey> ReadAll(RedisEndpoint server, IEnumerable<int> databases)
@@ -64,48 +66,37 @@ internal static class KeyReader
     /// <exception cref="IOException">The user lacks permission to read a key.</exception>
     public static RdbKey?[] Read(RespClient client, ReadOnlyMemory<byte>[] names)
     {
-        EnqueueReads(client, names);
-        client.Flush();
+        var replies = client.ExecuteAll(CreateReads(names)).Chunk(CommandsPerKey);
+        return [.. names.Zip(replies, Parse)];
 
-        var keys = new RdbKey?[names.Length];
-        for (var i = 0; i < names.Length; i++)
+        RdbKey? Parse(ReadOnlyMemory<byte> name, Reply[] keyReplies)
         {
-            var dump = ReadAuthorizedReply(client);
-            var ttl = client.ReadReply();
-            var expireTime = client.ReadReply();
-            var key = ParseKey(names[i], dump, ttl, expireTime);
-            keys[i] = key is null ? null : key with { Database = client.Database };
+            ThrowIfDenied(keyReplies[0]);
+            return ParseKey(name, keyReplies) is { } key ? key with { Database = client.Database } : null;
         }
-
-        return keys;
     }
 
     /// <summary>Returns the source code of every function library.</summary>
     /// <exception cref="IOException">The user lacks permission to list functions.</exception>
     public static IEnumerable<ReadOnlyMemory<byte>> ReadFunctionLibraries(RespClient client)
     {
-        client.Enqueue("FUNCTION LIST", "WITHCODE"u8.ToArray());
-        client.Flush();
+        var reply = client.Execute("FUNCTION", "LIST", "WITHCODE");
+        ThrowIfDenied(reply);
 
         // Before Redis 7 the reply is an error, which has no items.
-        var libraries = ReadAuthorizedReply(client).Items ?? [];
-        return libraries.Select(library => library.Items![^1].Text);
+        return reply.Items?.Select(library => library.Items![^1].Text) ?? [];
     }
 
-    /// <summary>Enqueues the commands whose replies <see cref="ParseKey"/> takes.</summary>
-    public static void EnqueueReads(RespClient client, IEnumerable<ReadOnlyMemory<byte>> names)
-    {
-        foreach (var name in names)
-        {
-            client.Enqueue("DUMP", name);
-            client.Enqueue("PTTL", name);
-            client.Enqueue("PEXPIRETIME", name);
-        }
-    }
+    /// <summary>Returns the commands whose replies <see cref="ParseKey"/> takes.</summary>
+    public static List<ReadOnlyMemory<byte>[]> CreateReads(IEnumerable<ReadOnlyMemory<byte>> names) =>
+        [.. names.SelectMany(name => ReadCommands.Select(command => RespClient.Command(command, name)))];
 
     /// <summary>Builds a key from its three replies. Returns null if the key is missing or about to expire.</summary>
-    public static RdbKey? ParseKey(ReadOnlyMemory<byte> name, Reply dump, Reply ttl, Reply expireTime)
+    public static RdbKey? ParseKey(ReadOnlyMemory<byte> name, ReadOnlySpan<Reply> replies)
     {
+        var dump = replies[0];
+        var ttl = replies[1];
+        var expireTime = replies[2];
         if (dump.Kind == ReplyKind.Error)
         {
             return RdbKey.FromProblem(name, $"the source cannot DUMP it: {dump.ToText()}", expiresAtMs: 0);
@@ -128,14 +119,11 @@ internal static class KeyReader
         return RdbKey.FromPayload(name, dump.Text, expiresAtMs);
     }
 
-    private static Reply ReadAuthorizedReply(RespClient client)
+    private static void ThrowIfDenied(Reply reply)
     {
-        var reply = client.ReadReply();
         if (reply.Kind == ReplyKind.Error && reply.ToText().StartsWith("NOPERM", StringComparison.Ordinal))
         {
             throw new IOException($"The source user needs permission to read all keys and functions: {reply.ToText()}");
         }
-
-        return reply;
     }
 }

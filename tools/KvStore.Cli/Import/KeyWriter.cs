@@ -34,14 +34,14 @@ internal static class KeyWriter
 
         // A transaction is a single log entry, which costs a cluster far less than one entry per key. But one rejected
         // command aborts the whole transaction, so the batch is then split to let the other keys through.
-        var replies = TrySendAsTransaction(target, commands);
+        var replies = target.Send([RespClient.Command("MULTI"), .. commands, RespClient.Command("EXEC")])[^1].Items;
         if (replies is null && keys.Count > MaxKeysWithoutTransaction)
         {
             return [.. keys.Chunk((keys.Count + 1) / 2).SelectMany(half => Write(target, half))];
         }
 
-        replies ??= target.Send(commands.Count, client => Enqueue(client, commands));
-        var errors = keys.Select((key, i) => GetError(key, replies.AsSpan(commandRanges[i]))).ToList();
+        replies ??= target.Send(commands);
+        var errors = keys.Select((key, i) => GetError(key, replies[commandRanges[i]])).ToList();
         RebuildUnsupportedPayloads(target, keys, errors);
         return errors;
     }
@@ -61,43 +61,8 @@ internal static class KeyWriter
         return key.ExpiresAtMs == 0 ? commands : commands.Append(["PEXPIREAT"u8.ToArray(), key.Name, expiresAtMs]);
     }
 
-    /// <returns>The reply to each command, or null if the transaction was aborted.</returns>
-    private static Reply[]? TrySendAsTransaction(TargetConnection target, List<ReadOnlyMemory<byte>[]> commands)
-    {
-        var replies = target.Send(commands.Count + 2, client =>
-        {
-            client.Enqueue("MULTI"u8.ToArray());
-            Enqueue(client, commands);
-            client.Enqueue("EXEC"u8.ToArray());
-        });
-        return replies[^1].Items;
-    }
-
-    private static void Enqueue(RespClient client, List<ReadOnlyMemory<byte>[]> commands)
-    {
-        foreach (var command in commands)
-        {
-            client.Enqueue(command);
-        }
-    }
-
-    private static string? GetError(RdbKey key, ReadOnlySpan<Reply> replies)
-    {
-        if (GetReasonNotToSend(key) is { } reason)
-        {
-            return reason;
-        }
-
-        foreach (var reply in replies)
-        {
-            if (reply.Kind == ReplyKind.Error)
-            {
-                return reply.ToText();
-            }
-        }
-
-        return null;
-    }
+    private static string? GetError(RdbKey key, Reply[] replies) => GetReasonNotToSend(key)
+        ?? replies.Where(reply => reply.Kind == ReplyKind.Error).Select(reply => reply.ToText()).FirstOrDefault();
 
     /// <summary>
     /// Rewrites with ordinary commands the keys whose RDB version is too new for the target, and updates their errors.

@@ -32,8 +32,7 @@ internal sealed class ReplicationClient : IDisposable
         try
         {
             _client.Execute("REPLCONF", "capa", "eof", "capa", "psync2");
-            _client.Enqueue("PSYNC ?", "-1"u8.ToArray());
-            _client.Flush();
+            _client.Send(RespClient.Command("PSYNC ? -1"));
             var reply = ReadNonEmptyLine();
             if (reply.Split(' ') is not ["+FULLRESYNC", _, var offset])
             {
@@ -64,8 +63,8 @@ internal sealed class ReplicationClient : IDisposable
     /// <summary>The forwarding loop. Once started, it ends only by faulting, when either side is lost.</summary>
     public Task Forwarding { get; private set; } = Task.CompletedTask;
 
-    /// <inheritdoc cref="WriteForwarder.DeferredCount"/>
-    public int DeferredCount => _forwarder?.DeferredCount ?? 0;
+    /// <inheritdoc cref="WriteForwarder.SkippedCount"/>
+    public int SkippedCount => _forwarder?.SkippedCount ?? 0;
 
     /// <summary>The replication offset up to which the source's writes have been sent to the target.</summary>
     private long AppliedOffset => Interlocked.Read(ref _appliedOffset);
@@ -112,16 +111,17 @@ internal sealed class ReplicationClient : IDisposable
         var streamStart = input.Position;
         while (true)
         {
-            input.BeginCapture();
-            var arguments = ReadCommand();
-            if (input.EndCapture(MaxCommandBytes) is { } encoded && arguments.Length > 0)
+            var commandStart = input.Position;
+            var line = input.ReadLine(); // An empty line is a keepalive.
+            var arguments = line.Length == 0 ? null : _client.ReadValue(line).Items;
+            if (arguments is { Length: > 0 } && input.Position - commandStart <= MaxCommandBytes)
             {
-                forwarder.Add(arguments, encoded.Span);
+                forwarder.Add(Array.ConvertAll(arguments, argument => argument.Text));
             }
 
             if (!input.HasBufferedData || forwarder.IsBatchFull)
             {
-                forwarder.Flush();
+                forwarder.SendBatch();
                 Interlocked.Exchange(ref _appliedOffset, _snapshotOffset + input.Position - streamStart);
             }
         }
@@ -140,34 +140,11 @@ internal sealed class ReplicationClient : IDisposable
         return line;
     }
 
-    /// <summary>Reads one RESP array of bulk strings. Returns an empty array for a keepalive line.</summary>
-    private ReadOnlyMemory<byte>[] ReadCommand()
-    {
-        var input = _client.Input;
-        var header = input.ReadLine();
-        if (header.Length == 0)
-        {
-            return [];
-        }
-
-        var arguments = new ReadOnlyMemory<byte>[ParseLength(header)];
-        for (var i = 0; i < arguments.Length; i++)
-        {
-            arguments[i] = input.Read(ParseLength(input.ReadLine()));
-            input.Read("\r\n".Length);
-        }
-
-        return arguments;
-
-        static int ParseLength(string line) => int.Parse(line.AsSpan(1), CultureInfo.InvariantCulture);
-    }
-
     private void SendAck()
     {
         try
         {
-            _client.Enqueue("REPLCONF ACK", RdbReader.FormatInteger(AppliedOffset));
-            _client.Flush();
+            _client.Send(RespClient.Command($"REPLCONF ACK {AppliedOffset}"));
         }
         catch (Exception e) when (e is IOException or ObjectDisposedException)
         {

@@ -50,19 +50,11 @@ internal sealed class RespClient : IDisposable
     /// <summary>The database that <see cref="Select"/> last switched to.</summary>
     public int Database { get; private set; }
 
-    /// <summary>Encodes a command as RESP, for <see cref="EnqueueRaw"/>.</summary>
-    public static void WriteCommand(ArrayBufferWriter<byte> output, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
-    {
-        WriteHeader(output, '*', arguments.Length);
-        foreach (var argument in arguments)
-        {
-            WriteHeader(output, '$', argument.Length);
-            output.Write(argument.Span);
-            output.Write("\r\n"u8);
-        }
-    }
+    /// <summary>Creates a command from space-separated words, followed by binary arguments.</summary>
+    public static ReadOnlyMemory<byte>[] Command(string words, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments) =>
+        [.. words.Split(' ').Select(Encode), .. arguments];
 
-    /// <summary>Switches to a database, unless it is already selected. The pipeline must be empty.</summary>
+    /// <summary>Switches to a database, unless it is already selected.</summary>
     /// <exception cref="IOException">The server has no such database.</exception>
     public void Select(int database)
     {
@@ -73,29 +65,29 @@ internal sealed class RespClient : IDisposable
         }
     }
 
-    /// <summary>Appends a command to the pipeline that <see cref="Flush"/> sends.</summary>
-    public void Enqueue(params ReadOnlySpan<ReadOnlyMemory<byte>> arguments) => WriteCommand(_pipeline, arguments);
-
-    /// <summary>Appends a command that consists of space-separated words and one final binary argument.</summary>
-    public void Enqueue(string words, ReadOnlyMemory<byte> lastArgument) =>
-        Enqueue([.. words.Split(' ').Select(Encode), lastArgument]);
-
-    /// <summary>Appends commands that are already encoded as RESP.</summary>
-    public void EnqueueRaw(ReadOnlySpan<byte> commands) => _pipeline.Write(commands);
-
-    public void Flush()
+    /// <summary>Sends a pipeline of commands, and does not read their replies.</summary>
+    public void Send(params IReadOnlyList<ReadOnlyMemory<byte>[]> commands)
     {
+        foreach (var command in commands)
+        {
+            // A command is encoded like a reply that is an array of bulk strings.
+            Reply request = Array.ConvertAll(command, argument => (Reply)argument);
+            request.WriteTo(_pipeline, isResp3: false);
+        }
+
         _stream.Write(_pipeline.WrittenSpan);
         _pipeline.ResetWrittenCount();
     }
 
-    /// <summary>Sends one command and returns its reply, which may be an error.</summary>
-    public Reply Execute(params IEnumerable<string> arguments)
+    /// <summary>Sends a pipeline of commands and returns one reply for each.</summary>
+    public Reply[] ExecuteAll(params IReadOnlyList<ReadOnlyMemory<byte>[]> commands)
     {
-        Enqueue([.. arguments.Select(Encode)]);
-        Flush();
-        return ReadReply();
+        Send(commands);
+        return ReadReplies(commands.Count);
     }
+
+    /// <summary>Sends one command and returns its reply, which may be an error.</summary>
+    public Reply Execute(params IEnumerable<string> arguments) => ExecuteAll(arguments.Select(Encode).ToArray())[0];
 
     /// <summary>Sends one command and returns its reply.</summary>
     /// <exception cref="IOException">The reply is an error.</exception>
@@ -110,10 +102,10 @@ internal sealed class RespClient : IDisposable
         return reply;
     }
 
+    /// <summary>Reads the rest of the RESP value that starts with a line.</summary>
     /// <exception cref="IOException">The connection failed, or the server does not speak RESP.</exception>
-    public Reply ReadReply()
+    public Reply ReadValue(string line)
     {
-        var line = ReadLine();
         var text = line.Length > 0 ? line[1..] : "";
         return (ReplyKind)line.FirstOrDefault() switch
         {
@@ -122,7 +114,7 @@ internal sealed class RespClient : IDisposable
             ReplyKind.Integer => long.Parse(text, CultureInfo.InvariantCulture),
             ReplyKind.Bulk or ReplyKind.Array when text == "-1" => Reply.Null,
             ReplyKind.Bulk => ReadBulkString(long.Parse(text, CultureInfo.InvariantCulture)),
-            ReplyKind.Array => ReadArray(int.Parse(text, CultureInfo.InvariantCulture)),
+            ReplyKind.Array => ReadReplies(int.Parse(text, CultureInfo.InvariantCulture)),
             _ => throw new IOException($"{_endpoint} does not speak the Redis protocol. Check the port."),
         };
     }
@@ -212,23 +204,5 @@ internal sealed class RespClient : IDisposable
         return bytes;
     }
 
-    private Reply ReadArray(int count)
-    {
-        var items = new Reply[count];
-        for (var i = 0; i < items.Length; i++)
-        {
-            items[i] = ReadReply();
-        }
-
-        return items;
-    }
-
-    private static void WriteHeader(ArrayBufferWriter<byte> output, char prefix, int length)
-    {
-        Span<byte> header = stackalloc byte[16];
-        header[0] = (byte)prefix;
-        length.TryFormat(header[1..], out var digits, provider: CultureInfo.InvariantCulture);
-        output.Write(header[..(1 + digits)]);
-        output.Write("\r\n"u8);
-    }
+    private Reply[] ReadReplies(int count) => [.. Enumerable.Range(0, count).Select(_ => ReadValue(ReadLine()))];
 }

@@ -20,10 +20,8 @@ internal sealed class TargetConnection(ImportTarget target, CancellationToken ca
     /// <remarks>
     /// A connection failure or a transient error resends the whole pipeline, so commands may run more than once.
     /// </remarks>
-    /// <param name="commandCount">How many commands <paramref name="enqueue"/> adds.</param>
-    /// <param name="enqueue">Adds the commands to the client. Called once for each attempt.</param>
     /// <exception cref="IOException">The target is full, or every attempt has failed for a minute.</exception>
-    public Reply[] Send(int commandCount, Action<RespClient> enqueue)
+    public Reply[] Send(params IReadOnlyList<ReadOnlyMemory<byte>[]> commands)
     {
         var startedAt = Stopwatch.GetTimestamp();
         while (true)
@@ -32,7 +30,9 @@ internal sealed class TargetConnection(ImportTarget target, CancellationToken ca
             string error;
             try
             {
-                var replies = SendOnce(commandCount, enqueue);
+                _leader ??= target.ConnectToLeader();
+                _leader.Select(Database);
+                var replies = _leader.ExecuteAll(commands);
                 var failed = Array.FindIndex(replies, reply => IsTransientError(reply) || IsOutOfSpaceError(reply));
                 if (failed < 0)
                 {
@@ -70,20 +70,4 @@ internal sealed class TargetConnection(ImportTarget target, CancellationToken ca
 
     private static bool IsTransientError(Reply reply) => reply.Kind == ReplyKind.Error
         && TransientErrors.Any(code => reply.ToText().StartsWith(code, StringComparison.Ordinal));
-
-    private Reply[] SendOnce(int commandCount, Action<RespClient> enqueue)
-    {
-        _leader ??= target.ConnectToLeader();
-        _leader.Select(Database);
-        enqueue(_leader);
-        _leader.Flush();
-
-        var replies = new Reply[commandCount];
-        for (var i = 0; i < commandCount; i++)
-        {
-            replies[i] = _leader.ReadReply();
-        }
-
-        return replies;
-    }
 }

@@ -5,7 +5,7 @@ namespace KvStore.Cli.Import;
 
 /// <summary>
 /// Sends the commands of a replication stream to the target in batches, translated by a <see cref="DatabaseMap"/>. Not
-/// thread-safe, except for <see cref="DeferredCount"/>.
+/// thread-safe, except for <see cref="SkippedCount"/>.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -14,7 +14,7 @@ namespace KvStore.Cli.Import;
 /// </para>
 /// <para>
 /// A command that brings data in from a database that is not copied cannot be replayed, because the target does not
-/// have that data. It is deferred to verification, which copies whatever the target lacks.
+/// have that data. It is skipped, and verification copies whatever the target lacks.
 /// </para>
 /// </remarks>
 /// <param name="streamDatabase">The source's database at the start of the stream.</param>
@@ -25,19 +25,18 @@ internal sealed class WriteForwarder(
     private const int MaxBatchBytes = 1 << 20;
 
     private readonly TargetConnection _connection = new(target, cancellationToken);
-    private readonly List<(int Database, byte[] Encoded)> _batch = [];
+    private readonly List<(int Database, ReadOnlyMemory<byte>[] Command)> _batch = [];
     private long _batchBytes;
     private int? _selected = databases.ToTarget(streamDatabase); // The target's database for the stream's current one.
-    private int _deferredCount;
+    private int _skippedCount;
 
     public bool IsBatchFull => _batch.Count >= MaxBatchCommands || _batchBytes > MaxBatchBytes;
 
-    /// <summary>How many commands have been deferred to verification so far.</summary>
-    public int DeferredCount => Volatile.Read(ref _deferredCount);
+    /// <summary>How many commands have been left to verification so far.</summary>
+    public int SkippedCount => Volatile.Read(ref _skippedCount);
 
-    /// <summary>Takes the next command of the stream. It reaches the target no later than the next flush.</summary>
-    /// <param name="encoded">The same command as RESP.</param>
-    public void Add(ReadOnlyMemory<byte>[] command, ReadOnlySpan<byte> encoded)
+    /// <summary>Takes the next command of the stream. It is sent with the next batch at the latest.</summary>
+    public void Add(ReadOnlyMemory<byte>[] command)
     {
         switch (Encoding.ASCII.GetString(command[0].Span).ToUpperInvariant())
         {
@@ -65,19 +64,18 @@ internal sealed class WriteForwarder(
                 Clear(database);
                 break;
             case var _ when _selected is { } database:
-                AppendEncoded(database, encoded);
+                Append(database, command);
                 break;
         }
     }
 
     /// <summary>Sends the batch, and waits for its replies. Verification finds the effects of any errors.</summary>
-    public void Flush()
+    public void SendBatch()
     {
-        foreach (var writes in _batch.GroupBy(write => write.Database, write => write.Encoded))
+        foreach (var writes in _batch.GroupBy(write => write.Database, write => write.Command))
         {
-            var pipeline = writes.ToList();
             _connection.Database = writes.Key;
-            _connection.Send(pipeline.Count, client => pipeline.ForEach(encoded => client.EnqueueRaw(encoded)));
+            _connection.Send(writes.ToList());
         }
 
         _batch.Clear();
@@ -85,8 +83,6 @@ internal sealed class WriteForwarder(
     }
 
     public void Dispose() => _connection.Dispose();
-
-    private static ReadOnlyMemory<byte> Encode(string word) => Encoding.ASCII.GetBytes(word);
 
     private int? ToTarget(ReadOnlyMemory<byte> source) =>
         databases.ToTarget(int.Parse(source.Span, CultureInfo.InvariantCulture));
@@ -100,10 +96,10 @@ internal sealed class WriteForwarder(
                 Execute(from, command[0], command[1], RdbReader.FormatInteger(to));
                 break;
             case ({ } from, null):
-                Append(from, Encode("DEL"), command[1]);
+                Append(from, RespClient.Command("DEL", command[1]));
                 break;
             case (null, not null):
-                Defer();
+                Skip();
                 break;
         }
     }
@@ -130,7 +126,7 @@ internal sealed class WriteForwarder(
                 Execute(from, command);
                 break;
             case (null, not null):
-                Defer();
+                Skip();
                 break;
         }
     }
@@ -140,12 +136,12 @@ internal sealed class WriteForwarder(
         if (first is not null && second is not null)
         {
             // It goes alone, so that the retry of another command cannot repeat it.
-            Execute(database: 0, Encode("SWAPDB"), Encode($"{first}"), Encode($"{second}"));
+            Execute(database: 0, RespClient.Command($"SWAPDB {first} {second}"));
         }
         else if ((first ?? second) is { } database)
         {
             Clear(database);
-            Defer();
+            Skip();
         }
     }
 
@@ -156,9 +152,9 @@ internal sealed class WriteForwarder(
         {
             Clear(databases.ToTarget(source)!.Value);
         }
-        else if (Execute(database: 0, Encode("FLUSHALL")).Kind == ReplyKind.Error)
+        else if (Execute(database: 0, RespClient.Command("FLUSHALL")).Kind == ReplyKind.Error)
         {
-            var keyspace = Execute(database: 0, Encode("INFO"), Encode("keyspace"));
+            var keyspace = Execute(database: 0, RespClient.Command("INFO keyspace"));
             foreach (var database in KeyReader.ParseDatabaseSizes(keyspace).Keys)
             {
                 DeleteKeys(database);
@@ -168,7 +164,7 @@ internal sealed class WriteForwarder(
 
     private void Clear(int database)
     {
-        if (Execute(database, Encode("FLUSHDB")).Kind == ReplyKind.Error)
+        if (Execute(database, RespClient.Command("FLUSHDB")).Kind == ReplyKind.Error)
         {
             DeleteKeys(database);
         }
@@ -177,42 +173,35 @@ internal sealed class WriteForwarder(
     // A cluster refuses to flush unless ALLOW_FLUSH is set, but must not keep the keys that the source has deleted.
     private void DeleteKeys(int database)
     {
-        var cursor = Encode("0");
-        while (Execute(database, Encode("SCAN"), cursor, Encode("COUNT"), Encode("500")).Items is [var next, var page])
+        var cursor = "0";
+        while (Execute(database, RespClient.Command($"SCAN {cursor} COUNT 500")).Items is [var next, var page])
         {
             if (page.Items is [_, ..] names)
             {
-                Execute(database, [Encode("DEL"), .. names.Select(name => name.Text)]);
+                Execute(database, RespClient.Command("DEL", [.. names.Select(name => name.Text)]));
             }
 
-            cursor = next.Text;
-            if (cursor.Span.SequenceEqual("0"u8))
+            cursor = next.ToText();
+            if (cursor == "0")
             {
                 return;
             }
         }
     }
 
-    private void Defer() => Interlocked.Increment(ref _deferredCount);
+    private void Skip() => Interlocked.Increment(ref _skippedCount);
 
     // Sends a command on its own, after the batch.
     private Reply Execute(int database, params ReadOnlyMemory<byte>[] command)
     {
-        Flush();
+        SendBatch();
         _connection.Database = database;
-        return _connection.Send(1, client => client.Enqueue(command))[0];
+        return _connection.Send(command)[0];
     }
 
-    private void Append(int database, params ReadOnlySpan<ReadOnlyMemory<byte>> command)
+    private void Append(int database, ReadOnlyMemory<byte>[] command)
     {
-        var encoded = new ArrayBufferWriter<byte>();
-        RespClient.WriteCommand(encoded, command);
-        AppendEncoded(database, encoded.WrittenSpan);
-    }
-
-    private void AppendEncoded(int database, ReadOnlySpan<byte> encoded)
-    {
-        _batch.Add((database, encoded.ToArray()));
-        _batchBytes += encoded.Length;
+        _batch.Add((database, command));
+        _batchBytes += command.Sum(argument => argument.Length);
     }
 }

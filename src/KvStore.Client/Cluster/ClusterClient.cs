@@ -48,7 +48,7 @@ public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
     /// <exception cref="NodeException">No node responded. The message says why, for each address.</exception>
     public async Task<IReadOnlyList<NodeResponse>> PollSeedsAsync(CancellationToken cancellationToken)
     {
-        var polls = await Task.WhenAll(seeds.Select(address => PollAsync(address, cancellationToken)));
+        var polls = await Task.WhenAll(seeds.Select(seed => NodeResponse.TryPollAsync(nodes, seed, cancellationToken)));
         List<NodeResponse> responses = [.. polls.Select(poll => poll.Response).OfType<NodeResponse>()];
         return responses.Count > 0 ? responses : throw NoNodeResponded(polls);
     }
@@ -198,7 +198,7 @@ public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
     private async Task<NodeResponse?> FindNodeAsync(CancellationToken cancellationToken)
     {
         using var done = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        var polls = _addresses.ConvertAll(address => PollAsync(address, done.Token));
+        var polls = _addresses.ConvertAll(address => NodeResponse.TryPollAsync(nodes, address, done.Token));
         await foreach (var poll in Task.WhenEach(polls))
         {
             if (poll is { IsCompletedSuccessfully: true, Result.Response.LeaderId: not null })
@@ -223,23 +223,6 @@ public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
         return NodeResponse.FindBestInformed(responses);
     }
 
-    private async Task<Poll> PollAsync(Uri address, CancellationToken cancellationToken)
-    {
-        try
-        {
-            var info = await nodes.GetReplicationAsync(address, isLoadBalancer: false, cancellationToken);
-            return new Poll(new NodeResponse(address, info), Error: null);
-        }
-        catch (NodeException e)
-        {
-            // The message of an error response does not name the node.
-            var origin = address.GetLeftPart(UriPartial.Authority);
-            return new Poll(Response: null, e.StatusCode is null ? e.Message : $"{origin} responded: {e.Message}");
-        }
-    }
-
-    private NodeException NoNodeResponded(IEnumerable<Poll> polls) => new(string.Join(
+    private NodeException NoNodeResponded(IEnumerable<(NodeResponse?, string? Error)> polls) => new(string.Join(
         Environment.NewLine, ["No node responded.", .. polls.Select(poll => $"  {poll.Error}"), SeedsHint]));
-
-    private sealed record Poll(NodeResponse? Response, string? Error);
 }

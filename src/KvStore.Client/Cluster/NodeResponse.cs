@@ -21,20 +21,8 @@ public sealed record NodeResponse(Uri Address, ReplicationInfo Info)
     public static async Task<IReadOnlyList<NodeResponse>> PollAsync(
         NodeClient client, IEnumerable<Uri> addresses, CancellationToken cancellationToken)
     {
-        return [.. (await Task.WhenAll(addresses.Select(TryPollAsync))).OfType<NodeResponse>()];
-
-        async Task<NodeResponse?> TryPollAsync(Uri address)
-        {
-            try
-            {
-                var info = await client.GetReplicationAsync(address, isLoadBalancer: false, cancellationToken);
-                return new NodeResponse(address, info);
-            }
-            catch (NodeException)
-            {
-                return null;
-            }
-        }
+        var polls = await Task.WhenAll(addresses.Select(address => TryPollAsync(client, address, cancellationToken)));
+        return [.. polls.Select(poll => poll.Response).OfType<NodeResponse>()];
     }
 
     /// <summary>
@@ -56,6 +44,23 @@ public sealed record NodeResponse(Uri Address, ReplicationInfo Info)
         let url = NodeAddress.ParseUrl(Peers.FirstOrDefault(peer => peer.Id == member.Id)?.Address ?? member.Url)
         where member.Id != Info.Id && url is not null
         select new NodeAddress(member.Id, url);
+
+    /// <summary>Asks one address for its status, and returns either the response or why there is none.</summary>
+    internal static async Task<(NodeResponse? Response, string? Error)> TryPollAsync(
+        NodeClient client, Uri address, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var info = await client.GetReplicationAsync(address, isLoadBalancer: false, cancellationToken);
+            return (new NodeResponse(address, info), null);
+        }
+        catch (NodeException e)
+        {
+            // The message of an error response does not name the node.
+            var origin = address.GetLeftPart(UriPartial.Authority);
+            return (null, e.StatusCode is null ? e.Message : $"{origin} responded: {e.Message}");
+        }
+    }
 
     private static OtherNodeInfo ToPeer(FollowerInfo follower) =>
         new(follower.Id, follower.Address, follower.State != "unreachable", follower.Cause);

@@ -10,35 +10,20 @@ namespace KvStore.Client;
 /// A service's TLS certificate and trusted certificate authorities (CAs), loaded from PEM files. The files can be
 /// rotated while the service runs: new connections pick up a change within five seconds. This class is thread-safe.
 /// </summary>
-public sealed class Certificates
+/// <param name="certificateFile">The certificate followed by its intermediates, or null for no certificate.</param>
+/// <param name="keyFile">The private key, or null if it is in <paramref name="certificateFile"/>.</param>
+/// <param name="caFile">The CAs to trust, or null to use the system's trust store.</param>
+/// <param name="time">The clock used for reloading and for checking validity periods.</param>
+/// <exception cref="IOException">A file cannot be read.</exception>
+/// <exception cref="CryptographicException">A file does not contain the expected PEM data.</exception>
+public sealed class Certificates(string? certificateFile, string? keyFile, string? caFile, TimeProvider time)
 {
     private static readonly TimeSpan ReloadInterval = TimeSpan.FromSeconds(5);
 
-    private readonly string? _certificateFile;
-    private readonly string? _keyFile;
-    private readonly string? _caFile;
-    private readonly TimeProvider _time;
     private readonly Lock _lock = new();
-    private LoadedCertificates _loaded;
-    private long _lastReloadTimestamp;
+    private LoadedCertificates _loaded = Load(ReadFiles(certificateFile, keyFile, caFile));
+    private long _lastReloadTimestamp = time.GetTimestamp();
     private string? _lastReloadError;
-
-    /// <summary>Loads the PEM files.</summary>
-    /// <param name="certificateFile">The certificate followed by its intermediates, or null for no certificate.</param>
-    /// <param name="keyFile">The private key, or null if it is in <paramref name="certificateFile"/>.</param>
-    /// <param name="caFile">The CAs to trust, or null to use the system's trust store.</param>
-    /// <param name="time">The clock used for reloading and for checking validity periods.</param>
-    /// <exception cref="IOException">A file cannot be read.</exception>
-    /// <exception cref="CryptographicException">A file does not contain the expected PEM data.</exception>
-    public Certificates(string? certificateFile, string? keyFile, string? caFile, TimeProvider time)
-    {
-        _certificateFile = certificateFile;
-        _keyFile = keyFile ?? certificateFile;
-        _caFile = caFile;
-        _time = time;
-        _loaded = Load(ReadFiles());
-        _lastReloadTimestamp = time.GetTimestamp();
-    }
 
     /// <summary>
     /// Called with a message when the files cannot be reloaded. An error that persists is reported only once.
@@ -49,7 +34,7 @@ public sealed class Certificates
     public SslStreamCertificateContext? LocalCertificate => GetCurrent().LocalCertificate;
 
     /// <summary>Whether only the CAs in a configured file are trusted, instead of the system's trust store.</summary>
-    public bool HasOwnCa => _caFile is not null;
+    public bool HasOwnCa => caFile is not null;
 
     /// <summary>
     /// Loads the files named by <c>TLS_CERT_FILE</c>, <c>TLS_KEY_FILE</c> and <c>TLS_CA_CERT_FILE</c>.
@@ -168,7 +153,7 @@ public sealed class Certificates
         using var chain = new X509Chain();
         chain.ChainPolicy = CreateChainPolicy(certificate.Intermediates);
         var isTrusted = chain.Build(leaf);
-        var now = _time.GetLocalNow();
+        var now = time.GetLocalNow();
         if (leaf.NotAfter < now)
         {
             return $"{subject} expired on {leaf.NotAfter:yyyy-MM-dd}. Put a new certificate in its TLS_CERT_FILE.";
@@ -193,6 +178,9 @@ public sealed class Certificates
 
     private static bool IsLoadFailure(Exception e) =>
         e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException;
+
+    private static PemContents ReadFiles(string? certificate, string? key, string? ca) =>
+        new(ReadFile(certificate), ReadFile(key ?? certificate), ReadFile(ca));
 
     private static string? ReadFile(string? path) => path is null ? null : File.ReadAllText(path);
 
@@ -247,9 +235,9 @@ public sealed class Certificates
     {
         lock (_lock)
         {
-            if (_time.GetElapsedTime(_lastReloadTimestamp) > ReloadInterval)
+            if (time.GetElapsedTime(_lastReloadTimestamp) > ReloadInterval)
             {
-                _lastReloadTimestamp = _time.GetTimestamp();
+                _lastReloadTimestamp = time.GetTimestamp();
                 Reload();
             }
 
@@ -262,7 +250,7 @@ public sealed class Certificates
     {
         try
         {
-            var pem = ReadFiles();
+            var pem = ReadFiles(certificateFile, keyFile, caFile);
             if (pem != _loaded.Pem)
             {
                 _loaded = Load(pem);
@@ -279,8 +267,6 @@ public sealed class Certificates
             }
         }
     }
-
-    private PemContents ReadFiles() => new(ReadFile(_certificateFile), ReadFile(_keyFile), ReadFile(_caFile));
 
     // The text of the three files. Comparing it detects a rotation.
     private readonly record struct PemContents(string? Certificate, string? Key, string? TrustedRoots);

@@ -45,33 +45,13 @@ public sealed class KvStoreResource
     /// The URI of the primary endpoint: <c>redis://:password@host:port</c>. The scheme is <c>rediss</c> if TLS is
     /// enabled.
     /// </summary>
-    public ReferenceExpression UriExpression
-    {
-        get
-        {
-            var scheme = PrimaryEndpoint.Property(EndpointProperty.Scheme);
-            var address = PrimaryEndpoint.Property(EndpointProperty.HostAndPort);
-            return PasswordParameter is null
-                ? ReferenceExpression.Create($"{scheme}://{address}")
-                : ReferenceExpression.Create($"{scheme}://:{PasswordParameter:uri}@{address}");
-        }
-    }
+    public ReferenceExpression UriExpression => CreateUri(PrimaryEndpoint, user: "");
 
     /// <summary>
     /// The URI of the HTTP API, with the credentials: <c>http://default:password@host:port</c>. An
     /// <see cref="HttpClient"/> ignores those, and must send the password as a bearer token.
     /// </summary>
-    public ReferenceExpression HttpUriExpression
-    {
-        get
-        {
-            var scheme = HttpEndpoint.Property(EndpointProperty.Scheme);
-            var address = HttpEndpoint.Property(EndpointProperty.HostAndPort);
-            return PasswordParameter is null
-                ? ReferenceExpression.Create($"{scheme}://{address}")
-                : ReferenceExpression.Create($"{scheme}://default:{PasswordParameter:uri}@{address}");
-        }
-    }
+    public ReferenceExpression HttpUriExpression => CreateUri(HttpEndpoint, user: "default");
 
     /// <summary>
     /// A StackExchange.Redis connection string for the primary endpoint: <c>host:port,password=…</c>, followed by
@@ -136,5 +116,14 @@ public sealed class KvStoreResource
 
         yield return new("Uri", UriExpression);
         yield return new("HttpUri", HttpUriExpression);
+    }
+
+    private ReferenceExpression CreateUri(EndpointReference endpoint, string user)
+    {
+        var scheme = endpoint.Property(EndpointProperty.Scheme);
+        var address = endpoint.Property(EndpointProperty.HostAndPort);
+        return PasswordParameter is null
+            ? ReferenceExpression.Create($"{scheme}://{address}")
+            : ReferenceExpression.Create($"{scheme}://{user}:{PasswordParameter:uri}@{address}");
     }
 }

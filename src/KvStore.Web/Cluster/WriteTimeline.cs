@@ -6,32 +6,24 @@ namespace KvStore.Web.Cluster;
 /// The model behind the chart of one write: when each follower persisted it, how long the simulated lag kept it
 /// invisible, and when it reached its quorum.
 /// </summary>
-public sealed class WriteTimeline
+/// <param name="write">A write whose <see cref="WriteStatusInfo.Followers"/> is not null.</param>
+public sealed class WriteTimeline(WriteStatusInfo write)
 {
     // The followers that have acknowledged the write, fastest first.
-    private readonly List<WriteFollowerInfo> _acknowledged;
-
-    /// <summary>Creates the timeline of a write whose <see cref="WriteStatusInfo.Followers"/> is not null.</summary>
-    public WriteTimeline(WriteStatusInfo write)
-    {
-        var followers = write.Followers!;
-        _acknowledged = followers
-            .Where(follower => follower.ConfirmedAfterSeconds is not null)
-            .OrderBy(follower => follower.ConfirmedAfterSeconds)
-            .ToList();
-        QuorumFollower = _acknowledged.ElementAtOrDefault(write.WriteQuorum - 1);
-        Axis = new TimeAxis(followers.Select(GetEndSeconds).Append(write.StoredAfterSeconds ?? 0).Max());
-        Summary = Summarize(write.WriteQuorum, followers.Count);
-    }
+    private readonly List<WriteFollowerInfo> _acknowledged = write.Followers!
+        .Where(follower => follower.ConfirmedAfterSeconds is not null)
+        .OrderBy(follower => follower.ConfirmedAfterSeconds)
+        .ToList();
 
     /// <summary>The follower whose acknowledgement completed the quorum, or null if the quorum is incomplete.</summary>
-    public WriteFollowerInfo? QuorumFollower { get; }
+    public WriteFollowerInfo? QuorumFollower => _acknowledged.ElementAtOrDefault(write.WriteQuorum - 1);
 
     /// <summary>The chart's axis.</summary>
-    public TimeAxis Axis { get; }
+    public TimeAxis Axis { get; } =
+        new(write.Followers!.Select(GetEndSeconds).Append(write.StoredAfterSeconds ?? 0).Max());
 
     /// <summary>A text description of the chart.</summary>
-    public string Summary { get; }
+    public string Summary => Summarize(write.WriteQuorum, write.Followers!.Count);
 
     /// <summary>Returns when a follower acknowledged the write or, if it has not yet, when its lag will end.</summary>
     public static double GetEndSeconds(WriteFollowerInfo follower) =>

@@ -7,12 +7,10 @@ namespace KvStore.Cli.Cluster;
 /// A node that does not respond is not necessarily down. Its advertised address may be valid only on another network,
 /// such as inside or outside a container. Whether it is down is therefore decided from what its peers report.
 /// </remarks>
-internal sealed class ClusterStatusBuilder
+/// <param name="first">The response that determines the cluster.</param>
+internal sealed class ClusterStatusBuilder(NodeResponse first)
 {
-    private readonly List<NodeResponse> _responses;
-
-    /// <param name="first">The response that determines the cluster.</param>
-    public ClusterStatusBuilder(NodeResponse first) => _responses = [first];
+    private readonly List<NodeResponse> _responses = [first];
 
     private string? ClusterId => _responses.Find(response => response.Info.ClusterId is not null)?.Info.ClusterId;
 
@@ -148,11 +146,9 @@ internal sealed class ClusterStatusBuilder
             info.Term,
             info.LastIndex,
             info.CommitIndex,
-            LagEntries: null,
-            LagSeconds: null,
-            problem,
-            alarms,
-            info.Disk);
+            Problem: problem,
+            Alarms: alarms,
+            Disk: info.Disk);
     }
 
     /// <param name="progress">The leader's view of the node, or null if the leader did not respond.</param>
@@ -169,11 +165,6 @@ internal sealed class ClusterStatusBuilder
             Responded: false,
             Role: null,
             NodeStatus.UnreachableState,
-            Term: null,
-            LastIndex: null,
-            CommitIndex: null,
-            LagEntries: null,
-            LagSeconds: null,
             Problem: view.Cause ?? $"No node has a connection to {id}.");
 
         if (progress is { State: not NodeStatus.UnreachableState })

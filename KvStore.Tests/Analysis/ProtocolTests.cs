@@ -54,9 +54,9 @@ public class ProtocolTests
         const string Set = "\\*3\r\n\\$3\r\nSET\r\n\\$13\r\nkey0000000007\r\n\\$100\r\n[+/a-zA-Z0-9]{100}\r\n";
         const string Wait = "\\*3\r\n\\$4\r\nWAIT\r\n\\$1\r\n3\r\n\\$4\r\n5000\r\n";
 
-        Assert.Matches($"^{Set}$", FormatRequest(RedisProtocol.CreateWrite(replicas: 0, valueBytes: 100), 7));
-        Assert.Matches($"^{Set}{Wait}$", FormatRequest(RedisProtocol.CreateWrite(replicas: 3, valueBytes: 100), 7));
-        Assert.Equal("*2\r\n$3\r\nGET\r\n$13\r\nkey0000000007\r\n", FormatRequest(RedisProtocol.CreateRead(), 7));
+        Assert.Matches($"^{Set}$", FormatRequest(CreateRedisWrite(replicas: 0), 7));
+        Assert.Matches($"^{Set}{Wait}$", FormatRequest(CreateRedisWrite(replicas: 3), 7));
+        Assert.Equal("*2\r\n$3\r\nGET\r\n$13\r\nkey0000000007\r\n", FormatRequest(CreateRedisRead(), 7));
     }
 
     [Theory]
@@ -76,7 +76,7 @@ public class ProtocolTests
     [InlineData(0, "+OK\r\n", true)]
     [InlineData(0, "-ERR no\r\n", false)]
     public void A_Redis_write_succeeds_with_OK_and_enough_replicas(int replicas, string response, bool isSuccess) =>
-        AssertParses(RedisProtocol.CreateWrite(replicas, valueBytes: 100), response, isSuccess);
+        AssertParses(CreateRedisWrite(replicas), response, isSuccess);
 
     [Theory]
     [InlineData("$3\r\nabc\r\n", true)]
@@ -84,20 +84,26 @@ public class ProtocolTests
     [InlineData("$-1\r\n", false)]
     [InlineData("-ERR no\r\n", false)]
     public void A_Redis_read_succeeds_if_it_returns_a_value(string response, bool isSuccess) =>
-        AssertParses(RedisProtocol.CreateRead(), response, isSuccess);
+        AssertParses(CreateRedisRead(), response, isSuccess);
 
-    private static string FormatRequest(Protocol protocol, int key) =>
+    private static IProtocol CreateRedisRead() => WorkloadProtocol.CreateRead().Invoke();
+
+    private static IProtocol CreateRedisWrite(int replicas) =>
+        WorkloadProtocol.CreateWrite(replicas, valueBytes: 100).Invoke();
+
+    private static string FormatRequest(IProtocol protocol, int key) =>
         Encoding.ASCII.GetString(protocol.FormatRequest(key));
 
-    private static (string Headers, string Body) FormatHttpRequest(Protocol protocol, int key)
+    private static (string Headers, string Body) FormatHttpRequest(IProtocol protocol, int key)
     {
         var sections = FormatRequest(protocol, key).Split("\r\n\r\n");
         return (sections[0], sections[1]);
     }
 
     // Also asserts that no proper prefix of the response counts as complete.
-    private static void AssertParses(Protocol protocol, string response, bool expectedSuccess)
+    private static void AssertParses(IProtocol protocol, string response, bool expectedSuccess)
     {
+        protocol.FormatRequest(key: 0);
         var bytes = Encoding.ASCII.GetBytes(response);
         for (var length = 1; length < bytes.Length; length++)
         {

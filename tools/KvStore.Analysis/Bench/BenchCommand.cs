@@ -34,37 +34,30 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
             return 0;
         }
 
-        var clusters = new List<LocalCluster>();
-        try
+        using var clusters = new ClusterList();
+        if (!settings.Alone)
         {
-            if (!settings.Alone)
-            {
-                AddComparisonClusters(clusters, settings.Followers);
-            }
-
-            clusters.Add(new KvStoreCluster(maxDelayMs: 0, settings.Followers));
-            foreach (var cluster in clusters)
-            {
-                await StartAndPreloadAsync(cluster, settings, cancellationToken);
-            }
-
-            if (!settings.CatchUp)
-            {
-                RunBenchmark(clusters, settings, cancellationToken);
-            }
-
-            foreach (var cluster in clusters)
-            {
-                var digest = await cluster.WaitForConvergenceAsync(cancellationToken);
-                console.WriteLine($"{cluster.Name}: all {cluster.Nodes.Count} nodes are identical, {digest}");
-            }
-
-            return 0;
+            AddComparisonClusters(clusters, settings.Followers);
         }
-        finally
+
+        clusters.Add(new KvStoreCluster(maxDelayMs: 0, settings.Followers));
+        foreach (var cluster in clusters)
         {
-            clusters.ForEach(cluster => cluster.Dispose());
+            await StartAndPreloadAsync(cluster, settings, cancellationToken);
         }
+
+        if (!settings.CatchUp)
+        {
+            RunBenchmark(clusters, settings, cancellationToken);
+        }
+
+        foreach (var cluster in clusters)
+        {
+            var digest = await cluster.WaitForConvergenceAsync(cancellationToken);
+            console.WriteLine($"{cluster.Name}: all {cluster.Nodes.Count} nodes are identical, {digest}");
+        }
+
+        return 0;
     }
 
     // Writes every key once.
@@ -77,29 +70,29 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
 
     private static BenchTarget[] CreateReadTargets(LocalCluster cluster) => cluster switch
     {
-        KvStoreCluster kvStore =>
+        KvStoreCluster =>
         [
-            new("KvStore, RESP", cluster, kvStore.RedisEndPoint, RedisProtocol.CreateRead()),
-            new("KvStore, HTTP", cluster, cluster.Nodes[0], HttpProtocol.CreateRead()),
+            new("KvStore, RESP", cluster, WorkloadProtocol.CreateRead()),
+            new("KvStore, HTTP", cluster, HttpProtocol.CreateRead()),
         ],
-        RedisReplicationGroup => [new(cluster.Name, cluster, cluster.Nodes[0], RedisProtocol.CreateRead())],
-        _ => [new(cluster.Name, cluster, cluster.Nodes[0], HttpProtocol.CreateEtcdRead())],
+        RedisReplicationGroup => [new(cluster.Name, cluster, WorkloadProtocol.CreateRead())],
+        _ => [new(cluster.Name, cluster, HttpProtocol.CreateEtcdRead())],
     };
 
     // Redis needs WAIT to get a write quorum. KvStore does not, but is also measured with WAIT for comparison.
     private static BenchTarget[] CreateWriteTargets(LocalCluster cluster, int valueBytes)
     {
-        var setAndWait = RedisProtocol.CreateWrite(cluster.WriteQuorum, valueBytes);
+        var setAndWait = WorkloadProtocol.CreateWrite(cluster.WriteQuorum, valueBytes);
         return cluster switch
         {
-            KvStoreCluster kvStore =>
+            KvStoreCluster =>
             [
-                new("KvStore, RESP", cluster, kvStore.RedisEndPoint, RedisProtocol.CreateWrite(0, valueBytes)),
-                new("KvStore, RESP with WAIT", cluster, kvStore.RedisEndPoint, setAndWait),
-                new("KvStore, HTTP", cluster, cluster.Nodes[0], HttpProtocol.CreateWrite(valueBytes)),
+                new("KvStore, RESP", cluster, WorkloadProtocol.CreateWrite(0, valueBytes)),
+                new("KvStore, RESP with WAIT", cluster, setAndWait),
+                new("KvStore, HTTP", cluster, HttpProtocol.CreateWrite(valueBytes)),
             ],
-            RedisReplicationGroup => [new(cluster.Name, cluster, cluster.Nodes[0], setAndWait)],
-            _ => [new(cluster.Name, cluster, cluster.Nodes[0], HttpProtocol.CreateEtcdWrite(valueBytes))],
+            RedisReplicationGroup => [new(cluster.Name, cluster, setAndWait)],
+            _ => [new(cluster.Name, cluster, HttpProtocol.CreateEtcdWrite(valueBytes))],
         };
     }
 

@@ -97,98 +97,39 @@ internal sealed class BenchSettings : CommandSettings
             ? $"{option} contains '{name}', which is not one of {string.Join(',', knownNames)}."
             : null;
 
-    private string? FindError()
+    private string? FindError() => this switch
     {
-        if (Connections.Min() < 1 || Connections.Max() > 10_000)
-        {
-            return "--connections must be from 1 to 10000.";
-        }
+        _ when Connections.Any(count => count is < 1 or > 10_000) => "--connections must be from 1 to 10000.",
+        { Seconds: not (> 0 and <= 86_400) } => "--seconds must be greater than 0 and at most 86400.",
+        { Rounds: < 1 or > 1000 } => "--rounds must be from 1 to 1000.",
+        { Keys: < 1 or > 100_000_000 } => "--keys must be from 1 to 100000000.",
+        { ValueBytes: < 1 or > 1 << 20 } => "--value-bytes must be from 1 to 1048576.",
+        _ when (long)Keys * ValueBytes > MaxDataSetBytes =>
+            $"--keys times --value-bytes must be at most {MaxDataSetBytes}, because every node stores the whole "
+            + "data set. Use fewer keys.",
+        { Followers: < 2 or > 8 } => "--followers must be from 2 to 8.",
+        { CatchUp: true } when Reads || Plot is not null => "--catch-up cannot be combined with --reads or --plot.",
+        { NewMember: true } when Workloads || Reads || CatchUp || Plot is not null =>
+            "--new-member cannot be combined with --workloads, --reads, --catch-up or --plot.",
+        { NewMember: true, Followers: 8 } =>
+            "--followers must be at most 7 with --new-member, because a cluster has at most 9 members.",
+        { Plot: { } plot } when !plot.EndsWith(".svg", StringComparison.Ordinal) => "--plot must end in .svg.",
+        { Plot: { } plot } when !Directory.Exists(Path.GetDirectoryName(Path.GetFullPath(plot))) =>
+            $"--plot must be in an existing directory, but the directory of '{plot}' does not exist.",
+        { Workloads: true } => FindWorkloadsError(),
+        _ when (Rows ?? Systems ?? Baseline) is not null || CacheSizeMb is not null || Endpoint =>
+            "--rows, --systems, --baseline, --endpoint and --cache-size-mb need --workloads.",
+        _ => null,
+    };
 
-        if (Seconds is not (> 0 and <= 86_400))
-        {
-            return "--seconds must be greater than 0 and at most 86400.";
-        }
-
-        if (Rounds is < 1 or > 1000)
-        {
-            return "--rounds must be from 1 to 1000.";
-        }
-
-        if (Keys is < 1 or > 100_000_000)
-        {
-            return "--keys must be from 1 to 100000000.";
-        }
-
-        if (ValueBytes is < 1 or > 1 << 20)
-        {
-            return "--value-bytes must be from 1 to 1048576.";
-        }
-
-        if ((long)Keys * ValueBytes > MaxDataSetBytes)
-        {
-            return $"--keys times --value-bytes must be at most {MaxDataSetBytes}, because every node stores the whole "
-                + "data set. Use fewer keys.";
-        }
-
-        if (Followers is < 2 or > 8)
-        {
-            return "--followers must be from 2 to 8.";
-        }
-
-        if (CatchUp && (Reads || Plot is not null))
-        {
-            return "--catch-up cannot be combined with --reads or --plot.";
-        }
-
-        if (NewMember && (Workloads || Reads || CatchUp || Plot is not null))
-        {
-            return "--new-member cannot be combined with --workloads, --reads, --catch-up or --plot.";
-        }
-
-        if (NewMember && Followers == 8)
-        {
-            return "--followers must be at most 7 with --new-member, because a cluster has at most 9 members.";
-        }
-
-        if (Plot is not null && !Plot.EndsWith(".svg", StringComparison.Ordinal))
-        {
-            return "--plot must end in .svg.";
-        }
-
-        if (Plot is not null && !Directory.Exists(Path.GetDirectoryName(Path.GetFullPath(Plot))))
-        {
-            return $"--plot must be in an existing directory, but the directory of '{Plot}' does not exist.";
-        }
-
-        if (Workloads)
-        {
-            return FindWorkloadsError();
-        }
-
-        return (Rows ?? Systems ?? Baseline) is not null || CacheSizeMb is not null || Endpoint
-            ? "--rows, --systems, --baseline, --endpoint and --cache-size-mb need --workloads."
-            : null;
-    }
-
-    private string? FindWorkloadsError()
+    private string? FindWorkloadsError() => this switch
     {
-        if (Reads || CatchUp || Plot is not null || Connections.Length > 1)
-        {
-            return "--workloads cannot be combined with --reads, --catch-up, --plot or a repeated --connections.";
-        }
-
-        if (CacheSizeMb < 1)
-        {
-            return "--cache-size-mb must be at least 1.";
-        }
-
-        if (Baseline is not null && !File.Exists(Path.Combine(Baseline, KvStoreCluster.NodeAssembly)))
-        {
-            return $"--baseline must be a directory that contains {KvStoreCluster.NodeAssembly}.";
-        }
-
-        var workloadIds = WorkloadCatalog.Create(Keys, ValueBytes).ConvertAll(workload => workload.Id);
-        return FindUnknownName("--rows", Rows, workloadIds)
-            ?? FindUnknownName("--systems", Systems, WorkloadBenchmark.ComparisonStores);
-    }
+        _ when Reads || CatchUp || Plot is not null || Connections.Length > 1 =>
+            "--workloads cannot be combined with --reads, --catch-up, --plot or a repeated --connections.",
+        { CacheSizeMb: < 1 } => "--cache-size-mb must be at least 1.",
+        { Baseline: { } baseline } when !File.Exists(Path.Combine(baseline, KvStoreCluster.NodeAssembly)) =>
+            $"--baseline must be a directory that contains {KvStoreCluster.NodeAssembly}.",
+        _ => FindUnknownName("--rows", Rows, WorkloadCatalog.Create(Keys, ValueBytes).ConvertAll(row => row.Id))
+            ?? FindUnknownName("--systems", Systems, WorkloadBenchmark.ComparisonStores),
+    };
 }

@@ -33,8 +33,7 @@ internal static class BenchTables
             var medians = Columns.Select(
                 column => result.Median(column.GetValue).ToString(column.Format, CultureInfo.InvariantCulture));
             var ratios = result.Rounds.Zip(baseline.Rounds, (round, first) => round.Throughput / first.Throughput);
-            var ratio = SampleStatistics.Compute(ratios);
-            table.AddRow([result.Name, .. medians, $"{ratio.Median:0.00} ({ratio.Min:0.00} to {ratio.Max:0.00})"]);
+            table.AddRow([result.Name, .. medians, SampleStatistics.FormatRange(ratios)]);
         }
 
         console.Write(table);

@@ -8,9 +8,15 @@ namespace KvStore.Analysis.Bench;
 /// <param name="CreateProtocol">Returns the protocol of a new connection.</param>
 internal sealed record BenchTarget(string Name, LocalCluster Cluster, IPEndPoint Server, Func<IProtocol> CreateProtocol)
 {
-    /// <summary>Creates a target whose connections all share one protocol.</summary>
-    public BenchTarget(string name, LocalCluster cluster, IPEndPoint server, Protocol protocol)
-        : this(name, cluster, server, () => protocol)
+    /// <summary>Creates a target for the leader's Redis listener.</summary>
+    public BenchTarget(string name, LocalCluster cluster, Func<IProtocol> createProtocol)
+        : this(name, cluster, cluster.RedisEndPoint, createProtocol)
+    {
+    }
+
+    /// <summary>Creates a target for the leader's HTTP API. All its connections share the protocol.</summary>
+    public BenchTarget(string name, LocalCluster cluster, HttpProtocol protocol)
+        : this(name, cluster, cluster.Nodes[0], () => protocol)
     {
     }
 }

@@ -2,16 +2,27 @@ using System.Buffers.Text;
 
 namespace KvStore.Analysis.Bench;
 
-/// <summary>JSON over HTTP/1.1 with keep-alive, for KvStore's HTTP API and for etcd's gRPC gateway.</summary>
+/// <summary>
+/// JSON over HTTP/1.1 with keep-alive, for KvStore's HTTP API and for etcd's gRPC gateway. Every request reuses one
+/// buffer, in which only the key and the value are overwritten.
+/// </summary>
 /// <param name="requestTemplate">The request, with placeholders for the key and the value.</param>
 /// <param name="expectedField">A JSON property that every successful response contains.</param>
-internal sealed class HttpProtocol(string requestTemplate, string expectedField) : Protocol(requestTemplate)
+internal sealed class HttpProtocol(string requestTemplate, string expectedField) : IProtocol
 {
     private const string VersionAndHost = " HTTP/1.1\r\nHost: localhost\r\n";
+    private const string KeyPrefix = "key";
+    private const string KeyPlaceholder = KeyPrefix + "0000000000";
+    private const char ValueMarker = '~';
 
     // etcd's gateway decodes keys as base64, so their length must be a multiple of four.
     private const string EtcdKeyPlaceholder = KeyPlaceholder + "000";
 
+    private readonly Random _random = new(1);
+    private readonly byte[] _request = Encoding.ASCII.GetBytes(requestTemplate);
+    private readonly int _keyOffset = requestTemplate.IndexOf(KeyPlaceholder, StringComparison.Ordinal);
+    private readonly int _valueOffset = requestTemplate.IndexOf(ValueMarker);
+    private readonly int _valueLength = requestTemplate.Count(character => character == ValueMarker);
     private readonly byte[] _expectedField = Encoding.ASCII.GetBytes($"\"{expectedField}\":");
 
     /// <summary>Creates KvStore's local read, <c>GET /keys/{key}</c>.</summary>
@@ -20,7 +31,7 @@ internal sealed class HttpProtocol(string requestTemplate, string expectedField)
     /// <summary>Creates KvStore's write, <c>POST /keys</c>, which returns 200 once it has reached its quorum.</summary>
     public static HttpProtocol CreateWrite(int valueBytes)
     {
-        var body = $$"""{"key":"{{KeyPlaceholder}}","value":"{{CreateValuePlaceholder(valueBytes)}}"}""";
+        var body = $$"""{"key":"{{KeyPlaceholder}}","value":"{{new string(ValueMarker, valueBytes)}}"}""";
         return CreatePost("/keys", body, "version");
     }
 
@@ -38,11 +49,22 @@ internal sealed class HttpProtocol(string requestTemplate, string expectedField)
             1 => "AA==",
             _ => "AAA=",
         };
-        var value = CreateValuePlaceholder(valueBytes / 3 * 4) + finalGroup;
+        var value = new string(ValueMarker, valueBytes / 3 * 4) + finalGroup;
         return CreatePost("/v3/kv/put", $$"""{"key":"{{EtcdKeyPlaceholder}}","value":"{{value}}"}""", "header");
     }
 
-    public override bool TryParseResponse(ReadOnlySpan<byte> received, out bool isSuccess)
+    public ReadOnlySpan<byte> FormatRequest(int key)
+    {
+        key.TryFormat(_request.AsSpan(_keyOffset + KeyPrefix.Length), out _, "D10");
+        if (_valueOffset >= 0)
+        {
+            RandomText.Next(_random, _valueLength).CopyTo(_request.AsSpan(_valueOffset));
+        }
+
+        return _request;
+    }
+
+    public bool TryParseResponse(ReadOnlySpan<byte> received, out bool isSuccess)
     {
         isSuccess = received.StartsWith("HTTP/1.1 200 "u8) && received.IndexOf(_expectedField) > 0;
         var blankLine = "\r\n\r\n"u8;

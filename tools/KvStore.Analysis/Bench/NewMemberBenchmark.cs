@@ -1,4 +1,3 @@
-using System.Net;
 using KvStore.Analysis.Common;
 using Spectre.Console;
 
@@ -27,39 +26,25 @@ internal sealed class NewMemberBenchmark(IAnsiConsole console, BenchSettings set
     /// <exception cref="AnalysisException">A store failed, or a new node's data differs from the leader's.</exception>
     public async Task RunAsync(CancellationToken cancellationToken)
     {
-        var kvStore = new KvStoreCluster(maxDelayMs: 0, settings.Followers);
-        List<LocalCluster> clusters = [kvStore];
-        try
+        using ClusterList clusters = [new KvStoreCluster(maxDelayMs: 0, settings.Followers)];
+        clusters.AddRange(CreateRedisPrimaries());
+        foreach (var cluster in clusters)
         {
-            clusters.AddRange(CreateRedisPrimaries());
-            foreach (var cluster in clusters)
-            {
-                await cluster.StartAsync(cancellationToken);
-                Load(cluster, cluster == kvStore ? kvStore.RedisEndPoint : cluster.Nodes[0], cancellationToken);
-                await cluster.WaitForFollowersAsync(cancellationToken);
-            }
-
-            var seconds = clusters.ConvertAll(_ => new List<double>());
-            for (var round = 1; round <= settings.Rounds; round++)
-            {
-                foreach (var (index, cluster) in clusters.Index())
-                {
-                    seconds[index].Add(await MeasureAsync(cluster, round, cancellationToken));
-                }
-            }
-
-            WriteTable(clusters, seconds);
+            await cluster.StartAsync(cancellationToken);
+            Load(cluster, cancellationToken);
+            await cluster.WaitForFollowersAsync(cancellationToken);
         }
-        finally
+
+        var seconds = clusters.ConvertAll(_ => new List<double>());
+        for (var round = 1; round <= settings.Rounds; round++)
         {
-            clusters.ForEach(cluster => cluster.Dispose());
+            foreach (var (index, cluster) in clusters.Index())
+            {
+                seconds[index].Add(await MeasureAsync(cluster, round, cancellationToken));
+            }
         }
-    }
 
-    private static string Format(IEnumerable<double> values)
-    {
-        var statistics = SampleStatistics.Compute(values);
-        return $"{statistics.Median:0.00} ({statistics.Min:0.00} to {statistics.Max:0.00})";
+        WriteTable(clusters, seconds);
     }
 
     private IEnumerable<LocalCluster> CreateRedisPrimaries()
@@ -83,12 +68,12 @@ internal sealed class NewMemberBenchmark(IAnsiConsole console, BenchSettings set
     }
 
     // The order is random, because keys that are written in order leave files that are cheaper to read.
-    private void Load(LocalCluster cluster, IPEndPoint server, CancellationToken cancellationToken)
+    private void Load(LocalCluster cluster, CancellationToken cancellationToken)
     {
         console.WriteLine($"{cluster.Name}: loading {settings.Keys:N0} keys");
         int[] keys = [.. Enumerable.Range(0, settings.Keys)];
         new Random(1).Shuffle(keys);
-        var target = new BenchTarget(cluster.Name, cluster, server, RedisProtocol.CreateWrite(0, settings.ValueBytes));
+        var target = new BenchTarget(cluster.Name, cluster, WorkloadProtocol.CreateWrite(0, settings.ValueBytes));
         var load = Measurement.Run(target, LoadConnections, keys, TimeSpan.MaxValue, cancellationToken);
         if (load.FirstError is { } error)
         {
@@ -133,7 +118,8 @@ internal sealed class NewMemberBenchmark(IAnsiConsole console, BenchSettings set
             .AddColumns("", "seconds", "KvStore's time as a ratio");
         foreach (var (cluster, rounds) in clusters.Zip(seconds))
         {
-            table.AddRow(cluster.Name, Format(rounds), Format(seconds[0].Zip(rounds, (own, other) => own / other)));
+            var ratios = seconds[0].Zip(rounds, (own, other) => own / other);
+            table.AddRow(cluster.Name, SampleStatistics.FormatRange(rounds), SampleStatistics.FormatRange(ratios));
         }
 
         console.Write(table);

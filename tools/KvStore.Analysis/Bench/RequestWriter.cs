@@ -11,10 +11,8 @@ internal sealed class RequestWriter(Random random)
 
     private readonly ArrayBufferWriter<byte> _buffer = new();
 
-    /// <summary>The source of the request's keys and values.</summary>
     public Random Random => random;
 
-    /// <summary>The number of commands in the request.</summary>
     public int CommandCount { get; private set; }
 
     /// <summary>Whether any command in the request modifies data.</summary>

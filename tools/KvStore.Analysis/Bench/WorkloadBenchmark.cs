@@ -15,39 +15,29 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
     public async Task<int> RunAsync(CancellationToken cancellationToken)
     {
         var basePath = OutputFiles.Prepare(settings.Output, "workloads");
-        var systems = new List<WorkloadSystem>();
-        try
+        var systems = CreateSystems().ToList();
+        using ClusterList clusters = [.. systems.Select(system => system.Cluster).Distinct()];
+        foreach (var cluster in clusters)
         {
-            systems.AddRange(CreateSystems());
-            foreach (var cluster in systems.Select(system => system.Cluster).Distinct())
-            {
-                console.WriteLine($"Starting {cluster.Name}");
-                await cluster.StartAsync(cancellationToken);
-            }
-
-            var results = await MeasureAsync(systems, cancellationToken);
-            var title = $"Median commands per second; connections: {settings.Connections[0]}; "
-                + $"rounds: {settings.Rounds} of {settings.Seconds} s";
-            var report = new WorkloadReport(title, systems, results);
-            report.Print(console);
-            await File.WriteAllTextAsync($"{basePath}.md", report.FormatMarkdown(), cancellationToken);
-            await File.WriteAllTextAsync($"{basePath}.csv", report.FormatCsv(), cancellationToken);
-            console.WriteLine($"Saved {basePath}.md and {basePath}.csv");
-            if (results.Exists(result => result.GetThroughput(SystemRole.Redis) is not null))
-            {
-                WorkloadPlot.Save(title, systems, results, $"{basePath}.png");
-                console.WriteLine($"Saved {basePath}.png");
-            }
-
-            return results.TrueForAll(result => result.GetThroughput(SystemRole.KvStore) is not null) ? 0 : 1;
+            console.WriteLine($"Starting {cluster.Name}");
+            await cluster.StartAsync(cancellationToken);
         }
-        finally
+
+        var results = await MeasureAsync(systems, cancellationToken);
+        var title = $"Median commands per second; connections: {settings.Connections[0]}; "
+            + $"rounds: {settings.Rounds} of {settings.Seconds} s";
+        var report = new WorkloadReport(title, systems, results);
+        report.Print(console);
+        await File.WriteAllTextAsync($"{basePath}.md", report.FormatMarkdown(), cancellationToken);
+        await File.WriteAllTextAsync($"{basePath}.csv", report.FormatCsv(), cancellationToken);
+        console.WriteLine($"Saved {basePath}.md and {basePath}.csv");
+        if (results.Exists(result => result.GetThroughput(SystemRole.Redis) is not null))
         {
-            foreach (var cluster in systems.Select(system => system.Cluster).Distinct())
-            {
-                cluster.Dispose();
-            }
+            WorkloadPlot.Save(title, systems, results, $"{basePath}.png");
+            console.WriteLine($"Saved {basePath}.png");
         }
+
+        return results.TrueForAll(result => result.GetThroughput(SystemRole.KvStore) is not null) ? 0 : 1;
     }
 
     private async Task<List<WorkloadResult>> MeasureAsync(
@@ -71,11 +61,10 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
     private IEnumerable<WorkloadSystem> CreateSystems()
     {
         var kvStore = new KvStoreCluster(maxDelayMs: 0, settings.Followers) { CacheSizeMb = settings.CacheSizeMb };
-        yield return new(SystemRole.KvStore, kvStore, kvStore.RedisEndPoint);
+        yield return new(SystemRole.KvStore, kvStore);
         if (settings.Endpoint)
         {
-            var proxy = new KvStoreProxy(kvStore);
-            yield return new(SystemRole.Endpoint, proxy, proxy.RedisEndPoint);
+            yield return new(SystemRole.Endpoint, new KvStoreProxy(kvStore));
         }
 
         if (settings.Baseline is not null)
@@ -85,7 +74,7 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
                 BuildDirectory = Path.GetFullPath(settings.Baseline),
                 CacheSizeMb = settings.CacheSizeMb,
             };
-            yield return new(SystemRole.Baseline, baseline, baseline.RedisEndPoint);
+            yield return new(SystemRole.Baseline, baseline);
         }
 
         var names = new HashSet<string>();
@@ -99,17 +88,14 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
             }
             else if (store == "garnet")
             {
-                var garnet = new GarnetServer(name);
-                yield return new(SystemRole.Other, garnet, garnet.Nodes[0]);
+                yield return new(SystemRole.Other, new GarnetServer(name));
             }
             else if (names.Add(name)) // Valkey can also be installed as redis-server.
             {
                 var group = new RedisReplicationGroup(program, name, settings.Followers);
                 var isRedis = name.StartsWith("Redis", StringComparison.Ordinal);
-                var server = group.Nodes[0];
-                yield return new(isRedis ? SystemRole.Redis : SystemRole.Other, group, server);
-                yield return new(
-                    isRedis ? SystemRole.RedisWithWait : SystemRole.Other, group, server, group.WriteQuorum);
+                yield return new(isRedis ? SystemRole.Redis : SystemRole.Other, group);
+                yield return new(isRedis ? SystemRole.RedisWithWait : SystemRole.Other, group, group.WriteQuorum);
             }
         }
     }

@@ -10,6 +10,9 @@ namespace KvStore.Analysis.Bench;
 internal sealed class WorkloadProtocol(Action<RequestWriter, int> writeRequest, int waitReplicas, Random random)
     : IProtocol
 {
+    // The timeout of each WAIT matches KvStore's default write timeout.
+    private const int WaitTimeoutMs = 5000;
+
     private readonly RequestWriter _request = new(random);
 
     // Parsing resumes where it stopped, so that a response that arrives in many segments is scanned only once.
@@ -19,13 +22,28 @@ internal sealed class WorkloadProtocol(Action<RequestWriter, int> writeRequest, 
 
     private bool HasWait => waitReplicas > 0 && _request.HasWrite;
 
+    /// <summary>Returns a factory of connections that send <c>GET</c>.</summary>
+    public static Func<IProtocol> CreateRead() =>
+        CreateFactory((request, key) => request.Command("GET", 1).Name("key", key), waitReplicas: 0, seed: 1);
+
+    /// <summary>Returns a factory of connections that send <c>SET</c>, and <c>WAIT</c> for any replicas.</summary>
+    public static Func<IProtocol> CreateWrite(int replicas, int valueBytes) => CreateFactory(
+        (request, key) => request.WriteCommand("SET", 2).Name("key", key).RandomValue(valueBytes), replicas, seed: 1);
+
+    /// <summary>Returns a factory of connections that share one sequence of random keys and values.</summary>
+    public static Func<IProtocol> CreateFactory(Action<RequestWriter, int> writeRequest, int waitReplicas, int seed)
+    {
+        var random = new Random(seed);
+        return () => new WorkloadProtocol(writeRequest, waitReplicas, random);
+    }
+
     public ReadOnlySpan<byte> FormatRequest(int key)
     {
         _request.Reset();
         writeRequest(_request, key);
         if (HasWait)
         {
-            _request.Command("WAIT", 2).Number(waitReplicas).Number(RedisProtocol.WaitTimeoutMs);
+            _request.Command("WAIT", 2).Number(waitReplicas).Number(WaitTimeoutMs);
         }
 
         _parsedBytes = 0;

@@ -13,7 +13,6 @@ internal sealed record WorkloadResult(Workload Workload, List<WorkloadCell> Cell
 /// <summary>The measurements of one workload on one system.</summary>
 internal sealed class WorkloadCell(Workload workload, WorkloadSystem system)
 {
-    /// <summary>The system that was measured.</summary>
     public WorkloadSystem System => system;
 
     /// <summary>One measurement per round, without the warm-up.</summary>

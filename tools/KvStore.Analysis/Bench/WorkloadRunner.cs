@@ -55,7 +55,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
         TimeSpan duration,
         CancellationToken cancellationToken)
     {
-        var target = new BenchTarget(system.Name, system.Cluster, system.Server, createProtocol);
+        var target = new BenchTarget(system.Name, system.Cluster, createProtocol);
         var requests = Enumerable.Range(0, maxRequests);
         var measurement = Measurement.Run(target, connections, requests, duration, cancellationToken);
         await system.Cluster.Store.WaitForFollowersAsync(cancellationToken);
@@ -76,10 +76,9 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
             return;
         }
 
-        var random = new Random(0);
         await MeasureAsync(
             system,
-            () => new WorkloadProtocol(data.WriteRequest, waitReplicas: 0, random),
+            WorkloadProtocol.CreateFactory(data.WriteRequest, waitReplicas: 0, seed: 0),
             LoadConnections,
             data.RequestCount,
             TimeSpan.MaxValue,
@@ -98,10 +97,9 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
         // its cache, and a repeated PFADD would write nothing.
         var variant = system.Role == SystemRole.Endpoint ? 1 : system.WaitReplicas;
         var seed = workload.Id.Aggregate((round * 10) + variant, (hash, letter) => (31 * hash) + letter);
-        var random = new Random(seed);
         var measurement = await MeasureAsync(
             system,
-            () => new WorkloadProtocol((request, _) => workload.WritePipeline(request), system.WaitReplicas, random),
+            WorkloadProtocol.CreateFactory((request, _) => workload.WritePipeline(request), system.WaitReplicas, seed),
             settings.Connections[0],
             maxRequests: int.MaxValue,
             TimeSpan.FromSeconds(settings.Seconds * (round == 0 ? warmUpRounds : 1)),

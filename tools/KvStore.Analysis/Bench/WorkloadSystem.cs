@@ -1,12 +1,10 @@
-using System.Net;
 using KvStore.Analysis.Common;
 
 namespace KvStore.Analysis.Bench;
 
 /// <summary>One column of the comparison: a store, with or without <c>WAIT</c>.</summary>
-/// <param name="Server">The endpoint at which the cluster's leader serves Redis clients.</param>
 /// <param name="WaitReplicas">The replica count of the <c>WAIT</c> that follows each write, or 0 for none.</param>
-internal sealed record WorkloadSystem(SystemRole Role, LocalCluster Cluster, IPEndPoint Server, int WaitReplicas = 0)
+internal sealed record WorkloadSystem(SystemRole Role, LocalCluster Cluster, int WaitReplicas = 0)
 {
     /// <summary>The system's name in the results.</summary>
     public string Name => WaitReplicas == 0 ? Cluster.Name : $"{Cluster.Name}, WAIT {WaitReplicas}";

@@ -1,4 +1,3 @@
-using System.Net;
 using System.Net.Sockets;
 
 namespace KvStore.Analysis.Common;
@@ -38,8 +37,4 @@ internal sealed class GarnetServer(string name) : LocalCluster(name, followers: 
         await client.ConnectAsync(Nodes[0], cancellationToken);
         return true;
     }
-
-    // A single server always agrees with itself.
-    protected override Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>
-        Task.FromResult("");
 }

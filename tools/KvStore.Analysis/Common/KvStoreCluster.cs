@@ -27,7 +27,7 @@ internal sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string n
     public int? CacheSizeMb { get; init; }
 
     /// <summary>The leader's endpoint for Redis clients. The followers serve only HTTP.</summary>
-    public IPEndPoint RedisEndPoint { get; } = AllocateEndPoints(1)[0];
+    public override IPEndPoint RedisEndPoint { get; } = AllocateEndPoints(1)[0];
 
     /// <summary>The value of <c>NODES</c>.</summary>
     public string NodesSetting => string.Join(',', Nodes.Select((node, i) => $"{GetNodeId(i)}=http://{node}"));
@@ -35,13 +35,6 @@ internal sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string n
     private Uri LeaderUrl => GetUrl(Nodes[0]);
 
     public static Uri GetUrl(IPEndPoint node) => new($"http://{node}");
-
-    /// <summary>Returns the digest of a node's data, with its log index and its number of keys.</summary>
-    public static async Task<string> DescribeDataAsync(IPEndPoint node, CancellationToken cancellationToken)
-    {
-        var digest = await Client.GetDigestAsync(GetUrl(node), cancellationToken);
-        return $"index {digest.Index}, {digest.Count} keys, digest {digest.Digest}";
-    }
 
     public Task PingAsync(IPEndPoint node, CancellationToken cancellationToken) =>
         Client.GetReplicationAsync(GetUrl(node), isLoadBalancer: false, cancellationToken);
@@ -87,8 +80,11 @@ internal sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string n
         return status.Followers?.All(follower => follower is { State: "healthy", LagEntries: 0 }) == true;
     }
 
-    protected override Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>
-        DescribeDataAsync(node, cancellationToken);
+    protected override async Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken)
+    {
+        var digest = await Client.GetDigestAsync(GetUrl(node), cancellationToken);
+        return $"index {digest.Index}, {digest.Count} keys, digest {digest.Digest}";
+    }
 
     private static string GetSpareId(IPEndPoint node) => $"spare{node.Port}";
 

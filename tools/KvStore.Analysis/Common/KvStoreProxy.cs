@@ -10,8 +10,7 @@ internal sealed class KvStoreProxy(KvStoreCluster cluster) : LocalCluster("Prima
 {
     public override LocalCluster Store => cluster;
 
-    /// <summary>The proxy's endpoint for Redis clients.</summary>
-    public IPEndPoint RedisEndPoint { get; } = AllocateEndPoints(1)[0];
+    public override IPEndPoint RedisEndPoint { get; } = AllocateEndPoints(1)[0];
 
     protected override ServerProcess StartNode(int index, string directory) => new(
         directory,
@@ -26,7 +25,4 @@ internal sealed class KvStoreProxy(KvStoreCluster cluster) : LocalCluster("Prima
         var info = await KvStoreCluster.Client.GetInfoAsync(url, isLoadBalancer: false, cancellationToken);
         return info.Role == "leader";
     }
-
-    protected override Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>
-        KvStoreCluster.DescribeDataAsync(node, cancellationToken);
 }

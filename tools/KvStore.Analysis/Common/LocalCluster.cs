@@ -32,6 +32,9 @@ internal abstract class LocalCluster(string name, int followers) : IDisposable
     /// <summary>The client endpoint of each live node, leader first.</summary>
     public IReadOnlyList<IPEndPoint> Nodes => _nodes;
 
+    /// <summary>The endpoint at which the leader serves Redis clients, if the store does.</summary>
+    public virtual IPEndPoint RedisEndPoint => Nodes[0];
+
     /// <summary>The process of each live node, leader first.</summary>
     public IReadOnlyList<ServerProcess> Processes => _processes;
 
@@ -161,8 +164,9 @@ internal abstract class LocalCluster(string name, int followers) : IDisposable
     /// <summary>Returns whether the first node is the leader and every follower has caught up.</summary>
     protected abstract Task<bool> IsSynchronizedAsync(CancellationToken cancellationToken);
 
-    /// <summary>Returns a digest of a node's data. Equal digests mean identical data.</summary>
-    protected abstract Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken);
+    /// <summary>Returns a digest of a node's data. A cluster of one process needs none.</summary>
+    protected virtual Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>
+        Task.FromResult("");
 
     private string GetNodeDirectory(int index) => Path.Combine(_directory.FullName, $"{index}");
 }

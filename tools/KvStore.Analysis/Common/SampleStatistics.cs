@@ -25,6 +25,13 @@ internal sealed record SampleStatistics(
             Max: sorted[^1]);
     }
 
+    /// <summary>Formats the median and the range of some values, as in <c>1.20 (1.10 to 1.45)</c>.</summary>
+    public static string FormatRange(IEnumerable<double> values)
+    {
+        var statistics = Compute(values);
+        return $"{statistics.Median:0.00} ({statistics.Min:0.00} to {statistics.Max:0.00})";
+    }
+
     /// <summary>
     /// Returns the nearest-rank percentile: the smallest value that is greater than or equal to at least
     /// <paramref name="percent"/> percent of the values.

@@ -38,7 +38,7 @@ internal sealed class QuorumExperiment(IReadOnlyList<Uri> nodeUrls, int writesPe
             var results = new List<QuorumResult>();
             for (var quorum = 1; quorum < nodeUrls.Count; quorum++)
             {
-                await SetQuorumAsync(quorum, cancellationToken);
+                await Client.SetWriteQuorumAsync(LeaderUrl, quorum, cancellationToken);
                 var writes = await SendWritesAsync(writesPerQuorum, cancellationToken);
                 var convergenceMs = await WaitForConvergenceAsync(cancellationToken);
                 var result = new QuorumResult(quorum, writes, convergenceMs);
@@ -50,22 +50,19 @@ internal sealed class QuorumExperiment(IReadOnlyList<Uri> nodeUrls, int writesPe
         }
         finally
         {
-            await SetQuorumAsync(originalQuorum, CancellationToken.None);
+            await Client.SetWriteQuorumAsync(LeaderUrl, originalQuorum, CancellationToken.None);
         }
     }
 
     private async Task WarmUpAsync(CancellationToken cancellationToken)
     {
-        await SetQuorumAsync(1, cancellationToken);
+        await Client.SetWriteQuorumAsync(LeaderUrl, 1, cancellationToken);
         for (var pass = 0; pass < WarmUpPasses; pass++)
         {
             await SendWritesAsync(BatchesPerWarmUpPass * writesPerQuorum, cancellationToken);
             await WaitForConvergenceAsync(cancellationToken);
         }
     }
-
-    private async Task SetQuorumAsync(int quorum, CancellationToken cancellationToken) =>
-        await Client.SetWriteQuorumAsync(LeaderUrl, quorum, cancellationToken);
 
     private async Task<IReadOnlyList<MeasuredWrite>> SendWritesAsync(int count, CancellationToken cancellationToken)
     {

@@ -14,7 +14,7 @@ public sealed class LoadGeneratorTests
         server.Start();
         var endPoint = (IPEndPoint)server.LocalEndpoint;
         var keys = Enumerable.Range(0, KeyCount);
-        var load = new LoadGenerator(WorkloadProtocol.CreateRead());
+        var load = new LoadGenerator(RedisProtocol.CreateRead());
         var run = Task.Run(
             () => load.Run(endPoint, connectionCount: 1, keys, TimeSpan.MaxValue, CancellationToken.None));
 

@@ -86,10 +86,10 @@ public class ProtocolTests
     public void A_Redis_read_succeeds_if_it_returns_a_value(string response, bool isSuccess) =>
         AssertParses(CreateRedisRead(), response, isSuccess);
 
-    private static IProtocol CreateRedisRead() => WorkloadProtocol.CreateRead().Invoke();
+    private static IProtocol CreateRedisRead() => RedisProtocol.CreateRead().Invoke();
 
     private static IProtocol CreateRedisWrite(int replicas) =>
-        WorkloadProtocol.CreateWrite(replicas, valueBytes: 100).Invoke();
+        RedisProtocol.CreateWrite(replicas, valueBytes: 100).Invoke();
 
     private static string FormatRequest(IProtocol protocol, int key) =>
         Encoding.ASCII.GetString(protocol.FormatRequest(key));

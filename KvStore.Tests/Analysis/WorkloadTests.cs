@@ -11,7 +11,7 @@ public class WorkloadTests
     [Fact]
     public void Only_a_request_that_writes_is_followed_by_WAIT()
     {
-        var protocol = new WorkloadProtocol(SetOrPing, waitReplicas: 3, new Random(1));
+        var protocol = new RedisProtocol(SetOrPing, waitReplicas: 3, new Random(1));
 
         Assert.Equal(Set + Wait, Encoding.ASCII.GetString(protocol.FormatRequest(7)));
         Assert.Equal("*1\r\n$4\r\nPING\r\n", Encoding.ASCII.GetString(protocol.FormatRequest(0)));
@@ -30,7 +30,7 @@ public class WorkloadTests
     [InlineData("*2\r\n$-1\r\n$1\r\na\r\n:3\r\n", false)]
     public void An_error_missing_data_or_too_few_replicas_fails_a_request(string response, bool expectedSuccess)
     {
-        var protocol = new WorkloadProtocol(SetOrPing, waitReplicas: 3, new Random(1));
+        var protocol = new RedisProtocol(SetOrPing, waitReplicas: 3, new Random(1));
         var bytes = Encoding.ASCII.GetBytes(response);
         protocol.FormatRequest(7);
 

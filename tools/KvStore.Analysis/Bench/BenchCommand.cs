@@ -72,22 +72,22 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
     {
         KvStoreCluster =>
         [
-            new("KvStore, RESP", cluster, WorkloadProtocol.CreateRead()),
+            new("KvStore, RESP", cluster, RedisProtocol.CreateRead()),
             new("KvStore, HTTP", cluster, HttpProtocol.CreateRead()),
         ],
-        RedisReplicationGroup => [new(cluster.Name, cluster, WorkloadProtocol.CreateRead())],
+        RedisReplicationGroup => [new(cluster.Name, cluster, RedisProtocol.CreateRead())],
         _ => [new(cluster.Name, cluster, HttpProtocol.CreateEtcdRead())],
     };
 
     // Redis needs WAIT to get a write quorum. KvStore does not, but is also measured with WAIT for comparison.
     private static BenchTarget[] CreateWriteTargets(LocalCluster cluster, int valueBytes)
     {
-        var setAndWait = WorkloadProtocol.CreateWrite(cluster.WriteQuorum, valueBytes);
+        var setAndWait = RedisProtocol.CreateWrite(cluster.WriteQuorum, valueBytes);
         return cluster switch
         {
             KvStoreCluster =>
             [
-                new("KvStore, RESP", cluster, WorkloadProtocol.CreateWrite(0, valueBytes)),
+                new("KvStore, RESP", cluster, RedisProtocol.CreateWrite(0, valueBytes)),
                 new("KvStore, RESP with WAIT", cluster, setAndWait),
                 new("KvStore, HTTP", cluster, HttpProtocol.CreateWrite(valueBytes)),
             ],

@@ -73,7 +73,7 @@ internal sealed class NewMemberBenchmark(IAnsiConsole console, BenchSettings set
         console.WriteLine($"{cluster.Name}: loading {settings.Keys:N0} keys");
         int[] keys = [.. Enumerable.Range(0, settings.Keys)];
         new Random(1).Shuffle(keys);
-        var target = new BenchTarget(cluster.Name, cluster, WorkloadProtocol.CreateWrite(0, settings.ValueBytes));
+        var target = new BenchTarget(cluster.Name, cluster, RedisProtocol.CreateWrite(0, settings.ValueBytes));
         var load = Measurement.Run(target, LoadConnections, keys, TimeSpan.MaxValue, cancellationToken);
         if (load.FirstError is { } error)
         {

@@ -78,7 +78,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
 
         await MeasureAsync(
             system,
-            WorkloadProtocol.CreateFactory(data.WriteRequest, waitReplicas: 0, seed: 0),
+            RedisProtocol.CreateFactory(data.WriteRequest, waitReplicas: 0, seed: 0),
             LoadConnections,
             data.RequestCount,
             TimeSpan.MaxValue,
@@ -99,7 +99,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
         var seed = workload.Id.Aggregate((round * 10) + variant, (hash, letter) => (31 * hash) + letter);
         var measurement = await MeasureAsync(
             system,
-            WorkloadProtocol.CreateFactory((request, _) => workload.WritePipeline(request), system.WaitReplicas, seed),
+            RedisProtocol.CreateFactory((request, _) => workload.WritePipeline(request), system.WaitReplicas, seed),
             settings.Connections[0],
             maxRequests: int.MaxValue,
             TimeSpan.FromSeconds(settings.Seconds * (round == 0 ? warmUpRounds : 1)),

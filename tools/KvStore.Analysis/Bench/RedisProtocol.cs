@@ -7,7 +7,7 @@ namespace KvStore.Analysis.Bench;
 /// <param name="writeRequest">Writes the commands of the request with the given number.</param>
 /// <param name="waitReplicas">The replica count of a <c>WAIT</c> after each request that writes, or 0 for none.</param>
 /// <param name="random">The source of keys and values.</param>
-internal sealed class WorkloadProtocol(Action<RequestWriter, int> writeRequest, int waitReplicas, Random random)
+internal sealed class RedisProtocol(Action<RequestWriter, int> writeRequest, int waitReplicas, Random random)
     : IProtocol
 {
     // The timeout of each WAIT matches KvStore's default write timeout.
@@ -34,7 +34,7 @@ internal sealed class WorkloadProtocol(Action<RequestWriter, int> writeRequest, 
     public static Func<IProtocol> CreateFactory(Action<RequestWriter, int> writeRequest, int waitReplicas, int seed)
     {
         var random = new Random(seed);
-        return () => new WorkloadProtocol(writeRequest, waitReplicas, random);
+        return () => new RedisProtocol(writeRequest, waitReplicas, random);
     }
 
     public ReadOnlySpan<byte> FormatRequest(int key)

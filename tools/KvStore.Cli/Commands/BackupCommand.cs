@@ -5,10 +5,8 @@ using KvStore.Cli.Infrastructure;
 namespace KvStore.Cli.Commands;
 
 /// <summary>A command that reads the backups directly, and so works while the cluster is down.</summary>
-internal abstract class BackupCommand : CliCommand
+internal abstract class BackupCommand : LeafCommand
 {
-    private readonly Option<bool> _json = CreateJsonOption();
-
     private readonly Option<string> _url = new("--url")
     {
         Description = $"Where the backups are: {BackupTarget.UrlForms}. Default: BACKUP_URL.",
@@ -22,20 +20,10 @@ internal abstract class BackupCommand : CliCommand
     };
 
     protected BackupCommand(string name, string description, CliContext context)
-        : base(name, description)
+        : base(name, description, context)
     {
-        Context = context;
-        Options.Add(_url);
-        Options.Add(_clusterId);
-        Options.Add(_json);
-        SetHandler(async (parseResult, cancellationToken) =>
-        {
-            using var target = context.CreateBackupTarget(parseResult.GetValue(_url));
-            return await ExecuteAsync(parseResult, target, cancellationToken);
-        });
+        AddOptions(_url, _clusterId);
     }
-
-    protected CliContext Context { get; }
 
     /// <summary>Creates an option that takes a positive integer.</summary>
     protected static Option<long?> CreateNumberOption(string name, string description) => new(name)
@@ -64,19 +52,15 @@ internal abstract class BackupCommand : CliCommand
         LastTime = BackupRange.Format(range.LastTimeMs),
     };
 
-    protected abstract Task<ExitCode> ExecuteAsync(
-        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken);
-
-    /// <summary>Adds a command's own options, which its help lists before the shared ones.</summary>
-    protected void AddOptions(params Option[] options)
+    protected sealed override async Task<ExitCode> ExecuteAsync(
+        ParseResult parseResult, CancellationToken cancellationToken)
     {
-        foreach (var (position, option) in options.Index())
-        {
-            Options.Insert(position, option);
-        }
+        using var target = Context.CreateBackupTarget(parseResult.GetValue(_url));
+        return await ExecuteAsync(parseResult, target, cancellationToken);
     }
 
-    protected bool IsJson(ParseResult parseResult) => parseResult.GetValue(_json);
+    protected abstract Task<ExitCode> ExecuteAsync(
+        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken);
 
     protected string? GetClusterId(ParseResult parseResult) => parseResult.GetValue(_clusterId);
 

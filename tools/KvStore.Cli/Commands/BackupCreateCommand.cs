@@ -7,16 +7,13 @@ using KvStore.Client;
 namespace KvStore.Cli.Commands;
 
 /// <summary><c>kvstore backup create</c>: asks the leader for a snapshot ahead of its schedule.</summary>
-internal sealed class BackupCreateCommand : CliCommand
+internal sealed class BackupCreateCommand : LeafCommand
 {
-    private readonly CliContext _context;
     private readonly ConnectionOptions _connection = new();
-    private readonly Option<bool> _json = CreateJsonOption();
 
     public BackupCreateCommand(CliContext context)
-        : base("create", "Ask the leader to add a snapshot to the backups now.")
+        : base("create", "Ask the leader to add a snapshot to the backups now.", context)
     {
-        _context = context;
         Epilog = """
             The leader writes to its own BACKUP_URL while writes continue. The command
             returns when the snapshot is stored and verified; Ctrl+C does not cancel the
@@ -32,16 +29,14 @@ internal sealed class BackupCreateCommand : CliCommand
               1  The snapshot failed, or backups are not configured.
               2  Invalid usage.
             """;
-        _connection.AddTo(this);
-        Options.Add(_json);
-        SetHandler(ExecuteAsync);
+        AddOptions(_connection.All);
     }
 
-    private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
-        var client = _connection.CreateClient(parseResult, _context, _context.GetAdminCredentials());
+        var client = _connection.CreateClient(parseResult, Context, Context.GetAdminCredentials());
         var leader = (await ClusterStatusBuilder.PollAsync(client, cancellationToken)).GetReachableLeader();
-        _context.Error.WriteLine($"Waiting for {leader.Id} to write a snapshot.");
+        Context.Error.WriteLine($"Waiting for {leader.Id} to write a snapshot.");
         BackupInfo snapshot;
         try
         {
@@ -54,13 +49,13 @@ internal sealed class BackupCreateCommand : CliCommand
         }
 
         var time = BackupRange.Format(snapshot.Time);
-        if (parseResult.GetValue(_json))
+        if (IsJson(parseResult))
         {
-            _context.WriteJson(new { snapshot.ClusterId, Index = snapshot.Version, Time = time, snapshot.SizeBytes });
+            Context.WriteJson(new { snapshot.ClusterId, Index = snapshot.Version, Time = time, snapshot.SizeBytes });
         }
         else
         {
-            _context.Output.WriteLine(
+            Context.Output.WriteLine(
                 $"Backed up cluster {snapshot.ClusterId} at index {snapshot.Version} "
                 + $"({time}, {ByteSize.Format(snapshot.SizeBytes)}).");
         }

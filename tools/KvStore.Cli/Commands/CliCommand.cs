@@ -1,5 +1,4 @@
 using System.CommandLine;
-using KvStore.Cli.Infrastructure;
 
 namespace KvStore.Cli.Commands;
 
@@ -8,22 +7,4 @@ internal class CliCommand(string name, string description) : Command(name, descr
 {
     /// <summary>The text that follows the generated help: remarks, examples and exit codes.</summary>
     public string Epilog { get; init; } = "";
-
-    protected static Option<bool> CreateJsonOption() => new("--json") { Description = "Print the result as JSON." };
-
-    /// <summary>Adds a positional argument that does not swallow a mistyped option as its value.</summary>
-    protected void AddPositional(Argument argument)
-    {
-        argument.Validators.Add(result =>
-        {
-            if (result.Tokens is [{ Value: ['-', ..] option }])
-            {
-                result.AddError($"Unrecognized option '{option}'.");
-            }
-        });
-        Arguments.Add(argument);
-    }
-
-    protected void SetHandler(Func<ParseResult, CancellationToken, Task<ExitCode>> handler) =>
-        SetAction(async (parseResult, cancellationToken) => (int)await handler(parseResult, cancellationToken));
 }

@@ -41,6 +41,8 @@ internal sealed class ConnectionOptions
         CustomParser = result => ParseSeconds(result, "--timeout", MaxTimeoutSeconds),
     };
 
+    public Option[] All => [_nodes, _timeout];
+
     /// <summary>Parses the value of an option that is a positive number of seconds.</summary>
     public static TimeSpan? ParseSeconds(ArgumentResult result, string option, int maxSeconds)
     {
@@ -54,12 +56,6 @@ internal sealed class ConnectionOptions
 
         result.AddError($"{option} must be a positive number of seconds up to {maxSeconds}, not '{text}'.");
         return null;
-    }
-
-    public void AddTo(Command command)
-    {
-        command.Options.Add(_nodes);
-        command.Options.Add(_timeout);
     }
 
     /// <summary>Whether <c>--node</c> appears on the command line.</summary>

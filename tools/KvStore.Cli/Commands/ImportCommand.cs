@@ -7,12 +7,9 @@ using KvStore.Rdb;
 namespace KvStore.Cli.Commands;
 
 /// <summary><c>kvstore import</c>: copies the data of a running server or an RDB file, and verifies the copy.</summary>
-internal sealed class ImportCommand : CliCommand
+internal sealed class ImportCommand : LeafCommand
 {
     private const int MaxListedItems = 20;
-
-    private readonly CliContext _context;
-    private readonly Option<bool> _json = CreateJsonOption();
 
     private readonly Argument<string> _source = new("source")
     {
@@ -38,9 +35,8 @@ internal sealed class ImportCommand : CliCommand
     };
 
     public ImportCommand(CliContext context)
-        : base("import", "Copy all data from Redis, Valkey or an RDB file, and verify it.")
+        : base("import", "Copy all data from Redis, Valkey or an RDB file, and verify it.", context)
     {
-        _context = context;
         Epilog = """
             The command copies all keys, then streams the source's writes. Stop your
             writers and press Ctrl+C: it compares every key and exits. Press Ctrl+C twice
@@ -66,11 +62,7 @@ internal sealed class ImportCommand : CliCommand
         _target.Validators.Add(ValidateTarget);
         _database.Validators.Add(ValidateDatabase);
         AddPositional(_source);
-        Options.Add(_target);
-        Options.Add(_database);
-        Options.Add(_once);
-        Options.Add(_json);
-        SetHandler(ExecuteAsync);
+        AddOptions(_target, _database, _once);
     }
 
     // Validation errors do not repeat an address, because it may contain a password.
@@ -118,7 +110,7 @@ internal sealed class ImportCommand : CliCommand
         }
     }
 
-    private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
         ImportReport report;
         try
@@ -136,15 +128,7 @@ internal sealed class ImportCommand : CliCommand
             throw new CliException($"{reason.TrimEnd('.')}. {advice}", e);
         }
 
-        if (parseResult.GetValue(_json))
-        {
-            _context.WriteJson(report);
-        }
-        else
-        {
-            WriteText(_context.Output, report);
-        }
-
+        WriteResult(parseResult, report, WriteText);
         return report.Complete ? ExitCode.Success : ExitCode.ProblemsFound;
     }
 
@@ -163,7 +147,7 @@ internal sealed class ImportCommand : CliCommand
         var database = parseResult.GetValue(_database) ?? GetNamedDatabase(source);
         var target = new ImportTarget(endpoint);
         var databases = new DatabaseMap(database, endpoint.Database, target, abort);
-        var importer = new Importer(target, databases, _context, abort);
+        var importer = new Importer(target, databases, Context, abort);
         var import = Task.Run(
             () => isFile ? importer.ImportFile(source) : importer.ImportServer(CreateEndpoint(source), stopStreaming),
             abort);
@@ -173,12 +157,12 @@ internal sealed class ImportCommand : CliCommand
     }
 
     private void AnnounceVerification() =>
-        _context.Error.WriteLine("Finishing the import and verifying all keys. Press Ctrl+C again to abort.");
+        Context.Error.WriteLine("Finishing the import and verifying all keys. Press Ctrl+C again to abort.");
 
     private RedisEndpoint CreateEndpoint(string text)
     {
         var address = RedisEndpoint.ParseAddress(text)!;
-        var certificates = address.Scheme == RedisEndpoint.TlsScheme ? _context.GetCertificates() : null;
+        var certificates = address.Scheme == RedisEndpoint.TlsScheme ? Context.GetCertificates() : null;
         return new RedisEndpoint(address, certificates);
     }
 

@@ -5,13 +5,11 @@ using KvStore.Client;
 namespace KvStore.Cli.Commands;
 
 /// <summary>What the commands that change the members share: the time limit, progress and the result.</summary>
-internal abstract class MemberChangeCommand : CliCommand
+internal abstract class MemberChangeCommand : LeafCommand
 {
     private static readonly TimeSpan DefaultMaxTime = TimeSpan.FromMinutes(1);
 
-    private readonly CliContext _context;
     private readonly ConnectionOptions _connection = new();
-    private readonly Option<bool> _json = CreateJsonOption();
 
     private readonly Option<TimeSpan?> _maxTime = new("--max-time")
     {
@@ -22,13 +20,9 @@ internal abstract class MemberChangeCommand : CliCommand
     };
 
     protected MemberChangeCommand(CliContext context, string name, string description)
-        : base(name, description)
+        : base(name, description, context)
     {
-        _context = context;
-        _connection.AddTo(this);
-        Options.Add(_maxTime);
-        Options.Add(_json);
-        SetHandler(ExecuteAsync);
+        AddOptions([.. _connection.All, _maxTime]);
     }
 
     protected static Argument<string> CreateIdArgument()
@@ -50,23 +44,23 @@ internal abstract class MemberChangeCommand : CliCommand
     protected abstract Task<(MembersInfo Members, string Outcome)> ChangeAsync(
         ClusterClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken);
 
-    private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
-        var client = _connection.CreateClient(parseResult, _context, _context.GetAdminCredentials());
-        client.OnWaiting = reason => _context.Error.WriteLine($"Waiting: {reason}");
+        var client = _connection.CreateClient(parseResult, Context, Context.GetAdminCredentials());
+        client.OnWaiting = reason => Context.Error.WriteLine($"Waiting: {reason}");
         var maxTime = parseResult.GetValue(_maxTime);
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(maxTime ?? DefaultMaxTime);
         try
         {
             var (members, outcome) = await ChangeAsync(client, parseResult, LiftDefaultLimit, deadline.Token);
-            if (parseResult.GetValue(_json))
+            if (IsJson(parseResult))
             {
-                _context.WriteJson(members);
+                Context.WriteJson(members);
             }
             else
             {
-                _context.Output.WriteLine($"{outcome} {MemberListCommand.Summarize(members)}");
+                Context.Output.WriteLine($"{outcome} {MemberListCommand.Summarize(members)}");
             }
 
             return ExitCode.Success;

@@ -5,16 +5,13 @@ using KvStore.Client;
 namespace KvStore.Cli.Commands;
 
 /// <summary><c>kvstore member list</c>: prints the ID, address and role of every member.</summary>
-internal sealed class MemberListCommand : CliCommand
+internal sealed class MemberListCommand : LeafCommand
 {
-    private readonly CliContext _context;
     private readonly ConnectionOptions _connection = new();
-    private readonly Option<bool> _json = CreateJsonOption();
 
     public MemberListCommand(CliContext context)
-        : base("list", "Show the ID, address and role of every member.")
+        : base("list", "Show the ID, address and role of every member.", context)
     {
-        _context = context;
         Epilog = """
             Examples:
               kvstore member list
@@ -26,9 +23,7 @@ internal sealed class MemberListCommand : CliCommand
               2  Invalid usage.
               3  The cluster has no leader, so the list may be out of date.
             """;
-        _connection.AddTo(this);
-        Options.Add(_json);
-        SetHandler(ExecuteAsync);
+        AddOptions(_connection.All);
     }
 
     /// <summary>Describes the quorum in a sentence such as <c>The cluster has 3 voters. Write quorum: 1.</c></summary>
@@ -42,19 +37,11 @@ internal sealed class MemberListCommand : CliCommand
         static string Count(int count, string noun) => count == 1 ? $"1 {noun}" : $"{count} {noun}s";
     }
 
-    private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
-        var client = _connection.CreateClient(parseResult, _context, _context.GetAdminCredentials());
+        var client = _connection.CreateClient(parseResult, Context, Context.GetAdminCredentials());
         var info = await client.GetMembersAsync(cancellationToken);
-        if (parseResult.GetValue(_json))
-        {
-            _context.WriteJson(info);
-        }
-        else
-        {
-            WriteText(_context.Output, info);
-        }
-
+        WriteResult(parseResult, info, WriteText);
         return info.Leader is null ? ExitCode.ProblemsFound : ExitCode.Success;
     }
 

@@ -8,8 +8,6 @@ namespace KvStore.Cli.Commands;
 /// <summary><c>kvstore member sync</c>: adds and removes members until they match a list.</summary>
 internal sealed class MemberSyncCommand : MemberChangeCommand
 {
-    private readonly CliContext _context;
-
     private readonly Argument<string> _members = new("members")
     {
         Description = "All members that the cluster is to have, in the form of NODES: id=url,id=url,...",
@@ -29,7 +27,6 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
     public MemberSyncCommand(CliContext context)
         : base(context, "sync", "Add and remove nodes until the members match a list.")
     {
-        _context = context;
         Epilog = """
             Adds the missing nodes, waits until all listed nodes are voters, removes every
             member that is not listed, and sets the write quorum. The wait has no time limit
@@ -60,7 +57,7 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
             SkipsCatchUp = parseResult.GetValue(_skipCatchUp),
         };
         client.WaitsForStartup = true;
-        var reconciler = new MembershipReconciler(client, _context.Error.WriteLine) { OnCatchingUp = liftDefaultLimit };
+        var reconciler = new MembershipReconciler(client, Context.Error.WriteLine) { OnCatchingUp = liftDefaultLimit };
         return (await reconciler.ReconcileAsync(goal, cancellationToken), "The members match the list.");
     }
 

@@ -5,17 +5,14 @@ using KvStore.Cli.Infrastructure;
 namespace KvStore.Cli.Commands;
 
 /// <summary><c>kvstore snapshot restore</c>: creates a data directory from which a new cluster bootstraps.</summary>
-internal sealed class SnapshotRestoreCommand : CliCommand
+internal sealed class SnapshotRestoreCommand : LeafCommand
 {
-    private readonly CliContext _context;
-    private readonly Option<bool> _json = CreateJsonOption();
     private readonly Option<string> _dataDirectory = RestoreDirectory.CreateOption();
     private readonly Argument<string> _file = new("file") { Description = "A file from 'kvstore snapshot save'." };
 
     public SnapshotRestoreCommand(CliContext context)
-        : base("restore", "Create a data directory for a new cluster from a snapshot.")
+        : base("restore", "Create a data directory for a new cluster from a snapshot.", context)
     {
-        _context = context;
         Epilog = """
             The command works offline. Afterwards, start the first node in NODES on the
             new directory and every other node on an empty one. They form a new cluster.
@@ -29,12 +26,10 @@ internal sealed class SnapshotRestoreCommand : CliCommand
               2  Invalid usage.
             """;
         AddPositional(_file);
-        Options.Add(_dataDirectory);
-        Options.Add(_json);
-        SetHandler(ExecuteAsync);
+        AddOptions(_dataDirectory);
     }
 
-    private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
         var path = parseResult.GetRequiredValue(_file);
         var directory = parseResult.GetRequiredValue(_dataDirectory);
@@ -49,14 +44,14 @@ internal sealed class SnapshotRestoreCommand : CliCommand
             var latest = new RestorePoint();
             return (await BackupRestorer.RestoreAsync(file, latest, store, progress: null, cancellationToken)).Index;
         });
-        if (parseResult.GetValue(_json))
+        if (IsJson(parseResult))
         {
-            _context.WriteJson(new { File = path, DataDirectory = directory, Index = index });
+            Context.WriteJson(new { File = path, DataDirectory = directory, Index = index });
         }
         else
         {
-            _context.Output.WriteLine($"Restored {path} at index {index} to {directory}.");
-            _context.Output.WriteLine(RestoreDirectory.NextStep);
+            Context.Output.WriteLine($"Restored {path} at index {index} to {directory}.");
+            Context.Output.WriteLine(RestoreDirectory.NextStep);
         }
 
         return ExitCode.Success;

@@ -9,11 +9,9 @@ namespace KvStore.Cli.Commands;
 /// <summary>
 /// <c>kvstore snapshot save</c>: writes a snapshot file from a running node or a stopped node's data directory.
 /// </summary>
-internal sealed class SnapshotSaveCommand : CliCommand
+internal sealed class SnapshotSaveCommand : LeafCommand
 {
-    private readonly CliContext _context;
     private readonly ConnectionOptions _connection = new();
-    private readonly Option<bool> _json = CreateJsonOption();
     private readonly Argument<string> _file = new("file") { Description = "The snapshot file to create." };
 
     private readonly Option<string> _dataDirectory = new("--data")
@@ -23,9 +21,8 @@ internal sealed class SnapshotSaveCommand : CliCommand
     };
 
     public SnapshotSaveCommand(CliContext context)
-        : base("save", "Save a snapshot of all data to a file.")
+        : base("save", "Save a snapshot of all data to a file.", context)
     {
-        _context = context;
         Epilog = """
             The first node that responds sends the snapshot while writes continue. This
             requires CLUSTER_SECRET or CLUSTER_SECRET_FILE if the cluster has a secret.
@@ -42,11 +39,8 @@ internal sealed class SnapshotSaveCommand : CliCommand
               2  Invalid usage.
             """;
         AddPositional(_file);
-        _connection.AddTo(this);
-        Options.Add(_dataDirectory);
-        Options.Add(_json);
+        AddOptions([.. _connection.All, _dataDirectory]);
         Validators.Add(ValidateSource);
-        SetHandler(ExecuteAsync);
     }
 
     private void ValidateSource(CommandResult result)
@@ -57,7 +51,7 @@ internal sealed class SnapshotSaveCommand : CliCommand
         }
     }
 
-    private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
         var path = parseResult.GetRequiredValue(_file);
         if (Path.Exists(path))
@@ -89,13 +83,13 @@ internal sealed class SnapshotSaveCommand : CliCommand
         }
 
         var sizeBytes = new FileInfo(path).Length;
-        if (parseResult.GetValue(_json))
+        if (IsJson(parseResult))
         {
-            _context.WriteJson(new { File = path, Source = source, Index = index, SizeBytes = sizeBytes });
+            Context.WriteJson(new { File = path, Source = source, Index = index, SizeBytes = sizeBytes });
         }
         else
         {
-            _context.Output.WriteLine(
+            Context.Output.WriteLine(
                 $"Saved a snapshot of {source} at index {index} to {path} ({sizeBytes:N0} bytes).");
         }
 
@@ -117,7 +111,7 @@ internal sealed class SnapshotSaveCommand : CliCommand
     /// <returns>The ID of the node that sent the snapshot.</returns>
     private async Task<string> DownloadAsync(ParseResult parseResult, Stream file, CancellationToken cancellationToken)
     {
-        var client = _connection.CreateClient(parseResult, _context, _context.GetAdminCredentials());
+        var client = _connection.CreateClient(parseResult, Context, Context.GetAdminCredentials());
         var responses = await client.PollSeedsAsync(cancellationToken);
         var node = responses.FirstOrDefault(response => response.IsVoter) ?? responses[0];
         await client.Nodes.DownloadSnapshotAsync(node.Address, file, cancellationToken);

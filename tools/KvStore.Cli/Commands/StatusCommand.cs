@@ -6,18 +6,15 @@ using KvStore.Client;
 namespace KvStore.Cli.Commands;
 
 /// <summary><c>kvstore status</c>: prints the role, log position, health and alarms of every node.</summary>
-internal sealed class StatusCommand : CliCommand
+internal sealed class StatusCommand : LeafCommand
 {
     private const string NoValue = "-";
 
-    private readonly CliContext _context;
     private readonly ConnectionOptions _connection = new();
-    private readonly Option<bool> _json = CreateJsonOption();
 
     public StatusCommand(CliContext context)
-        : base("status", "Show the role, term, log index, lag and health of every node.")
+        : base("status", "Show the role, term, log index, lag and health of every node.", context)
     {
-        _context = context;
         Epilog = """
             One address is enough: the other nodes are discovered from it. The command
             works without a leader and needs no secret.
@@ -33,24 +30,14 @@ internal sealed class StatusCommand : CliCommand
               2  Invalid usage.
               3  The cluster has no leader, or a node has a problem or an alarm.
             """;
-        _connection.AddTo(this);
-        Options.Add(_json);
-        SetHandler(ExecuteAsync);
+        AddOptions(_connection.All);
     }
 
-    private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
-        var client = _connection.CreateClient(parseResult, _context, credentials: null);
+        var client = _connection.CreateClient(parseResult, Context, credentials: null);
         var status = await ClusterStatusBuilder.PollAsync(client, cancellationToken);
-        if (parseResult.GetValue(_json))
-        {
-            _context.WriteJson(status);
-        }
-        else
-        {
-            WriteText(_context.Output, status);
-        }
-
+        WriteResult(parseResult, status, WriteText);
         return status.Healthy ? ExitCode.Success : ExitCode.ProblemsFound;
     }
 

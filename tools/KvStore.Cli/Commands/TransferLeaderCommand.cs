@@ -6,11 +6,9 @@ using KvStore.Client;
 namespace KvStore.Cli.Commands;
 
 /// <summary><c>kvstore transfer-leader</c>: finds the leader and asks it to transfer leadership.</summary>
-internal sealed class TransferLeaderCommand : CliCommand
+internal sealed class TransferLeaderCommand : LeafCommand
 {
-    private readonly CliContext _context;
     private readonly ConnectionOptions _connection = new();
-    private readonly Option<bool> _json = CreateJsonOption();
 
     private readonly Argument<string?> _target = new("node-id")
     {
@@ -19,9 +17,8 @@ internal sealed class TransferLeaderCommand : CliCommand
     };
 
     public TransferLeaderCommand(CliContext context)
-        : base("transfer-leader", "Transfer leadership to another node.")
+        : base("transfer-leader", "Transfer leadership to another node.", context)
     {
-        _context = context;
         Epilog = """
             The node also becomes the preferred leader, so leadership returns to it after
             a failover. Requires CLUSTER_SECRET or CLUSTER_SECRET_FILE if the cluster has
@@ -37,14 +34,12 @@ internal sealed class TransferLeaderCommand : CliCommand
               2  Invalid usage.
             """;
         AddPositional(_target);
-        _connection.AddTo(this);
-        Options.Add(_json);
-        SetHandler(ExecuteAsync);
+        AddOptions(_connection.All);
     }
 
-    private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
-        var client = _connection.CreateClient(parseResult, _context, _context.GetAdminCredentials());
+        var client = _connection.CreateClient(parseResult, Context, Context.GetAdminCredentials());
         var status = await ClusterStatusBuilder.PollAsync(client, cancellationToken);
         var leader = status.GetReachableLeader();
         var target = parseResult.GetValue(_target) is { } id ? FindTarget(status, id) : ChooseTarget(status);
@@ -59,17 +54,17 @@ internal sealed class TransferLeaderCommand : CliCommand
             throw new CliException($"{e.Message} The transfer may still complete. Run 'kvstore status' to check.", e);
         }
 
-        if (parseResult.GetValue(_json))
+        if (IsJson(parseResult))
         {
-            _context.WriteJson(new { PreviousLeader = leader.Id, Leader = target.Id, target.Address });
+            Context.WriteJson(new { PreviousLeader = leader.Id, Leader = target.Id, target.Address });
         }
         else if (target.Id == leader.Id)
         {
-            _context.Output.WriteLine($"{target.Id} is already the leader. It is also the preferred leader.");
+            Context.Output.WriteLine($"{target.Id} is already the leader. It is also the preferred leader.");
         }
         else
         {
-            _context.Output.WriteLine($"Transferred leadership from {leader.Id} to {target.Id} ({target.Address}).");
+            Context.Output.WriteLine($"Transferred leadership from {leader.Id} to {target.Id} ({target.Address}).");
         }
 
         return ExitCode.Success;

@@ -1,0 +1,58 @@
+using System.CommandLine;
+using KvStore.Cli.Infrastructure;
+
+namespace KvStore.Cli.Commands;
+
+/// <summary>A command without subcommands. It runs, and prints its result as text or as JSON.</summary>
+internal abstract class LeafCommand : CliCommand
+{
+    private readonly Option<bool> _json = new("--json") { Description = "Print the result as JSON." };
+
+    protected LeafCommand(string name, string description, CliContext context)
+        : base(name, description)
+    {
+        Context = context;
+        Options.Add(_json);
+        SetAction(async (parseResult, cancellationToken) => (int)await ExecuteAsync(parseResult, cancellationToken));
+    }
+
+    protected CliContext Context { get; }
+
+    protected abstract Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken);
+
+    /// <summary>Adds a command's own options, which its help lists before those of its base class.</summary>
+    protected void AddOptions(params Option[] options)
+    {
+        foreach (var (position, option) in options.Index())
+        {
+            Options.Insert(position, option);
+        }
+    }
+
+    /// <summary>Adds a positional argument that does not swallow a mistyped option as its value.</summary>
+    protected void AddPositional(Argument argument)
+    {
+        argument.Validators.Add(result =>
+        {
+            if (result.Tokens is [{ Value: ['-', ..] option }])
+            {
+                result.AddError($"Unrecognized option '{option}'.");
+            }
+        });
+        Arguments.Add(argument);
+    }
+
+    protected bool IsJson(ParseResult parseResult) => parseResult.GetValue(_json);
+
+    protected void WriteResult<T>(ParseResult parseResult, T result, Action<TextWriter, T> writeText)
+    {
+        if (IsJson(parseResult))
+        {
+            Context.WriteJson(result);
+        }
+        else
+        {
+            writeText(Context.Output, result);
+        }
+    }
+}

@@ -1,3 +1,4 @@
+using System.Net.Http.Headers;
 using System.Net.Sockets;
 using KvStore.Client;
 using KvStore.Tests.Web;
@@ -26,5 +27,26 @@ public sealed class NodeClientTests
             () => nodes.Client.GetInfoAsync(new Uri("http://other"), isLoadBalancer: false, default));
 
         Assert.StartsWith("http://other is not a KvStore node", error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Another_server_that_answers_in_an_unknown_character_set_is_not_taken_for_a_node()
+    {
+        using var http = new HttpMessageInvoker(new UnknownCharacterSetServer());
+
+        var error = await Assert.ThrowsAsync<NodeException>(
+            () => new NodeClient(http).GetInfoAsync(new Uri("http://other"), isLoadBalancer: false, default));
+
+        Assert.StartsWith("http://other is not a KvStore node", error.Message, StringComparison.Ordinal);
+    }
+
+    private sealed class UnknownCharacterSetServer : HttpMessageHandler
+    {
+        protected override Task<HttpResponseMessage> SendAsync(
+            HttpRequestMessage request, CancellationToken cancellationToken)
+        {
+            var page = new StringContent("<html></html>", new MediaTypeHeaderValue("text/html", "windows-1251"));
+            return Task.FromResult(new HttpResponseMessage { Content = page });
+        }
     }
 }

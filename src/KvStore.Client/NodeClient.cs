@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Http.Headers;
-using System.Net.Http.Json;
 using System.Net.Mime;
 using System.Net.Sockets;
 using System.Security.Authentication;
@@ -65,7 +64,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
 
         static async Task<NodeInfo?> ReadAsync(HttpResponseMessage response, CancellationToken token)
         {
-            var info = await response.Content.ReadFromJsonAsync(Json.NodeInfo, token);
+            var info = await ClientJsonContext.ReadAsync(response, Json.NodeInfo, token);
             info?.RedisListener = RedisListenerInfo.Parse(response.Headers);
             return info is { Id: not null, Role: not null, Members: not null } ? info : null;
         }
@@ -81,7 +80,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
 
         static async Task<ReplicationInfo?> ReadAsync(HttpResponseMessage response, CancellationToken token)
         {
-            var info = await response.Content.ReadFromJsonAsync(Json.ReplicationInfo, token);
+            var info = await ClientJsonContext.ReadAsync(response, Json.ReplicationInfo, token);
             return info is { Id: not null, Role: not null, Members: not null } ? info : null;
         }
     }
@@ -278,7 +277,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
     private Task<T> SendAsync<T>(
         HttpRequestMessage request, TimeSpan timeout, JsonTypeInfo<T> type, CancellationToken cancellationToken) =>
         SendAsync(
-            request, timeout, (response, token) => response.Content.ReadFromJsonAsync(type, token), cancellationToken);
+            request, timeout, (reply, token) => ClientJsonContext.ReadAsync(reply, type, token), cancellationToken);
 
     // Disposes the request. The function that reads a successful response returns null if that is not a node's.
     private async Task<T> SendAsync<T>(

@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Http.Json;
 using System.Text.Json;
 
 namespace KvStore.Client;
@@ -31,11 +30,11 @@ public sealed class NodeException(string message, Exception? innerException = nu
         try
         {
             var type = ClientJsonContext.Default.ProblemInfo;
-            problem = await response.Content.ReadFromJsonAsync(type, cancellationToken);
+            problem = await ClientJsonContext.ReadAsync(response, type, cancellationToken);
         }
-        catch (Exception e) when (e is JsonException or InvalidOperationException)
+        catch (JsonException)
         {
-            // Another kind of server has responded, possibly in an unknown character set.
+            // Another kind of server has responded.
         }
 
         var message = problem?.Detail

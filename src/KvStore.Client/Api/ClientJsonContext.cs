@@ -1,4 +1,6 @@
+using System.Text.Json;
 using System.Text.Json.Serialization;
+using System.Text.Json.Serialization.Metadata;
 
 namespace KvStore.Client;
 
@@ -27,4 +29,14 @@ internal sealed record ProblemInfo(string? Detail, string? Outcome);
 [JsonSerializable(typeof(WriteInfo))]
 [JsonSerializable(typeof(WriteStatisticsInfo))]
 [JsonSerializable(typeof(WriteStatusInfo))]
-internal sealed partial class ClientJsonContext : JsonSerializerContext;
+internal sealed partial class ClientJsonContext : JsonSerializerContext
+{
+    /// <summary>Reads a body as UTF-8. Another server may name a character set that .NET cannot decode.</summary>
+    /// <exception cref="JsonException">The body is not of this type.</exception>
+    public static async Task<T?> ReadAsync<T>(
+        HttpResponseMessage response, JsonTypeInfo<T> type, CancellationToken cancellationToken)
+    {
+        var body = await response.Content.ReadAsStreamAsync(cancellationToken);
+        return await JsonSerializer.DeserializeAsync(body, type, cancellationToken);
+    }
+}

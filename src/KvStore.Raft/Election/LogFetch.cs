@@ -14,7 +14,7 @@ internal sealed class LogFetch(RaftState state, ElectionTimer timer, Election el
 
     private bool IsLeaderless => !state.HasActiveLeader && state.Leader is null;
 
-    /// <summary>Defers a request to the end of the step, because other messages may still change the log.</summary>
+    /// <summary>Keeps a request for the end of the step, because other messages may still change the log.</summary>
     public void HandleFetchRequest(Peer peer, FetchRequest request) => _pendingRequests[peer] = request;
 
     /// <summary>Responds to the requests of this step.</summary>

@@ -192,7 +192,7 @@ internal sealed class SocketReader(INonBlockingSocket socket) : PipeReader, IVal
             return false;
         }
 
-        EnsureBufferSpace();
+        EnsureCapacity();
         var count = socket.Receive(_buffer.AsSpan(_end));
         if (count > 0)
         {
@@ -225,7 +225,7 @@ internal sealed class SocketReader(INonBlockingSocket socket) : PipeReader, IVal
         return true;
     }
 
-    private void EnsureBufferSpace()
+    private void EnsureCapacity()
     {
         var unread = _end - _start;
         if (_buffer is null)

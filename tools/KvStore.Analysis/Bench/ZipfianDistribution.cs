@@ -2,7 +2,7 @@ namespace KvStore.Analysis.Bench;
 
 /// <summary>
 /// YCSB's scrambled Zipfian distribution: the key of rank r is chosen with a probability proportional to 1 / r^0.99,
-/// and the popular keys are spread over the key space. Construction takes linear time, and sampling constant time.
+/// and the popular keys are spread over the keyspace. Construction takes linear time, and sampling constant time.
 /// </summary>
 /// <remarks>
 /// The approximation is from J. Gray et al., "Quickly Generating Billion-Record Synthetic Databases", SIGMOD 1994.

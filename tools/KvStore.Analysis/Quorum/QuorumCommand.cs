@@ -82,7 +82,7 @@ internal sealed class QuorumCommand(IAnsiConsole console) : AsyncCommand<QuorumS
             The mean latency was {first.Latency.Mean:0} ms with W=1, and {last.Latency.Mean:0} ms with W={followers}.
             In theory, each additional acknowledgement adds (max − min) / (n + 1) = {expectedIncreaseMs:0} ms.
             The measured increases were {string.Join(", ", measuredIncreasesMs)} ms.
-            A small quorum only defers the wait: until the replicas converge, a read from a follower can be stale.
+            A small quorum only postpones the wait: until the replicas converge, a read from a follower can be stale.
             Convergence took {first.ConvergenceMs:0} ms with W=1, and {last.ConvergenceMs:0} ms with W={followers}.
             """;
     }

@@ -33,7 +33,9 @@ public enum InjectedBug
     WipedStoreVotes,
 
     /// <summary>The leader counts its own copy of an entry without an fsync.</summary>
-    [Mutation("[[Mutant.Flag = Raft.Role == Role.Leader; ]]var fsyncTime = LogWriter.Persist(")]
+    [Mutation("""
+        [[Mutant.Flag = Raft.Role == Role.Leader; ]]var fsyncTime = LogWriter.Persist(ready);[[ Mutant.Flag = false;]]
+        """)]
     [Mutation("Commit(Changes, sync: [[!(BUG && Mutant.Flag) && ]]true);")]
     LeaderCountsBeforeFsync,
 

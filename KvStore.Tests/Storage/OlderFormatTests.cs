@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using KvStore.Storage;
 using KvStore.Tests.Raft;
 using KvStore.Tests.Redis;
@@ -104,6 +105,20 @@ public sealed class OlderFormatTests
         restorer.AddEntry(new Entry { Index = 2, Term = 1, IsConfig = true }, FormatVersions.Oldest);
         restorer.Finish();
         Assert.Equal(2, store.State.AppliedIndex);
+    }
+
+    [Fact]
+    public void The_expiry_index_in_an_older_snapshot_is_skipped()
+    {
+        using var store = Open(new MemoryDisk());
+        var restorer = new StoreRestorer(store);
+        var indexKey = ExpiryIndexRow.CreateKey(ExpiryIndexRow.CreateName(expiresAtMs: 5, "key"u8));
+        var block = ByteString.CopyFrom([(byte)indexKey.Length, 0, 0, 0, .. indexKey, 0, 0, 0, 0]);
+
+        restorer.AddChunk(new SnapshotChunk { Index = 1, Terms = { 1, 1 }, RawBlocks = { block }, IsLast = true });
+
+        using var rows = store.State.OpenRows();
+        Assert.Empty(rows.Rows());
     }
 
     private static NodeStore Open(MemoryDisk disk) => NodeStore.Open(new MemoryEngine(disk), "node", new Random(1));

@@ -108,7 +108,13 @@ public sealed class SnapshotInstaller
         for (var rest = block; !rest.IsEmpty;)
         {
             var key = SnapshotReader.ReadLengthPrefixed(ref rest);
-            InstallRow(key, SnapshotReader.ReadLengthPrefixed(ref rest));
+            var row = SnapshotReader.ReadLengthPrefixed(ref rest);
+
+            // A restore can start from a snapshot of an older format, which includes the expiry index.
+            if (key[0] != ExpiryIndexRow.Marker)
+            {
+                InstallRow(key, row);
+            }
         }
     }
 

@@ -50,14 +50,14 @@ public static class RdbConverter
         switch (value.Type)
         {
             case DataType.Hash:
-                RestoreHash(new RedisHash(txn, collection), value.Elements, txn.StartTimeMs);
+                RestoreHash(new RedisHash(collection), value.Elements, txn.StartTimeMs);
                 break;
             case DataType.List:
                 var list = new RedisList(collection);
                 value.Elements.ForEach(element => list.Push(element.Name, isLeft: false));
                 break;
             case DataType.Set:
-                var set = new RedisSet(txn, collection);
+                var set = new RedisSet(collection);
                 value.Elements.ForEach(member => set.AddNew(member.Name));
                 break;
             case DataType.SortedSet:
@@ -65,7 +65,7 @@ public static class RdbConverter
                 value.Elements.ForEach(member => sortedSet.Put(member.Name.Span, member.Score, oldScore: null));
                 break;
             default:
-                RestoreStream(new RedisStream(txn, collection), value.Stream!);
+                RestoreStream(new RedisStream(collection), value.Stream!);
                 break;
         }
 

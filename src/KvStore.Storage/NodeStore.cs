@@ -201,17 +201,8 @@ public sealed class NodeStore : IDisposable
     /// <summary>Opens a snapshot of the state machine at the applied index, for transfer to another node.</summary>
     /// <param name="chunkBytes">The approximate size of each chunk.</param>
     /// <param name="maxBlockBytes">The size above which a row is spread over chunks.</param>
-    public SnapshotReader OpenSnapshot(int chunkBytes, int maxBlockBytes = int.MaxValue)
-    {
-        var state = State.OpenRows();
-        var view = new StateView(state, []) { Index = State.AppliedIndex };
-        var firstChunk = new SnapshotChunk { Lineage = { Log.Lineage } };
-        return new SnapshotReader(view, firstChunk, [.. State.Idempotency.Applied], chunkBytes)
-        {
-            RawRows = state,
-            MaxRawBlockBytes = maxBlockBytes,
-        };
-    }
+    public SnapshotReader OpenSnapshot(int chunkBytes, int maxBlockBytes = int.MaxValue) =>
+        OpenApplied(new SnapshotChunk { Lineage = { Log.Lineage } }, chunkBytes, maxBlockBytes);
 
     /// <summary>
     /// Opens a backup of everything in the log. Uncommitted entries are included: a backup is restored when the
@@ -237,13 +228,7 @@ public sealed class NodeStore : IDisposable
         // The state lasted until the next entry, so a restore to a later time must replay the log.
         var timeMs = State.Entries.Find(State.AppliedIndex + 1)?.Entry.TimeMs ?? nowMs;
         var firstChunk = CreateFirstBackupChunk(Log.Terms.Truncate(State.AppliedIndex), timeMs);
-        var state = State.OpenRows();
-        var view = new StateView(state, []) { Index = State.AppliedIndex };
-        return new SnapshotReader(view, firstChunk, [.. State.Idempotency.Applied], chunkBytes)
-        {
-            RawRows = state,
-            MaxRawBlockBytes = 2 * chunkBytes,
-        };
+        return OpenApplied(firstChunk, chunkBytes, maxBlockBytes: 2 * chunkBytes);
     }
 
     /// <inheritdoc cref="IStorageEngine.MeasureDisk"/>
@@ -286,6 +271,17 @@ public sealed class NodeStore : IDisposable
         {
             _batch.Changes.Delete(ColumnFamily.Meta, MetaRow.RestoringKey);
         }
+    }
+
+    private SnapshotReader OpenApplied(SnapshotChunk firstChunk, int chunkBytes, int maxBlockBytes)
+    {
+        var state = State.OpenRows();
+        var view = new StateView(state, []) { Index = State.AppliedIndex };
+        return new SnapshotReader(view, firstChunk, [.. State.Idempotency.Applied], chunkBytes)
+        {
+            RawRows = state,
+            MaxRawBlockBytes = maxBlockBytes,
+        };
     }
 
     private SnapshotChunk CreateFirstBackupChunk(LogTerms terms, long timeMs) => new()

@@ -4,22 +4,14 @@ namespace KvStore.Storage;
 /// Takes each entry through its life in a <see cref="StateCache"/>: it is added, made visible, and applied. Members are
 /// for the replication loop unless they are documented as thread-safe.
 /// </summary>
-internal sealed class CacheWriter
+internal sealed class CacheWriter(StateCache cache)
 {
-    private readonly UnappliedEntries _entries;
-    private readonly CacheTable _table;
-    private readonly KeyChangeTracker _changes;
+    private readonly UnappliedEntries _entries = cache.Entries;
+    private readonly CacheTable _table = cache.Table;
+    private readonly KeyChangeTracker _changes = cache.Changes;
     private readonly List<CacheItem> _addedItems = []; // A buffer for the items of the entry that is being added.
 
-    public CacheWriter(StateCache cache)
-    {
-        Cache = cache;
-        _entries = cache.Entries;
-        _table = cache.Table;
-        _changes = cache.Changes;
-    }
-
-    public StateCache Cache { get; }
+    public StateCache Cache { get; } = cache;
 
     /// <summary>Appends an entry, which stays hidden until <see cref="MakeVisible"/> is called for it.</summary>
     /// <exception cref="StorageException">

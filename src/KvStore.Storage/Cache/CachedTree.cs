@@ -21,11 +21,13 @@ namespace KvStore.Storage;
 internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmpty = false)
     : CacheItem(id.Prefix, id.Hash)
 {
+    /// <summary>The newest change. The replication loop sets it, under the table's lock for a collection.</summary>
+    public volatile Change? Changes;
+
     private const int OverheadBytes = 320; // This object, its lock and key, and its share of the table's slots.
     private const int MaxSmallBytes = 16 << 10; // A tree up to this size is evicted as a whole.
 
     private readonly Lock _lock = new();
-    private volatile Change? _changes;
     private TreeSnapshot? _newest = startsEmpty ? new TreeSnapshot(0, RowTree.CreateEmpty(version: 0)) : null;
     private TreeSnapshot? _older; // A version for readers of the visible state, while the newest is hidden.
     private long _applyingVersion; // The disk holds no later change.
@@ -40,15 +42,27 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
     /// <summary>The changes that were applied before this sequence number are unknown to this object.</summary>
     public long CreatedSequence => createdSequence;
 
-    /// <summary>The newest change. The replication loop sets it, under the table's lock for a collection.</summary>
-    public Change? Changes
-    {
-        get => _changes;
-        set => _changes = value;
-    }
-
     /// <summary>The log index of the latest change that is known to be on disk, or 0.</summary>
     public long AppliedVersion => Volatile.Read(ref _appliedVersion);
+
+    public static CachedTree GetOrAdd(CacheTable table, TreeId id, KeyChangeTracker changes)
+    {
+        if (table.Find(id.Prefix, id.Hash) is CachedTree found)
+        {
+            return found;
+        }
+
+        lock (table.GetLock(id.Hash))
+        {
+            if (table.Find(id.Prefix, id.Hash) is not CachedTree tree)
+            {
+                tree = new CachedTree(id, changes.Sequence);
+                table.Set(tree, current: null);
+            }
+
+            return tree;
+        }
+    }
 
     /// <summary>Returns the tree as of a log index.</summary>
     /// <param name="visibleIndex">An index up to which all entries are visible.</param>
@@ -113,22 +127,8 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
             // After an apply, a cached tree may have evicted writes that the rows are too old to contain.
             if (appliedVersion == _appliedVersion)
             {
-                if (_newest is { } newest)
-                {
-                    _newest = newest with
-                    {
-                        Tree = newest.Tree.IsSameAs(original) ? filled : newest.Tree.Fill(range, rows)
-                    };
-                }
-
-                if (_older is { } older)
-                {
-                    _older = older with
-                    {
-                        Tree = older.Tree.IsSameAs(original) ? filled : older.Tree.Fill(range, rows)
-                    };
-                }
-
+                _newest = Fill(_newest, range);
+                _older = Fill(_older, range);
                 IsReferenced = true;
                 _sweepFoundRows = true;
                 UpdateCharge(table);
@@ -140,6 +140,10 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
         table.Trim();
         tree = isValid ? filled : original;
         return isValid;
+
+        TreeSnapshot? Fill(TreeSnapshot? snapshot, in KeyRange loaded) => snapshot is { } cached
+            ? cached with { Tree = cached.Tree.IsSameAs(original) ? filled : cached.Tree.Fill(loaded, rows) }
+            : null;
     }
 
     /// <summary>Retires the versions before a log index. Call it before that entry reaches the disk.</summary>
@@ -175,9 +179,9 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
             var lastApplied = FindChange(_applyingVersion);
             Volatile.Write(ref _appliedVersion, _applyingVersion);
             lastApplied?.Older = null;
-            if (id.IsCollection && lastApplied == _changes)
+            if (id.IsCollection && lastApplied == Changes)
             {
-                _changes = null;
+                Changes = null;
                 var isUnreadOrDeleted = _newest is null or { Tree.Count: 0 };
                 if (isUnreadOrDeleted && !id.IsReserved)
                 {
@@ -197,7 +201,7 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
             _sweepPosition = null;
             lock (table.GetLock(Hash))
             {
-                _isRemoved |= id.IsCollection && _changes is null && table.Remove(this);
+                _isRemoved |= id.IsCollection && Changes is null && table.Remove(this);
             }
 
             UpdateCharge(table);
@@ -253,7 +257,7 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
     // Returns the latest unapplied change at or before an index.
     private Change? FindChange(long index)
     {
-        var change = _changes;
+        var change = Changes;
         while (change is not null && change.Owner.Index > index)
         {
             change = change.Older;

@@ -7,48 +7,33 @@ namespace KvStore.Storage;
 /// The version of an unapplied entry is the only copy outside the log, so it is never evicted. An applied version is a
 /// cached row of the state machine.
 /// </summary>
-internal sealed class KeyVersion : CacheItem
+/// <param name="key">The key. Neither it nor the value is copied.</param>
+/// <param name="unapplied">The entry that writes the version, or null if it is applied.</param>
+internal sealed class KeyVersion(ReadOnlyMemory<byte> key, int hash, in ReadResult row, UnappliedEntry? unapplied)
+    : CacheItem(key, hash)
 {
+    public volatile KeyVersion? Older;
+
     // This object, the header of its array, and its share of the table's slots.
     private const int OverheadBytes = 96 + 24 + 40;
 
     private const int MaxFramingBytes = 48; // What a SET request has besides its key and value.
 
-    private readonly long _expiresAtMs;
-    private readonly byte _type;
-    private volatile UnappliedEntry? _unapplied;
-    private volatile KeyVersion? _older;
+    private readonly long _expiresAtMs = row.ExpiresAtMs;
+    private readonly byte _type = (byte)row.Type;
+    private volatile UnappliedEntry? _unapplied = unapplied;
 
-    /// <summary>Creates a version that refers to the memory of its key and value.</summary>
-    /// <param name="unapplied">The entry that writes the version, or null if it is applied.</param>
-    public KeyVersion(ReadOnlyMemory<byte> key, int hash, in ReadResult row, UnappliedEntry? unapplied)
-        : base(key, hash)
-    {
-        Value = row.Value ?? default;
-        Exists = row.Value is not null;
-        _expiresAtMs = row.ExpiresAtMs;
-        _type = (byte)row.Type;
-        Position = row.Position;
-        _unapplied = unapplied;
-    }
+    public LogPosition Position { get; } = row.Position;
 
-    public LogPosition Position { get; }
+    public bool Exists { get; } = row.Value is not null;
 
-    public bool Exists { get; }
-
-    public ReadOnlyMemory<byte> Value { get; }
+    public ReadOnlyMemory<byte> Value { get; } = row.Value ?? default;
 
     public ReadResult Row => Exists
         ? new ReadResult(Value, Position, _expiresAtMs, (DataType)_type)
         : new ReadResult(null, Position);
 
     public bool IsHidden => _unapplied is { IsVisible: false };
-
-    public KeyVersion? Older
-    {
-        get => _older;
-        set => _older = value;
-    }
 
     /// <summary>Whether this node has read the key, and should therefore keep it once it is applied.</summary>
     public bool WasRead { get; set; }
@@ -81,7 +66,7 @@ internal sealed class KeyVersion : CacheItem
     public void OnApplied()
     {
         _unapplied = null;
-        _older = null;
+        Older = null;
     }
 
     public override bool Sweep(CacheTable table, long wantedBytes)

@@ -8,8 +8,13 @@ namespace KvStore.Storage;
 /// Any thread may read. Truncating the log or installing a snapshot replaces the whole object; see
 /// <see cref="IsRetired"/>. The replication loop changes it through a <see cref="CacheWriter"/>.
 /// </remarks>
-internal sealed class StateCache
+/// <param name="family">The column family that holds the state machine.</param>
+internal sealed class StateCache(
+    IStorageEngine engine, ColumnFamily family, UnappliedEntries entries, CacheTable table, KeyChangeTracker changes)
 {
+    /// <summary>Whether another object has taken over, so that what this one reads from disk may be wrong.</summary>
+    public volatile bool IsRetired;
+
     // A full cache takes only one in this many missed keys. A popular key is soon among them, whereas keys that are
     // read once do not each evict another.
     private const int AdmissionInterval = 8;
@@ -17,47 +22,20 @@ internal sealed class StateCache
     // A key whose size exceeds the budget divided by this number is not cached.
     private const int MaxKeyShare = 16;
 
-    private readonly IStorageEngine _engine;
-    private volatile bool _isRetired;
+    public ColumnFamily Family { get; } = family;
 
-    /// <param name="family">The column family that holds the state machine.</param>
-    public StateCache(
-        IStorageEngine engine,
-        ColumnFamily family,
-        UnappliedEntries entries,
-        CacheTable table,
-        KeyChangeTracker changes)
-    {
-        _engine = engine;
-        Family = family;
-        Entries = entries;
-        Table = table;
-        Changes = changes;
-        KeyTree = GetOrAddTree(TreeId.Keys);
-        ExpiryTree = GetOrAddTree(TreeId.ExpiryIndex);
-    }
+    public UnappliedEntries Entries { get; } = entries;
 
-    public ColumnFamily Family { get; }
+    public CacheTable Table { get; } = table;
 
-    public UnappliedEntries Entries { get; }
+    public KeyChangeTracker Changes { get; } = changes;
 
-    public CacheTable Table { get; }
+    public CachedTree KeyTree { get; } = CachedTree.GetOrAdd(table, TreeId.Keys, changes);
 
-    public KeyChangeTracker Changes { get; }
-
-    public CachedTree KeyTree { get; }
-
-    public CachedTree ExpiryTree { get; }
+    public CachedTree ExpiryTree { get; } = CachedTree.GetOrAdd(table, TreeId.ExpiryIndex, changes);
 
     /// <summary>A token that identifies this cache without keeping its memory alive.</summary>
     public object Identity { get; } = new();
-
-    /// <summary>Whether another object has taken over, so that what this one reads from disk may be wrong.</summary>
-    public bool IsRetired
-    {
-        get => _isRetired;
-        set => _isRetired = value;
-    }
 
     /// <summary>Reads a key, even if it has expired.</summary>
     /// <param name="includeHidden">Whether to consider entries that are not visible yet.</param>
@@ -75,9 +53,9 @@ internal sealed class StateCache
         byte[]? stored;
         if (!cacheOnly)
         {
-            stored = _engine.Get(Family, key);
+            stored = engine.Get(Family, key);
         }
-        else if (!_engine.TryGet(Family, key, out stored))
+        else if (!engine.TryGet(Family, key, out stored))
         {
             return ReadResult.NotCached;
         }
@@ -179,9 +157,9 @@ internal sealed class StateCache
     public int? Load(
         TreeId id, in TreeSnapshot snapshot, long sequence, in LoadRequest request, bool cacheOnly, ref RowTree tree)
     {
-        var before = GetOrAddTree(id);
+        var before = CachedTree.GetOrAdd(Table, id, Changes);
         var appliedVersion = before.AppliedVersion;
-        var (rows, range) = request.Read(_engine, Family, id, cacheOnly);
+        var (rows, range) = request.Read(engine, Family, id, cacheOnly);
         Table.Counters.AddMiss(rows.Count);
 
         var isFlushed = id.IsCollection && !id.IsReserved && Entries.ApplyingFlushIndex > snapshot.Version;
@@ -226,27 +204,8 @@ internal sealed class StateCache
     // Returns null if changes since the sequence number may have been applied before the CachedTree was created.
     private CachedTree? GetTrustedTree(TreeId id, long sequence)
     {
-        var tree = GetOrAddTree(id);
+        var tree = CachedTree.GetOrAdd(Table, id, Changes);
         var knowsAllChanges = !id.IsCollection || tree.CreatedSequence <= sequence;
         return knowsAllChanges || Changes.IsUnchanged(id.Hash, sequence) ? tree : null;
-    }
-
-    private CachedTree GetOrAddTree(TreeId id)
-    {
-        if (Table.Find(id.Prefix, id.Hash) is CachedTree found)
-        {
-            return found;
-        }
-
-        lock (Table.GetLock(id.Hash))
-        {
-            if (Table.Find(id.Prefix, id.Hash) is not CachedTree tree)
-            {
-                tree = new CachedTree(id, Changes.Sequence);
-                Table.Set(tree, current: null);
-            }
-
-            return tree;
-        }
     }
 }

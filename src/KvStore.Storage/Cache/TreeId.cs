@@ -4,7 +4,7 @@ namespace KvStore.Storage;
 /// Identifies a part of the state machine that is read in order, and is therefore cached as a <see cref="RowTree"/>:
 /// the elements of one collection, all keys, or the expiry index.
 /// </summary>
-internal readonly struct TreeId
+internal readonly struct TreeId(byte[] prefix)
 {
     /// <summary>All top-level keys. The value of each is its encoded <see cref="KeySummary"/>.</summary>
     public static readonly TreeId Keys = new([0xFF]);
@@ -12,18 +12,11 @@ internal readonly struct TreeId
     /// <summary>The expiry index; see <see cref="ExpiryIndexRow"/>.</summary>
     public static readonly TreeId ExpiryIndex = new([ExpiryIndexRow.Marker]);
 
-    /// <param name="prefix">See <see cref="Prefix"/>.</param>
-    public TreeId(byte[] prefix)
-    {
-        Prefix = prefix;
-        Hash = KeyComparer.HashKey(prefix);
-    }
-
     /// <summary>The tree's key in the cache and, except for <see cref="Keys"/>, its rows' prefix on disk.</summary>
-    public byte[] Prefix { get; }
+    public byte[] Prefix { get; } = prefix;
 
     /// <summary>The hash of the prefix, under which <see cref="KeyChangeTracker"/> tracks a collection.</summary>
-    public int Hash { get; }
+    public int Hash { get; } = KeyComparer.HashKey(prefix);
 
     public bool IsCollection => Prefix[0] == ElementRow.Marker;
 

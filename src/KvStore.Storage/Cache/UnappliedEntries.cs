@@ -58,7 +58,6 @@ internal sealed class UnappliedEntries
     /// <summary>The index of the last added entry that has keyspace events, or 0. Read it on the loop.</summary>
     public long LastEventIndex { get; private set; }
 
-    /// <summary>The counts at the applied index.</summary>
     public NamespaceCounts AppliedCounts { get; private set; }
 
     public long LastIndex => AppliedIndex + _entries.Count;

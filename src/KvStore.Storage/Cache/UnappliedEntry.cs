@@ -7,7 +7,8 @@ namespace KvStore.Storage;
 internal sealed class UnappliedEntry(
     Entry entry, UnappliedEntry? previous, NamespaceCounts counts, DatabaseCatalog catalog) : Change(previous)
 {
-    private volatile bool _isVisible;
+    /// <summary>Whether local reads see the entry. All its writes appear at once.</summary>
+    public volatile bool IsVisible;
 
     public override UnappliedEntry Owner => this;
 
@@ -28,11 +29,4 @@ internal sealed class UnappliedEntry(
 
     /// <summary>The trees of the collections, and then the versions of the keys, that the entry has written.</summary>
     public CacheItem[] Items { get; set; } = [];
-
-    /// <summary>Whether local reads see the entry. All its writes appear at once.</summary>
-    public bool IsVisible
-    {
-        get => _isVisible;
-        set => _isVisible = value;
-    }
 }

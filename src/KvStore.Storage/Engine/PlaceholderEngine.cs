@@ -2,9 +2,9 @@ namespace KvStore.Storage;
 
 /// <summary>
 /// An engine that is always empty. A node whose store cannot be opened runs on it, so that it can still report its
-/// problem (see <see cref="StoreState.Placeholder"/>).
+/// problem (see <see cref="StoreState.Placeholder"/>). Having no state, it serves as its own views and batches.
 /// </summary>
-internal sealed class PlaceholderEngine : IStorageEngine
+internal sealed class PlaceholderEngine : IStorageEngine, IStorageView, IStorageBatch
 {
     public Action<CorruptionException>? OnCorruption { get; set; }
 
@@ -16,7 +16,7 @@ internal sealed class PlaceholderEngine : IStorageEngine
         return true;
     }
 
-    public IStorageView OpenView(ColumnFamily family) => new EmptyView();
+    public IStorageView OpenView(ColumnFamily family) => this;
 
     public void Scan(
         ColumnFamily family,
@@ -28,9 +28,9 @@ internal sealed class PlaceholderEngine : IStorageEngine
     {
     }
 
-    public IStorageBatch CreateBatch() => new DiscardedBatch();
+    public IStorageBatch CreateBatch() => this;
 
-    public IStorageBatch CreateSortedBatch(ColumnFamily family, byte splitAt) => new DiscardedBatch();
+    public IStorageBatch CreateSortedBatch(ColumnFamily family, byte splitAt) => this;
 
     public void Commit(IStorageBatch batch, bool sync)
     {
@@ -40,37 +40,23 @@ internal sealed class PlaceholderEngine : IStorageEngine
     {
     }
 
+    public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from) => [];
+
+    public byte[]? Visit(ReadOnlySpan<byte> from, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit) => null;
+
+    public void Put(ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+    {
+    }
+
+    public void Delete(ColumnFamily family, ReadOnlySpan<byte> key)
+    {
+    }
+
+    public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end)
+    {
+    }
+
     public void Dispose()
     {
-    }
-
-    private sealed class EmptyView : IStorageView
-    {
-        public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from) => [];
-
-        public byte[]? Visit(ReadOnlySpan<byte> from, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit) => null;
-
-        public void Dispose()
-        {
-        }
-    }
-
-    private sealed class DiscardedBatch : IStorageBatch
-    {
-        public void Put(ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
-        {
-        }
-
-        public void Delete(ColumnFamily family, ReadOnlySpan<byte> key)
-        {
-        }
-
-        public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end)
-        {
-        }
-
-        public void Dispose()
-        {
-        }
     }
 }

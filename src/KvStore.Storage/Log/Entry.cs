@@ -119,8 +119,7 @@ public sealed partial class Entry
 
         static bool IsElement(Mutation mutation) => ElementRow.IsElementKey(mutation.Key.Span);
 
-        static ByteString GetCollectionId(Mutation mutation) =>
-            ByteString.CopyFrom(mutation.Key.Span.Slice(1, ElementRow.IdBytes));
+        static ByteString GetCollectionId(Mutation mutation) => ElementRow.GetCollectionId(mutation.Key.Memory);
     }
 
     /// <summary>Returns the catalog that the entry writes, or null if it leaves the catalog alone.</summary>

@@ -65,8 +65,7 @@ public sealed class IdempotencyKeys
         rows.ForEach(row => Apply(batch, row));
     }
 
-    private static byte[] CreateRowKey(IdempotencyRow row) =>
-        [.. MetaRow.IdempotencyKeyPrefix, .. MetaRow.ToBigEndian(row.Index)];
+    private static byte[] CreateRowKey(IdempotencyRow row) => BigEndian.Encode(row.Index, MetaRow.IdempotencyKeyPrefix);
 
     // Returns the oldest row if it was evicted to make room.
     private IdempotencyRow? AddApplied(IdempotencyRow row)

@@ -8,17 +8,16 @@ public sealed class LogReader : IDisposable
 {
     private readonly IStorageView _log;
     private readonly long _firstIndex;
-    private readonly long _lastIndex;
 
     internal LogReader(IStorageView log, long firstIndex, long lastIndex)
     {
         _log = log;
         _firstIndex = firstIndex;
-        _lastIndex = lastIndex;
+        LastIndex = lastIndex;
     }
 
     /// <summary>The last index of the range. It precedes the first if the range is empty.</summary>
-    public long LastIndex => _lastIndex;
+    public long LastIndex { get; }
 
     /// <summary>Appends the range's first entries to a stream, as an encoded <see cref="EntryBatch"/>.</summary>
     /// <param name="maxBytes">The size at which to stop. The last log row may exceed it.</param>
@@ -26,7 +25,7 @@ public sealed class LogReader : IDisposable
     /// <exception cref="StorageException">The disk failed, or an entry is missing.</exception>
     public Entry? CopyTo(MemoryStream output, int maxBytes)
     {
-        if (_firstIndex > _lastIndex)
+        if (_firstIndex > LastIndex)
         {
             return null;
         }
@@ -43,10 +42,10 @@ public sealed class LogReader : IDisposable
                 return false;
             }
 
-            var isLastRow = rowLastIndex >= _lastIndex || output.Length + value.Length >= endOffset;
+            var isLastRow = rowLastIndex >= LastIndex || output.Length + value.Length >= endOffset;
             if (isLastRow || rowFirstIndex < nextIndex)
             {
-                var slice = new LogSlice(rowFirstIndex, count, ByteString.CopyFrom(value)).Slice(nextIndex, _lastIndex);
+                var slice = new LogSlice(rowFirstIndex, count, ByteString.CopyFrom(value)).Slice(nextIndex, LastIndex);
                 output.Write(slice.Batch.Span);
                 last = isLastRow ? slice.DecodeLast() : null;
             }

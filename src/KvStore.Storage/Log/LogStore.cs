@@ -139,7 +139,7 @@ public sealed class LogStore
     }
 
     internal static byte[] CreateLogKey(long lastIndex, int count) =>
-        [.. MetaRow.ToBigEndian(lastIndex), .. MetaRow.ToBigEndian(count).AsSpan(sizeof(int))];
+        [.. BigEndian.Encode(lastIndex), .. BigEndian.Encode(count).AsSpan(sizeof(int))];
 
     internal static (long FirstIndex, int Count) DecodeLogKey(ReadOnlySpan<byte> key)
     {
@@ -243,8 +243,7 @@ public sealed class LogStore
         var terms = state.Terms;
         for (var i = terms.Count - 1; i >= 0 && (i >= _termRowCount || terms[i] != HardState.Terms[i]); i--)
         {
-            ReadOnlySpan<byte> value =
-                [.. MetaRow.ToBigEndian(terms[i].Term), .. MetaRow.ToBigEndian(terms[i].FirstIndex)];
+            var value = BigEndian.Encode(terms[i].Term, after: BigEndian.Encode(terms[i].FirstIndex));
             _batch.Changes.Put(ColumnFamily.Meta, CreateTermKey(i), value);
         }
 
@@ -259,8 +258,7 @@ public sealed class LogStore
         _termRowCount = terms.Count;
     }
 
-    private static byte[] CreateTermKey(long position) =>
-        [.. MetaRow.TermKeyPrefix, .. MetaRow.ToBigEndian(position)];
+    private static byte[] CreateTermKey(long position) => BigEndian.Encode(position, MetaRow.TermKeyPrefix);
 
     private static LogSlice DecodeLogRow((byte[] Key, byte[] Value) row)
     {

@@ -43,7 +43,6 @@ internal sealed class RowBlock
         KeyCount = LowerBound([ElementRow.Marker]);
     }
 
-    /// <summary>The number of rows.</summary>
     public int Count { get; }
 
     /// <summary>The number of top-level rows, which precede the elements.</summary>

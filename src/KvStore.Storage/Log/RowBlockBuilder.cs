@@ -11,10 +11,6 @@ internal sealed class RowBlockBuilder
     private readonly ArrayBufferWriter<byte> _bytes = new();
     private readonly List<int> _endOffsets = [];
 
-    private RowBlockBuilder()
-    {
-    }
-
     public int Count => _endOffsets.Count;
 
     /// <summary>Returns an empty builder, which must not be used after <see cref="Build"/>.</summary>

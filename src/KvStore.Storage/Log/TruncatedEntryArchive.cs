@@ -83,8 +83,7 @@ internal sealed class TruncatedEntryArchive(string directory)
         if (isElement)
         {
             // The key is null if the entry deleted the collection, because it then has no metadata with this ID.
-            var collectionId = ByteString.CopyFrom(mutation.Key.Span.Slice(1, ElementRow.IdBytes));
-            key = keysByCollectionId.GetValueOrDefault(collectionId);
+            key = keysByCollectionId.GetValueOrDefault(ElementRow.GetCollectionId(mutation.Key.Memory));
         }
 
         var line = new JsonObject { ["version"] = mutation.Index, ["term"] = mutation.Term };

@@ -51,7 +51,6 @@ public sealed class DatabaseCatalog
     /// <summary>Whether the entry that wrote the catalog gave any database another namespace.</summary>
     internal bool HasNewAssignments => _stored.Databases.Any(database => database.AssignedIndex == Index);
 
-    /// <summary>Decodes the catalog's row.</summary>
     internal static DatabaseCatalog Decode(in StateRow row, long term = 0)
     {
         var stored = StoredCatalog.Parser.ParseFrom(row.Value.Span);
@@ -116,7 +115,6 @@ public sealed class DatabaseCatalog
         return new DatabaseCatalog(stored, Index);
     }
 
-    /// <summary>Returns a catalog with another <see cref="KeyspaceEvents"/>.</summary>
     internal DatabaseCatalog WithKeyspaceEvents(KeyspaceEventFlags flags) =>
         new(new StoredCatalog(_stored) { KeyspaceEvents = (int)flags }, Index);
 

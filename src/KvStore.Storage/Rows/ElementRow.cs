@@ -43,6 +43,9 @@ public static class ElementRow
     /// <summary>Extracts the marker and the collection ID from an element key.</summary>
     internal static ReadOnlySpan<byte> GetCollectionPrefix(ReadOnlySpan<byte> key) => key[..PrefixBytes];
 
+    internal static ByteString GetCollectionId(ReadOnlyMemory<byte> key) =>
+        UnsafeByteOperations.UnsafeWrap(key[1..PrefixBytes]);
+
     /// <summary>Extracts the element's name within its collection from an element key.</summary>
     internal static ReadOnlyMemory<byte> GetElement(ReadOnlyMemory<byte> key) => key[PrefixBytes..];
 

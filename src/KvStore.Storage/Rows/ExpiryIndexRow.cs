@@ -25,9 +25,6 @@ internal static class ExpiryIndexRow
         new(StoredKey.GetNamespacePrefix(ns), CreateName(ns, nowMs + 1, storedKey: default));
 
     // Times are positive, so the names of namespace 0 cannot be mistaken for those with a prefix.
-    private static byte[] CreateName(int ns, long expiresAtMs, ReadOnlySpan<byte> storedKey)
-    {
-        var name = FieldExpiryRow.CreateName(expiresAtMs, storedKey);
-        return ns == 0 ? name : [.. StoredKey.GetNamespacePrefix(ns).Span, .. name];
-    }
+    private static byte[] CreateName(int ns, long expiresAtMs, ReadOnlySpan<byte> storedKey) =>
+        BigEndian.Encode(expiresAtMs, before: StoredKey.GetNamespacePrefix(ns).Span, after: storedKey);
 }

@@ -7,18 +7,12 @@ namespace KvStore.Storage;
 /// </summary>
 internal static class FieldExpiryRow
 {
-    public static byte[] CreateName(long expiresAtMs, ReadOnlySpan<byte> field = default)
-    {
-        var name = new byte[sizeof(long) + field.Length];
-        BinaryPrimitives.WriteInt64BigEndian(name, expiresAtMs);
-        field.CopyTo(name.AsSpan(sizeof(long)));
-        return name;
-    }
+    public static byte[] CreateName(long expiresAtMs, ReadOnlySpan<byte> field = default) =>
+        BigEndian.Encode(expiresAtMs, after: field);
 
     /// <summary>Extracts the expiry time, in Unix milliseconds, from an index row's name.</summary>
     public static long GetExpiry(ReadOnlyMemory<byte> name) => BinaryPrimitives.ReadInt64BigEndian(name.Span);
 
-    /// <summary>Extracts the field from an index row's name.</summary>
     public static ReadOnlyMemory<byte> GetField(ReadOnlyMemory<byte> name) => name[sizeof(long)..];
 
     /// <summary>Returns the range of index rows whose fields have expired at <paramref name="nowMs"/>.</summary>

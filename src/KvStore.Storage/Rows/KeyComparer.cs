@@ -7,8 +7,7 @@ public sealed class KeyComparer
     : IEqualityComparer<ByteString>,
     IEqualityComparer<ReadOnlyMemory<byte>>,
     IAlternateEqualityComparer<ReadOnlySpan<byte>, ByteString>,
-    IAlternateEqualityComparer<ReadOnlySpan<byte>, ReadOnlyMemory<byte>>,
-    IComparer<ByteString>
+    IAlternateEqualityComparer<ReadOnlySpan<byte>, ReadOnlyMemory<byte>>
 {
     /// <summary>The comparer, which has no state.</summary>
     public static readonly KeyComparer Instance = new();
@@ -32,9 +31,6 @@ public sealed class KeyComparer
 
     /// <inheritdoc/>
     public bool Equals(ByteString? x, ByteString? y) => x!.Span.SequenceEqual(y!.Span);
-
-    /// <inheritdoc/>
-    public int Compare(ByteString? x, ByteString? y) => x!.Span.SequenceCompareTo(y!.Span);
 
     /// <inheritdoc/>
     public int GetHashCode(ReadOnlySpan<byte> alternate) => (int)XxHash3.HashToUInt64(alternate, _seed);

@@ -7,7 +7,6 @@ public readonly record struct KeyCounts(
 {
     internal const int EncodedBytes = 40;
 
-    /// <summary>Decodes the output of <see cref="Encode"/>.</summary>
     internal static KeyCounts Decode(ReadOnlySpan<byte> bytes) => new(
         BinaryPrimitives.ReadInt64BigEndian(bytes),
         BinaryPrimitives.ReadInt64BigEndian(bytes[8..]),

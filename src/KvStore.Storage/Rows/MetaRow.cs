@@ -1,6 +1,6 @@
 namespace KvStore.Storage;
 
-/// <summary>The keys of the <see cref="ColumnFamily.Meta"/> column family, and the encoding of its numbers.</summary>
+/// <summary>The keys of the <see cref="ColumnFamily.Meta"/> column family.</summary>
 internal static class MetaRow
 {
     public static readonly byte[] OwnerKey = "store"u8.ToArray();
@@ -13,13 +13,6 @@ internal static class MetaRow
     public static readonly byte[] CountsKey = "counts"u8.ToArray(); // An index, then the NamespaceCounts at that index.
     public static readonly byte[] IdempotencyKeyPrefix = "key/"u8.ToArray(); // Followed by the entry's index.
     public static readonly byte[] ComparisonProgressKey = "comparison"u8.ToArray();
-
-    public static byte[] ToBigEndian(long number)
-    {
-        var bytes = new byte[sizeof(long)];
-        BinaryPrimitives.WriteInt64BigEndian(bytes, number);
-        return bytes;
-    }
 
     /// <summary>Reads a row that holds a log index, or returns 0 if it is missing.</summary>
     public static long ReadIndex(IStorageEngine engine, byte[] key) =>

@@ -3,19 +3,15 @@ namespace KvStore.Storage;
 /// <summary>
 /// The <see cref="KeyCounts"/> of every namespace that has keys. Immutable; the default value has none.
 /// </summary>
-internal readonly struct NamespaceCounts
+internal readonly struct NamespaceCounts((int Namespace, KeyCounts Counts)[] items)
 {
-    private readonly (int Namespace, KeyCounts Counts)[]? _items;
-
-    private NamespaceCounts((int Namespace, KeyCounts Counts)[] items) => _items = items;
+    private readonly (int Namespace, KeyCounts Counts)[]? _items = items;
 
     /// <summary>The namespaces that have keys, expired or not.</summary>
     public IEnumerable<int> Namespaces => (_items ?? []).Select(item => item.Namespace);
 
-    /// <summary>The counts of one namespace.</summary>
     public KeyCounts this[int ns] => IndexOf(ns) is >= 0 and var position ? _items![position].Counts : default;
 
-    /// <summary>Decodes the output of <see cref="Encode"/>.</summary>
     public static NamespaceCounts Decode(ReadOnlySpan<byte> bytes)
     {
         var counts = default(NamespaceCounts).With(ns: 0, KeyCounts.Decode(bytes));

@@ -37,11 +37,9 @@ public readonly record struct StateRow(
         return new StateRow(key, index, row[HeaderBytes..], DecodeExpiry(row.Span), DecodeType(row.Span));
     }
 
-    /// <summary>Reads only the expiry from a stored row.</summary>
     internal static long DecodeExpiry(ReadOnlySpan<byte> row) =>
         BinaryPrimitives.ReadInt64BigEndian(row[sizeof(long)..]);
 
-    /// <summary>Reads only the data type from a stored row.</summary>
     internal static DataType DecodeType(ReadOnlySpan<byte> row) => (DataType)row[HeaderBytes - 1];
 
     /// <summary>Returns where a scan from a key must start so that it skips the expiry index.</summary>
@@ -55,20 +53,13 @@ public readonly record struct StateRow(
         var hasNewer = newerRows.MoveNext();
         foreach (var olderRow in older)
         {
-            var isOverridden = false;
-            while (hasNewer)
+            while (hasNewer && newerRows.Current.Key.Span.SequenceCompareTo(olderRow.Key.Span) < 0)
             {
-                var order = newerRows.Current.Key.Span.SequenceCompareTo(olderRow.Key.Span);
-                if (order >= 0)
-                {
-                    isOverridden = order == 0;
-                    break;
-                }
-
                 yield return newerRows.Current;
                 hasNewer = newerRows.MoveNext();
             }
 
+            var isOverridden = hasNewer && newerRows.Current.Key.Span.SequenceEqual(olderRow.Key.Span);
             if (!isOverridden)
             {
                 yield return olderRow;

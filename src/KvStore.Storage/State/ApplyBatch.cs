@@ -5,17 +5,16 @@ namespace KvStore.Storage;
 /// </summary>
 /// <param name="writer">The writer of the cache that holds the entries.</param>
 /// <param name="sortedBatch">For bulk writes, the SST files that are ingested, which is several times faster.</param>
+/// <param name="storesCounts">Whether the counts that the entries carry are known to be right.</param>
 internal sealed class ApplyBatch(
-    CacheWriter writer, UnappliedEntry[] entries, IStorageBatch batch, IStorageBatch? sortedBatch) : IDisposable
+    CacheWriter writer, UnappliedEntry[] entries, IStorageBatch batch, IStorageBatch? sortedBatch, bool storesCounts)
+    : IDisposable
 {
     public CacheWriter Writer => writer;
 
     public UnappliedEntry[] Entries => entries;
 
     public long LastIndex => entries[^1].Index;
-
-    /// <summary>Whether the counts that the entries carry are known to be right, and may be stored.</summary>
-    public required bool StoresCounts { get; init; }
 
     /// <summary>The trees that <see cref="WriteRows"/> has prepared for the commit.</summary>
     public HashSet<CachedTree>? Trees { get; private set; }
@@ -67,8 +66,8 @@ internal sealed class ApplyBatch(
             }
         }
 
-        batch.Put(ColumnFamily.Meta, MetaRow.AppliedIndexKey, MetaRow.ToBigEndian(LastIndex));
-        if (StoresCounts)
+        batch.Put(ColumnFamily.Meta, MetaRow.AppliedIndexKey, BigEndian.Encode(LastIndex));
+        if (storesCounts)
         {
             StoredCounts.Put(batch, LastIndex, entries[^1].Counts);
         }
@@ -82,7 +81,7 @@ internal sealed class ApplyBatch(
             // Ingestion is not atomic with the update of the applied index. Record the intent first, so that
             // recovery can finish the apply after a crash between the two.
             using var intent = engine.CreateBatch();
-            intent.Put(ColumnFamily.Meta, MetaRow.ApplyIntentKey, MetaRow.ToBigEndian(LastIndex));
+            intent.Put(ColumnFamily.Meta, MetaRow.ApplyIntentKey, BigEndian.Encode(LastIndex));
             engine.Commit(intent);
             engine.Commit(sortedBatch);
         }

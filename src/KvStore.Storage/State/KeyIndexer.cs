@@ -6,7 +6,8 @@ namespace KvStore.Storage;
 /// </summary>
 internal sealed class KeyIndexer
 {
-    private readonly List<ExpiringKey> _expiringKeys = [];
+    // These sort like their index rows. Keys are added in order, so the offset stands for the key.
+    private readonly List<(int Namespace, long ExpiresAtMs, int Offset, int Length)> _expiringKeys = [];
     private readonly ArrayBufferWriter<byte> _keyBytes = new();
     private NamespaceCounts _counts; // Outdated for the current namespace.
     private int _namespace;
@@ -38,7 +39,7 @@ internal sealed class KeyIndexer
         _countsOfNamespace = _countsOfNamespace.Replace(KeySummary.Missing, summary);
         if (summary.NextExpiryMs > 0)
         {
-            _expiringKeys.Add(new ExpiringKey(summary.NextExpiryMs, ns, _keyBytes.WrittenCount, key.Length));
+            _expiringKeys.Add((ns, summary.NextExpiryMs, _keyBytes.WrittenCount, key.Length));
             _keyBytes.Write(key);
         }
     }
@@ -55,20 +56,5 @@ internal sealed class KeyIndexer
 
         _expiringKeys.Clear();
         _keyBytes.ResetWrittenCount();
-    }
-
-    /// <summary>Sorts like the key's index row. Keys are added in order, so the offset stands for the key.</summary>
-    private readonly record struct ExpiringKey(long ExpiresAtMs, int Namespace, int Offset, int Length)
-        : IComparable<ExpiringKey>
-    {
-        public int CompareTo(ExpiringKey other)
-        {
-            if (Namespace != other.Namespace)
-            {
-                return Namespace.CompareTo(other.Namespace);
-            }
-
-            return ExpiresAtMs == other.ExpiresAtMs ? Offset - other.Offset : ExpiresAtMs.CompareTo(other.ExpiresAtMs);
-        }
     }
 }

@@ -33,7 +33,6 @@ public sealed class StateMachine
     private volatile StateCache _cache;
     private CacheWriter _writer; // Of _cache, or of an installed snapshot's cache until that is durable.
     private ApplyBatch? _applying;
-    private bool _areCountsSuspect; // True while recovery finishes an apply, which must not store counts.
 
     /// <param name="random">The source of collection IDs.</param>
     /// <param name="cacheBytes">The memory for cached rows.</param>
@@ -191,7 +190,7 @@ public sealed class StateMachine
         Invariant.Check(
             target <= _log.LastIndex && target <= Entries.VisibleIndex,
             $"Durability: entry {target} is beyond the log ({_log.LastIndex}) or hidden ({Entries.VisibleIndex}).");
-        return CreateApplyBatch(target, maxEntries, out isBulk).WriteRows;
+        return CreateApplyBatch(target, maxEntries, storesCounts: true, out isBulk).WriteRows;
     }
 
     /// <summary>Commits the batch that <see cref="BeginApply"/> started and advances the applied index.</summary>
@@ -273,10 +272,8 @@ public sealed class StateMachine
         var intendedIndex = MetaRow.ReadIndex(_engine, MetaRow.ApplyIntentKey);
         if (AppliedIndex < intendedIndex)
         {
-            _areCountsSuspect = true; // The entries may have been counted against such rows.
-            Apply(intendedIndex, int.MaxValue);
+            Apply(intendedIndex, int.MaxValue, storesCounts: false); // The counts may include such rows twice.
             RebuildCache(LastIndex, StoredCounts.Recompute(_engine, _cache.Family, AppliedIndex));
-            _areCountsSuspect = false;
         }
 
         // The inactive family may hold a partial snapshot, or the state machine that a snapshot replaced.
@@ -285,12 +282,12 @@ public sealed class StateMachine
     }
 
     /// <summary>Applies the entries up to a target synchronously, whether or not they are in the log.</summary>
-    internal void Apply(long target, int maxEntries)
+    internal void Apply(long target, int maxEntries, bool storesCounts = true)
     {
         target = GetApplyTarget(Math.Min(target, AppliedIndex + maxEntries));
         while (AppliedIndex < target)
         {
-            CreateApplyBatch(target, maxEntries, out _).WriteRows();
+            CreateApplyBatch(target, maxEntries, storesCounts, out _).WriteRows();
             EndApply();
         }
     }
@@ -312,7 +309,7 @@ public sealed class StateMachine
         var batch = _batch.Changes;
         Idempotency.Replace(batch, idempotencyRows);
         batch.Put(ColumnFamily.Meta, MetaRow.ActiveFamilyKey, [(byte)(InactiveFamily - ColumnFamily.StateA)]);
-        batch.Put(ColumnFamily.Meta, MetaRow.AppliedIndexKey, MetaRow.ToBigEndian(index));
+        batch.Put(ColumnFamily.Meta, MetaRow.AppliedIndexKey, BigEndian.Encode(index));
         batch.Delete(ColumnFamily.Meta, MetaRow.ApplyIntentKey);
         StoredCounts.Put(batch, index, counts);
         _writer = CreateWriter(InactiveFamily, index, counts);
@@ -348,7 +345,7 @@ public sealed class StateMachine
     /// <summary>Discards an apply that is in progress, because the store is closing.</summary>
     internal void Close() => _applying?.Dispose();
 
-    private ApplyBatch CreateApplyBatch(long target, int maxEntries, out bool isBulk)
+    private ApplyBatch CreateApplyBatch(long target, int maxEntries, bool storesCounts, out bool isBulk)
     {
         Invariant.Check(
             _batch.IsEmpty && _applying is null,
@@ -393,10 +390,7 @@ public sealed class StateMachine
         var isIngested = (bulkRowCount >= MinIngestRows || bytes >= MinIngestBytes) && !deletesAll;
         var sortedBatch = isIngested ? _engine.CreateSortedBatch(_cache.Family, ElementRow.Marker) : null;
         isBulk = isIngested || rowCount > MaxInlineRows || bytes >= MinIngestBytes;
-        _applying = new ApplyBatch(_writer, candidates[..count].ToArray(), batch, sortedBatch)
-        {
-            StoresCounts = !_areCountsSuspect,
-        };
+        _applying = new ApplyBatch(_writer, candidates[..count].ToArray(), batch, sortedBatch, storesCounts);
         return _applying;
     }
 

@@ -159,6 +159,6 @@ public sealed class StateView : IDisposable
 
         return DroppedCollectionIds.Count == 0
             || !ElementRow.IsElementKey(row.Key.Span)
-            || !DroppedCollectionIds.Contains(UnsafeByteOperations.UnsafeWrap(row.Key.Slice(1, ElementRow.IdBytes)));
+            || !DroppedCollectionIds.Contains(ElementRow.GetCollectionId(row.Key));
     }
 }

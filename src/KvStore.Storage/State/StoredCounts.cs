@@ -9,7 +9,7 @@ internal static class StoredCounts
     private const int MaxIndexRowsPerBatch = 50_000;
 
     public static void Put(IStorageBatch batch, long index, NamespaceCounts counts) =>
-        batch.Put(ColumnFamily.Meta, MetaRow.CountsKey, [.. MetaRow.ToBigEndian(index), .. counts.Encode()]);
+        batch.Put(ColumnFamily.Meta, MetaRow.CountsKey, BigEndian.Encode(index, after: counts.Encode()));
 
     /// <summary>
     /// Reads the counts at the applied index, or recomputes them if the stored ones are of another index.

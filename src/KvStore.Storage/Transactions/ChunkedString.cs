@@ -6,20 +6,14 @@ namespace KvStore.Storage;
 /// A string that is stored like a collection (<see cref="DataType.ChunkedString"/>): the key holds only metadata, so
 /// commands that delete, rename, expire or measure it never touch its bytes. See <see cref="ChunkRow"/>.
 /// </summary>
-internal sealed class ChunkedString
+/// <param name="version">The log index of the entry that wrote the metadata, or 0 for a new string.</param>
+internal sealed class ChunkedString(Transaction txn, CollectionMetadata metadata, long version)
 {
-    private readonly Transaction _txn;
-    private readonly OrderedRows _rows;
-
-    private ChunkedString(Transaction txn, CollectionMetadata metadata, long version)
-    {
-        _txn = txn;
-        _rows = txn.OpenRows(metadata.Id, version);
-        Metadata = metadata;
-    }
+    private readonly Transaction _txn = txn;
+    private readonly OrderedRows _rows = txn.OpenRows(metadata.Id, version);
 
     /// <summary>The metadata, which <see cref="Save"/> writes.</summary>
-    public CollectionMetadata Metadata { get; }
+    public CollectionMetadata Metadata { get; } = metadata;
 
     /// <summary>Opens the chunked string that a key has been found to hold.</summary>
     public static ChunkedString Open(Transaction txn, in ReadResult row) =>
@@ -104,10 +98,8 @@ internal sealed class ChunkedString
 
     /// <summary>Writes the metadata under a key. The caller deletes the elements of any other value there.</summary>
     /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
-    public void Save(ReadOnlyMemory<byte> key, long expiresAtMs)
-    {
+    public void Save(ReadOnlyMemory<byte> key, long expiresAtMs) =>
         _txn.PutRow(key, Metadata.ToByteArray(), DataType.ChunkedString, expiresAtMs, _rows.Version);
-    }
 
     /// <summary>Deletes all extents and pages without reading any, since their names follow from the length.</summary>
     public void DeleteRows()

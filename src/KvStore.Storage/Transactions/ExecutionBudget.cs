@@ -106,7 +106,6 @@ public struct ExecutionBudget()
         Steps += 1 + (bytes / ValueBytesPerStep);
     }
 
-    /// <summary>Counts a lookup in <see cref="RowsRead"/>.</summary>
     internal void CountLookup() => RowsRead++;
 
     /// <summary>Counts a write to a key or an element.</summary>

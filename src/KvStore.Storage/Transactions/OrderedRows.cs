@@ -20,7 +20,6 @@ public sealed class OrderedRows
     private const int MaxRetainedBytes = 1 << 20;
 
     private readonly Transaction _txn;
-    private readonly TreeId _id;
     private WriteSet<Row>? _writes;
     private List<Row>? _unmergedWrites; // The writes that _tree lacks.
     private TreeSnapshot _snapshot;
@@ -33,14 +32,14 @@ public sealed class OrderedRows
     internal OrderedRows(Transaction txn, TreeId id, long version)
     {
         _txn = txn;
-        _id = id;
+        Id = id;
         Version = version;
     }
 
-    internal TreeId Id => _id;
+    internal TreeId Id { get; }
 
     /// <summary>A hash that tells these rows from those of other collections, within one process.</summary>
-    public int IdHash => _id.Hash;
+    public int IdHash => Id.Hash;
 
     internal long Version { get; }
 
@@ -54,7 +53,7 @@ public sealed class OrderedRows
     {
         foreach (ref readonly var row in _writes is null ? default : _writes.GetSorted())
         {
-            block.AddElement(_id.Prefix, row);
+            block.AddElement(Id.Prefix, row);
         }
     }
 
@@ -168,7 +167,7 @@ public sealed class OrderedRows
 
     private void Write(in Row row)
     {
-        if (_id.IsCollection)
+        if (Id.IsCollection)
         {
             var bytes = ElementRow.PrefixBytes + row.Key.Length + row.Value.Length;
             _txn.Growth.CountWrite();
@@ -178,7 +177,7 @@ public sealed class OrderedRows
             }
 
             // Reserved rows are left out: the first EVAL of a script stores its source, even above the quota.
-            if (!_id.IsReserved)
+            if (!Id.IsReserved)
             {
                 _txn.Growth.CountElementWrite(bytes, row.IsDeleted);
             }
@@ -209,9 +208,9 @@ public sealed class OrderedRows
         if (!_isOpen)
         {
             // A collection's version can be too old to be read.
-            _snapshot = _id.IsCollection
-                ? _txn.Cache.OpenCollection(_id, Version, _txn.StartSequence) ?? throw new OffloadRequiredException()
-                : _txn.Cache.OpenKeyspaceTree(_id, Version, _txn.Source.IncludesHidden);
+            _snapshot = Id.IsCollection
+                ? _txn.Cache.OpenCollection(Id, Version, _txn.StartSequence) ?? throw new OffloadRequiredException()
+                : _txn.Cache.OpenKeyspaceTree(Id, Version, _txn.Source.IncludesHidden);
             _tree = _snapshot.Tree;
             _treeBeforeLoads = _tree;
             _unmergedWrites = null;
@@ -245,12 +244,12 @@ public sealed class OrderedRows
         var request = LoadRequest.Create(_tree, range, isReverse, _loadBytes);
         _loadBytes = Math.Min(2 * _loadBytes, MaxLoadBytes);
         var cacheOnly = _txn.Budget.IsCacheOnly;
-        if (_txn.Cache.Load(_id, _snapshot, _txn.StartSequence, request, cacheOnly, ref retained) is { } rowCount)
+        if (_txn.Cache.Load(Id, _snapshot, _txn.StartSequence, request, cacheOnly, ref retained) is { } rowCount)
         {
             _txn.Budget.Steps += rowCount;
             _tree = retained;
         }
-        else if (_id.IsCollection)
+        else if (Id.IsCollection)
         {
             throw new OffloadRequiredException();
         }

@@ -150,7 +150,6 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
     /// <summary>Whether events need the names of the hash fields that they affect.</summary>
     internal bool RecordsFields => (EventFlags & KeyspaceEventFlags.FieldChannels) != 0;
 
-    /// <summary>Whether any events are recorded.</summary>
     internal bool RecordsEvents => (EventFlags & KeyspaceEventFlags.Channels) != 0;
 
     /// <summary>The cache from which the transaction has read so far.</summary>

@@ -7,8 +7,7 @@ internal sealed class LeafBuilder
     private const int MaxRetainedBytes = 256 << 10;
 
     private readonly List<int> _offsets = []; // As in a leaf, but without the final length.
-    private byte[] _data = new byte[InitialBytes];
-    private int _length;
+    private ArrayBufferWriter<byte> _data = new(InitialBytes);
 
     private int Count => _offsets.Count / 2;
 
@@ -16,7 +15,7 @@ internal sealed class LeafBuilder
     {
         var key = row.Key.Span;
         var value = row.Value.Span;
-        var destination = Reserve(key.Length + value.Length + sizeof(long));
+        var destination = _data.GetSpan(key.Length + value.Length + sizeof(long));
         key.CopyTo(destination);
         value.CopyTo(destination[key.Length..]);
         var length = key.Length + value.Length;
@@ -32,9 +31,9 @@ internal sealed class LeafBuilder
             length += sizeof(long);
         }
 
-        _offsets.Add(_length);
-        _offsets.Add((_length + key.Length) | flags);
-        _length += length;
+        _offsets.Add(_data.WrittenCount);
+        _offsets.Add((_data.WrittenCount + key.Length) | flags);
+        _data.Advance(length);
     }
 
     /// <summary>
@@ -43,14 +42,13 @@ internal sealed class LeafBuilder
     public void Add(RowLeaf leaf, int first, int end)
     {
         var bytes = leaf.Data.AsSpan(leaf.Offsets[2 * first]..leaf.Offsets[2 * end]);
-        bytes.CopyTo(Reserve(bytes.Length));
-        var shift = _length - leaf.Offsets[2 * first];
+        var shift = _data.WrittenCount - leaf.Offsets[2 * first];
         foreach (var offset in leaf.Offsets.AsSpan((2 * first)..(2 * end)))
         {
             _offsets.Add(offset + shift);
         }
 
-        _length += bytes.Length;
+        _data.Write(bytes);
     }
 
     /// <summary>Appends at least one leaf with the collected rows to the output, and starts over.</summary>
@@ -58,7 +56,7 @@ internal sealed class LeafBuilder
     public void Build(List<RowTree> output, byte[] start, Residency residency, long version, bool isReferenced)
     {
         var count = Count;
-        _offsets.Add(_length);
+        _offsets.Add(_data.WrittenCount);
         var totalBytes = GetBytes(0, count);
         var minLeafCount = (totalBytes / (RowLeaf.MaxBytes + 1)) + 1;
         var targetBytes = totalBytes / minLeafCount;
@@ -79,10 +77,10 @@ internal sealed class LeafBuilder
         while (first < count);
 
         _offsets.Clear();
-        _length = 0;
-        if (_data.Length > MaxRetainedBytes)
+        _data.ResetWrittenCount();
+        if (_data.Capacity > MaxRetainedBytes)
         {
-            _data = new byte[InitialBytes];
+            _data = new(InitialBytes);
             _offsets.TrimExcess();
         }
     }
@@ -99,16 +97,6 @@ internal sealed class LeafBuilder
             offsets[i] = _offsets[(2 * first) + i] - origin;
         }
 
-        return new RowLeaf(_data.AsSpan(origin, offsets[^1]).ToArray(), offsets, residency, version);
-    }
-
-    private Span<byte> Reserve(int bytes)
-    {
-        if (_data.Length - _length < bytes)
-        {
-            Array.Resize(ref _data, Math.Max(2 * _data.Length, _length + bytes));
-        }
-
-        return _data.AsSpan(_length);
+        return new RowLeaf(_data.WrittenSpan.Slice(origin, offsets[^1]).ToArray(), offsets, residency, version);
     }
 }

@@ -9,6 +9,5 @@ public readonly record struct Row(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte>
 
     internal bool IsDeleted => ExpiresAtMs == DeletedMs;
 
-    /// <summary>Returns the write that deletes a key.</summary>
     internal static Row Deletion(ReadOnlyMemory<byte> key) => new(key, default, DeletedMs);
 }

@@ -22,7 +22,8 @@ namespace KvStore.Storage;
 /// rebalancing in multiway search trees", 2014).
 /// </para>
 /// </remarks>
-internal readonly struct RowTree
+/// <param name="node">A <see cref="RowLeaf"/>, or the array of the children.</param>
+internal readonly struct RowTree(byte[] start, object node, long count, long bytes)
 {
     /// <summary>The value of <see cref="Count"/> while some leaf has not been counted.</summary>
     public const long UnknownCount = -1;
@@ -34,24 +35,16 @@ internal readonly struct RowTree
     private const int SubtreeOverheadBytes = 56;
     private const int LeafOverheadBytes = 96;
 
-    private readonly object _node; // A RowLeaf, or the RowTree[] of the children.
-
-    private RowTree(byte[] start, object node, long count, long bytes)
-    {
-        Start = start;
-        _node = node;
-        Count = count;
-        Bytes = bytes;
-    }
+    private readonly object _node = node;
 
     /// <summary>The inclusive lower bound of the subtree's range, which ends where the next one starts.</summary>
-    public byte[] Start { get; }
+    public byte[] Start { get; } = start;
 
     /// <summary>The number of rows in the range, in memory or not, or <see cref="UnknownCount"/>.</summary>
-    public long Count { get; }
+    public long Count { get; } = count;
 
     /// <summary>An estimate of the memory that the subtree occupies.</summary>
-    public long Bytes { get; }
+    public long Bytes { get; } = bytes;
 
     /// <summary>The leaf, or null if this is a branch.</summary>
     public RowLeaf? Leaf => _node as RowLeaf;

@@ -31,12 +31,7 @@ internal static class WriteSorter
             return writes;
         }
 
-        var order = new int[source.Length];
-        for (var i = 0; i < order.Length; i++)
-        {
-            order[i] = i;
-        }
-
+        var order = Enumerable.Range(0, source.Length).ToArray();
         var digits = new ulong[source.Length];
         var groups = new Stack<(int Start, int Length, int Offset)>();
         groups.Push((0, source.Length, 0));

@@ -21,7 +21,7 @@ public static class CollectionElements
         return value.Type switch
         {
             DataType.List => new RedisList(Open()).Scan(skip, limit, isReverse).Select(row => row.Value),
-            DataType.Set => new RedisSet(txn, Open()).Scan(skip, limit, isReverse),
+            DataType.Set => new RedisSet(Open()).Scan(skip, limit, isReverse),
             DataType.SortedSet =>
                 new RedisSortedSet(Open()).ScanByRank(skip, limit, isReverse).Select(scored => scored.Member),
             _ => throw new WrongTypeException(),

@@ -1,5 +1,6 @@
 using System.IO.Hashing;
 using System.Numerics;
+using static KvStore.Storage.HyperLogLog;
 
 namespace KvStore.Storage;
 
@@ -13,8 +14,6 @@ namespace KvStore.Storage;
 /// </remarks>
 internal static class LegacyHyperLogLog
 {
-    private const int IndexBits = 14;
-    private const int RegisterCount = 1 << IndexBits;
     private const int HeaderBytes = 5;
     private const int PairBytes = sizeof(ushort) + 1;
 

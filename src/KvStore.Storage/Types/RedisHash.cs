@@ -8,27 +8,22 @@ namespace KvStore.Storage;
 /// An expired field stays stored until <see cref="ActiveExpiration"/> deletes it, and counts as missing meanwhile.
 /// Each stored value starts with the field's <see cref="InsertionOrder"/>, unless the hash predates format 3.
 /// </remarks>
-public sealed class RedisHash(Transaction txn, StoredCollection collection)
+public sealed class RedisHash(StoredCollection collection) : RedisCollection(collection)
 {
-    /// <summary>The underlying rows and metadata, which include expired fields.</summary>
-    public StoredCollection Collection => collection;
-
     /// <summary>The number of fields that have not expired, in O(log n).</summary>
-    public long Count => collection.Count - CountExpiredFields();
-
-    private CollectionMetadata Metadata => collection.Metadata;
+    public override long Count => Collection.Count - CountExpiredFields();
 
     private bool HasSequences => Metadata.LastSequence > 0;
 
-    private OrderedRows ExpiryIndex => collection.OpenRows(Metadata.ExpiryIndexId);
+    private OrderedRows ExpiryIndex => Collection.OpenRows(Metadata.ExpiryIndexId);
 
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisHash? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
-        StoredCollection.Find(txn, key, DataType.Hash) is { } collection ? new RedisHash(txn, collection) : null;
+        StoredCollection.Find(txn, key, DataType.Hash) is { } collection ? new RedisHash(collection) : null;
 
     /// <inheritdoc cref="StoredCollection.FindOrCreate"/>
     public static RedisHash FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
-        new(txn, StoredCollection.FindOrCreate(txn, key, DataType.Hash));
+        new(StoredCollection.FindOrCreate(txn, key, DataType.Hash));
 
     /// <summary>
     /// Enumerates the fields that have not expired. A small hash has Redis's order: fields with a TTL by their expiry,
@@ -37,7 +32,7 @@ public sealed class RedisHash(Transaction txn, StoredCollection collection)
     /// <param name="withValues">Whether the values count toward the read limit.</param>
     public ElementCursor Fields(bool withValues = true)
     {
-        if (!HasSequences || collection.Count > InsertionOrder.MaxHashFields)
+        if (!HasSequences || Collection.Count > InsertionOrder.MaxHashFields)
         {
             return new ElementCursor(Scan(withValues));
         }
@@ -47,7 +42,7 @@ public sealed class RedisHash(Transaction txn, StoredCollection collection)
             return new ElementCursor(ReadInExpiryOrder(withValues));
         }
 
-        var sorted = InsertionOrder.Sort(ScanStored(), collection, offset: 0, withValues);
+        var sorted = InsertionOrder.Sort(ScanStored(), Collection, offset: 0, withValues);
         return new ElementCursor(sorted!, skipsSequence: true);
     }
 
@@ -68,17 +63,17 @@ public sealed class RedisHash(Transaction txn, StoredCollection collection)
     public bool FitsListpack() => Count <= InsertionOrder.MaxHashFields && Scan(withValues: false).All(
         static field => Math.Max(field.Key.Length, field.Value.Length) <= InsertionOrder.MaxListpackValueBytes);
 
-    /// <summary>Converts a row of the <see cref="Collection"/> to a field.</summary>
+    /// <summary>Converts a row of the <see cref="RedisCollection.Collection"/> to a field.</summary>
     public Row Decode(in Row stored) => Decode(stored, out _);
 
     /// <summary>Returns a field by its rank among the stored rows, or null if it has expired.</summary>
     /// <param name="withValue">Whether the value counts toward the read limit.</param>
     public Row? GetAt(long rank, bool withValue) =>
-        collection.GetByRank(KeyRange.All, rank) is { } stored && IsLive(stored, withValue) ? Decode(stored) : null;
+        Collection.GetByRank(KeyRange.All, rank) is { } stored && IsLive(stored, withValue) ? Decode(stored) : null;
 
     /// <summary>Returns a field's value, or null if the field is missing or expired.</summary>
     public ReadOnlyMemory<byte>? Get(ReadOnlySpan<byte> name) =>
-        collection.Rows.Find(name) is { } stored && collection.IsLive(stored)
+        Collection.Rows.Find(name) is { } stored && Collection.IsLive(stored)
             ? Decode(stored).Value
             : (ReadOnlyMemory<byte>?)null;
 
@@ -86,16 +81,16 @@ public sealed class RedisHash(Transaction txn, StoredCollection collection)
     /// Returns a field, or null if it is missing or expired. Its value does not count toward the read limit.
     /// </summary>
     public Row? FindField(ReadOnlySpan<byte> name) =>
-        collection.Rows.Peek(name) is { } stored && collection.IsLive(stored) ? Decode(stored) : null;
+        Collection.Rows.Peek(name) is { } stored && Collection.IsLive(stored) ? Decode(stored) : null;
 
     /// <summary>Sets a field's value and expiry.</summary>
     /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
     /// <returns>True if the field was missing or expired.</returns>
     public bool Put(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> value, long expiresAtMs = 0)
     {
-        var previous = collection.Rows.Peek(name.Span);
+        var previous = Collection.Rows.Peek(name.Span);
         Write(name, value, expiresAtMs, previous);
-        return previous is not { } replaced || !collection.IsLive(replaced);
+        return previous is not { } replaced || !Collection.IsLive(replaced);
     }
 
     /// <summary>Adds a field that the caller knows not to be stored, which saves a read.</summary>
@@ -108,8 +103,8 @@ public sealed class RedisHash(Transaction txn, StoredCollection collection)
     /// <returns>The new value.</returns>
     public byte[] Update(ReadOnlyMemory<byte> name, Func<ReadOnlyMemory<byte>?, byte[]> compute)
     {
-        var previous = collection.Rows.Peek(name.Span);
-        var field = previous is { } stored && collection.IsLive(stored) ? Decode(stored) : (Row?)null;
+        var previous = Collection.Rows.Peek(name.Span);
+        var field = previous is { } stored && Collection.IsLive(stored) ? Decode(stored) : (Row?)null;
         var value = compute(field?.Value);
         Write(name, value, field?.ExpiresAtMs ?? 0, previous);
         return value;
@@ -125,26 +120,26 @@ public sealed class RedisHash(Transaction txn, StoredCollection collection)
         }
 
         UpdateExpiryIndex(name.Span, field.ExpiresAtMs, newMs: 0);
-        collection.RemoveRow(name);
-        collection.TrackField(name);
+        Collection.RemoveRow(name);
+        Collection.TrackField(name);
         Metadata.Count--;
-        if (collection.Count > 0 && Count == 0)
+        if (Collection.Count > 0 && Count == 0)
         {
             // Only expired fields remain. The key is deleted now, as it would be had they been deleted already.
-            txn.DeleteRows(ExpiryIndex, isLarge: collection.Count > KeyOperations.MaxPointDeletes);
+            Transaction.DeleteRows(ExpiryIndex, isLarge: Collection.Count > KeyOperations.MaxPointDeletes);
             Metadata.ExpiryIndexId = ByteString.Empty;
             Metadata.NextFieldExpiryMs = 0;
-            collection.Clear();
+            Collection.Clear();
         }
 
         return true;
     }
 
-    private RowCursor ScanStored() => collection.Rows.Scan(KeyRange.All, limit: collection.Count);
+    private RowCursor ScanStored() => Collection.Rows.Scan(KeyRange.All, limit: Collection.Count);
 
     private ArraySegment<Row> ReadInExpiryOrder(bool withValues)
     {
-        var fields = new Row[collection.Count];
+        var fields = new Row[Collection.Count];
         var sortKeys = new (long ExpiresAtMs, long Sequence)[fields.Length];
         var count = 0;
         foreach (var stored in ScanStored())
@@ -171,8 +166,8 @@ public sealed class RedisHash(Transaction txn, StoredCollection collection)
 
     private void Write(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> value, long expiresAtMs, Row? previous)
     {
-        txn.Budget.CheckMemberLength(name.Length);
-        if (HasSequences || collection.Count == 0)
+        Transaction.Budget.CheckMemberLength(name.Length);
+        if (HasSequences || Collection.Count == 0)
         {
             // As in Redis, a field keeps its position unless its expiry changes.
             var sequence = previous is { } stored && stored.ExpiresAtMs == expiresAtMs
@@ -183,7 +178,7 @@ public sealed class RedisHash(Transaction txn, StoredCollection collection)
 
         if (previous is { } replaced)
         {
-            txn.Growth.CountReplacedElement(replaced);
+            Transaction.Growth.CountReplacedElement(replaced);
         }
         else
         {
@@ -191,15 +186,15 @@ public sealed class RedisHash(Transaction txn, StoredCollection collection)
         }
 
         UpdateExpiryIndex(name.Span, previous?.ExpiresAtMs ?? 0, expiresAtMs);
-        collection.PutRow(name, value, expiresAtMs);
-        collection.TrackField(name);
+        Collection.PutRow(name, value, expiresAtMs);
+        Collection.TrackField(name);
     }
 
     // The value of an expired field does not count toward the read limit, just as if the field had been deleted.
     private bool IsLive(in Row stored, bool withValue)
     {
-        var isLive = collection.IsLive(stored);
-        collection.IgnoreValue(isLive && withValue ? default : stored);
+        var isLive = Collection.IsLive(stored);
+        Collection.IgnoreValue(isLive && withValue ? default : stored);
         return isLive;
     }
 
@@ -216,7 +211,7 @@ public sealed class RedisHash(Transaction txn, StoredCollection collection)
         {
             if (Metadata.ExpiryIndexId.IsEmpty)
             {
-                Metadata.ExpiryIndexId = txn.CreateCollectionId();
+                Metadata.ExpiryIndexId = Transaction.CreateCollectionId();
             }
 
             ExpiryIndex.Put(FieldExpiryRow.CreateName(newMs, name), default);
@@ -237,7 +232,8 @@ public sealed class RedisHash(Transaction txn, StoredCollection collection)
         }
     }
 
-    private long CountExpiredFields() => Metadata.NextFieldExpiryMs == 0 || Metadata.NextFieldExpiryMs > txn.NowMs
-        ? 0
-        : ExpiryIndex.Count(FieldExpiryRow.GetExpiredRange(Metadata.NextFieldExpiryMs, txn.NowMs));
+    private long CountExpiredFields() =>
+        Metadata.NextFieldExpiryMs == 0 || Metadata.NextFieldExpiryMs > Transaction.NowMs
+            ? 0
+            : ExpiryIndex.Count(FieldExpiryRow.GetExpiredRange(Metadata.NextFieldExpiryMs, Transaction.NowMs));
 }

@@ -8,18 +8,10 @@ namespace KvStore.Storage;
 /// While the positions are evenly spaced, an index maps directly to a row, so no other part of the list has to be in
 /// memory. An insertion or removal in the middle makes the list sparse, and an index is then a rank among the rows.
 /// </remarks>
-public sealed class RedisList(StoredCollection collection)
+public sealed class RedisList(StoredCollection collection) : RedisCollection(collection)
 {
     // At a million pushes per second on one side, the positions last for four years.
     private const long Spacing = 1 << 16;
-
-    /// <summary>The rows and the metadata under the list.</summary>
-    public StoredCollection Collection => collection;
-
-    /// <summary>The number of elements.</summary>
-    public long Count => collection.Count;
-
-    private CollectionMetadata Metadata => collection.Metadata;
 
     // The bounds keep a load from disk away from the tombstones of popped elements.
     private KeyRange AllRows => GetRange(Metadata.HeadPosition, Metadata.TailPosition);
@@ -32,11 +24,8 @@ public sealed class RedisList(StoredCollection collection)
     public static RedisList FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
         new(StoredCollection.FindOrCreate(txn, key, DataType.List));
 
-    /// <inheritdoc cref="StoredCollection.Save"/>
-    internal void Save() => collection.Save();
-
     /// <summary>Returns the element at a valid index.</summary>
-    public ReadOnlyMemory<byte> Get(long index) => collection.Get(EncodePosition(GetPosition(index))) ?? default;
+    public ReadOnlyMemory<byte> Get(long index) => Collection.Get(EncodePosition(GetPosition(index))) ?? default;
 
     /// <summary>Lazily enumerates consecutive elements, which are the values of the rows.</summary>
     /// <param name="skip">The number of elements to leave out at the beginning, which costs O(log n).</param>
@@ -46,13 +35,13 @@ public sealed class RedisList(StoredCollection collection)
     {
         if (Metadata.IsSparse || skip >= Count)
         {
-            return collection.ScanByRank(AllRows, skip, limit, isReverse);
+            return Collection.ScanByRank(AllRows, skip, limit, isReverse);
         }
 
         var range = isReverse
             ? GetRange(Metadata.HeadPosition, Metadata.TailPosition - (skip * Spacing))
             : GetRange(Metadata.HeadPosition + (skip * Spacing), Metadata.TailPosition);
-        return collection.Rows.Scan(range, isReverse, limit: limit);
+        return Collection.Rows.Scan(range, isReverse, limit: limit);
     }
 
     /// <summary>Adds an element at the head (left) or the tail.</summary>
@@ -73,7 +62,7 @@ public sealed class RedisList(StoredCollection collection)
             Metadata.TailPosition += Spacing;
         }
 
-        collection.PutRow(EncodePosition(isLeft ? Metadata.HeadPosition : Metadata.TailPosition), value);
+        Collection.PutRow(EncodePosition(isLeft ? Metadata.HeadPosition : Metadata.TailPosition), value);
         Metadata.Count++;
     }
 
@@ -97,13 +86,13 @@ public sealed class RedisList(StoredCollection collection)
 
         // Rewriting the few remaining elements is cheaper than deleting all the others.
         var kept = Scan(from, count).ToList();
-        collection.Clear();
+        Collection.Clear();
         kept.ForEach(row => Push(row.Value, isLeft: false));
     }
 
     /// <summary>Replaces the element at a valid index.</summary>
     public void Set(long index, ReadOnlyMemory<byte> value) =>
-        collection.PutRow(EncodePosition(GetPosition(index)), value);
+        Collection.PutRow(EncodePosition(GetPosition(index)), value);
 
     /// <summary>Inserts a value before or after the first element that equals <paramref name="pivot"/>.</summary>
     /// <returns>False if the pivot was not found.</returns>
@@ -135,7 +124,7 @@ public sealed class RedisList(StoredCollection collection)
             .Select(DecodePosition)
             .Take(count == 0 ? int.MaxValue : int.CreateSaturating(Math.Abs(count)))
             .ToList();
-        matches.ForEach(position => collection.RemoveRow(EncodePosition(position)));
+        matches.ForEach(position => Collection.RemoveRow(EncodePosition(position)));
         Metadata.Count -= matches.Count;
         if (matches.Contains(Metadata.HeadPosition))
         {
@@ -152,12 +141,7 @@ public sealed class RedisList(StoredCollection collection)
     }
 
     // Flipping the sign bit makes negative positions sort before positive ones in byte order.
-    private static byte[] EncodePosition(long position)
-    {
-        var bytes = new byte[sizeof(long)];
-        BinaryPrimitives.WriteInt64BigEndian(bytes, position ^ long.MinValue);
-        return bytes;
-    }
+    private static byte[] EncodePosition(long position) => BigEndian.Encode(position ^ long.MinValue);
 
     private static long DecodePosition(Row row) => BinaryPrimitives.ReadInt64BigEndian(row.Key.Span) ^ long.MinValue;
 
@@ -176,12 +160,12 @@ public sealed class RedisList(StoredCollection collection)
     // Returns 0 if there is no such element.
     private long FindPosition(long index)
     {
-        if (collection.GetByRank(AllRows, index) is not { } row)
+        if (Collection.GetByRank(AllRows, index) is not { } row)
         {
             return 0;
         }
 
-        collection.IgnoreValue(row);
+        Collection.IgnoreValue(row);
         return DecodePosition(row);
     }
 
@@ -195,7 +179,7 @@ public sealed class RedisList(StoredCollection collection)
             var removed = position;
             if (inward.MoveNext())
             {
-                collection.IgnoreValue(inward.Current);
+                Collection.IgnoreValue(inward.Current);
                 position = DecodePosition(inward.Current);
             }
             else
@@ -203,7 +187,7 @@ public sealed class RedisList(StoredCollection collection)
                 position += isLeft ? Spacing : -Spacing;
             }
 
-            collection.RemoveRow(EncodePosition(removed));
+            Collection.RemoveRow(EncodePosition(removed));
         }
 
         Metadata.Count -= count;
@@ -233,7 +217,7 @@ public sealed class RedisList(StoredCollection collection)
 
         List<Row> moved = [];
         long? step = null;
-        foreach (var row in collection.Rows.Scan(GetRange(origin + 1, Metadata.TailPosition)))
+        foreach (var row in Collection.Rows.Scan(GetRange(origin + 1, Metadata.TailPosition)))
         {
             var width = DecodePosition(row) - origin;
             var sharers = moved.Count + 1L;
@@ -246,12 +230,12 @@ public sealed class RedisList(StoredCollection collection)
             moved.Add(row);
         }
 
-        moved.ForEach(row => collection.RemoveRow(row.Key));
+        moved.ForEach(row => Collection.RemoveRow(row.Key));
         var position = origin;
         foreach (var element in moved.Select(row => row.Value).Prepend(value))
         {
             position += step ?? Spacing; // There is unlimited room beyond the tail.
-            collection.PutRow(EncodePosition(position), element);
+            Collection.PutRow(EncodePosition(position), element);
         }
 
         Metadata.TailPosition = step is null ? position : Metadata.TailPosition;

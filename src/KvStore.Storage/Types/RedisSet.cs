@@ -1,15 +1,15 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// A Redis set in a transaction. The members occupy the slots 0 to <see cref="Count"/> - 1 without gaps, and each has
-/// two rows: member to slot, and slot to member. A uniformly random member can therefore be found with one read, also
-/// in a set that is not in memory.
+/// A Redis set in a transaction. Its n members occupy the slots 0 to n - 1 without gaps, and each has two rows: member
+/// to slot, and slot to member. A uniformly random member can therefore be found with one read, also in a set that is
+/// not in memory.
 /// </summary>
 /// <remarks>
 /// A member's row can also hold its <see cref="InsertionOrder"/>, after the slot. As in Redis, a set is in numeric
 /// order while it has received only integers, so sequence numbers start with the first other member.
 /// </remarks>
-public sealed class RedisSet(Transaction txn, StoredCollection collection) : IScoredSet
+public sealed class RedisSet(StoredCollection collection) : RedisCollection(collection), IScoredSet
 {
     private const byte MemberTag = 0;
     private const byte SlotTag = 1;
@@ -20,23 +20,17 @@ public sealed class RedisSet(Transaction txn, StoredCollection collection) : ISc
     /// <summary>The prefix of the element rows that are keyed by a member.</summary>
     public static ReadOnlyMemory<byte> MemberPrefix => MemberRows.Start;
 
-    /// <summary>The underlying rows and metadata.</summary>
-    public StoredCollection Collection { get; } = collection;
-
-    /// <inheritdoc/>
-    public long Count => Collection.Count;
-
-    private bool HasSequences => Collection.Metadata.LastSequence > 0;
+    private bool HasSequences => Metadata.LastSequence > 0;
 
     private bool IsInInsertionOrder => HasSequences && Count <= InsertionOrder.MaxSetMembers;
 
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisSet? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
-        StoredCollection.Find(txn, key, DataType.Set) is { } collection ? new RedisSet(txn, collection) : null;
+        StoredCollection.Find(txn, key, DataType.Set) is { } collection ? new RedisSet(collection) : null;
 
     /// <inheritdoc cref="StoredCollection.FindOrCreate"/>
     public static RedisSet FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
-        new(txn, StoredCollection.FindOrCreate(txn, key, DataType.Set));
+        new(StoredCollection.FindOrCreate(txn, key, DataType.Set));
 
     /// <summary>Extracts the member from a row with the <see cref="MemberPrefix"/>.</summary>
     public static ReadOnlyMemory<byte> GetMember(Row row) => row.Key[1..];
@@ -107,12 +101,12 @@ public sealed class RedisSet(Transaction txn, StoredCollection collection) : ISc
     /// <summary>Adds a member that the caller knows to be absent, which saves a read.</summary>
     public void AddNew(ReadOnlyMemory<byte> member)
     {
-        txn.Budget.CheckMemberLength(member.Length);
+        Transaction.Budget.CheckMemberLength(member.Length);
         var slotElement = GetSlotElement(Count);
         var hasSequence = Count < InsertionOrder.MaxSetMembers
             && (HasSequences || !IntegerText.TryParse(member.Span, out _));
-        Collection.Metadata.Count++;
-        AssignSlot(member, slotElement, hasSequence ? ++Collection.Metadata.LastSequence : 0);
+        Metadata.Count++;
+        AssignSlot(member, slotElement, hasSequence ? ++Metadata.LastSequence : 0);
     }
 
     /// <summary>Removes a member.</summary>
@@ -126,7 +120,7 @@ public sealed class RedisSet(Transaction txn, StoredCollection collection) : ISc
         }
 
         // The member in the last slot moves into the freed one, so that no gap remains.
-        Collection.Metadata.Count--;
+        Metadata.Count--;
         var lastSlotElement = GetSlotElement(Count);
         var freedSlotElement = memberValue[..Math.Min(SlotElementBytes, memberValue.Length)];
         if (!freedSlotElement.Span.SequenceEqual(lastSlotElement))
@@ -143,13 +137,7 @@ public sealed class RedisSet(Transaction txn, StoredCollection collection) : ISc
 
     private static byte[] GetMemberElement(ReadOnlySpan<byte> member) => [MemberTag, .. member];
 
-    private static byte[] GetSlotElement(long slot)
-    {
-        var element = new byte[SlotElementBytes];
-        element[0] = SlotTag;
-        BinaryPrimitives.WriteInt64BigEndian(element.AsSpan(1), slot);
-        return element;
-    }
+    private static byte[] GetSlotElement(long slot) => BigEndian.Encode(slot, before: [SlotTag]);
 
     private static long GetSequence(ReadOnlyMemory<byte> memberValue) =>
         memberValue.Length > SlotElementBytes ? InsertionOrder.Decode(memberValue.Span[SlotElementBytes..], out _) : 0;

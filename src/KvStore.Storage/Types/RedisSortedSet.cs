@@ -15,7 +15,7 @@ namespace KvStore.Storage;
 /// take one byte each until the lowest or the highest member is removed.
 /// </para>
 /// </remarks>
-public sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
+public sealed class RedisSortedSet(StoredCollection collection) : RedisCollection(collection), IScoredSet
 {
     private const byte MemberTag = 0;
     private const byte ScoreTag = 1;
@@ -29,14 +29,6 @@ public sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
 
     /// <inheritdoc cref="RedisSet.MemberPrefix"/>
     public static ReadOnlyMemory<byte> MemberPrefix => MemberRows.Start;
-
-    /// <summary>The underlying rows and metadata.</summary>
-    public StoredCollection Collection => collection;
-
-    /// <inheritdoc/>
-    public long Count => collection.Count;
-
-    private CollectionMetadata Metadata => collection.Metadata;
 
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisSortedSet? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
@@ -72,30 +64,30 @@ public sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
 
     /// <inheritdoc/>
     public double? GetScore(ReadOnlySpan<byte> member) =>
-        collection.Get(GetMemberElement(member)) is { } score ? Score.Read(score.Span) : null;
+        Collection.Get(GetMemberElement(member)) is { } score ? Score.Read(score.Span) : null;
 
     /// <inheritdoc/>
     public IEnumerable<ScoredMember> Members() => Scan(MemberRows);
 
     /// <summary>Returns the member with a rank, or null if there is none, in O(log n).</summary>
     public ScoredMember? GetAt(long rank) =>
-        collection.GetByRank(Narrow(ScoreRows), rank) is { } row ? Decode(row) : null;
+        Collection.GetByRank(Narrow(ScoreRows), rank) is { } row ? Decode(row) : null;
 
     /// <summary>Lazily enumerates the members in a score or lexicographic range.</summary>
     /// <inheritdoc cref="OrderedRows.Scan"/>
     public MemberCursor Scan(KeyRange range, bool isReverse = false, long skip = 0, long limit = long.MaxValue)
     {
         var maxCount = Math.Clamp(Count - skip, 0, limit);
-        return new MemberCursor(collection.Rows.Scan(Narrow(range), isReverse, skip, maxCount));
+        return new MemberCursor(Collection.Rows.Scan(Narrow(range), isReverse, skip, maxCount));
     }
 
     /// <summary>Lazily enumerates the members by score, and those with the same score in byte order.</summary>
     /// <inheritdoc cref="OrderedRows.Scan"/>
     public MemberCursor ScanByRank(long skip = 0, long limit = long.MaxValue, bool isReverse = false) =>
-        new(collection.ScanByRank(Narrow(ScoreRows), skip, limit, isReverse));
+        new(Collection.ScanByRank(Narrow(ScoreRows), skip, limit, isReverse));
 
     /// <summary>Counts the members in a score or lexicographic range, in O(log n).</summary>
-    public long CountRange(KeyRange range) => collection.Rows.Count(Narrow(range));
+    public long CountRange(KeyRange range) => Collection.Rows.Count(Narrow(range));
 
     /// <summary>Returns the zero-based rank of a member of the set, in O(log n).</summary>
     public long GetRank(ScoredMember member, bool isReverse)
@@ -110,7 +102,7 @@ public sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
     /// <param name="oldScore">The member's current score, or null if it is not a member.</param>
     public void Put(ReadOnlySpan<byte> member, double score, double? oldScore)
     {
-        Collection.CheckMemberLength(member.Length);
+        Transaction.Budget.CheckMemberLength(member.Length);
         if (Count == 0)
         {
             Metadata.ScoreLowerBound = UnsafeByteOperations.UnsafeWrap(ScoreRows.Start);
@@ -119,7 +111,7 @@ public sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
 
         if (oldScore is { } replaced)
         {
-            collection.RemoveRow(GetScoreElement(Score.ToSortable(replaced), member));
+            Collection.RemoveRow(GetScoreElement(Score.ToSortable(replaced), member));
         }
         else
         {
@@ -127,8 +119,8 @@ public sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
         }
 
         var element = GetScoreElement(Score.ToSortable(score), member);
-        collection.PutRow(GetMemberElement(member), element.AsMemory(1, Score.Bytes));
-        collection.PutRow(element, default);
+        Collection.PutRow(GetMemberElement(member), element.AsMemory(1, Score.Bytes));
+        Collection.PutRow(element, default);
         if (element.AsSpan().SequenceCompareTo(Metadata.ScoreLowerBound.Span) < 0)
         {
             Metadata.ScoreLowerBound = ToLowerBound(element);
@@ -150,7 +142,7 @@ public sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
 
         if (members.Count == Count)
         {
-            collection.Clear();
+            Collection.Clear();
             return;
         }
 
@@ -158,8 +150,8 @@ public sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
         var removesHighest = GetAt(Count - 1)?.CompareTo(members.Max()) == 0;
         foreach (var member in members)
         {
-            collection.RemoveRow(GetMemberElement(member.Member.Span));
-            collection.RemoveRow(GetScoreElement(member));
+            Collection.RemoveRow(GetMemberElement(member.Member.Span));
+            Collection.RemoveRow(GetScoreElement(member));
         }
 
         Metadata.Count -= members.Count;
@@ -179,14 +171,8 @@ public sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
     private static byte[] GetScoreElement(ScoredMember member) =>
         GetScoreElement(Score.ToSortable(member.Score), member.Member.Span);
 
-    private static byte[] GetScoreElement(ulong sortableScore, ReadOnlySpan<byte> member)
-    {
-        var element = new byte[ScorePrefixBytes + member.Length];
-        element[0] = ScoreTag;
-        BinaryPrimitives.WriteUInt64BigEndian(element.AsSpan(1), sortableScore);
-        member.CopyTo(element.AsSpan(ScorePrefixBytes));
-        return element;
-    }
+    private static byte[] GetScoreElement(ulong sortableScore, ReadOnlySpan<byte> member) =>
+        BigEndian.Encode((long)sortableScore, before: [ScoreTag], after: member);
 
     // Returns a short bound that sorts at or before the score row.
     private static ByteString ToLowerBound(byte[] element) =>

@@ -22,6 +22,8 @@ public sealed class StoredCollection(
     private bool _isModified;
     private List<ReadOnlyMemory<byte>>? _changedFields;
 
+    internal Transaction Transaction => txn;
+
     internal ReadOnlyMemory<byte> Key => key;
 
     /// <summary>The metadata. Changes to it are saved only if the collection is marked as modified.</summary>
@@ -57,9 +59,6 @@ public sealed class StoredCollection(
     /// <exception cref="WrongTypeException">The key holds a different type.</exception>
     internal static StoredCollection FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key, DataType type) =>
         Find(txn, key, type) ?? Create(txn, key, type);
-
-    /// <inheritdoc cref="ExecutionBudget.CheckMemberLength"/>
-    internal void CheckMemberLength(int length) => txn.Budget.CheckMemberLength(length);
 
     /// <summary>Creates an empty collection that replaces the key's current value when it is saved.</summary>
     /// <param name="expiresAtMs">The key's expiry in cluster time, or 0 for no TTL.</param>

@@ -103,7 +103,7 @@ internal static class SetAlgebraCommands
         var members = CombineSets(txn, request.Rest.Skip(1), operation).ToList();
         return StoredCollection.Store(txn, request[1], DataType.Set, GetEventName(request), collection =>
         {
-            var destination = new RedisSet(txn, collection);
+            var destination = new RedisSet(collection);
             members.ForEach(member => destination.AddNew(member.Member));
         });
     }

@@ -81,7 +81,7 @@ internal static class MemoryCommands
     {
         if (type == DataType.Hash)
         {
-            var hash = new RedisHash(txn, collection);
+            var hash = new RedisHash(collection);
             return (hash.Scan(), hash.Count);
         }
 

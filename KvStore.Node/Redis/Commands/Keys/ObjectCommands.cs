@@ -72,9 +72,9 @@ internal static class ObjectCommands
         var collection = StoredCollection.Find(txn, key, type)!;
         return type switch
         {
-            DataType.Hash => new RedisHash(txn, collection).FitsListpack() ? "listpack" : "hashtable",
-            DataType.Set when new RedisSet(txn, collection).FitsIntset() => "intset",
-            DataType.Set => new RedisSet(txn, collection).FitsListpack() ? "listpack" : "hashtable",
+            DataType.Hash => new RedisHash(collection).FitsListpack() ? "listpack" : "hashtable",
+            DataType.Set when new RedisSet(collection).FitsIntset() => "intset",
+            DataType.Set => new RedisSet(collection).FitsListpack() ? "listpack" : "hashtable",
             DataType.SortedSet => new RedisSortedSet(collection).FitsListpack() ? "listpack" : "skiplist",
             DataType.List => ListFitsListpack(new RedisList(collection)) ? "listpack" : "quicklist",
             _ => "stream",

@@ -169,6 +169,6 @@ internal static class SortCommands
             return txn.GetString(row);
         }
 
-        return row.Type == DataType.Hash ? new RedisHash(txn, StoredCollection.Open(txn, key, row)).Get(field) : null;
+        return row.Type == DataType.Hash ? new RedisHash(StoredCollection.Open(txn, key, row)).Get(field) : null;
     }
 }

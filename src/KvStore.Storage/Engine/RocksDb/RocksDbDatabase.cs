@@ -100,6 +100,13 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
         throw exception;
     }
 
+    /// <summary>Returns one of RocksDB's integer properties, or 0 if it is unknown.</summary>
+    public long GetProperty(ColumnFamily family, string name)
+    {
+        using var lease = AcquireLease();
+        return rocksdb_property_int_cf(handle, GetFamily(family), name, out var value) == 0 ? value : 0;
+    }
+
     /// <summary>Returns the size of a column family's SST files.</summary>
     public long GetFileBytes(ColumnFamily family) => GetProperty(family, "rocksdb.live-sst-files-size");
 
@@ -243,12 +250,6 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
             checksum);
 
         static string ToText(byte* text) => Utf8StringMarshaller.ConvertToManaged(text)!;
-    }
-
-    private long GetProperty(ColumnFamily family, string name)
-    {
-        using var lease = AcquireLease();
-        return rocksdb_property_int_cf(handle, GetFamily(family), name, out var value) == 0 ? value : 0;
     }
 
     /// <summary>Keeps the database open until it is disposed.</summary>

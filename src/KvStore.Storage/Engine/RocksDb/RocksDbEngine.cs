@@ -99,15 +99,9 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     public Task Closed => _database.Closed;
 
-    public (long CapacityBytes, long UsedBytes) BlockCache
-    {
-        get
-        {
-            using var lease = _database.AcquireLease();
-            _ = rocksdb_property_int(_database.Handle, "rocksdb.block-cache-usage", out var usedBytes);
-            return (_blockCacheBytes, usedBytes);
-        }
-    }
+    // The column families share the cache, so any of them reports it.
+    public (long CapacityBytes, long UsedBytes) BlockCache =>
+        (_blockCacheBytes, _database.GetProperty(ColumnFamily.Meta, "rocksdb.block-cache-usage"));
 
     public DiskUsage? MeasureDisk(ColumnFamily state)
     {

@@ -30,20 +30,11 @@ internal static unsafe partial class RocksDbNative
     public static partial nint rocksdb_options_create();
 
     [LibraryImport(Library)]
-    public static partial nint rocksdb_options_create_copy(nint options);
-
-    [LibraryImport(Library)]
     public static partial void rocksdb_options_destroy(nint options);
-
-    [LibraryImport(Library)]
-    public static partial void rocksdb_options_set_disable_auto_compactions(nint options, int value);
 
     [LibraryImport(Library)]
     public static partial void rocksdb_options_add_compact_on_deletion_collector_factory(
         nint options, nint windowSize, nint deletionTrigger);
-
-    [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
-    public static partial int rocksdb_property_int(nint db, string name, out long value);
 
     [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
     public static partial int rocksdb_property_int_cf(nint db, nint family, string name, out long value);

@@ -40,8 +40,7 @@ internal static class RocksDbOptions
     // Ingestion computes a file's checksum itself, so the options with which the file is written do not ask for one.
     public static nint CreateDatabaseOptions(nint baseOptions, bool isDamaged)
     {
-        var options = rocksdb_options_create_copy(baseOptions);
-        rocksdb_options_set_disable_auto_compactions(options, isDamaged ? 1 : 0);
+        var options = Derive(baseOptions, $"disable_auto_compactions={(isDamaged ? "true" : "false")}");
         var checksums = rocksdb_file_checksum_gen_crc32c_factory_create(); // Of whole files, for the scrub.
         rocksdb_options_set_file_checksum_gen_factory(options, checksums);
         rocksdb_file_checksum_gen_factory_destroy(checksums);
@@ -49,10 +48,13 @@ internal static class RocksDbOptions
     }
 
     // DeleteFiles skips level 0, so each file of the log leaves it at once. That only moves the file.
-    public static nint CreateLogOptions(nint baseOptions)
+    public static nint CreateLogOptions(nint baseOptions) =>
+        Derive(baseOptions, "level0_file_num_compaction_trigger=1");
+
+    private static nint Derive(nint baseOptions, string changes)
     {
         var options = rocksdb_options_create();
-        rocksdb_get_options_from_string(baseOptions, "level0_file_num_compaction_trigger=1", options, out var error);
+        rocksdb_get_options_from_string(baseOptions, changes, options, out var error);
         RocksDbErrors.ThrowIfFailed(error);
         return options;
     }

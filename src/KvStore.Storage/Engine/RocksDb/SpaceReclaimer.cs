@@ -11,6 +11,9 @@ namespace KvStore.Storage;
 /// </remarks>
 internal sealed class SpaceReclaimer : IDisposable
 {
+    /// <summary>Whether space is so short that a small gain justifies a compaction.</summary>
+    public volatile bool IsShortOfSpace;
+
     // A deleted range of this size is compacted on its own, however large the rest of the database is.
     private const long LargeRangeBytes = 64 << 20;
 
@@ -30,7 +33,6 @@ internal sealed class SpaceReclaimer : IDisposable
     private readonly Thread _thread;
     private long _restEndsAtMs;
     private bool _hasLargeWalFiles;
-    private volatile bool _isShortOfSpace;
 
     /// <param name="budgetBytes">See <see cref="DiskUsage.GetBudgetBytes"/>.</param>
     public SpaceReclaimer(RocksDbDatabase database, Volume volume, long budgetBytes)
@@ -42,13 +44,6 @@ internal sealed class SpaceReclaimer : IDisposable
         _families = [new(ColumnFamily.StateA, minGarbageBytes), new(ColumnFamily.StateB, minGarbageBytes)];
         _thread = new Thread(Run) { Name = "Space reclaimer", IsBackground = true };
         _thread.UnsafeStart();
-    }
-
-    /// <summary>Whether space is so short that a small gain justifies a compaction. Thread-safe.</summary>
-    public bool IsShortOfSpace
-    {
-        get => _isShortOfSpace;
-        set => _isShortOfSpace = value;
     }
 
     /// <inheritdoc cref="IStorageEngine.OnApplied"/>

@@ -73,13 +73,13 @@ public sealed class IdempotentProducers
         var ownRows = KeyRange.WithPrefix(prefix);
         var newest = rows.Scan(ownRows, isReverse: true, limit: 1);
         var sequence = newest.MoveNext() ? GetSequence(newest.Current.Key) + 1 : 1;
-        var time = ToBigEndian(_txn.NowMs);
-        _collection.PutRow((byte[])[.. prefix, .. ToBigEndian(sequence)], (byte[])[.. time, .. idempotentId.Span]);
+        var time = BigEndian.Encode(_txn.NowMs);
+        _collection.PutRow(BigEndian.Encode(sequence, prefix), (byte[])[.. time, .. idempotentId.Span]);
         _collection.PutRow(GetLookupKey(producer, idempotentId), StreamRow.CreateKey(time, id));
 
         // Start at the oldest sequence number that can still exist, so that a load skips the tombstones before it.
         var oldestSequence = Math.Max(0, sequence - MaxSizeLimit - MaxEvictionsPerAdd);
-        var oldestRows = ownRows with { Start = (byte[])[.. prefix, .. ToBigEndian(oldestSequence)] };
+        var oldestRows = ownRows with { Start = BigEndian.Encode(oldestSequence, prefix) };
         Evict(oldestRows, isReverse: false, upToSequence: sequence - MaxSize);
 
         // A producer may never return, so also evict expired rows of the previous producer in key order, wrapping
@@ -100,13 +100,6 @@ public sealed class IdempotentProducers
         BinaryPrimitives.ReadInt64BigEndian(element.Span[^sizeof(long)..]);
 
     private static long GetTimeMs(ReadOnlyMemory<byte> value) => BinaryPrimitives.ReadInt64BigEndian(value.Span);
-
-    private static byte[] ToBigEndian(long number)
-    {
-        var bytes = new byte[sizeof(long)];
-        BinaryPrimitives.WriteInt64BigEndian(bytes, number);
-        return bytes;
-    }
 
     private bool IsExpired(ReadOnlyMemory<byte> value) => GetTimeMs(value) < _cutoffMs;
 

@@ -180,11 +180,7 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
     private byte[] GetConsumerPrefix(ReadOnlySpan<byte> consumer) =>
         [StreamRow.PendingByConsumerTag, .. GroupKey, (byte)(consumer.Length >> 8), (byte)consumer.Length, .. consumer];
 
-    private byte[] GetTimeKey(StreamId id, long timeMs)
-    {
-        // Flipping the sign bit makes the bytes of negative times sort first.
-        Span<byte> time = stackalloc byte[sizeof(long)];
-        BinaryPrimitives.WriteInt64BigEndian(time, timeMs ^ long.MinValue);
-        return StreamRow.CreateKey([StreamRow.PendingByTimeTag, .. GroupKey, .. time], id);
-    }
+    // Flipping the sign bit makes the bytes of negative times sort first.
+    private byte[] GetTimeKey(StreamId id, long timeMs) =>
+        BigEndian.Encode(timeMs ^ long.MinValue, [StreamRow.PendingByTimeTag, .. GroupKey], id.ToBytes());
 }

@@ -5,16 +5,8 @@ namespace KvStore.Storage;
 /// <see cref="ConsumerGroup"/> and <see cref="IdempotentProducers"/> share the collection under other tags; see
 /// <see cref="StreamRow"/>.
 /// </summary>
-public sealed class RedisStream(Transaction txn, StoredCollection collection)
+public sealed class RedisStream(StoredCollection collection) : RedisCollection(collection)
 {
-    internal Transaction Transaction => txn;
-
-    /// <summary>The underlying rows and metadata.</summary>
-    public StoredCollection Collection { get; } = collection;
-
-    /// <summary>The number of entries.</summary>
-    public long Count => Collection.Count;
-
     /// <summary>The ID of the last entry ever added, unless <c>XSETID</c> has changed it.</summary>
     public StreamId LastId
     {
@@ -40,8 +32,6 @@ public sealed class RedisStream(Transaction txn, StoredCollection collection)
 
     private static ReadOnlySpan<byte> EntryPrefix => [StreamRow.EntryTag];
 
-    private CollectionMetadata Metadata => Collection.Metadata;
-
     // A lower bound on the remaining IDs. Scans start here, so that a load skips the tombstones of trimmed entries.
     private StreamId LowerBound
     {
@@ -51,11 +41,11 @@ public sealed class RedisStream(Transaction txn, StoredCollection collection)
 
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisStream? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
-        StoredCollection.Find(txn, key, DataType.Stream) is { } collection ? new RedisStream(txn, collection) : null;
+        StoredCollection.Find(txn, key, DataType.Stream) is { } collection ? new RedisStream(collection) : null;
 
     /// <inheritdoc cref="StoredCollection.FindOrCreate"/>
     public static RedisStream FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
-        new(txn, StoredCollection.FindOrCreate(txn, key, DataType.Stream));
+        new(StoredCollection.FindOrCreate(txn, key, DataType.Stream));
 
     /// <summary>
     /// Lazily enumerates the rows of the entries in an inclusive ID range. Read them with <see cref="StreamRow.GetId"/>

@@ -76,7 +76,6 @@ public readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
         return bytes;
     }
 
-    /// <summary>Writes the binary form.</summary>
     internal void WriteTo(Span<byte> destination) => BinaryPrimitives.WriteUInt128BigEndian(destination, Value);
 
     /// <summary>Writes the text form to a buffer of at least <see cref="MaxTextBytes"/>.</summary>

@@ -1,0 +1,42 @@
+using KvStore.Storage;
+using KvStore.Tests.Harness;
+
+namespace KvStore.Tests.Storage;
+
+public sealed class RocksDbEngineTests : IDisposable
+{
+    private readonly TemporaryFolder _folder = new();
+
+    public void Dispose() => _folder.Dispose();
+
+    [Theory]
+    [InlineData(false, "disable_auto_compactions=false")]
+    [InlineData(true, "disable_auto_compactions=true")]
+    public void Every_column_family_gets_the_options_for_compactions(bool isDamaged, string setting)
+    {
+        using var engine = new RocksDbEngine(_folder.Path, isDamaged: isDamaged);
+
+        var lines = File.ReadAllLines(Directory.GetFiles(_folder.Path, "OPTIONS-*").Max()!);
+
+        var familyCount = CountLines("[CFOptions");
+        Assert.Equal(familyCount, CountLines(setting));
+        Assert.Equal(familyCount, CountLines("CompactOnDeletionCollector"));
+
+        int CountLines(string text) => lines.Count(line => line.Contains(text, StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public void The_usage_of_the_block_cache_includes_the_rows_of_the_state_machine()
+    {
+        const int ValueBytes = 100_000;
+        using var engine = new RocksDbEngine(_folder.Path);
+        using var batch = engine.CreateBatch();
+        batch.Put(ColumnFamily.StateA, "key"u8, new byte[ValueBytes]);
+        engine.Commit(batch, sync: false);
+        engine.ListFiles(persistMemtables: true);
+
+        engine.Get(ColumnFamily.StateA, "key"u8);
+
+        Assert.InRange(engine.BlockCache.UsedBytes, ValueBytes, engine.BlockCache.CapacityBytes);
+    }
+}

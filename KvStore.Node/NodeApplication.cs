@@ -72,10 +72,12 @@ internal static class NodeApplication
         WatchEndpoint.Map(app);
         app.MapWriteReportEndpoints();
         app.MapConfigEndpoints();
-        app.MapAdminEndpoints();
-        app.MapMemberEndpoints();
-        app.MapScrubEndpoints();
         app.MapReplicateEndpoint();
+
+        var admin = app.MapGroup("/admin").RequireClusterSecret();
+        admin.MapAdminEndpoints();
+        admin.MapMemberEndpoints();
+        admin.MapScrubEndpoints();
         return app;
     }
 

@@ -21,38 +21,31 @@ internal static class AdminEndpoints
 
     private static readonly TimeSpan TransferTimeout = TimeSpan.FromSeconds(15);
 
-    public static void MapAdminEndpoints(this IEndpointRouteBuilder app)
+    public static void MapAdminEndpoints(this RouteGroupBuilder admin)
     {
-        app.MapPost("/admin/replication/{follower}/pause", PauseAsync)
+        admin.MapPost("/replication/{follower}/pause", PauseAsync)
             .WithSummary("Pause replication to a follower")
-            .RequireClusterSecret()
             .RequireLeader()
             .Produces<AdminInfo>();
-        app.MapPost("/admin/replication/{follower}/resume", ResumeAsync)
+        admin.MapPost("/replication/{follower}/resume", ResumeAsync)
             .WithSummary("Resume replication to a follower")
-            .RequireClusterSecret()
             .RequireLeader()
             .Produces<AdminInfo>();
-        app.MapPost("/admin/handover/{node}", TransferLeadershipAsync)
+        admin.MapPost("/handover/{node}", TransferLeadershipAsync)
             .WithSummary("Make a node the preferred leader and transfer leadership to it")
-            .RequireClusterSecret()
             .Produces<AdminInfo>();
-        app.MapDelete("/admin/handover", ClearPreferredLeaderAsync)
+        admin.MapDelete("/handover", ClearPreferredLeaderAsync)
             .WithSummary("Clear the preferred leader, so that leadership stays wherever it is")
-            .RequireClusterSecret()
             .ForwardToLeader()
             .Produces<AdminInfo>();
-        app.MapPost("/admin/cut/{seconds}", Isolate)
+        admin.MapPost("/cut/{seconds}", Isolate)
             .WithSummary("Isolate this node from its peers for some seconds")
-            .RequireClusterSecret()
             .Produces<AdminInfo>();
-        app.MapGet("/admin/snapshot", SendSnapshotAsync)
+        admin.MapGet("/snapshot", SendSnapshotAsync)
             .WithSummary("Download a snapshot of the store")
-            .RequireClusterSecret()
             .Produces(StatusCodes.Status200OK, contentType: SnapshotMediaType);
-        app.MapPost("/admin/backup", BackUpAsync)
+        admin.MapPost("/backup", BackUpAsync)
             .WithSummary("Write a snapshot to the backup target now, and wait until it is complete")
-            .RequireClusterSecret()
             .RequireLeader()
             .Produces<BackupInfo>();
     }

@@ -9,21 +9,18 @@ namespace KvStore.Node.Http;
 /// <summary>The endpoints under <c>/admin/members</c>, which list, add and remove the cluster's members.</summary>
 internal static class MemberEndpoints
 {
-    public static void MapMemberEndpoints(this IEndpointRouteBuilder app)
+    public static void MapMemberEndpoints(this RouteGroupBuilder admin)
     {
-        app.MapGet("/admin/members", ListAsync)
+        admin.MapGet("/members", ListAsync)
             .WithSummary("List the members of the cluster")
-            .RequireClusterSecret()
             .Produces<MembersInfo>();
-        app.MapPost("/admin/members", AddAsync)
+        admin.MapPost("/members", AddAsync)
             .WithSummary("Add a node as a learner, which becomes a voter once it has caught up")
-            .RequireClusterSecret()
             .ForwardToLeader()
             .WithJsonBody<MemberBody>()
             .Produces<MembersInfo>();
-        app.MapDelete("/admin/members/{id}", RemoveAsync)
+        admin.MapDelete("/members/{id}", RemoveAsync)
             .WithSummary("Remove a member, and wait until the removal is complete")
-            .RequireClusterSecret()
             .ForwardToLeader()
             .Produces<MembersInfo>();
     }

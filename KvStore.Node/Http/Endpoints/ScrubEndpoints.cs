@@ -8,15 +8,13 @@ namespace KvStore.Node.Http;
 /// <summary>The operator's endpoints for starting and following a scrub. They require the cluster secret.</summary>
 internal static class ScrubEndpoints
 {
-    public static void MapScrubEndpoints(this IEndpointRouteBuilder app)
+    public static void MapScrubEndpoints(this RouteGroupBuilder admin)
     {
-        app.MapPost("/admin/scrub", StartAsync)
+        admin.MapPost("/scrub", StartAsync)
             .WithSummary("Verify the files of all nodes and compare their data now")
-            .RequireClusterSecret()
             .Produces<AdminInfo>(StatusCodes.Status202Accepted);
-        app.MapGet("/admin/scrub", GetStatus)
+        admin.MapGet("/scrub", GetStatus)
             .WithSummary("Get the progress of the scrub")
-            .RequireClusterSecret()
             .Produces<ScrubInfo>();
     }
 

@@ -21,10 +21,11 @@ internal static class ClusterSecret
     };
 
     /// <summary>
-    /// Restricts an endpoint to requests that present the secret. If no secret is configured, the endpoint admits
-    /// only callers whose ACL user is unrestricted.
+    /// Restricts endpoints to requests that present the secret. If no secret is configured, they admit only
+    /// callers whose ACL user is unrestricted.
     /// </summary>
-    public static RouteHandlerBuilder RequireClusterSecret(this RouteHandlerBuilder endpoint) => endpoint
+    public static TBuilder RequireClusterSecret<TBuilder>(this TBuilder endpoints)
+        where TBuilder : IEndpointConventionBuilder => endpoints
         .AddEndpointFilter((context, next) =>
             IsOperator(context.HttpContext) ? next(context) : new ValueTask<object?>(Unauthorized))
         .AddOpenApiOperationTransformer((operation, context, _) =>

@@ -16,8 +16,7 @@ internal static class LargeValueJson
     /// <summary>Writes a serialized <see cref="KeyInfo"/>, with its large value, if any, filled in.</summary>
     /// <param name="json">The object, optionally within other text.</param>
     /// <param name="largeValue">The <see cref="KeyInfo.LargeValue"/>.</param>
-    public static async ValueTask WriteKeyInfoAsync(
-        HttpContext context, byte[] json, ReadOnlyMemory<byte> largeValue, TimeProvider time)
+    public static async ValueTask WriteKeyInfoAsync(HttpContext context, byte[] json, ReadOnlyMemory<byte> largeValue)
     {
         var body = context.Response.BodyWriter;
         if (largeValue.IsEmpty)
@@ -34,7 +33,7 @@ internal static class LargeValueJson
         body.Write(json.AsSpan(..valueStart));
         await using (var writer = new Utf8JsonWriter(body, new JsonWriterOptions { Encoder = ApiJson.Encoder }))
         {
-            await WriteValueAsync(context, writer, largeValue, isText, time);
+            await WriteValueAsync(context, writer, largeValue, isText);
         }
 
         body.Write(json.AsSpan((valueStart + "\"\"".Length)..));
@@ -43,7 +42,7 @@ internal static class LargeValueJson
     /// <summary>Writes a JSON string in segments, and sends each to the client.</summary>
     /// <param name="isText">Whether to write the value as it is, which needs <see cref="Utf8"/>, or as base64.</param>
     public static async ValueTask WriteValueAsync(
-        HttpContext context, Utf8JsonWriter json, ReadOnlyMemory<byte> value, bool isText, TimeProvider time)
+        HttpContext context, Utf8JsonWriter json, ReadOnlyMemory<byte> value, bool isText)
     {
         while (!value.IsEmpty)
         {
@@ -59,7 +58,7 @@ internal static class LargeValueJson
             }
 
             await json.FlushAsync(context.RequestAborted);
-            await StreamingResponse.SendOrAbortAsync(context, time);
+            await StreamingResponse.SendOrAbortAsync(context);
             if (Poller.Current is not null)
             {
                 await Task.Yield(); // A send can complete on a socket thread, whose other clients would wait.

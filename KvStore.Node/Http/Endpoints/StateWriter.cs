@@ -6,8 +6,7 @@ using KvStore.Storage;
 namespace KvStore.Node.Http;
 
 /// <summary>Streams the keys of one database that a caller may read, as the properties of a JSON object.</summary>
-internal sealed class StateWriter(
-    StateView view, int database, Caller caller, Utf8JsonWriter json, HttpContext context, TimeProvider time)
+internal sealed class StateWriter(StateView view, int database, Caller caller, Utf8JsonWriter json, HttpContext context)
 {
     private bool _hasSeenBinaryKey; // Until a scan has passed a key that is not text, a scan for them is futile.
 
@@ -99,7 +98,7 @@ internal sealed class StateWriter(
         json.WritePropertyName(row.Key.Span);
         if (row.Value.Length > Limits.LargeBytes)
         {
-            return LargeValueJson.WriteValueAsync(context, json, row.Value, isText, time);
+            return LargeValueJson.WriteValueAsync(context, json, row.Value, isText);
         }
 
         if (isText)
@@ -132,7 +131,7 @@ internal sealed class StateWriter(
             if (bufferedBytes > StreamingResponse.SendThresholdBytes)
             {
                 await json.FlushAsync(context.RequestAborted);
-                await StreamingResponse.SendOrAbortAsync(context, time);
+                await StreamingResponse.SendOrAbortAsync(context);
             }
         }
     }

@@ -62,12 +62,8 @@ internal static class LeaderRouting
             return ApiProblem.WriteRejected(NoLeader).AsNotLeader();
         }
 
-        return MethodNotAllowed with
-        {
-            Allow = GetFollowerMethods(context.Request.Path),
-            Leader = FindUrl(context, leaderId),
-            IsNotLeader = true,
-        };
+        var problem = MethodNotAllowed with { Allow = GetFollowerMethods(context.Request.Path) };
+        return problem.AsNotLeader(FindUrl(context, leaderId));
     }
 
     /// <summary>Redirects a linearizable read (<c>?latest=true</c>) to the leader with a 307.</summary>

@@ -63,7 +63,8 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
 
                 if (!replica.Status.IsLeader)
                 {
-                    FailRequests("This node is no longer the leader. Send the request to the new one.");
+                    SnapshotScheduler.Fail(
+                        _requests, "This node is no longer the leader. Send the request to the new one.");
                 }
 
                 await Task.Delay(options.ArchiveInterval / 2, time, cancellationToken);
@@ -71,7 +72,7 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
         }
         finally
         {
-            FailRequests("The node is stopping.");
+            SnapshotScheduler.Fail(_requests, "The node is stopping.");
         }
     }
 
@@ -134,14 +135,6 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
         else
         {
             replica.Alarms.Raise(AlarmKind.Backup, problem);
-        }
-    }
-
-    private void FailRequests(string reason)
-    {
-        while (_requests.TryDequeue(out var request))
-        {
-            request.SetException(new BackupException(reason));
         }
     }
 }

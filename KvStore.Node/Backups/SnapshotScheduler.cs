@@ -34,6 +34,15 @@ internal sealed class SnapshotScheduler(
 
     private IBackupTarget Target => context.Location.Target;
 
+    /// <summary>Fails all requests for a snapshot that are waiting.</summary>
+    public static void Fail(ConcurrentQueue<TaskCompletionSource<BackupSnapshot>> waiting, string reason)
+    {
+        while (waiting.TryDequeue(out var request))
+        {
+            request.SetException(new BackupException(reason));
+        }
+    }
+
     /// <summary>Works until it is canceled, and retries whatever fails.</summary>
     public async Task RunAsync(CancellationToken cancellationToken)
     {
@@ -44,7 +53,7 @@ internal sealed class SnapshotScheduler(
             var snapshotFailure = await AttemptAsync(TakeDueSnapshotAsync, cancellationToken);
             if (snapshotFailure is not null)
             {
-                FailRequests(snapshotFailure);
+                Fail(requests, snapshotFailure);
             }
 
             var deletionFailure = await AttemptAsync(DeleteUnneededAsync, cancellationToken);
@@ -84,7 +93,7 @@ internal sealed class SnapshotScheduler(
         {
             if (archiver.Failure is { } failure)
             {
-                FailRequests(failure);
+                Fail(requests, failure);
             }
 
             return;
@@ -213,14 +222,6 @@ internal sealed class SnapshotScheduler(
                 + $"Deleting {snapshot.Folder} clears this alarm within an hour.";
             _nextListingAtMs = null;
             return false;
-        }
-    }
-
-    private void FailRequests(string reason)
-    {
-        while (requests.TryDequeue(out var request))
-        {
-            request.SetException(new BackupException(reason));
         }
     }
 }

@@ -7,86 +7,36 @@ internal static partial class RaftEventLog
     /// <exception cref="UnreachableException">The event type has no log message.</exception>
     public static void Write(ILogger logger, RaftEvent raftEvent)
     {
-        switch (raftEvent)
+        Action write = raftEvent switch
         {
-            case RaftEvent.CampaignStarted e:
-                CampaignStarted(logger, e.Term);
-                break;
-            case RaftEvent.VoteRequested e:
-                VoteRequested(logger, e.CandidateId, e.Term);
-                break;
-            case RaftEvent.BecameLeader e:
-                BecameLeader(logger, e.Term);
-                break;
-            case RaftEvent.SteppedDown e:
-                SteppedDown(logger, e.NewTerm);
-                break;
-            case RaftEvent.LeaderDiscovered e:
-                LeaderDiscovered(logger, e.LeaderId, e.Term);
-                break;
-            case RaftEvent.LeadershipTransferStarted e:
-                LeadershipTransferStarted(logger, e.PeerId, e.Term);
-                break;
-            case RaftEvent.LeadershipTransferFailed e:
-                LeadershipTransferFailed(logger, e.PeerId, e.Term);
-                break;
-            case RaftEvent.LearnerAdded e:
-                LearnerAdded(logger, e.PeerId, e.Url, e.Index);
-                break;
-            case RaftEvent.JointConfigurationEntered e:
-                JointConfigurationEntered(logger, e.PeerId, e.Role, e.Index);
-                break;
-            case RaftEvent.MemberAdded e:
-                MemberAdded(logger, e.PeerId, e.Index);
-                break;
-            case RaftEvent.MemberRemoved e:
-                MemberRemoved(logger, e.PeerId, e.Index);
-                break;
-            case RaftEvent.RemovedFromCluster e:
-                RemovedFromCluster(logger, e.Index);
-                break;
-            case RaftEvent.RebuildGranted e:
-                RebuildGranted(logger, e.PeerId, e.HealthyVoters);
-                break;
-            case RaftEvent.RebuildCompleted e:
-                RebuildCompleted(logger, e.Index);
-                break;
-            case RaftEvent.LogTruncated e:
-                LogTruncated(logger, e.LastIndex, e.PeerId);
-                break;
-            case RaftEvent.LogFetchStarted e:
-                LogFetchStarted(logger, e.LastIndex, e.PeerId);
-                break;
-            case RaftEvent.SnapshotSendStarted e:
-                SnapshotSendStarted(logger, e.Index, e.PeerId);
-                break;
-            case RaftEvent.SnapshotInstalled e:
-                SnapshotInstalled(logger, e.Index, e.PeerId);
-                break;
-            case RaftEvent.CommittedEntriesMissing e:
-                CommittedEntriesMissing(logger, e.PeerId, e.CommitIndex);
-                break;
-            case RaftEvent.ClusterBootstrapped e:
-                ClusterBootstrapped(logger, e.Index);
-                break;
-            case RaftEvent.LearnerPromoted e:
-                LearnerPromoted(logger, e.PeerId, e.Index);
-                break;
-            case RaftEvent.StaleStoreDetected:
-                StaleStoreDetected(logger);
-                break;
-            case RaftEvent.FormatUpgraded e:
-                FormatUpgraded(logger, e.Format);
-                break;
-            case RaftEvent.StartupSettingsChanged e:
-                StartupSettingsChanged(logger, e.WriteQuorum);
-                break;
-            case RaftEvent.ClusterTimeInitialized e:
-                ClusterTimeInitialized(logger, e.Time);
-                break;
-            default:
-                throw new UnreachableException($"No log message is defined for {raftEvent}.");
-        }
+            RaftEvent.CampaignStarted e => () => CampaignStarted(logger, e.Term),
+            RaftEvent.VoteRequested e => () => VoteRequested(logger, e.CandidateId, e.Term),
+            RaftEvent.BecameLeader e => () => BecameLeader(logger, e.Term),
+            RaftEvent.SteppedDown e => () => SteppedDown(logger, e.NewTerm),
+            RaftEvent.LeaderDiscovered e => () => LeaderDiscovered(logger, e.LeaderId, e.Term),
+            RaftEvent.LeadershipTransferStarted e => () => LeadershipTransferStarted(logger, e.PeerId, e.Term),
+            RaftEvent.LeadershipTransferFailed e => () => LeadershipTransferFailed(logger, e.PeerId, e.Term),
+            RaftEvent.LearnerAdded e => () => LearnerAdded(logger, e.PeerId, e.Url, e.Index),
+            RaftEvent.JointConfigurationEntered e => () => JointConfigurationEntered(logger, e.PeerId, e.Role, e.Index),
+            RaftEvent.MemberAdded e => () => MemberAdded(logger, e.PeerId, e.Index),
+            RaftEvent.MemberRemoved e => () => MemberRemoved(logger, e.PeerId, e.Index),
+            RaftEvent.RemovedFromCluster e => () => RemovedFromCluster(logger, e.Index),
+            RaftEvent.RebuildGranted e => () => RebuildGranted(logger, e.PeerId, e.HealthyVoters),
+            RaftEvent.RebuildCompleted e => () => RebuildCompleted(logger, e.Index),
+            RaftEvent.LogTruncated e => () => LogTruncated(logger, e.LastIndex, e.PeerId),
+            RaftEvent.LogFetchStarted e => () => LogFetchStarted(logger, e.LastIndex, e.PeerId),
+            RaftEvent.SnapshotSendStarted e => () => SnapshotSendStarted(logger, e.Index, e.PeerId),
+            RaftEvent.SnapshotInstalled e => () => SnapshotInstalled(logger, e.Index, e.PeerId),
+            RaftEvent.CommittedEntriesMissing e => () => CommittedEntriesMissing(logger, e.PeerId, e.CommitIndex),
+            RaftEvent.ClusterBootstrapped e => () => ClusterBootstrapped(logger, e.Index),
+            RaftEvent.LearnerPromoted e => () => LearnerPromoted(logger, e.PeerId, e.Index),
+            RaftEvent.StaleStoreDetected => () => StaleStoreDetected(logger),
+            RaftEvent.FormatUpgraded e => () => FormatUpgraded(logger, e.Format),
+            RaftEvent.StartupSettingsChanged e => () => StartupSettingsChanged(logger, e.WriteQuorum),
+            RaftEvent.ClusterTimeInitialized e => () => ClusterTimeInitialized(logger, e.Time),
+            _ => throw new UnreachableException($"No log message is defined for {raftEvent}."),
+        };
+        write();
     }
 
     [LoggerMessage(1000, LogLevel.Information, "Starting an election for term {Term}.")]

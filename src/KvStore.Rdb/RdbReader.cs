@@ -17,7 +17,7 @@ public sealed class RdbReader
     private const int NotCapturing = -1;
 
     private readonly long _maxBytes = long.MaxValue;
-    private readonly Stream? _stream;
+    private readonly Func<Span<byte>, int, int>? _readAtLeast; // Null if all input is in memory.
     private byte[] _buffer = []; // Backs _data when reading from a stream.
     private ReadOnlyMemory<byte> _data; // The input that is in memory. The three offsets below are relative to it.
     private int _offset;
@@ -36,7 +36,10 @@ public sealed class RdbReader
     }
 
     /// <summary>Creates a reader that blocks on a stream, which the caller disposes.</summary>
-    public RdbReader(Stream stream) => _stream = stream;
+    public RdbReader(Stream stream) => _readAtLeast = (buffer, minBytes) => stream.ReadAtLeast(buffer, minBytes);
+
+    /// <summary>Creates a reader that blocks on a function which works like <see cref="Stream.ReadAtLeast"/>.</summary>
+    public RdbReader(Func<Span<byte>, int, int> readAtLeast) => _readAtLeast = readAtLeast;
 
     /// <summary>The number of bytes consumed so far.</summary>
     public long Position => _discardedBytes + _offset;
@@ -216,14 +219,14 @@ public sealed class RdbReader
     // Reads from the stream until at least count unconsumed bytes are in memory.
     private void Fill(long count)
     {
-        RdbException.ThrowIf(_stream is null || count > MaxStringBytes);
+        RdbException.ThrowIf(_readAtLeast is null || count > MaxStringBytes);
         var missingBytes = (int)count - (_data.Length - _offset);
         if (missingBytes > _buffer.Length - _data.Length)
         {
             SwitchToNewBuffer(missingBytes);
         }
 
-        var bytesRead = _stream!.ReadAtLeast(_buffer.AsSpan(_data.Length), missingBytes);
+        var bytesRead = _readAtLeast!(_buffer.AsSpan(_data.Length), missingBytes);
         _data = _buffer.AsMemory(0, _data.Length + bytesRead);
     }
 

@@ -18,11 +18,11 @@ internal sealed class RespClient : IDisposable
 
     private readonly RedisEndpoint _endpoint;
     private readonly Stream _stream;
-    private readonly SpoolStream? _spool;
+    private readonly Spool? _spool;
     private readonly ArrayBufferWriter<byte> _pipeline = new();
 
     /// <summary>Connects and authenticates. The connection starts in database 0.</summary>
-    /// <param name="spoolInput">Whether to buffer incoming data on disk; see <see cref="SpoolStream"/>.</param>
+    /// <param name="spoolInput">Whether to buffer incoming data on disk; see <see cref="Spool"/>.</param>
     /// <exception cref="IOException">The server is unreachable or rejects the client.</exception>
     public RespClient(RedisEndpoint endpoint, bool spoolInput = false)
     {
@@ -30,8 +30,8 @@ internal sealed class RespClient : IDisposable
         _stream = Connect(endpoint);
         try
         {
-            _spool = spoolInput ? new SpoolStream(_stream) : null;
-            Input = new RdbReader(_spool ?? _stream);
+            _spool = spoolInput ? new Spool(_stream) : null;
+            Input = _spool is null ? new RdbReader(_stream) : new RdbReader(_spool.ReadAtLeast);
             if (endpoint.Credentials is { Length: > 0 } credentials)
             {
                 ExecuteOrThrow(["AUTH", .. credentials]);

@@ -1,13 +1,11 @@
 namespace KvStore.Cli.Import;
 
-/// <summary>
-/// A read-only stream that drains its source as fast as data arrives and buffers the unread part in a temporary file.
-/// </summary>
+/// <summary>Drains a stream as fast as data arrives, and buffers the unread part in a temporary file.</summary>
 /// <remarks>
 /// Redis sends its data faster than a cluster can write it. Without the spool, the backlog would grow in the source's
 /// output buffer until the source dropped the replica or ran out of memory.
 /// </remarks>
-internal sealed class SpoolStream : Stream
+internal sealed class Spool : IDisposable
 {
     private const int BufferBytes = 256 << 10;
 
@@ -20,38 +18,27 @@ internal sealed class SpoolStream : Stream
     private Exception? _sourceError;
 
     /// <param name="source">Drained on a dedicated thread, which exits when the caller disposes this source.</param>
-    public SpoolStream(Stream source)
+    public Spool(Stream source)
     {
         _ = Task.Factory.StartNew(() => Drain(source), TaskCreationOptions.LongRunning);
     }
 
-    public override bool CanRead => true;
-
-    public override bool CanSeek => false;
-
-    public override bool CanWrite => false;
-
-    public override long Length => throw new NotSupportedException();
-
-    public override long Position
-    {
-        get => throw new NotSupportedException();
-        set => throw new NotSupportedException();
-    }
-
-    public override int Read(byte[] buffer, int offset, int count) => Read(buffer.AsSpan(offset, count));
-
-    /// <summary>Blocks until data is available. Never returns 0, because a replication stream has no end.</summary>
+    /// <summary>Blocks until it has read at least <paramref name="minBytes"/>, and returns the number read.</summary>
     /// <exception cref="IOException">The source has failed or closed, and all spooled data has been read.</exception>
-    public override int Read(Span<byte> buffer)
+    public int ReadAtLeast(Span<byte> buffer, int minBytes)
     {
+        var count = 0;
         while (true)
         {
             lock (_lock)
             {
-                if (_readOffset < _writeOffset)
+                while (_readOffset < _writeOffset)
                 {
-                    return ReadSpooled(buffer);
+                    count += ReadSpooled(buffer[count..]);
+                    if (count >= minBytes)
+                    {
+                        return count;
+                    }
                 }
 
                 if (_sourceError is not null)
@@ -64,21 +51,7 @@ internal sealed class SpoolStream : Stream
         }
     }
 
-    public override void Flush()
-    {
-    }
-
-    public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
-
-    public override void SetLength(long value) => throw new NotSupportedException();
-
-    public override void Write(byte[] buffer, int offset, int count) => throw new NotSupportedException();
-
-    protected override void Dispose(bool disposing)
-    {
-        _file.Dispose();
-        base.Dispose(disposing);
-    }
+    public void Dispose() => _file.Dispose();
 
     private static FileStream CreateTemporaryFile()
     {

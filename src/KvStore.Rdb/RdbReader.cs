@@ -173,6 +173,16 @@ public sealed class RdbReader
         }
     }
 
+    /// <summary>Lazily reads a count and then that many elements, and charges each.</summary>
+    internal IEnumerable<T> ReadElements<T>(Func<RdbReader, T> readElement)
+    {
+        for (var count = ReadLength(); count > 0; count--)
+        {
+            ChargeBytes(ElementOverheadBytes);
+            yield return readElement(this);
+        }
+    }
+
     /// <summary>Reads a line without its terminator, for the RESP that surrounds RDB data in replication.</summary>
     public string ReadLine()
     {

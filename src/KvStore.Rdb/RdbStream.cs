@@ -125,21 +125,14 @@ public sealed record RdbStream(
         };
 
         var pending = new Dictionary<StreamId, PendingEntry>();
-        for (var pendingCount = input.ReadLength(); pendingCount > 0; pendingCount--)
+        foreach (var id in input.ReadElements(ReadRawId))
         {
-            input.ChargeBytes(RdbReader.ElementOverheadBytes);
-            var id = ReadRawId(input);
             var deliveryTimeMs = input.ReadInteger(sizeof(long));
             var deliveryCount = (long)input.ReadLength();
             pending[id] = new PendingEntry { DeliveryTimeMs = deliveryTimeMs, DeliveryCount = deliveryCount };
         }
 
-        var consumers = new List<(ReadOnlyMemory<byte> Name, ConsumerState State)>();
-        for (var consumerCount = input.ReadLength(); consumerCount > 0; consumerCount--)
-        {
-            consumers.Add(ReadConsumer(input, version, pending));
-        }
-
+        var consumers = input.ReadElements(input => ReadConsumer(input, version, pending)).ToList();
         if (version >= 5)
         {
             // The IDs of entries released by XNACK. They are already in the pending entries list, without an owner.
@@ -156,7 +149,6 @@ public sealed record RdbStream(
     private static (ReadOnlyMemory<byte> Name, ConsumerState State) ReadConsumer(
         RdbReader input, int version, Dictionary<StreamId, PendingEntry> pending)
     {
-        input.ChargeBytes(RdbReader.ElementOverheadBytes);
         var name = input.ReadString();
         var seenTimeMs = input.ReadInteger(sizeof(long));
         var activeTimeMs = version >= 3 ? Math.Max(0, input.ReadInteger(sizeof(long))) : seenTimeMs;

@@ -38,12 +38,12 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
         RdbType.HashZipMap => CreateHash(CompactEncodings.ReadZipMap(input)),
         RdbType.HashZipList => CreateHash(CompactEncodings.ReadZipList(input)),
         RdbType.HashListPack => CreateHash(CompactEncodings.ReadListPack(input)),
-        RdbType.ValkeyHashWithExpiry => Create(DataType.Hash, ReadElements(input, ReadValkeyField)),
+        RdbType.ValkeyHashWithExpiry => Create(DataType.Hash, input.ReadElements(ReadValkeyField)),
         RdbType.HashWithExpiry => Create(DataType.Hash, ReadFieldsWithExpiry(input)),
         RdbType.HashListPackWithExpiry => Create(DataType.Hash, ReadListPackFieldsWithExpiry(input)),
 
-        RdbType.SortedSet => Create(DataType.SortedSet, ReadElements(input, ReadMemberWithTextScore)),
-        RdbType.SortedSetWithBinaryScores => Create(DataType.SortedSet, ReadElements(input, ReadMemberWithBinaryScore)),
+        RdbType.SortedSet => Create(DataType.SortedSet, input.ReadElements(ReadMemberWithTextScore)),
+        RdbType.SortedSetWithBinaryScores => Create(DataType.SortedSet, input.ReadElements(ReadMemberWithBinaryScore)),
         RdbType.SortedSetZipList => CreateSortedSet(CompactEncodings.ReadZipList(input)),
         RdbType.SortedSetListPack => CreateSortedSet(CompactEncodings.ReadListPack(input)),
 
@@ -98,20 +98,10 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
         IEnumerable<ReadOnlyMemory<byte>> items, int size) =>
         items.Chunk(size).Select(chunk => chunk.Length == size ? chunk : throw new RdbException());
 
-    // Reads a count, and then that many elements.
-    private static IEnumerable<T> ReadElements<T>(RdbReader input, Func<RdbReader, T> readElement)
-    {
-        for (var count = input.ReadLength(); count > 0; count--)
-        {
-            input.ChargeBytes(RdbReader.ElementOverheadBytes);
-            yield return readElement(input);
-        }
-    }
-
     // Reads a count, and then that many nodes of several strings each.
     private static IEnumerable<ReadOnlyMemory<byte>> ReadNodes(
         RdbReader input, Func<RdbReader, IEnumerable<ReadOnlyMemory<byte>>> readNode) =>
-        ReadElements(input, readNode).SelectMany(node => node);
+        input.ReadElements(readNode).SelectMany(node => node);
 
     // A quicklist node is either one large element or a listpack.
     private static IEnumerable<ReadOnlyMemory<byte>> ReadQuickListNode(RdbReader input) =>
@@ -125,7 +115,7 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
     private static IEnumerable<RdbElement> ReadFieldsWithExpiry(RdbReader input)
     {
         var earliestMs = input.ReadInteger(sizeof(long));
-        return ReadElements(input, input =>
+        return input.ReadElements(input =>
         {
             var offsetMs = (long)input.ReadLength();
             var expiresAtMs = offsetMs == 0 ? 0 : earliestMs + offsetMs - 1;

@@ -35,14 +35,8 @@ public readonly struct RequestOptions
     public IReadOnlyList<(string Name, int ArgumentIndex)> All => _options ?? [];
 
     /// <summary>Returns an option's first argument, or null if the option is absent.</summary>
-    public ReadOnlyMemory<byte>? this[string name]
-    {
-        get
-        {
-            var index = ArgumentIndex(name);
-            return index > 0 ? _request[index] : (ReadOnlyMemory<byte>?)null;
-        }
-    }
+    public ReadOnlyMemory<byte>? this[string name] =>
+        ArgumentIndex(name) is > 0 and var index ? _request[index] : (ReadOnlyMemory<byte>?)null;
 
     /// <summary>Returns whether the request has an option, given by its name in uppercase.</summary>
     public bool Has(string name) => ArgumentIndex(name) > 0;
@@ -62,19 +56,12 @@ public readonly struct RequestOptions
     }
 
     /// <summary>Decodes an option's first argument as UTF-8, or returns null if the option is absent.</summary>
-    public string? GetString(string name)
-    {
-        var index = ArgumentIndex(name);
-        return index > 0 ? _request.GetString(index) : null;
-    }
+    public string? GetString(string name) => this[name] is { } value ? Encoding.UTF8.GetString(value.Span) : null;
 
     /// <summary>Parses an option's first argument as an integer, or returns null if the option is absent.</summary>
     /// <inheritdoc cref="Arguments.GetInteger"/>
-    public long? GetInteger(string name, string error = CommandException.NotAnInteger, long min = long.MinValue)
-    {
-        var index = ArgumentIndex(name);
-        return index > 0 ? _request.GetInteger(index, error, min) : null;
-    }
+    public long? GetInteger(string name, string error = CommandException.NotAnInteger, long min = long.MinValue) =>
+        ArgumentIndex(name) is > 0 and var index ? _request.GetInteger(index, error, min) : null;
 
     /// <summary>Throws if an argument follows the options that were parsed.</summary>
     /// <param name="describe">Returns the error reply for that argument.</param>

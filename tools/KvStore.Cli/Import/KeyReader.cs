@@ -107,15 +107,13 @@ internal static class KeyReader
             return null;
         }
 
-        if (ttl.Number < 0)
-        {
-            return RdbKey.FromPayload(name, dump.Text, expiresAtMs: 0);
-        }
-
         // PEXPIRETIME is exact, but needs Redis 7. For an older server, the time is estimated from the TTL.
-        var expiresAtMs = expireTime.Kind == ReplyKind.Integer
-            ? expireTime.Number
-            : DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() + ttl.Number;
+        var expiresAtMs = ttl.Number switch
+        {
+            < 0 => 0,
+            _ when expireTime.Kind == ReplyKind.Integer => expireTime.Number,
+            _ => DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() + ttl.Number,
+        };
         return RdbKey.FromPayload(name, dump.Text, expiresAtMs);
     }
 

@@ -10,12 +10,7 @@ internal static class BaseLibrary
     /// <summary>The most values that a library function returns from one call.</summary>
     public const int MaxResults = 7_999;
 
-    // These Lua-CSharp functions are bounded and match Lua 5.1, so they are used as they are.
-    private static readonly string[] ReusedFunctions = ["next", "rawequal", "type"];
-
-    private static readonly LuaFunction PairsIterator =
-        BasicLibrary.Instance.Functions.Single(static function => function.Name == "next");
-
+    private static readonly LuaFunction PairsIterator = GetBuiltIn("next");
     private static readonly LuaFunction IpairsIterator = LuaFactory.CreateFunction("ipairs", NextArrayItem);
 
     /// <summary>The globals that all scripts share. Reading an undefined global is an error, as in Redis.</summary>
@@ -40,9 +35,6 @@ internal static class BaseLibrary
 
     private static LuaTable CreateGlobals()
     {
-        var reusedFunctions = BasicLibrary.Instance.Functions
-            .Where(function => ReusedFunctions.Contains(function.Name))
-            .Select(function => ((LuaValue)function.Name, (LuaValue)function));
         var functions = LuaFactory.CreateFunctions(
             ("assert", Assert),
             ("collectgarbage", static call => call.Return(0)),
@@ -65,7 +57,9 @@ internal static class BaseLibrary
 
         var globals = LuaFactory.CreateTable(
         [
-            .. reusedFunctions,
+            ("next", PairsIterator),
+            ("rawequal", GetBuiltIn("rawequal")),
+            ("type", GetBuiltIn("type")),
             .. functions,
             ("_VERSION", "Lua 5.1"),
             ("string", LuaFactory.CreateLibrary(StringLibrary.Members)),
@@ -82,6 +76,10 @@ internal static class BaseLibrary
         globals.Metatable = ReadOnlyTable.CreateMetatable(LuaFactory.CreateFunction("index", RejectUndefinedGlobal));
         return globals;
     }
+
+    // A few of Lua-CSharp's functions are bounded and match Lua 5.1, so they are used as they are.
+    private static LuaFunction GetBuiltIn(string name) =>
+        BasicLibrary.Instance.Functions.Single(function => function.Name == name);
 
     // As in C, this is the processor time of the whole process, in seconds.
     private static int Clock(LuaCall call) => call.Return(Environment.CpuUsage.TotalTime.TotalSeconds);

@@ -19,10 +19,14 @@ internal static class CjsonLibrary
             ("encode", Encode),
             ("decode", Decode),
             ("encode_sparse_array", ConfigureSparseArrays),
-            ("encode_number_precision", ConfigureNumberPrecision),
-            ("encode_max_depth", ConfigureEncodeDepth),
-            ("decode_max_depth", ConfigureDecodeDepth),
-            ("encode_invalid_numbers", ConfigureInvalidNumbers),
+            ("encode_number_precision", static call =>
+                ConfigureLimit(call, ref call.Context.CjsonOptions.NumberPrecision, MaxNumberPrecision)),
+            ("encode_max_depth", static call =>
+                ConfigureLimit(call, ref call.Context.CjsonOptions.MaxEncodeDepth, CjsonOptions.MaxDepth)),
+            ("decode_max_depth", static call =>
+                ConfigureLimit(call, ref call.Context.CjsonOptions.MaxDecodeDepth, CjsonOptions.MaxDepth)),
+            ("encode_invalid_numbers", static call =>
+                call.Return(ConfigureFlag(call, ref call.Context.CjsonOptions.EncodeInvalidNumbers))),
             ("encode_keep_buffer", IgnoreSetting),
             ("decode_invalid_numbers", IgnoreSetting)),
     ];
@@ -30,48 +34,24 @@ internal static class CjsonLibrary
     private static int ConfigureSparseArrays(LuaCall call)
     {
         var options = call.Context.CjsonOptions;
-        if (call.Count > 0)
-        {
-            options.ConvertSparseArrays = call[0].ToBoolean();
-        }
-
+        var converts = ConfigureFlag(call, ref options.ConvertSparseArrays);
         var ratio = call.GetInt32(1, options.SparseRatio);
         var safeLength = call.GetInt32(2, options.SparseSafeLength);
         options.SparseRatio = ratio;
         options.SparseSafeLength = safeLength;
-        return call.Return(options.ConvertSparseArrays, ratio, safeLength);
+        return call.Return(converts, ratio, safeLength);
     }
 
-    private static int ConfigureNumberPrecision(LuaCall call)
+    private static int ConfigureLimit(LuaCall call, ref int setting, int max)
     {
-        var options = call.Context.CjsonOptions;
-        options.NumberPrecision = Math.Clamp(call.GetInt32(0, options.NumberPrecision), 1, MaxNumberPrecision);
-        return call.Return(options.NumberPrecision);
+        setting = Math.Clamp(call.GetInt32(0, setting), 1, max);
+        return call.Return(setting);
     }
 
-    private static int ConfigureEncodeDepth(LuaCall call)
+    private static bool ConfigureFlag(LuaCall call, ref bool setting)
     {
-        var options = call.Context.CjsonOptions;
-        options.MaxEncodeDepth = Math.Clamp(call.GetInt32(0, options.MaxEncodeDepth), 1, CjsonOptions.MaxDepth);
-        return call.Return(options.MaxEncodeDepth);
-    }
-
-    private static int ConfigureDecodeDepth(LuaCall call)
-    {
-        var options = call.Context.CjsonOptions;
-        options.MaxDecodeDepth = Math.Clamp(call.GetInt32(0, options.MaxDecodeDepth), 1, CjsonOptions.MaxDepth);
-        return call.Return(options.MaxDecodeDepth);
-    }
-
-    private static int ConfigureInvalidNumbers(LuaCall call)
-    {
-        var options = call.Context.CjsonOptions;
-        if (call.Count > 0)
-        {
-            options.EncodeInvalidNumbers = call[0].ToBoolean();
-        }
-
-        return call.Return(options.EncodeInvalidNumbers);
+        setting = call.Count > 0 ? call[0].ToBoolean() : setting;
+        return setting;
     }
 
     private static int IgnoreSetting(LuaCall call) => call.Return(call[0]);

@@ -96,14 +96,10 @@ internal static class TableLibrary
     /// <summary>Calls the function for each pair, and stops at the first result that is not nil.</summary>
     private static int ForEach(LuaCall call, IEnumerable<(LuaValue Key, LuaValue Value)> pairs)
     {
-        if (call[1].Type != LuaValueType.Function)
-        {
-            throw call.BadArgument(1, "function");
-        }
-
+        var function = call.GetFunction(1);
         foreach (var (key, value) in pairs)
         {
-            var result = call.Invoke(call[1], key, value).FirstOrDefault();
+            var result = call.Invoke(function, key, value).FirstOrDefault();
             if (result.Type != LuaValueType.Nil)
             {
                 return call.Return(result);
@@ -130,12 +126,7 @@ internal static class TableLibrary
     private static int Sort(LuaCall call)
     {
         var table = call.GetWritableTable(0);
-        var comparator = call[1];
-        if (comparator.Type is not (LuaValueType.Function or LuaValueType.Nil))
-        {
-            throw call.BadArgument(1, "function");
-        }
-
+        var comparator = call.IsNil(1) ? LuaValue.Nil : call.GetFunction(1);
         var length = LuaOperators.GetLength(table);
         ChargeTraversal(call, length);
         var items = Enumerable.Range(1, length).Select(i => table[i]).ToArray();

@@ -7,23 +7,23 @@ internal sealed class CjsonOptions
     public const int MaxDepth = 1_000;
 
     /// <summary>The number of significant digits of an encoded number.</summary>
-    public int NumberPrecision { get; set; } = 14;
+    public int NumberPrecision = 14;
 
-    public int MaxEncodeDepth { get; set; } = MaxDepth;
+    public int MaxEncodeDepth = MaxDepth;
 
-    public int MaxDecodeDepth { get; set; } = MaxDepth;
+    public int MaxDecodeDepth = MaxDepth;
 
     /// <summary>Whether NaN and infinity are encoded instead of raising an error.</summary>
-    public bool EncodeInvalidNumbers { get; set; }
+    public bool EncodeInvalidNumbers;
 
     /// <summary>Whether an excessively sparse array is encoded as an object instead of raising an error.</summary>
-    public bool ConvertSparseArrays { get; set; }
+    public bool ConvertSparseArrays;
 
     /// <summary>
     /// An array is excessively sparse if its highest index exceeds its item count times this ratio. 0 means never.
     /// </summary>
-    public int SparseRatio { get; set; } = 2;
+    public int SparseRatio = 2;
 
     /// <summary>An array whose highest index is at most this is never excessively sparse.</summary>
-    public int SparseSafeLength { get; set; } = 10;
+    public int SparseSafeLength = 10;
 }

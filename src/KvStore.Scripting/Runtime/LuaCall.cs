@@ -111,6 +111,9 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
     public int GetTableIndex(int index, int defaultValue) =>
         IsNil(index) ? defaultValue : unchecked((int)GetInt64(index));
 
+    public LuaValue GetFunction(int index) =>
+        this[index].Type == LuaValueType.Function ? this[index] : throw BadArgument(index, "function");
+
     public LuaTable GetTable(int index) =>
         this[index].TryRead<LuaTable>(out var table) ? table : throw BadArgument(index, "table");
 

@@ -107,7 +107,7 @@ public static class RdbConverter
         stream.Collection.MarkModified();
         foreach (var (name, state, pending, consumers) in value.Groups)
         {
-            var group = ConsumerGroup.Create(stream, name, state);
+            var group = new ConsumerGroup(stream, name, state);
             if (value.EntriesAdded is null)
             {
                 // The encoding of Redis 5 and 6 has no read counters, so derive them where possible.

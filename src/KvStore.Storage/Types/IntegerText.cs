@@ -3,10 +3,10 @@ using System.Buffers.Text;
 namespace KvStore.Storage;
 
 /// <summary>The text that Redis treats as a 64-bit integer.</summary>
-public static class IntegerText
+internal static class IntegerText
 {
     /// <summary>Parses an integer as strictly as Redis: no plus sign, whitespace, leading zeros or "-0".</summary>
-    internal static bool TryParse(ReadOnlySpan<byte> text, out long number)
+    public static bool TryParse(ReadOnlySpan<byte> text, out long number)
     {
         number = 0;
         var hasCanonicalStart = text is [(byte)'0']

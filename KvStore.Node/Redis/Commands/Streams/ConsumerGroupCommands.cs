@@ -86,7 +86,8 @@ internal static class ConsumerGroupCommands
         CommandException.ThrowIf(
             ConsumerGroup.Find(stream, request[3]) is not null, "BUSYGROUP Consumer Group name already exists");
         StreamArguments.ValidateName(request[3]);
-        SetPosition(stream, ConsumerGroup.Create(stream, request[3]), lastDeliveredId, entriesRead);
+        var group = new ConsumerGroup(stream, request[3], new ConsumerGroupState());
+        SetPosition(stream, group, lastDeliveredId, entriesRead);
         stream.Collection.Notify("xgroup-create");
         return Reply.Ok;
     }

@@ -4,30 +4,21 @@ namespace KvStore.Storage;
 /// A consumer group of a <see cref="RedisStream"/>. The group, each consumer and each item of its
 /// <see cref="PendingEntryList"/> are element rows of the stream; see <see cref="StreamRow"/>.
 /// </summary>
-public sealed class ConsumerGroup
+/// <remarks>A new group is not stored until <see cref="Save"/> is called.</remarks>
+public sealed class ConsumerGroup(RedisStream stream, ReadOnlyMemory<byte> name, ConsumerGroupState state)
 {
     private static readonly KeyRange AllGroups = KeyRange.WithPrefix((byte[])[StreamRow.GroupTag]);
 
-    private readonly RedisStream _stream;
-    private readonly byte[] _consumerPrefix;
-
-    private ConsumerGroup(RedisStream stream, ReadOnlyMemory<byte> name, ConsumerGroupState state)
-    {
-        _stream = stream;
-        _consumerPrefix = StreamRow.CreatePrefix(StreamRow.ConsumerTag, name.Span);
-        Name = name;
-        State = state;
-        Pending = new PendingEntryList(stream, this);
-    }
+    private readonly byte[] _consumerPrefix = StreamRow.CreatePrefix(StreamRow.ConsumerTag, name.Span);
 
     /// <summary>The group's name.</summary>
-    public ReadOnlyMemory<byte> Name { get; }
+    public ReadOnlyMemory<byte> Name { get; } = name;
 
     /// <summary>The group's own row. Call <see cref="Save"/> after changing it.</summary>
-    public ConsumerGroupState State { get; }
+    public ConsumerGroupState State { get; } = state;
 
     /// <summary>The entries that were delivered but not acknowledged.</summary>
-    public PendingEntryList Pending { get; }
+    public PendingEntryList Pending => field ??= new PendingEntryList(stream, this);
 
     /// <summary>The ID of the last entry delivered to the group. Call <see cref="Save"/> after changing it.</summary>
     public StreamId LastDeliveredId
@@ -36,7 +27,7 @@ public sealed class ConsumerGroup
         set => State.LastDeliveredId = UnsafeByteOperations.UnsafeWrap(value.ToBytes());
     }
 
-    private StoredCollection Collection => _stream.Collection;
+    private StoredCollection Collection => stream.Collection;
 
     /// <summary>Counts a stream's groups, in O(log n).</summary>
     public static long Count(RedisStream stream) => stream.Collection.Rows.Count(AllGroups);
@@ -52,11 +43,6 @@ public sealed class ConsumerGroup
             ? new ConsumerGroup(stream, name, ConsumerGroupState.Parser.ParseFrom(state.Span))
             : null;
 
-    /// <summary>Creates a group, which is not stored until <see cref="Save"/> is called.</summary>
-    public static ConsumerGroup Create(
-        RedisStream stream, ReadOnlyMemory<byte> name, ConsumerGroupState? state = null) =>
-        new(stream, name, state ?? new ConsumerGroupState());
-
     /// <summary>Writes <see cref="State"/> to the transaction.</summary>
     public void Save() => Collection.PutRow(GetGroupKey(Name), State.ToByteArray());
 
@@ -64,7 +50,7 @@ public sealed class ConsumerGroup
     public void Delete()
     {
         Collection.RemoveRow(GetGroupKey(Name));
-        _stream.RemoveRows(_consumerPrefix);
+        stream.RemoveRows(_consumerPrefix);
         Pending.Clear();
     }
 
@@ -91,7 +77,7 @@ public sealed class ConsumerGroup
         PutConsumer(consumer, new ConsumerState { SeenTimeMs = nowMs, ActiveTimeMs = activeTimeMs });
         if (previous is null)
         {
-            _stream.Transaction.Notify(KeyspaceEventFlags.Stream, "xgroup-createconsumer", Collection.Key);
+            stream.Transaction.Notify(KeyspaceEventFlags.Stream, "xgroup-createconsumer", Collection.Key);
         }
 
         return previous is null;

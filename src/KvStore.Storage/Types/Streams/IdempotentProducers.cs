@@ -8,7 +8,7 @@ namespace KvStore.Storage;
 /// Each idempotent ID has two element rows in the stream. The lookup row maps (producer, idempotent ID) to (time, entry
 /// ID). The eviction row maps (producer, sequence number) to (time, idempotent ID), so the oldest are evicted first.
 /// </remarks>
-public sealed class IdempotentProducers
+public sealed class IdempotentProducers(RedisStream stream)
 {
     private const int MaxEvictionsPerAdd = 10; // More than the one row that an add creates, so eviction catches up.
     private const int DefaultDurationSeconds = 100;
@@ -17,26 +17,15 @@ public sealed class IdempotentProducers
 
     private static readonly KeyRange EvictionRows = KeyRange.WithPrefix((byte[])[StreamRow.IdempotentEvictionTag]);
 
-    private readonly Transaction _txn;
-    private readonly StoredCollection _collection;
-    private readonly long _cutoffMs; // Rows written before this time have expired.
-
-    /// <summary>Opens the producers of a stream, in the stream's transaction.</summary>
-    public IdempotentProducers(RedisStream stream)
-    {
-        _txn = stream.Transaction;
-        _collection = stream.Collection;
-        var metadata = _collection.Metadata;
-        DurationSeconds = metadata.IdmpDurationSeconds > 0 ? metadata.IdmpDurationSeconds : DefaultDurationSeconds;
-        MaxSize = metadata.IdmpMaxSize > 0 ? metadata.IdmpMaxSize : DefaultMaxSize;
-        _cutoffMs = _txn.NowMs - (1_000L * DurationSeconds);
-    }
+    private readonly StoredCollection _collection = stream.Collection;
+    private readonly long _nowMs = stream.Transaction.NowMs;
 
     /// <summary>How long an idempotent ID is remembered.</summary>
-    public int DurationSeconds { get; }
+    public int DurationSeconds =>
+        _collection.Metadata.IdmpDurationSeconds is > 0 and var seconds ? seconds : DefaultDurationSeconds;
 
     /// <summary>How many idempotent IDs are remembered per producer.</summary>
-    public int MaxSize { get; }
+    public int MaxSize => _collection.Metadata.IdmpMaxSize is > 0 and var size ? size : DefaultMaxSize;
 
     /// <summary>Counts the unexpired idempotent IDs and their producers, with a few searches per producer.</summary>
     public (long Producers, long IdempotentIds) CountTracked()
@@ -73,7 +62,7 @@ public sealed class IdempotentProducers
         var ownRows = KeyRange.WithPrefix(prefix);
         var newest = rows.Scan(ownRows, isReverse: true, limit: 1);
         var sequence = newest.MoveNext() ? GetSequence(newest.Current.Key) + 1 : 1;
-        var time = BigEndian.Encode(_txn.NowMs);
+        var time = BigEndian.Encode(_nowMs);
         _collection.PutRow(BigEndian.Encode(sequence, prefix), (byte[])[.. time, .. idempotentId.Span]);
         _collection.PutRow(GetLookupKey(producer, idempotentId), StreamRow.CreateKey(time, id));
 
@@ -101,7 +90,7 @@ public sealed class IdempotentProducers
 
     private static long GetTimeMs(ReadOnlyMemory<byte> value) => BinaryPrimitives.ReadInt64BigEndian(value.Span);
 
-    private bool IsExpired(ReadOnlyMemory<byte> value) => GetTimeMs(value) < _cutoffMs;
+    private bool IsExpired(ReadOnlyMemory<byte> value) => GetTimeMs(value) < _nowMs - (1_000L * DurationSeconds);
 
     private Row? FindAt(KeyRange range, long rank)
     {

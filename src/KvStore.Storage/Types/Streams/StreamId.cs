@@ -55,17 +55,10 @@ public readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
     public static StreamId? Parse(ReadOnlySpan<byte> text, ulong sequence = 0)
     {
         var dash = text.IndexOf((byte)'-');
-        if (!TryParseNumber(dash < 0 ? text : text[..dash], out var ms))
-        {
-            return null;
-        }
-
-        if (dash >= 0 && !TryParseNumber(text[(dash + 1)..], out sequence))
-        {
-            return null;
-        }
-
-        return new StreamId(ms, sequence);
+        var isValid = dash < 0
+            ? TryParseNumber(text, out var ms)
+            : TryParseNumber(text[..dash], out ms) && TryParseNumber(text[(dash + 1)..], out sequence);
+        return isValid ? new StreamId(ms, sequence) : null;
     }
 
     /// <summary>Returns the 16 big-endian bytes of the ID, which sort like the ID itself.</summary>

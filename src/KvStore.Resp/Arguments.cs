@@ -79,6 +79,22 @@ public readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int Len
         return number;
     }
 
+    /// <summary>Parses an argument as an integer, or returns null if the request ends before it.</summary>
+    /// <inheritdoc cref="GetInteger"/>
+    public long? GetOptionalInteger(
+        int index, string error = CommandException.NotAnInteger, long min = long.MinValue) =>
+        index < count ? GetInteger(index, error, min) : null;
+
+    /// <summary>Parses an argument that must be one of two keywords, and returns whether it is the first.</summary>
+    /// <exception cref="CommandException">With <paramref name="error"/>, if it is neither.</exception>
+    public bool GetChoice(
+        int index, ReadOnlySpan<byte> first, ReadOnlySpan<byte> second, string error = CommandException.Syntax)
+    {
+        var isFirst = Is(index, first);
+        CommandException.ThrowIf(!isFirst && !Is(index, second), error);
+        return isFirst;
+    }
+
     /// <summary>Parses two consecutive arguments as a start and a stop index.</summary>
     public IndexRange GetRange(int index) => new(GetInteger(index), GetInteger(index + 1));
 

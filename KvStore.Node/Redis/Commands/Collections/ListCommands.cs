@@ -112,8 +112,7 @@ internal static class ListCommands
     /// <summary><c>LINSERT key BEFORE | AFTER pivot element</c></summary>
     private static Reply LInsert(Transaction txn, Arguments request)
     {
-        var isBefore = request.Is(2, "BEFORE"u8);
-        CommandException.ThrowIf(!isBefore && !request.Is(2, "AFTER"u8));
+        var isBefore = request.GetChoice(2, "BEFORE"u8, "AFTER"u8);
         if (RedisList.Find(txn, request[1]) is not { } list)
         {
             return 0;

@@ -46,25 +46,19 @@ internal static class ListPopCommands
 
     private static KeyWait WaitForSource(Arguments request) => KeyWait.ForKeys(DataType.List, request, 1);
 
-    private static bool ParseIsLeft(Arguments request, int index)
-    {
-        var isLeft = request.Is(index, "LEFT"u8);
-        CommandException.ThrowIf(!isLeft && !request.Is(index, "RIGHT"u8));
-        return isLeft;
-    }
+    private static bool ParseIsLeft(Arguments request, int index) => request.GetChoice(index, "LEFT"u8, "RIGHT"u8);
 
     /// <summary><c>LPOP key [count]</c>, and likewise <c>RPOP</c>.</summary>
     private static Reply Pop(Transaction txn, Arguments request, bool isLeft)
     {
         CommandException.ThrowIfWrongArity(request.Count > 3, request);
-        var hasCount = request.Count == 3;
-        var count = hasCount ? request.GetInteger(2, CommandException.NotPositive, min: 0) : 1;
+        var count = request.GetOptionalInteger(2, CommandException.NotPositive, min: 0);
         if (RedisList.Find(txn, request[1]) is not { } list)
         {
-            return hasCount ? Reply.NullArray : Reply.Null;
+            return count is null ? Reply.Null : Reply.NullArray;
         }
 
-        return hasCount ? PopElements(list, count, isLeft) : PopElement(list, isLeft);
+        return count is null ? PopElement(list, isLeft) : PopElements(list, count.Value, isLeft);
     }
 
     /// <summary><c>BLPOP key [key ...] timeout</c>, and likewise <c>BRPOP</c>.</summary>

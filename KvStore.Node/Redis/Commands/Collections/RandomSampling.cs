@@ -23,7 +23,7 @@ internal static class RandomSampling
     {
         withValues = request.Count == 4 && request.Is(3, withValuesKeyword);
         CommandException.ThrowIf(request.Count > (withValues ? 4 : 3));
-        var count = request.Count > 2 ? request.GetInteger(2) : (long?)null;
+        var count = request.GetOptionalInteger(2);
         CommandException.ThrowIf(
             count is < -MaxSamplesWithRepetition or > long.MaxValue / 2, "ERR value is out of range");
         return count;

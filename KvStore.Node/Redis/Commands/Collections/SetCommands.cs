@@ -84,14 +84,13 @@ internal static class SetCommands
     private static Reply SPop(Transaction txn, Arguments request)
     {
         CommandException.ThrowIf(request.Count > 3);
-        var hasCount = request.Count == 3;
-        var count = hasCount ? request.GetInteger(2, CommandException.NotPositive, min: 0) : 1;
+        var count = request.GetOptionalInteger(2, CommandException.NotPositive, min: 0);
         if (RedisSet.Find(txn, request[1]) is not { } set)
         {
-            return hasCount ? Reply.Set() : Reply.Null;
+            return count is null ? Reply.Null : Reply.Set();
         }
 
-        var members = Draw(txn, set, count);
+        var members = Draw(txn, set, count ?? 1);
         var reply = Reply.Array(members.Select(member => (Reply)member));
         if (reply.Kind == ReplyKind.Error)
         {
@@ -113,7 +112,7 @@ internal static class SetCommands
             set.Collection.Notify("spop");
         }
 
-        return hasCount ? reply.As(ReplyKind.Set) : reply.Items!.FirstOrDefault(Reply.Null);
+        return count is null ? reply.Items!.FirstOrDefault(Reply.Null) : reply.As(ReplyKind.Set);
     }
 
     /// <summary><c>SRANDMEMBER key [count]</c>. A negative count allows repetitions.</summary>
@@ -121,19 +120,13 @@ internal static class SetCommands
     {
         CommandException.ThrowIf(request.Count > 3);
         var set = RedisSet.Find(txn, request[1]);
-        if (request.Count == 2)
+        if (request.GetOptionalInteger(2) is not { } count)
         {
             return set?.GetAt(Random.Shared.NextInt64(set.Count));
         }
 
-        var count = request.GetInteger(2);
         CommandException.ThrowIf(count < -RandomSampling.MaxSamplesWithRepetition, "ERR value is out of range");
-        if (set is null)
-        {
-            return Array.Empty<Reply>();
-        }
-
-        return Reply.Array(Draw(txn, set, count).Select(member => (Reply)member));
+        return set is null ? Array.Empty<Reply>() : Reply.Array(Draw(txn, set, count).Select(member => (Reply)member));
     }
 
     /// <summary><c>SMOVE source destination member</c></summary>

@@ -44,10 +44,9 @@ internal static class SortedSetPopCommands
     private static Reply Pop(Transaction txn, Arguments request, bool isMax)
     {
         CommandException.ThrowIf(request.Count > 3);
-        var hasCount = request.Count == 3;
-        var count = hasCount ? request.GetInteger(2, CommandException.NotPositive, min: 0) : 1;
+        var count = request.GetOptionalInteger(2, CommandException.NotPositive, min: 0);
         var set = RedisSortedSet.Find(txn, request[1]);
-        var members = set?.ScanByRank(limit: count, isReverse: isMax).ToList() ?? [];
+        var members = set?.ScanByRank(limit: count ?? 1, isReverse: isMax).ToList() ?? [];
         var reply = SortedSetCommands.ToReply(members, withScores: true);
         if (set is not null && reply.Kind != ReplyKind.Error)
         {
@@ -55,7 +54,7 @@ internal static class SortedSetPopCommands
         }
 
         // Without a count, the reply is a flat array even in RESP3.
-        return hasCount ? reply : reply with { Kind = ReplyKind.Array };
+        return count is null ? reply with { Kind = ReplyKind.Array } : reply;
     }
 
     /// <summary><c>BZPOPMIN key [key ...] timeout</c>, and likewise <c>BZPOPMAX</c>.</summary>
@@ -80,8 +79,7 @@ internal static class SortedSetPopCommands
         var keys = request.GetKeys(numKeysIndex, CommandException.InvalidNumKeys);
         var sideIndex = numKeysIndex + keys.Length + 1;
         CommandException.ThrowIf(sideIndex == request.Count);
-        var isMax = request.Is(sideIndex, "MAX"u8);
-        CommandException.ThrowIf(!isMax && !request.Is(sideIndex, "MIN"u8));
+        var isMax = request.GetChoice(sideIndex, "MAX"u8, "MIN"u8);
         var options = request.ParseOptions(sideIndex + 1, "COUNT 1");
         CommandException.ThrowIf(options.All.Count > 1);
         var count = options.GetInteger("COUNT", CommandException.InvalidCount, min: 1) ?? 1;

@@ -130,7 +130,7 @@ internal static class AclCommands
 
     private static Reply GeneratePassword(RedisConnection connection, Arguments request)
     {
-        var bits = request.Count == 2 ? DefaultPasswordBits : request.GetInteger(2);
+        var bits = request.GetOptionalInteger(2) ?? DefaultPasswordBits;
         CommandException.ThrowIf(
             bits is < 1 or > MaxPasswordBits, $"ERR ACL GENPASS takes a number of bits from 1 to {MaxPasswordBits}");
         var hexDigits = (int)((bits + 3) / 4);
@@ -140,18 +140,13 @@ internal static class AclCommands
     private static Reply Log(RedisConnection connection, Arguments request)
     {
         var log = connection.Server.Users.Log;
-        if (request.Count == 2)
-        {
-            return log.Describe(DefaultLogCount);
-        }
-
-        if (request.Is(2, "RESET"u8))
+        if (request.Count == 3 && request.Is(2, "RESET"u8))
         {
             log.Clear();
             return Reply.Ok;
         }
 
-        return log.Describe((int)Math.Clamp(request.GetInteger(2), 0, AclLog.MaxEntries));
+        return log.Describe((int)Math.Clamp(request.GetOptionalInteger(2) ?? DefaultLogCount, 0, AclLog.MaxEntries));
     }
 
     // Users are persisted through the log as soon as they change.

@@ -71,8 +71,7 @@ internal static class ClientCommands
     {
         var attribute = request.GetString(2);
         var value = request.GetString(3);
-        var isName = request.Is(2, "LIB-NAME"u8);
-        CommandException.ThrowIf(!isName && !request.Is(2, "LIB-VER"u8), $"ERR Unrecognized option '{attribute}'");
+        var isName = request.GetChoice(2, "LIB-NAME"u8, "LIB-VER"u8, $"ERR Unrecognized option '{attribute}'");
         CommandException.ThrowIf(
             value.Length > MaxLibraryInfoLength || !IsPrintableWord(value),
             $"ERR {attribute.ToLowerInvariant()} cannot contain spaces, newlines or special characters.");
@@ -119,10 +118,8 @@ internal static class ClientCommands
     private static Reply Unblock(RedisConnection connection, Arguments request)
     {
         var id = request.GetInteger(2);
-        var isError = request.Count == 4 && request.Is(3, "ERROR"u8);
-        CommandException.ThrowIf(
-            request.Count == 4 && !isError && !request.Is(3, "TIMEOUT"u8),
-            "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+        var isError = request.Count == 4
+            && request.GetChoice(3, "ERROR"u8, "TIMEOUT"u8, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
         var target = connection.Server.Connections.FirstOrDefault(client => client.Id == id);
         if (target?.BlockedCommand is not { } blocked)
         {

@@ -36,13 +36,9 @@ internal static class ConnectionCommands
 
     private static Reply Hello(RedisConnection connection, Arguments request)
     {
-        long protocol = connection.Replies.IsResp3 ? 3 : 2;
-        if (request.Count > 1)
-        {
-            protocol = request.GetInteger(1, "ERR Protocol version is not an integer or out of range");
-            CommandException.ThrowIf(protocol is not (2 or 3), "NOPROTO unsupported protocol version");
-        }
-
+        var protocol = request.GetOptionalInteger(1, "ERR Protocol version is not an integer or out of range")
+            ?? (connection.Replies.IsResp3 ? 3 : 2);
+        CommandException.ThrowIf(protocol is not (2 or 3), "NOPROTO unsupported protocol version");
         ApplyHelloOptions(connection, request);
         CommandException.ThrowIf(
             connection.Session.User is null,

@@ -40,9 +40,8 @@ internal static class MonitoringCommands
 
     private static Reply GetSlowLog(RedisConnection connection, Arguments request)
     {
-        var count = request.Count == 2
-            ? DefaultSlowLogCount
-            : request.GetInteger(2, "ERR count should be greater than or equal to -1", min: -1);
+        var count = request.GetOptionalInteger(2, "ERR count should be greater than or equal to -1", min: -1)
+            ?? DefaultSlowLogCount;
         var limit = count is < 0 or > SlowLog.MaxEntries ? SlowLog.MaxEntries : (int)count;
         return connection.Server.SlowLog.GetNewest(limit);
     }

@@ -12,13 +12,12 @@ internal static class TrackingCommands
     public static Reply SetTracking(RedisConnection connection, Arguments request)
     {
         var options = request.ParseOptions(3, "REDIRECT 1", "PREFIX 1", "BCAST", "OPTIN", "OPTOUT", "NOLOOP");
-        if (request.Is(2, "OFF"u8))
+        if (request.GetChoice(2, "OFF"u8, "ON"u8))
         {
             connection.StopTracking();
             return Reply.Ok;
         }
 
-        CommandException.ThrowIf(!request.Is(2, "ON"u8));
         var redirect = FindRedirectTarget(connection, options);
         ValidateModes(options, connection.Tracking);
         var existingPrefixes = connection.Tracking?.Prefixes ?? [];
@@ -39,8 +38,7 @@ internal static class TrackingCommands
     /// <summary>Handles <c>CLIENT CACHING</c>.</summary>
     public static Reply Caching(RedisConnection connection, Arguments request)
     {
-        var isYes = request.Is(2, "YES"u8);
-        CommandException.ThrowIf(!isYes && !request.Is(2, "NO"u8));
+        var isYes = request.GetChoice(2, "YES"u8, "NO"u8);
         var tracking = connection.Tracking ?? throw new CommandException(
             "ERR CLIENT CACHING can be called only when the client is in tracking mode "
             + "with OPTIN or OPTOUT mode enabled");

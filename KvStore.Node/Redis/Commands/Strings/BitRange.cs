@@ -11,12 +11,10 @@ internal readonly record struct BitRange(IndexRange Indexes, bool IsInBits)
     /// <exception cref="CommandException">The arguments are not a valid range.</exception>
     public static BitRange Parse(Arguments request, int index)
     {
-        var argumentCount = request.Count - index;
-        var hasUnit = argumentCount == 3;
-        var isInBits = hasUnit && request.Is(index + 2, "BIT"u8);
-        CommandException.ThrowIf(argumentCount > 3 || (hasUnit && !isInBits && !request.Is(index + 2, "BYTE"u8)));
-        var start = argumentCount > 0 ? request.GetInteger(index) : 0;
-        var end = argumentCount > 1 ? request.GetInteger(index + 1) : -1;
+        CommandException.ThrowIf(request.Count > index + 3);
+        var isInBits = request.Count == index + 3 && request.GetChoice(index + 2, "BIT"u8, "BYTE"u8);
+        var start = request.GetOptionalInteger(index) ?? 0;
+        var end = request.GetOptionalInteger(index + 1) ?? -1;
         return new BitRange(new IndexRange(start, end), isInBits);
     }
 

@@ -32,17 +32,9 @@ internal sealed class AclLog(ClusterTime clock)
         var key = new GroupKey(reason, context, Command.Truncate(subject), Command.Truncate(userName));
         lock (_lock)
         {
-            var entry = _entries.FirstOrDefault(
-                recent => recent.Key == key && nowMs - recent.UpdatedAtMs < GroupingWindowMs);
-            if (entry is null)
-            {
-                entry = new LogEntry(_nextId++, key, CreatedAtMs: nowMs);
-            }
-            else
-            {
-                _entries.Remove(entry);
-            }
-
+            var entry = _entries.FirstOrDefault(old => old.Key == key && nowMs - old.UpdatedAtMs < GroupingWindowMs)
+                ?? new LogEntry(_nextId++, key, CreatedAtMs: nowMs);
+            _entries.Remove(entry);
             _entries.AddFirst(entry with { Count = entry.Count + 1, ClientInfo = clientInfo, UpdatedAtMs = nowMs });
             if (_entries.Count > MaxEntries)
             {
@@ -87,12 +79,6 @@ internal sealed class AclLog(ClusterTime clock)
 
     private readonly record struct GroupKey(string Reason, string Context, string Subject, string UserName);
 
-    private sealed record LogEntry(long Id, GroupKey Key, long CreatedAtMs)
-    {
-        public int Count { get; init; }
-
-        public string ClientInfo { get; init; } = "";
-
-        public long UpdatedAtMs { get; init; }
-    }
+    private sealed record LogEntry(
+        long Id, GroupKey Key, long CreatedAtMs, long UpdatedAtMs = 0, int Count = 0, string ClientInfo = "");
 }

@@ -21,7 +21,7 @@ internal sealed class AclSelector
         _allowsByDefault && _commandRules.Count == 0 && _keys.AllowsAll && _channels.AllowsAll;
 
     /// <summary>Whether the selector grants read access to every key.</summary>
-    public bool CanReadAllKeys => _keys.ContainsPattern("*"u8, KeyAccess.Read);
+    public bool CanReadAllKeys => _keys.Allows("*"u8, KeyAccess.Read, isPattern: true);
 
     /// <summary>The command rules, as <c>ACL GETUSER</c> reports them.</summary>
     public string CommandRules =>
@@ -52,11 +52,9 @@ internal sealed class AclSelector
         var lowerCaseRule = rule.ToLowerInvariant();
         switch (lowerCaseRule)
         {
-            case "allcommands" or "+@all":
-                ResetCommands(allowByDefault: true);
-                return null;
-            case "nocommands" or "-@all":
-                ResetCommands(allowByDefault: false);
+            case "allcommands" or "+@all" or "nocommands" or "-@all":
+                _commandRules.Clear();
+                _allowsByDefault = lowerCaseRule is "allcommands" or "+@all";
                 return null;
             case "resetkeys":
                 _keys.Clear();
@@ -79,7 +77,7 @@ internal sealed class AclSelector
             case ['&', ..]:
                 return _channels.Add(rule[1..]);
             case ['+' or '-', ..]:
-                return AddCommandRule(lowerCaseRule, commands);
+                return AddCommandRule(CommandRule.Parse(lowerCaseRule), commands);
             default:
                 return SyntaxError;
         }
@@ -93,33 +91,19 @@ internal sealed class AclSelector
     /// Returns whether the selector allows a channel. A subscription pattern is allowed only if it is literally one of
     /// the selector's patterns.
     /// </summary>
-    public bool AllowsChannel(ReadOnlySpan<byte> name, bool isPattern)
+    public bool AllowsChannel(ReadOnlySpan<byte> name, bool isPattern) =>
+        _channels.AllowsAll || _channels.Allows(name, KeyAccess.ReadWrite, isPattern);
+
+    private string? AddCommandRule(CommandRule rule, CommandTable commands)
     {
-        if (_channels.AllowsAll)
+        if (rule.Validate(commands) is { } error)
         {
-            return true;
+            return error;
         }
 
-        return isPattern
-            ? _channels.ContainsPattern(name, KeyAccess.ReadWrite)
-            : _channels.Allows(name, KeyAccess.ReadWrite);
-    }
-
-    private void ResetCommands(bool allowByDefault)
-    {
-        _commandRules.Clear();
-        _allowsByDefault = allowByDefault;
-    }
-
-    private string? AddCommandRule(string text, CommandTable commands)
-    {
-        if (CommandRule.Parse(text, commands, out var error) is { } rule)
-        {
-            _commandRules.RemoveAll(rule.Supersedes);
-            _commandRules.Add(rule);
-        }
-
-        return error;
+        _commandRules.RemoveAll(rule.Supersedes);
+        _commandRules.Add(rule);
+        return null;
     }
 
     private AclDenial? CheckCommand(Command command, Arguments request)

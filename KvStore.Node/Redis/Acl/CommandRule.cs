@@ -15,25 +15,9 @@ internal sealed record CommandRule(bool IsAllowed, string Name, AclCategories Ca
     /// <summary>Every individual category.</summary>
     public static IReadOnlyList<AclCategories> AllCategories { get; } = Enum.GetValues<AclCategories>()[1..];
 
-    /// <summary>Parses a lower-case rule that starts with a plus or a minus.</summary>
-    /// <returns>The rule, or null if it is invalid, in which case <paramref name="error"/> says why.</returns>
-    public static CommandRule? Parse(string rule, CommandTable commands, out string? error)
-    {
-        var isAllowed = rule[0] == '+';
-        var name = rule[1..];
-        var category = AclCategories.None;
-        if (name.StartsWith('@'))
-        {
-            category = ParseCategory(name[1..]);
-            error = category == AclCategories.None ? UnknownName : null;
-        }
-        else
-        {
-            error = ValidateCommandName(name, isAllowed, commands);
-        }
-
-        return error is null ? new CommandRule(isAllowed, name, category) : null;
-    }
+    /// <summary>Parses a lower-case rule that starts with a plus or a minus. See <see cref="Validate"/>.</summary>
+    public static CommandRule Parse(string rule) =>
+        new(IsAllowed: rule[0] == '+', rule[1..], rule is [_, '@', ..] ? ParseCategory(rule[2..]) : AclCategories.None);
 
     /// <summary>Returns the category with the given name, or none if the name is unknown.</summary>
     public static AclCategories ParseCategory(string name) => AllCategories.FirstOrDefault(
@@ -67,9 +51,15 @@ internal sealed record CommandRule(bool IsAllowed, string Name, AclCategories Ca
 
     public override string ToString() => $"{(IsAllowed ? '+' : '-')}{Name}";
 
-    private static string? ValidateCommandName(string name, bool isAllowed, CommandTable commands)
+    /// <summary>Returns why the rule is invalid, or null if it is valid.</summary>
+    public string? Validate(CommandTable commands)
     {
-        var words = name.Split('|');
+        if (Name.StartsWith('@'))
+        {
+            return Category == AclCategories.None ? UnknownName : null;
+        }
+
+        var words = Name.Split('|');
         if (words.Length > 2)
         {
             return "Allowing first-arg of a subcommand is not supported";
@@ -89,7 +79,7 @@ internal sealed record CommandRule(bool IsAllowed, string Name, AclCategories Ca
         // For a command without subcommands, the second word is a first argument, which can be allowed but not denied.
         var isValid = command is { Subcommands.Count: > 0 }
             ? command.Subcommands.Any(subcommand => subcommand.Name == words[1])
-            : isAllowed;
+            : IsAllowed;
         return isValid ? null : UnknownName;
     }
 }

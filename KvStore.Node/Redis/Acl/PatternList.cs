@@ -46,25 +46,12 @@ internal sealed class PatternList
     }
 
     /// <summary>Returns whether a single pattern both matches the name and grants the access.</summary>
-    public bool Allows(ReadOnlySpan<byte> name, KeyAccess access)
+    /// <param name="isPattern">Whether the name is itself a pattern, which only an identical one matches.</param>
+    public bool Allows(ReadOnlySpan<byte> name, KeyAccess access, bool isPattern = false)
     {
         foreach (var (pattern, granted) in _entries)
         {
-            if ((granted & access) == access && Glob.IsMatch(pattern, name))
-            {
-                return true;
-            }
-        }
-
-        return false;
-    }
-
-    /// <summary>Returns whether the list contains exactly this pattern, with at least the given access.</summary>
-    public bool ContainsPattern(ReadOnlySpan<byte> pattern, KeyAccess access)
-    {
-        foreach (var (candidate, granted) in _entries)
-        {
-            if ((granted & access) == access && pattern.SequenceEqual(candidate))
+            if ((granted & access) == access && (isPattern ? name.SequenceEqual(pattern) : Glob.IsMatch(pattern, name)))
             {
                 return true;
             }

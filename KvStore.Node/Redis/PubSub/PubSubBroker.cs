@@ -164,7 +164,8 @@ internal sealed class PubSubBroker(PubSubRelay relay)
                     HandleCountRequest(publication);
                     break;
                 case PublicationKind.CountResponse:
-                    HandleCountResponse(publication);
+                    // Responses are broadcast, so an unknown ID is that of another node's request or of a past one.
+                    _pendingCounts.GetValueOrDefault(new Guid(publication.Channel.Span))?.TryWrite(publication.Body);
                     break;
                 default:
                     DeliverLocally(publication);
@@ -261,15 +262,6 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         _ = new RequestReader().TryRead(ref input, out var request);
         var counts = MemoryMarshal.AsBytes<long>(CountLocalSubscribers(request)).ToArray();
         relay.Send(countRequest with { Kind = PublicationKind.CountResponse, Body = counts });
-    }
-
-    // Responses are broadcast, so an unknown ID belongs to another node's request or to one that has timed out.
-    private void HandleCountResponse(Publication response)
-    {
-        if (_pendingCounts.TryGetValue(new Guid(response.Channel.Span), out var responses))
-        {
-            responses.TryWrite(response.Body);
-        }
     }
 
     private long[] CountLocalSubscribers(Arguments request)

@@ -13,8 +13,10 @@ internal static class GeoCommands
     public static DataCommand[] All { get; } =
     [
         new("geoadd", arity: -5, Write | DenyOom, AclCategories.Geo, KeySpec.One(KeyAccess.Write), GeoAdd),
-        new("geopos", arity: -2, ReadOnly, AclCategories.Geo, KeySpec.One(KeyAccess.Read), GeoPos),
-        new("geohash", arity: -2, ReadOnly, AclCategories.Geo, KeySpec.One(KeyAccess.Read), GeoHash),
+        new("geopos", arity: -2, ReadOnly, AclCategories.Geo, KeySpec.One(KeyAccess.Read),
+            (txn, request) => FormatMembers(txn, request, FormatPoint, ifMissing: Reply.NullArray)),
+        new("geohash", arity: -2, ReadOnly, AclCategories.Geo, KeySpec.One(KeyAccess.Read),
+            (txn, request) => FormatMembers(txn, request, static point => point.ToGeohash(), ifMissing: Reply.Null)),
         new("geodist", arity: -4, ReadOnly, AclCategories.Geo, KeySpec.One(KeyAccess.Read), GeoDist),
     ];
 
@@ -68,14 +70,6 @@ internal static class GeoCommands
         return SortedSetCommands.AddMembers(txn, request[1], members, options);
     }
 
-    /// <summary><c>GEOPOS key [member ...]</c></summary>
-    private static Reply GeoPos(Transaction txn, Arguments request) =>
-        FormatMembers(txn, request, FormatPoint, ifMissing: Reply.NullArray);
-
-    /// <summary><c>GEOHASH key [member ...]</c></summary>
-    private static Reply GeoHash(Transaction txn, Arguments request) =>
-        FormatMembers(txn, request, static point => point.ToGeohash(), ifMissing: Reply.Null);
-
     /// <summary><c>GEODIST key member1 member2 [M | KM | FT | MI]</c></summary>
     private static Reply GeoDist(Transaction txn, Arguments request)
     {
@@ -90,6 +84,7 @@ internal static class GeoCommands
         return FormatDistance(GeoPoint.FromScore(from).DistanceTo(GeoPoint.FromScore(to)) / metersPerUnit);
     }
 
+    /// <summary><c>GEOPOS key [member ...]</c>, and likewise <c>GEOHASH</c>.</summary>
     private static Reply FormatMembers(
         Transaction txn, Arguments request, Func<GeoPoint, Reply> format, Reply ifMissing)
     {

@@ -14,9 +14,12 @@ internal static class HashCommands
         new("hexists", arity: 3, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.None), HExists),
         new("hstrlen", arity: 3, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.None), HStrLen),
         new("hlen", arity: 2, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.None), HLen),
-        new("hkeys", arity: 2, ReadOnly, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HKeys),
-        new("hvals", arity: 2, ReadOnly, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HVals),
-        new("hgetall", arity: 2, ReadOnly, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HGetAll),
+        new("hkeys", arity: 2, ReadOnly, AclCategories.Hash, KeySpec.One(KeyAccess.Read),
+            (txn, request) => ReadFields(txn, request[1], withNames: true, withValues: false)),
+        new("hvals", arity: 2, ReadOnly, AclCategories.Hash, KeySpec.One(KeyAccess.Read),
+            (txn, request) => ReadFields(txn, request[1], withNames: false, withValues: true)),
+        new("hgetall", arity: 2, ReadOnly, AclCategories.Hash, KeySpec.One(KeyAccess.Read),
+            (txn, request) => ReadFields(txn, request[1], withNames: true, withValues: true).As(ReplyKind.Map)),
         new("hscan", arity: -3, ReadOnly, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HScan),
         new("hrandfield", arity: -2, ReadOnly, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HRandField),
         new("hset", arity: -4, Write | DenyOom | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HSet),
@@ -47,18 +50,6 @@ internal static class HashCommands
 
     /// <summary><c>HLEN key</c></summary>
     private static Reply HLen(Transaction txn, Arguments request) => RedisHash.Find(txn, request[1])?.Count ?? 0;
-
-    /// <summary><c>HKEYS key</c></summary>
-    private static Reply HKeys(Transaction txn, Arguments request) =>
-        ReadFields(txn, request[1], withNames: true, withValues: false);
-
-    /// <summary><c>HVALS key</c></summary>
-    private static Reply HVals(Transaction txn, Arguments request) =>
-        ReadFields(txn, request[1], withNames: false, withValues: true);
-
-    /// <summary><c>HGETALL key</c></summary>
-    private static Reply HGetAll(Transaction txn, Arguments request) =>
-        ReadFields(txn, request[1], withNames: true, withValues: true).As(ReplyKind.Map);
 
     /// <summary><c>HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]</c></summary>
     private static Reply HScan(Transaction txn, Arguments request) => ScanRequest.ScanCollection(
@@ -155,6 +146,7 @@ internal static class HashCommands
     private static Row? FindField(Transaction txn, Arguments request) =>
         RedisHash.Find(txn, request[1])?.FindField(request[2].Span);
 
+    /// <summary><c>HKEYS key</c>, <c>HVALS key</c> and <c>HGETALL key</c>.</summary>
     private static Reply ReadFields(Transaction txn, ReadOnlyMemory<byte> key, bool withNames, bool withValues)
     {
         if (RedisHash.Find(txn, key) is not { } hash)

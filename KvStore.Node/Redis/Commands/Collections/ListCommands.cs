@@ -13,10 +13,14 @@ internal static class ListCommands
         new("lindex", arity: 3, ReadOnly, AclCategories.List, KeySpec.One(KeyAccess.Read), LIndex),
         new("lrange", arity: 4, ReadOnly, AclCategories.List, KeySpec.One(KeyAccess.Read), LRange),
         new("lpos", arity: -3, ReadOnly, AclCategories.List, KeySpec.One(KeyAccess.Read), LPos),
-        new("lpush", arity: -3, Write | DenyOom | Fast, AclCategories.List, KeySpec.One(KeyAccess.Write), LPush),
-        new("rpush", arity: -3, Write | DenyOom | Fast, AclCategories.List, KeySpec.One(KeyAccess.Write), RPush),
-        new("lpushx", arity: -3, Write | DenyOom | Fast, AclCategories.List, KeySpec.One(KeyAccess.Write), LPushX),
-        new("rpushx", arity: -3, Write | DenyOom | Fast, AclCategories.List, KeySpec.One(KeyAccess.Write), RPushX),
+        new("lpush", arity: -3, Write | DenyOom | Fast, AclCategories.List, KeySpec.One(KeyAccess.Write),
+            (txn, request) => Push(RedisList.FindOrCreate(txn, request[1]), request, isLeft: true)),
+        new("rpush", arity: -3, Write | DenyOom | Fast, AclCategories.List, KeySpec.One(KeyAccess.Write),
+            (txn, request) => Push(RedisList.FindOrCreate(txn, request[1]), request, isLeft: false)),
+        new("lpushx", arity: -3, Write | DenyOom | Fast, AclCategories.List, KeySpec.One(KeyAccess.Write),
+            (txn, request) => Push(RedisList.Find(txn, request[1]), request, isLeft: true)),
+        new("rpushx", arity: -3, Write | DenyOom | Fast, AclCategories.List, KeySpec.One(KeyAccess.Write),
+            (txn, request) => Push(RedisList.Find(txn, request[1]), request, isLeft: false)),
         new("lset", arity: 4, Write | DenyOom, AclCategories.List, KeySpec.One(KeyAccess.Write), LSet),
         new("linsert", arity: 5, Write | DenyOom, AclCategories.List, KeySpec.One(KeyAccess.Write), LInsert),
         new("lrem", arity: 4, Write, AclCategories.List, KeySpec.One(KeyAccess.Write), LRem),
@@ -83,22 +87,6 @@ internal static class ListCommands
         return Reply.Array(count == 0 ? positions : positions.Take(int.CreateSaturating(count.Value)));
     }
 
-    /// <summary><c>LPUSH key element [element ...]</c></summary>
-    private static Reply LPush(Transaction txn, Arguments request) =>
-        Push(RedisList.FindOrCreate(txn, request[1]), request, isLeft: true);
-
-    /// <summary><c>RPUSH key element [element ...]</c></summary>
-    private static Reply RPush(Transaction txn, Arguments request) =>
-        Push(RedisList.FindOrCreate(txn, request[1]), request, isLeft: false);
-
-    /// <summary><c>LPUSHX key element [element ...]</c></summary>
-    private static Reply LPushX(Transaction txn, Arguments request) =>
-        RedisList.Find(txn, request[1]) is { } list ? Push(list, request, isLeft: true) : 0;
-
-    /// <summary><c>RPUSHX key element [element ...]</c></summary>
-    private static Reply RPushX(Transaction txn, Arguments request) =>
-        RedisList.Find(txn, request[1]) is { } list ? Push(list, request, isLeft: false) : 0;
-
     /// <summary><c>LSET key index element</c></summary>
     private static Reply LSet(Transaction txn, Arguments request)
     {
@@ -153,8 +141,15 @@ internal static class ListCommands
         return Reply.Ok;
     }
 
-    private static long Push(RedisList list, Arguments request, bool isLeft)
+    /// <summary><c>LPUSH key element [element ...]</c>, and likewise <c>RPUSH</c>.</summary>
+    /// <param name="list">Null if <c>LPUSHX</c> or <c>RPUSHX</c> finds no list.</param>
+    private static long Push(RedisList? list, Arguments request, bool isLeft)
     {
+        if (list is null)
+        {
+            return 0;
+        }
+
         for (var i = 2; i < request.Count; i++)
         {
             list.Push(request[i], isLeft);

@@ -37,17 +37,17 @@ internal static class SetAlgebraCommands
             (txn, request) => StoreSet(txn, request, Operation.Difference)),
         new("sintercard", arity: -3, ReadOnly, AclCategories.Set, CountedSources, SInterCard),
         new("zunion", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources,
-            (txn, request) => GetSortedSet(txn, request, Operation.Union)),
+            (txn, request) => CombineSortedSets(txn, request, Operation.Union, isStore: false)),
         new("zinter", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources,
-            (txn, request) => GetSortedSet(txn, request, Operation.Intersection)),
+            (txn, request) => CombineSortedSets(txn, request, Operation.Intersection, isStore: false)),
         new("zdiff", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources,
-            (txn, request) => GetSortedSet(txn, request, Operation.Difference)),
+            (txn, request) => CombineSortedSets(txn, request, Operation.Difference, isStore: false)),
         new("zunionstore", arity: -4, Write | DenyOom, AclCategories.SortedSet, DestinationAndCountedSources,
-            (txn, request) => StoreSortedSet(txn, request, Operation.Union)),
+            (txn, request) => CombineSortedSets(txn, request, Operation.Union, isStore: true)),
         new("zinterstore", arity: -4, Write | DenyOom, AclCategories.SortedSet, DestinationAndCountedSources,
-            (txn, request) => StoreSortedSet(txn, request, Operation.Intersection)),
+            (txn, request) => CombineSortedSets(txn, request, Operation.Intersection, isStore: true)),
         new("zdiffstore", arity: -4, Write | DenyOom, AclCategories.SortedSet, DestinationAndCountedSources,
-            (txn, request) => StoreSortedSet(txn, request, Operation.Difference)),
+            (txn, request) => CombineSortedSets(txn, request, Operation.Difference, isStore: true)),
         new("zintercard", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources, ZInterCard),
     ];
 
@@ -114,25 +114,9 @@ internal static class SetAlgebraCommands
     /// <summary>
     /// <c>ZUNION numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX | COUNT] [WITHSCORES]</c>, and
     /// likewise <c>ZINTER</c>. <c>ZDIFF</c> has neither <c>WEIGHTS</c> nor <c>AGGREGATE</c>.
+    /// The <c>STORE</c> variants start with a destination, and have no <c>WITHSCORES</c>.
     /// </summary>
-    private static Reply GetSortedSet(Transaction txn, Arguments request, Operation operation)
-    {
-        var (members, withScores) = CombineSortedSets(txn, request, operation, isStore: false);
-        return SortedSetCommands.ToReply(members, withScores);
-    }
-
-    /// <summary>
-    /// <c>ZUNIONSTORE destination numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX | COUNT]</c>,
-    /// and likewise <c>ZINTERSTORE</c>. <c>ZDIFFSTORE</c> has no options.
-    /// </summary>
-    private static Reply StoreSortedSet(Transaction txn, Arguments request, Operation operation)
-    {
-        var (members, _) = CombineSortedSets(txn, request, operation, isStore: true);
-        return SortedSetCommands.Store(txn, request[1], members, GetEventName(request));
-    }
-
-    private static (List<ScoredMember> Members, bool WithScores) CombineSortedSets(
-        Transaction txn, Arguments request, Operation operation, bool isStore)
+    private static Reply CombineSortedSets(Transaction txn, Arguments request, Operation operation, bool isStore)
     {
         var numKeysIndex = isStore ? 2 : 1;
         var operands = FindCountedOperands(txn, request, numKeysIndex);
@@ -160,7 +144,10 @@ internal static class SetAlgebraCommands
             "MAX" => static (a, b) => b > a ? b : a,
             _ => throw new CommandException(),
         };
-        return ([.. Combine(operation, operands, aggregate).Order()], withScores);
+        List<ScoredMember> members = [.. Combine(operation, operands, aggregate).Order()];
+        return isStore
+            ? SortedSetCommands.Store(txn, request[1], members, GetEventName(request))
+            : SortedSetCommands.ToReply(members, withScores);
     }
 
     // The result is lazy. The aggregate function merges two scores of the same member.

@@ -19,22 +19,15 @@ internal readonly record struct ExpiryFormat(long UnitMs, bool IsRelative)
     /// Returns the format for the <c>EX</c>, <c>PX</c>, <c>EXAT</c> or <c>PXAT</c> at an index, or null if the argument
     /// is something else or no value follows it.
     /// </summary>
-    public static ExpiryFormat? FromOption(Arguments request, int index)
+    public static ExpiryFormat? FromOption(Arguments request, int index) => request switch
     {
-        if (index + 1 >= request.Count)
-        {
-            return null;
-        }
-
-        return request switch
-        {
-            _ when request.Is(index, "EX"u8) => Seconds,
-            _ when request.Is(index, "PX"u8) => Milliseconds,
-            _ when request.Is(index, "EXAT"u8) => UnixSeconds,
-            _ when request.Is(index, "PXAT"u8) => UnixMilliseconds,
-            _ => null,
-        };
-    }
+        _ when index + 1 >= request.Count => null,
+        _ when request.Is(index, "EX"u8) => Seconds,
+        _ when request.Is(index, "PX"u8) => Milliseconds,
+        _ when request.Is(index, "EXAT"u8) => UnixSeconds,
+        _ when request.Is(index, "PXAT"u8) => UnixMilliseconds,
+        _ => null,
+    };
 
     /// <summary>Finds the expiry among parsed options. Returns null if there is none.</summary>
     /// <exception cref="CommandException">There are expiry options of more than one format.</exception>

@@ -20,9 +20,11 @@ internal static class ObjectCommands
         new("object", arity: 3, ReadOnly, AclCategories.Keyspace, KeySpec.One(KeyAccess.None, index: 2),
         [
             new("encoding", arity: 3, AclCategories.Read, "ENCODING <key>", ObjectEncoding),
-            new("freq", arity: 3, AclCategories.Read, "FREQ <key>", ObjectFreq),
-            new("idletime", arity: 3, AclCategories.Read, "IDLETIME <key>", ObjectIdleTime),
-            new("refcount", arity: 3, AclCategories.Read, "REFCOUNT <key>", ObjectRefCount),
+            new("freq", arity: 3, AclCategories.Read, "FREQ <key>",
+                IfKeyExists(Reply.Error("ERR An LFU maxmemory policy is not selected, access frequency not tracked."))),
+            new("idletime", arity: 3, AclCategories.Read, "IDLETIME <key>",
+                IfKeyExists(Reply.Error("ERR idle time is not tracked"))),
+            new("refcount", arity: 3, AclCategories.Read, "REFCOUNT <key>", IfKeyExists(1)),
         ]),
     ];
 
@@ -37,35 +39,16 @@ internal static class ObjectCommands
 
         return type switch
         {
-            DataType.String => GetStringEncoding(value.Span),
-            DataType.ChunkedString => "raw",
+            DataType.String when Arguments.TryParseInteger(value.Span, out _) => "int",
+            DataType.String when value.Length <= MaxEmbeddedStringBytes => "embstr",
+            DataType.String or DataType.ChunkedString => "raw",
             _ => GetCollectionEncoding(txn, key, type),
         };
     }
 
-    /// <summary><c>OBJECT FREQ key</c>. It fails for an existing key, as in Redis without an LFU policy.</summary>
-    private static Reply ObjectFreq(Transaction txn, Arguments request) =>
-        txn.Read(request[2].Span).Value is null
-            ? Reply.Null
-            : Reply.Error("ERR An LFU maxmemory policy is not selected, access frequency not tracked.");
-
-    /// <summary><c>OBJECT IDLETIME key</c>. It fails for an existing key.</summary>
-    private static Reply ObjectIdleTime(Transaction txn, Arguments request) =>
-        txn.Read(request[2].Span).Value is null ? Reply.Null : Reply.Error("ERR idle time is not tracked");
-
-    /// <summary><c>OBJECT REFCOUNT key</c></summary>
-    private static Reply ObjectRefCount(Transaction txn, Arguments request) =>
-        txn.Read(request[2].Span).Value is null ? Reply.Null : 1;
-
-    private static string GetStringEncoding(ReadOnlySpan<byte> value)
-    {
-        if (Arguments.TryParseInteger(value, out _))
-        {
-            return "int";
-        }
-
-        return value.Length <= MaxEmbeddedStringBytes ? "embstr" : "raw";
-    }
+    // Neither accesses nor references are counted, so every existing key gets the same reply.
+    private static DataHandler IfKeyExists(Reply reply) =>
+        (txn, request) => txn.Read(request[2].Span).Value is null ? Reply.Null : reply;
 
     private static string GetCollectionEncoding(Transaction txn, ReadOnlyMemory<byte> key, DataType type)
     {

@@ -20,21 +20,25 @@ internal static class SortCommands
     public static DataCommand[] All { get; } =
     [
         new("sort", arity: -2, Write | DenyOom, Categories,
-            KeySpec.One(KeyAccess.Read).And(FindStoreKey, KeyAccess.Write), Sort),
-        new("sort_ro", arity: -2, ReadOnly | MovableKeys, Categories, KeySpec.One(KeyAccess.Read), SortReadOnly),
+            KeySpec.One(KeyAccess.Read).And(FindStoreKey, KeyAccess.Write),
+            (txn, request) => Sort(txn, request, allowsStore: true)),
+        new("sort_ro", arity: -2, ReadOnly | MovableKeys, Categories, KeySpec.One(KeyAccess.Read),
+            (txn, request) => Sort(txn, request, allowsStore: false)),
     ];
 
     /// <summary>
-    /// <c>SORT key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA] [STORE destination]</c>
+    /// <c>SORT key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA] [STORE destination]</c>.
+    /// <c>SORT_RO</c> cannot store.
     /// </summary>
-    private static Reply Sort(Transaction txn, Arguments request)
+    private static Reply Sort(Transaction txn, Arguments request, bool allowsStore)
     {
         var options = request.ParseOptions(2, KnownOptions);
         if (options["STORE"] is not { } destination)
         {
-            return ToReply(GetSortedValues(txn, request, options));
+            return Reply.Array(GetSortedValues(txn, request, options).Select(value => (Reply)value));
         }
 
+        CommandException.ThrowIf(!allowsStore);
         ArgumentLimits.ThrowIfInvalidKey(destination.Span);
 
         // All values are read before the destination is replaced, because it can be one of the source keys.
@@ -46,19 +50,8 @@ internal static class SortCommands
         });
     }
 
-    /// <summary><c>SORT_RO key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA]</c></summary>
-    private static Reply SortReadOnly(Transaction txn, Arguments request)
-    {
-        var options = request.ParseOptions(2, KnownOptions);
-        CommandException.ThrowIf(options.Has("STORE"));
-        return ToReply(GetSortedValues(txn, request, options));
-    }
-
     private static IEnumerable<ReadOnlyMemory<byte>> FindStoreKey(Arguments request) =>
         new RequestOptions(request, 2, KnownOptions)["STORE"] is { } destination ? [destination] : [];
-
-    private static Reply ToReply(IEnumerable<ReadOnlyMemory<byte>?> values) =>
-        Reply.Array(values.Select(value => (Reply)value));
 
     // A value is null where a GET pattern finds nothing.
     private static IEnumerable<ReadOnlyMemory<byte>?> GetSortedValues(

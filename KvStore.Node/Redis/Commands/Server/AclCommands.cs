@@ -32,7 +32,7 @@ internal static class AclCommands
             new("save", arity: 2, AclCategories.Admin, usage: null, Sync(Save)),
             new("setuser", arity: -3, AclCategories.Admin, SetUserUsage, SetUserAsync),
             new("users", arity: 2, AclCategories.Admin, "USERS", Sync(ListNames)),
-            new("whoami", arity: 2, AclCategories.None, "WHOAMI", Sync(WhoAmI)),
+            new("whoami", arity: 2, AclCategories.None, "WHOAMI", Sync((client, _) => client.Session.User!.Name)),
         ])
         {
             ReportsSubcommandArity = true,
@@ -92,8 +92,6 @@ internal static class AclCommands
 
     private static IEnumerable<User> GetSortedUsers(RedisConnection connection) =>
         connection.Server.Users.Current.ByName.Values.OrderBy(user => user.Name, StringComparer.Ordinal);
-
-    private static Reply WhoAmI(RedisConnection connection, Arguments request) => connection.Session.User!.Name;
 
     private static Reply Cat(RedisConnection connection, Arguments request)
     {

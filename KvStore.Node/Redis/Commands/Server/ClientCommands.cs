@@ -28,7 +28,7 @@ internal static class ClientCommands
             new("getname", arity: 2, AclCategories.None, "GETNAME", GetName),
             new("getredir", arity: 2, AclCategories.None, "GETREDIR", TrackingCommands.GetRedirect),
             new("id", arity: 2, AclCategories.None, "ID", (connection, _) => connection.Id),
-            new("info", arity: 2, AclCategories.None, "INFO", Info),
+            new("info", arity: 2, AclCategories.None, "INFO", (client, _) => Reply.Verbatim(ClientInfo.Format(client))),
             new("kill", arity: -3, AclCategories.Admin, KillUsage, Kill),
             new("list", arity: -2, AclCategories.Admin, "LIST [TYPE <type>] [ID <id> ...]", List),
             new("no-evict", arity: 3, AclCategories.Admin, "NO-EVICT ON|OFF", IgnoreSwitch),
@@ -86,9 +86,6 @@ internal static class ClientCommands
 
         return Reply.Ok;
     }
-
-    private static Reply Info(RedisConnection connection, Arguments request) =>
-        Reply.Verbatim(ClientInfo.Format(connection));
 
     // NO-EVICT and NO-TOUCH have no effect, because the store neither evicts nor tracks access times.
     private static Reply IgnoreSwitch(RedisConnection connection, Arguments request)

@@ -12,7 +12,8 @@ internal static class ConnectionCommands
     public static ExecutableCommand[] All { get; } =
     [
         new PingCommand("ping", arity: -1, Fast | AllowedWhileSubscribed | Sentinel, AclCategories.Connection),
-        new DataCommand("echo", arity: 2, Fast, AclCategories.Connection, KeySpec.None, Echo),
+        new DataCommand("echo", arity: 2, Fast, AclCategories.Connection, KeySpec.None,
+            (_, request) => request[1].ToArray()),
         new AsyncCommand("hello", arity: -1, BeforeAuth | Sentinel | NoMulti, AclCategories.Connection, Hello),
         new AsyncCommand("auth", arity: -2, BeforeAuth | Sentinel | NoMulti, AclCategories.Connection, Auth),
         new AsyncCommand(
@@ -31,8 +32,6 @@ internal static class ConnectionCommands
         2 => request[1].ToArray(),
         _ => throw new CommandException("ERR wrong number of arguments for 'ping' command"),
     };
-
-    private static Reply Echo(Transaction txn, Arguments request) => request[1].ToArray();
 
     private static Reply Hello(RedisConnection connection, Arguments request)
     {

@@ -190,19 +190,12 @@ internal static class ConsumerGroupCommands
     {
         var (stream, group) = GetStreamAndGroup(txn, key, read.Group);
         var isHistory = afterId != StreamId.Max;
-        Reply entries;
-        if (isHistory)
+        var entries = read.ClaimMinIdleMs switch
         {
-            entries = StreamReplies.FormatEntries(RedeliverPending(stream, group, read, afterId, txn.NowMs));
-        }
-        else if (read.ClaimMinIdleMs is { } minIdleMs)
-        {
-            entries = ClaimIdleThenDeliverNew(stream, group, read, minIdleMs, txn.NowMs);
-        }
-        else
-        {
-            entries = StreamReplies.FormatEntries(DeliverNew(stream, group, read, read.Count, txn.NowMs));
-        }
+            _ when isHistory => StreamReplies.FormatEntries(RedeliverPending(stream, group, read, afterId, txn.NowMs)),
+            { } minIdleMs => ClaimIdleThenDeliverNew(stream, group, read, minIdleMs, txn.NowMs),
+            null => StreamReplies.FormatEntries(DeliverNew(stream, group, read, read.Count, txn.NowMs)),
+        };
 
         // The metadata is written now because the request can name the same stream again.
         stream.Collection.Save();

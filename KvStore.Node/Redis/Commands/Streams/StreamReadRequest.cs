@@ -12,6 +12,7 @@ namespace KvStore.Node.Redis;
 /// <param name="Streams">Each key with the unparsed ID after which to read.</param>
 /// <param name="ClaimMinIdleMs">How long a pending entry must be idle to be claimed, or null to claim none.</param>
 internal sealed record StreamReadRequest(
+    bool IsGroupRead,
     long? BlockMs,
     long Count,
     ReadOnlyMemory<byte> Group,
@@ -28,8 +29,6 @@ internal sealed record StreamReadRequest(
 
     private static readonly string[] ReadOptions = ["COUNT 1", "BLOCK 1"];
     private static readonly string[] GroupReadOptions = ["COUNT 1", "BLOCK 1", "GROUP 2", "NOACK", "CLAIM 1"];
-
-    private bool IsGroupRead { get; init; }
 
     /// <summary>Returns the keys, which are the first half of the arguments after <c>STREAMS</c>.</summary>
     public static IEnumerable<ReadOnlyMemory<byte>> FindKeys(Arguments request, bool isGroup)
@@ -63,14 +62,11 @@ internal sealed record StreamReadRequest(
             streams.Add((request[i], request[i + keyCount]));
         }
 
-        var count = options.GetInteger("COUNT") ?? 0;
+        var count = options.GetInteger("COUNT") is long limit and > 0 ? limit : long.MaxValue;
         var claimMinIdleMs = options.GetInteger("CLAIM", "ERR min-idle-time is not an integer or out of range");
         CommandException.ThrowIf(claimMinIdleMs < 0, "ERR min-idle-time must be a positive integer");
         return new StreamReadRequest(
-            blockMs, count > 0 ? count : long.MaxValue, group, consumer, options.Has("NOACK"), streams, claimMinIdleMs)
-        {
-            IsGroupRead = isGroup,
-        };
+            isGroup, blockMs, count, group, consumer, options.Has("NOACK"), streams, claimMinIdleMs);
     }
 
     /// <summary>Describes what the client waits for, or returns null if the request has no <c>BLOCK</c>.</summary>

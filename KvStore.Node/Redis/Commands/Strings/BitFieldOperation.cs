@@ -45,12 +45,7 @@ internal readonly record struct BitFieldOperation(
                 continue;
             }
 
-            var opcode = keyword switch
-            {
-                "GET" => BitFieldOpcode.Get,
-                "SET" => BitFieldOpcode.Set,
-                _ => BitFieldOpcode.IncrBy,
-            };
+            var opcode = Enum.Parse<BitFieldOpcode>(keyword, ignoreCase: true);
             var field = BitField.Parse(request[index].Span, request[index + 1].Span);
             var operand = opcode == BitFieldOpcode.Get ? 0 : request.GetInteger(index + 2);
             operations.Add(new BitFieldOperation(opcode, field, operand, overflow));

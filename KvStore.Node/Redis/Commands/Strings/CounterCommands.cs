@@ -11,23 +11,16 @@ internal static class CounterCommands
 
     public static DataCommand[] All { get; } =
     [
-        new("incr", arity: 2, Flags, AclCategories.String, KeySpec.One(KeyAccess.ReadWrite), Incr),
-        new("decr", arity: 2, Flags, AclCategories.String, KeySpec.One(KeyAccess.ReadWrite), Decr),
-        new("incrby", arity: 3, Flags, AclCategories.String, KeySpec.One(KeyAccess.ReadWrite), IncrBy),
+        new("incr", arity: 2, Flags, AclCategories.String, KeySpec.One(KeyAccess.ReadWrite),
+            (txn, request) => Increment(txn, request[1], 1)),
+        new("decr", arity: 2, Flags, AclCategories.String, KeySpec.One(KeyAccess.ReadWrite),
+            (txn, request) => Increment(txn, request[1], -1)),
+        new("incrby", arity: 3, Flags, AclCategories.String, KeySpec.One(KeyAccess.ReadWrite),
+            (txn, request) => Increment(txn, request[1], request.GetInteger(2))),
         new("decrby", arity: 3, Flags, AclCategories.String, KeySpec.One(KeyAccess.ReadWrite), DecrBy),
         new("incrbyfloat", arity: 3, Flags, AclCategories.String, KeySpec.One(KeyAccess.ReadWrite), IncrByFloat),
         new("increx", arity: -2, Flags, AclCategories.String, KeySpec.One(KeyAccess.ReadWrite), IncrEx),
     ];
-
-    /// <summary><c>INCR key</c></summary>
-    private static Reply Incr(Transaction txn, Arguments request) => Increment(txn, request[1], 1);
-
-    /// <summary><c>DECR key</c></summary>
-    private static Reply Decr(Transaction txn, Arguments request) => Increment(txn, request[1], -1);
-
-    /// <summary><c>INCRBY key increment</c></summary>
-    private static Reply IncrBy(Transaction txn, Arguments request) =>
-        Increment(txn, request[1], request.GetInteger(2));
 
     /// <summary><c>DECRBY key decrement</c></summary>
     private static Reply DecrBy(Transaction txn, Arguments request)
@@ -106,6 +99,7 @@ internal static class CounterCommands
             isFloat ? Reply.Double(Encoding.ASCII.GetString(NumericString.Format(number))) : (long)number;
     }
 
+    /// <summary><c>INCR key</c>, <c>DECR key</c> and <c>INCRBY key increment</c>.</summary>
     private static long Increment(Transaction txn, ReadOnlyMemory<byte> key, long increment)
     {
         var old = txn.Read(key.Span, DataType.String);
@@ -116,15 +110,10 @@ internal static class CounterCommands
     }
 
     // Returns null for a missing operand. The name appears in the error reply.
-    private static decimal? ParseOperand(ReadOnlyMemory<byte>? operand, bool isFloat, string name)
+    private static decimal? ParseOperand(ReadOnlyMemory<byte>? operand, bool isFloat, string name) => operand switch
     {
-        if (operand is not { } text)
-        {
-            return null;
-        }
-
-        return isFloat
-            ? NumericString.ParseFloat(text.Span, $"ERR {name} is not a valid float")
-            : Arguments.ParseInteger(text.Span, $"ERR {name} is not an integer or out of range");
-    }
+        null => null,
+        { } text when isFloat => NumericString.ParseFloat(text.Span, $"ERR {name} is not a valid float"),
+        { } text => Arguments.ParseInteger(text.Span, $"ERR {name} is not an integer or out of range"),
+    };
 }

@@ -121,7 +121,11 @@ internal static class StringCommands
     private static Reply MSet(Transaction txn, Arguments request)
     {
         CommandException.ThrowIfWrongArity(request.Count % 2 == 0, request);
-        PutPairs(txn, request);
+        for (var i = 1; i < request.Count; i += 2)
+        {
+            txn.SetString(request[i], request[i + 1]);
+        }
+
         return Reply.Ok;
     }
 
@@ -137,7 +141,7 @@ internal static class StringCommands
             }
         }
 
-        PutPairs(txn, request);
+        MSet(txn, request);
         return 1;
     }
 
@@ -200,14 +204,6 @@ internal static class StringCommands
         CommandException.ThrowIf(offset < 0, "ERR offset is out of range");
         var value = StoredString.Open(txn, request[1]);
         return request[3].IsEmpty ? value.Length : Overwrite(txn, request[1], value, offset, request[3], "setrange");
-    }
-
-    private static void PutPairs(Transaction txn, Arguments request)
-    {
-        for (var i = 1; i < request.Count; i += 2)
-        {
-            txn.SetString(request[i], request[i + 1]);
-        }
     }
 
     // Writes bytes into a string at an offset, padding any gap with zeros, and keeps the TTL. Returns the new length.

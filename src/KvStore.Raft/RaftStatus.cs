@@ -155,8 +155,18 @@ public sealed class RaftStatus
     /// <summary>The index up to which all entries are committed and visible, and may therefore be applied.</summary>
     public long ApplicableIndex => _state.ApplicableIndex;
 
-    /// <summary>The approximate size of the entries after <see cref="CommitIndex"/>.</summary>
-    public long UncommittedBytes => _state.Log.BytesBetween(_state.CommitIndex, _state.LastIndex);
+    /// <summary>
+    /// The index after which entries count towards <see cref="RaftLimits.MaxPendingEntries"/> on the leader: the commit
+    /// index. One of two voters commits alone, so the other's match index holds it back while that is active (Rule 12).
+    /// </summary>
+    public long PendingAfterIndex => _state.Quorum.VoterCount == 2
+        && Followers.FirstOrDefault(static follower => follower.IsVoter) is { IsProbed: true, IsDamaged: false } other
+        && _state.IsActive(other.Peer)
+            ? Math.Min(other.MatchIndex, CommitIndex)
+            : CommitIndex;
+
+    /// <summary>The approximate size of the entries after <see cref="PendingAfterIndex"/>.</summary>
+    public long PendingBytes => _state.Log.BytesBetween(PendingAfterIndex, LastIndex);
 
     /// <summary>The total size of the entries in the log and of those that this process has compacted.</summary>
     public long AppendedBytes => _state.Log.EndOffset;

@@ -50,9 +50,9 @@ internal sealed class Proposer(
     // Blocked clients keep waiting while the log is full, instead of being rejected because of other clients' writes.
     private bool CanRetryBlocked => commands.Blocked.HasReadyKeys && !IsLogFull;
 
-    // Rule 12 in docs/replication.md: the uncommitted part of the log is bounded.
-    private bool IsLogFull => raft.LastIndex - raft.CommitIndex >= options.Limits.MaxPendingEntries
-        || raft.UncommittedBytes >= options.Limits.MaxPendingBytes;
+    // Rule 12 in docs/replication.md: the part of the log that waits for the followers is bounded.
+    private bool IsLogFull => raft.LastIndex - raft.PendingAfterIndex >= options.Limits.MaxPendingEntries
+        || raft.PendingBytes >= options.Limits.MaxPendingBytes;
 
     /// <summary>Rejects all commands from now on, with the given result.</summary>
     public void Stop(WriteResult.Rejected result)
@@ -223,7 +223,7 @@ internal sealed class Proposer(
 
         if (isLogFull)
         {
-            return Reject($"{raft.LastIndex - raft.CommitIndex} writes are waiting to be committed; "
+            return Reject($"{raft.LastIndex - raft.PendingAfterIndex} writes are waiting to be replicated; "
                 + "new writes are rejected until the followers catch up.");
         }
 

@@ -18,4 +18,18 @@ public sealed class SmallClusterTests
 
         Assert.InRange(cluster.World.Leader!.Replica!.NowMs - cluster.World.Time.NowMs, -100, 100);
     }
+
+    // The follower can take 5 entries per second. If the leader accepted all 10, each write would wait longer than the
+    // one before, until all of them timed out.
+    [Fact]
+    public void A_leader_of_two_rejects_the_writes_that_its_follower_cannot_keep_up_with()
+    {
+        var cluster = new Scenario(
+            writeQuorum: 1, lagMs: 1_000, limits: new RaftLimits { MaxPendingEntries = 5 }, nodeCount: 2);
+
+        cluster.Write("leader", count: 200);
+
+        Assert.InRange(cluster.LastIndexOf("leader") - cluster.LastIndexOf("follower1"), 0, 5);
+        Assert.InRange(cluster.World.Oracle.CommittedSuccessCount, 50, 150);
+    }
 }

@@ -26,8 +26,8 @@ public sealed class BackupFile : IBackupTarget
     {
         Location = path;
         _file = file;
-        _objects = objects.DistinctBy(item => item.Object.Name).ToDictionary(item => item.Object.Name);
-        _listing = ObjectName.Normalize(_objects.Values.Select(item => item.Object), $"{ClusterId}/");
+        _objects = objects.DistinctBy(item => item.Source.Name).ToDictionary(item => item.Source.Name);
+        _listing = ObjectName.Normalize(_objects.Values.Select(item => item.Source), $"{ClusterId}/");
         History = new BackupHistory(ClusterId, _listing);
     }
 
@@ -157,4 +157,4 @@ public sealed class BackupFile : IBackupTarget
 
 /// <summary>An object of a <see cref="BackupFile"/>.</summary>
 /// <param name="Read">Returns the object's stored bytes. Thread-safe.</param>
-internal sealed record FileObject(BackupObject Object, Func<byte[]> Read);
+internal sealed record FileObject(BackupObject Source, Func<byte[]> Read);

@@ -14,7 +14,7 @@ public sealed class BackupHistory
         Snapshots = snapshots.FindAll(snapshot => snapshot.IsComplete);
         IncompleteSnapshots = snapshots.FindAll(snapshot => !snapshot.IsComplete);
         Segments = [.. listing.Select(LogSegment.Parse).OfType<LogSegment>().OrderBy(segment => segment.FirstIndex)];
-        SizeBytes = snapshots.Sum(snapshot => snapshot.SizeBytes) + Segments.Sum(segment => segment.Object.SizeBytes);
+        SizeBytes = snapshots.Sum(snapshot => snapshot.SizeBytes) + Segments.Sum(segment => segment.Source.SizeBytes);
         Ranges = FindRanges();
         Gaps = FindGaps();
     }

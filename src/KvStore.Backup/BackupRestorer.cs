@@ -97,7 +97,7 @@ public sealed class BackupRestorer
     private async Task InstallAsync(BackupSnapshot snapshot, CancellationToken cancellationToken)
     {
         var snapshotBytes = snapshot.SizeBytes;
-        _totalBytes = snapshotBytes + PlanReplay(snapshot.Index).Sum(segment => segment.Object.SizeBytes);
+        _totalBytes = snapshotBytes + PlanReplay(snapshot.Index).Sum(segment => segment.Source.SizeBytes);
         var parts = await snapshot.ReadPartNamesAsync(_target, cancellationToken);
         await foreach (var content in _target.ReadAllVerifiedAsync(parts, cancellationToken))
         {
@@ -142,7 +142,7 @@ public sealed class BackupRestorer
     /// <returns>Whether an entry after the point was found.</returns>
     private async Task<bool> ReplayAsync(List<LogSegment> segments, CancellationToken cancellationToken)
     {
-        _totalBytes = _doneBytes + segments.Sum(segment => segment.Object.SizeBytes);
+        _totalBytes = _doneBytes + segments.Sum(segment => segment.Source.SizeBytes);
         var names = segments.ConvertAll(segment => segment.Name);
         await foreach (var (position, content) in _target.ReadAllVerifiedAsync(names, cancellationToken).Index())
         {
@@ -158,7 +158,7 @@ public sealed class BackupRestorer
                 _store.AddEntry(entry, segment.Format);
             }
 
-            ReportProgress(_doneBytes + segment.Object.SizeBytes);
+            ReportProgress(_doneBytes + segment.Source.SizeBytes);
         }
 
         return false;

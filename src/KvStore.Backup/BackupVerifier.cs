@@ -22,7 +22,7 @@ public static class BackupVerifier
     {
         var snapshots = history.AllSnapshots.Where(snapshot => snapshot.Manifest is not null).ToList();
         var totalBytes = snapshots.Sum(snapshot => snapshot.SizeBytes)
-            + history.Segments.Sum(segment => segment.Object.SizeBytes);
+            + history.Segments.Sum(segment => segment.Source.SizeBytes);
         var damaged = new List<(string Owner, DamagedObjectException Error)>(); // The owner is a manifest or a segment.
         var doneBytes = 0L;
         var objectCount = 0;
@@ -45,7 +45,7 @@ public static class BackupVerifier
         foreach (var segment in history.Segments)
         {
             await CheckSegmentAsync(segment);
-            doneBytes += segment.Object.SizeBytes;
+            doneBytes += segment.Source.SizeBytes;
             progress?.Report(new BackupProgress(doneBytes, totalBytes));
         }
 
@@ -66,7 +66,7 @@ public static class BackupVerifier
         var failed = damaged.Select(damage => damage.Owner).ToHashSet();
         var intact = snapshots.Where(snapshot => !failed.Contains(snapshot.Manifest!))
             .SelectMany(snapshot => snapshot.Objects)
-            .Concat(history.Segments.Concat(merged).Select(segment => segment.Object))
+            .Concat(history.Segments.Concat(merged).Select(segment => segment.Source))
             .Where(item => !failed.Contains(item.Name));
         return new VerifyResult(
             new BackupHistory(history.ClusterId, [.. intact]),

@@ -34,16 +34,16 @@ internal static class LegacySnapshotFile
         }
         while (!chunk.IsLast);
 
-        var manifest = snapshot.EncodeManifest(objects.Select(part => part.Object));
+        var manifest = snapshot.EncodeManifest(objects.Select(part => part.Source));
         return [.. objects, CreateObject(snapshot.GetManifestStem(objects.Count), () => manifest)];
     }
 
     // The object is packed again when it is read, so that the file need not fit into memory.
     private static FileObject CreateObject(string stem, Func<byte[]> readContent)
     {
-        return new FileObject(Pack().Object, () => Pack().Stored);
+        return new FileObject(Pack().Source, () => Pack().Stored);
 
-        (BackupObject Object, byte[] Stored) Pack() => VerifiedObjects.Pack(stem, readContent(), Random.Shared);
+        (BackupObject Source, byte[] Stored) Pack() => VerifiedObjects.Pack(stem, readContent(), Random.Shared);
     }
 
     private static byte[] ReadChunk(FileStream file, long offset)

@@ -9,10 +9,10 @@ namespace KvStore.Backup;
 /// </remarks>
 /// <param name="TimeMs">The cluster time of the last entry, in Unix milliseconds.</param>
 /// <param name="Format">The cluster's format when the segment was written.</param>
-public sealed record LogSegment(BackupObject Object, long FirstIndex, long LastIndex, long TimeMs, int Format)
+public sealed record LogSegment(BackupObject Source, long FirstIndex, long LastIndex, long TimeMs, int Format)
 {
     /// <summary>The object's name in the target.</summary>
-    public string Name => Object.Name;
+    public string Name => Source.Name;
 
     /// <summary>Returns the prefix of the segments whose last entry lies in the same hour as a time.</summary>
     public static string GetHourPrefix(string clusterId, long timeMs) => string.Create(

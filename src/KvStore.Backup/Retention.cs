@@ -30,7 +30,7 @@ public static class Retention
         var snapshots = history.Snapshots.TakeWhile(snapshot => snapshot.Folder != kept.Folder).Concat(orphans);
         var segments = history.Segments.Where(segment => segment.LastIndex <= kept.Index);
         return snapshots.SelectMany(snapshot => snapshot.Objects)
-            .Concat(segments.Select(segment => segment.Object))
+            .Concat(segments.Select(segment => segment.Source))
             .Select(item => item.Name);
     }
 }

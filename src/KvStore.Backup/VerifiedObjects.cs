@@ -123,7 +123,7 @@ public static class VerifiedObjects
     }
 
     /// <summary>Compresses an object's content, and returns its new name and the bytes to store.</summary>
-    internal static (BackupObject Object, byte[] Stored) Pack(string stem, ReadOnlySpan<byte> content, Random random)
+    internal static (BackupObject Source, byte[] Stored) Pack(string stem, ReadOnlySpan<byte> content, Random random)
     {
         var buffer = ArrayPool<byte>.Shared.Rent(HeaderBytes + BrotliEncoder.GetMaxCompressedLength(content.Length));
         buffer[0] = Version;

@@ -93,16 +93,16 @@ internal static class MemberEndpoints
         return url.GetLeftPart(UriPartial.Authority);
     }
 
-    private static ApiProblem ToProblem(
-        MemberChangeRefusal refusal, string? leaderId, PeerDirectory peers) => refusal.Kind switch
-    {
-        RefusalKind.NotLeader when leaderId is null => ApiProblem.Unavailable(
-            "The cluster has no leader, and a change of members needs one. Try again. If this persists, GET /health "
-            + "says which nodes are missing.").AsNotLeader(),
-        RefusalKind.NotLeader =>
-            ApiProblem.Unavailable(refusal.Reason).AsNotLeader(peers.Find(leaderId)?.Url),
-        RefusalKind.Busy => ApiProblem.Unavailable(refusal.Reason),
-        RefusalKind.UnknownMember => new ApiProblem(StatusCodes.Status404NotFound, refusal.Reason),
-        _ => new ApiProblem(StatusCodes.Status409Conflict, refusal.Reason),
-    };
+    private static ApiProblem ToProblem(MemberChangeRefusal refusal, string? leaderId, PeerDirectory peers) =>
+        refusal.Kind switch
+        {
+            RefusalKind.NotLeader when leaderId is null => ApiProblem.Unavailable(
+                "The cluster has no leader, and a change of members needs one. Try again. If this persists, GET /health "
+                + "says which nodes are missing.").AsNotLeader(),
+            RefusalKind.NotLeader =>
+                ApiProblem.Unavailable(refusal.Reason).AsNotLeader(peers.Find(leaderId)?.Url),
+            RefusalKind.Busy => ApiProblem.Unavailable(refusal.Reason),
+            RefusalKind.UnknownMember => new ApiProblem(StatusCodes.Status404NotFound, refusal.Reason),
+            _ => new ApiProblem(StatusCodes.Status409Conflict, refusal.Reason),
+        };
 }

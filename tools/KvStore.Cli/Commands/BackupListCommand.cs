@@ -64,7 +64,7 @@ internal sealed class BackupListCommand : BackupCommand
 
     private void Write(BackupHistory history)
     {
-        var logBytes = history.Segments.Sum(segment => segment.Object.SizeBytes);
+        var logBytes = history.Segments.Sum(segment => segment.Source.SizeBytes);
         Context.Output.WriteLine(
             $"Cluster {history.ClusterId}: {ByteSize.Format(history.SizeBytes - logBytes)} of snapshots, "
             + $"{ByteSize.Format(logBytes)} of log");

@@ -97,8 +97,8 @@ internal static class MemberEndpoints
         refusal.Kind switch
         {
             RefusalKind.NotLeader when leaderId is null => ApiProblem.Unavailable(
-                "The cluster has no leader, and a change of members needs one. Try again. If this persists, GET /health "
-                + "says which nodes are missing.").AsNotLeader(),
+                "The cluster has no leader, and a change of members needs one. Try again. If this persists, "
+                + "GET /health says which nodes are missing.").AsNotLeader(),
             RefusalKind.NotLeader =>
                 ApiProblem.Unavailable(refusal.Reason).AsNotLeader(peers.Find(leaderId)?.Url),
             RefusalKind.Busy => ApiProblem.Unavailable(refusal.Reason),

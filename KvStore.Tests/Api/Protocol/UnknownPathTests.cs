@@ -55,6 +55,13 @@ public sealed class UnknownPathTests(TestCluster cluster)
     {
         foreach (var node in cluster.Nodes)
         {
+            // A follower of a new cluster is healthy only once a heartbeat has brought it the commit index.
+            await Eventually.WaitForAsync(
+                () => node.Client.FetchAsync("/health"),
+                health => health.Status == HttpStatusCode.OK,
+                health => health.Text,
+                "the node to catch up");
+
             var response = await node.Client.RequestAsync(HttpMethod.Head, path);
 
             Assert.Equal(status, response.Status);

@@ -187,7 +187,7 @@ internal sealed class WatchEndpoint(
 
     // Only the last event of a log entry carries the ID, so a client that reconnects in the middle of an entry
     // receives the whole entry again.
-    private static async Task WriteEventsAsync(HttpContext context, LogPosition position, List<WatchEvent> events)
+    private async Task WriteEventsAsync(HttpContext context, LogPosition position, List<WatchEvent> events)
     {
         var body = context.Response.BodyWriter;
         for (var i = 0; i < events.Count; i++)

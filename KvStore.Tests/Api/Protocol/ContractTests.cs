@@ -69,6 +69,8 @@ public sealed class ContractTests(TestCluster cluster)
     [Fact]
     public async Task Health_has_exactly_the_documented_body()
     {
+        await cluster.Followers[1].WaitForHealthAsync(HttpStatusCode.OK);
+
         Assert.Equal("""{"status":"healthy","role":"leader"}""", (await cluster.Client.FetchAsync("/health")).Text);
         Assert.Equal(
             """{"status":"healthy","role":"follower","id":"follower2"}""",

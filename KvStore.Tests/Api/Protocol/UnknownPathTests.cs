@@ -56,11 +56,7 @@ public sealed class UnknownPathTests(TestCluster cluster)
         foreach (var node in cluster.Nodes)
         {
             // A follower of a new cluster is healthy only once a heartbeat has brought it the commit index.
-            await Eventually.WaitForAsync(
-                () => node.Client.FetchAsync("/health"),
-                health => health.Status == HttpStatusCode.OK,
-                health => health.Text,
-                "the node to catch up");
+            await node.WaitForHealthAsync(HttpStatusCode.OK);
 
             var response = await node.Client.RequestAsync(HttpMethod.Head, path);
 

@@ -7,8 +7,9 @@ namespace KvStore.Node.Http;
 internal static class JsonResponse
 {
     /// <summary>Creates an endpoint result that serializes <paramref name="value"/> when it is executed.</summary>
-    public static IResult Create<T>(T value, int statusCode = StatusCodes.Status200OK) =>
-        new BufferedResult<T>(value, statusCode);
+    public static IResult Create<T>(
+        T value, int statusCode = StatusCodes.Status200OK, string contentType = ApiJson.ContentType) =>
+        new BufferedResult<T>(value, statusCode, contentType);
 
     /// <summary>Creates an endpoint result for a key, which is streamed if its value is large.</summary>
     public static IResult Create(KeyInfo key) =>
@@ -19,18 +20,19 @@ internal static class JsonResponse
         public Task ExecuteAsync(HttpContext httpContext)
         {
             httpContext.Response.ContentType = ApiJson.ContentType;
-            return LargeValueJson.WriteKeyInfoAsync(httpContext, ApiJson.Serialize(key), key.LargeValue).AsTask();
+            var time = httpContext.RequestServices.GetRequiredService<TimeProvider>();
+            return LargeValueJson.WriteKeyInfoAsync(httpContext, ApiJson.Serialize(key), key.LargeValue, time).AsTask();
         }
     }
 
-    private sealed class BufferedResult<T>(T value, int statusCode) : IResult
+    private sealed class BufferedResult<T>(T value, int statusCode, string contentType) : IResult
     {
         public Task ExecuteAsync(HttpContext httpContext)
         {
             var body = ApiJson.Serialize(value);
             var response = httpContext.Response;
             response.StatusCode = statusCode;
-            response.ContentType = ApiJson.ContentType;
+            response.ContentType = contentType;
             response.ContentLength = body.Length;
             response.BodyWriter.Write(body);
             return Task.CompletedTask;

@@ -16,7 +16,8 @@ internal static class LargeValueJson
     /// <summary>Writes a serialized <see cref="KeyInfo"/>, with its large value, if any, filled in.</summary>
     /// <param name="json">The object, optionally within other text.</param>
     /// <param name="largeValue">The <see cref="KeyInfo.LargeValue"/>.</param>
-    public static async ValueTask WriteKeyInfoAsync(HttpContext context, byte[] json, ReadOnlyMemory<byte> largeValue)
+    public static async ValueTask WriteKeyInfoAsync(
+        HttpContext context, byte[] json, ReadOnlyMemory<byte> largeValue, TimeProvider time)
     {
         var body = context.Response.BodyWriter;
         if (largeValue.IsEmpty)
@@ -33,7 +34,7 @@ internal static class LargeValueJson
         body.Write(json.AsSpan(..valueStart));
         await using (var writer = new Utf8JsonWriter(body, new JsonWriterOptions { Encoder = ApiJson.Encoder }))
         {
-            await WriteValueAsync(context, writer, largeValue, isText);
+            await WriteValueAsync(context, writer, largeValue, isText, time);
         }
 
         body.Write(json.AsSpan((valueStart + "\"\"".Length)..));
@@ -42,7 +43,7 @@ internal static class LargeValueJson
     /// <summary>Writes a JSON string in segments, and sends each to the client.</summary>
     /// <param name="isText">Whether to write the value as it is, which needs <see cref="Utf8"/>, or as base64.</param>
     public static async ValueTask WriteValueAsync(
-        HttpContext context, Utf8JsonWriter json, ReadOnlyMemory<byte> value, bool isText)
+        HttpContext context, Utf8JsonWriter json, ReadOnlyMemory<byte> value, bool isText, TimeProvider time)
     {
         while (!value.IsEmpty)
         {
@@ -58,7 +59,7 @@ internal static class LargeValueJson
             }
 
             await json.FlushAsync(context.RequestAborted);
-            await StreamingResponse.SendOrAbortAsync(context);
+            await StreamingResponse.SendOrAbortAsync(context, time);
             if (Poller.Current is not null)
             {
                 await Task.Yield(); // A send can complete on a socket thread, whose other clients would wait.

@@ -10,12 +10,12 @@ internal static class StreamingResponse
     public static readonly TimeSpan StallTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>Sends what is buffered, and aborts the connection if that exceeds <see cref="StallTimeout"/>.</summary>
-    public static async Task SendOrAbortAsync(HttpContext context)
+    public static async Task SendOrAbortAsync(HttpContext context, TimeProvider time)
     {
         var sending = context.Response.BodyWriter.FlushAsync(context.RequestAborted).AsTask();
         try
         {
-            await sending.WaitAsync(StallTimeout, context.RequestServices.GetRequiredService<TimeProvider>());
+            await sending.WaitAsync(StallTimeout, time);
         }
         catch (TimeoutException)
         {

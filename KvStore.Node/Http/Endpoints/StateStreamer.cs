@@ -9,7 +9,7 @@ namespace KvStore.Node.Http;
 /// Serves the requests that scan the whole store. Each response is streamed from one consistent view without copying
 /// the store into memory, and only a few run at a time (the Bounded Resources invariant).
 /// </summary>
-internal sealed class StateStreamer(ReplicationLoop loop, NodeStatus nodeStatus) : IDisposable
+internal sealed class StateStreamer(ReplicationLoop loop, NodeStatus nodeStatus, TimeProvider time) : IDisposable
 {
     private const int MaxConcurrentStreams = 2;
 
@@ -85,7 +85,7 @@ internal sealed class StateStreamer(ReplicationLoop loop, NodeStatus nodeStatus)
             var options = new JsonWriterOptions { Encoder = ApiJson.Encoder };
             await using var json = new Utf8JsonWriter(response.BodyWriter, options);
             json.WriteStartObject();
-            await writeProperties(new StateWriter(view, database, caller, json, context));
+            await writeProperties(new StateWriter(view, database, caller, json, context, time));
             json.WriteString("token"u8, token);
             json.WriteEndObject();
         }

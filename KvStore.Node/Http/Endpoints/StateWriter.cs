@@ -6,7 +6,8 @@ using KvStore.Storage;
 namespace KvStore.Node.Http;
 
 /// <summary>Streams the keys of one database that a caller may read, as the properties of a JSON object.</summary>
-internal sealed class StateWriter(StateView view, int database, Caller caller, Utf8JsonWriter json, HttpContext context)
+internal sealed class StateWriter(
+    StateView view, int database, Caller caller, Utf8JsonWriter json, HttpContext context, TimeProvider time)
 {
     private bool _hasSeenBinaryKey; // Until a scan has passed a key that is not text, a scan for them is futile.
 
@@ -98,7 +99,7 @@ internal sealed class StateWriter(StateView view, int database, Caller caller, U
         json.WritePropertyName(row.Key.Span);
         if (row.Value.Length > Limits.LargeBytes)
         {
-            return LargeValueJson.WriteValueAsync(context, json, row.Value, isText);
+            return LargeValueJson.WriteValueAsync(context, json, row.Value, isText, time);
         }
 
         if (isText)
@@ -131,7 +132,7 @@ internal sealed class StateWriter(StateView view, int database, Caller caller, U
             if (bufferedBytes > StreamingResponse.SendThresholdBytes)
             {
                 await json.FlushAsync(context.RequestAborted);
-                await StreamingResponse.SendOrAbortAsync(context);
+                await StreamingResponse.SendOrAbortAsync(context, time);
             }
         }
     }

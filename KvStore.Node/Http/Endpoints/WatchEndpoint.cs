@@ -157,7 +157,7 @@ internal sealed class WatchEndpoint(
                 WriteText(body, $": changes from version {cursor.NextIndex} on\n{idLine}\n");
             }
 
-            await StreamingResponse.SendOrAbortAsync(context);
+            await StreamingResponse.SendOrAbortAsync(context, time);
             var sentAt = time.GetTimestamp();
             do
             {
@@ -193,11 +193,11 @@ internal sealed class WatchEndpoint(
         for (var i = 0; i < events.Count; i++)
         {
             var isLast = i == events.Count - 1;
-            await LargeValueJson.WriteKeyInfoAsync(context, events[i].Lines, events[i].LargeValue);
+            await LargeValueJson.WriteKeyInfoAsync(context, events[i].Lines, events[i].LargeValue, time);
             WriteText(body, isLast ? $"id: {position}\n\n" : "\n");
             if (body.UnflushedBytes > StreamingResponse.SendThresholdBytes)
             {
-                await StreamingResponse.SendOrAbortAsync(context);
+                await StreamingResponse.SendOrAbortAsync(context, time);
             }
         }
     }

@@ -62,8 +62,12 @@ internal static class LeaderRouting
             return ApiProblem.WriteRejected(NoLeader).AsNotLeader();
         }
 
-        var problem = MethodNotAllowed with { Allow = GetFollowerMethods(context.Request.Path) };
-        return problem.AsNotLeader(FindUrl(context, leaderId));
+        return MethodNotAllowed with
+        {
+            Allow = GetFollowerMethods(context.Request.Path),
+            Leader = FindUrl(context, leaderId),
+            IsNotLeader = true,
+        };
     }
 
     /// <summary>Redirects a linearizable read (<c>?latest=true</c>) to the leader with a 307.</summary>

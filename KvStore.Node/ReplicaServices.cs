@@ -69,8 +69,9 @@ internal static class ReplicaServices
     {
         _ = provider.GetRequiredService<NodeStore>();
         provider.GetRequiredService<LoopThread>().Start();
-        provider.GetRequiredService<LoopMaintenance>().Start();
-        ReplicaMetrics.Observe(provider);
+        var maintenance = provider.GetRequiredService<LoopMaintenance>();
+        maintenance.Start();
+        ObserveMetrics(provider, maintenance);
     }
 
     private static Replica OpenReplica(IServiceProvider provider, NodeOptions options)
@@ -90,6 +91,28 @@ internal static class ReplicaServices
             return new Replica(
                 replicaOptions, store, health, network, threads, GetTime(provider), Random.Shared, logger, alarms);
         }
+    }
+
+    private static void ObserveMetrics(IServiceProvider provider, LoopMaintenance maintenance)
+    {
+        var metrics = provider.GetRequiredService<NodeMetrics>();
+        var replica = provider.GetRequiredService<Replica>();
+        var supervisor = provider.GetRequiredService<StoreSupervisor>();
+        var quota = replica.Quota;
+        var executor = replica.Executor;
+        metrics.ObserveReplication(() => (replica.Status.Term, replica.Status.IsLeader), maintenance.GetFollowerLags);
+        metrics.ObserveAvailability(
+            () => replica.Status.HasLeader,
+            () => replica.Status.GetFollowerHealth(),
+            () => replica.Status.GetQuorums());
+        metrics.ObserveMembers(
+            () => replica.Status.CountMembers(), () => replica.Membership.Status == MemberStatus.Removed);
+        metrics.ObserveAlarms(replica.Alarms);
+        metrics.ObserveDisk(provider.GetRequiredService<DirectorySize>(), provider.GetRequiredService<Volume>());
+        metrics.ObserveQuota(() => (quota.Status.UsedBytes, quota.Status.LimitBytes), () => quota.RejectionCount);
+        metrics.ObserveCache(() => replica.Store.State.CacheUsage);
+        metrics.CreateExecutionCounters(() => executor.WriteExecutions, () => executor.WriteReexecutions);
+        metrics.ObserveRebuilds(() => supervisor.RebuildCount);
     }
 
     private static TimeProvider GetTime(IServiceProvider provider) => provider.GetRequiredService<TimeProvider>();

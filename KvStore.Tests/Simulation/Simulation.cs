@@ -130,6 +130,10 @@ internal static class Simulation
         }
 
         world.UsesDatabases = world.Workloads.Contains(Workload.Databases);
+
+        // The cluster starts in the middle of a rolling upgrade. A node that joins has the latest release.
+        world.Members.ForEach(machine =>
+            machine.Format = world.Random.Next(FormatVersions.Oldest, FormatVersions.Latest + 1));
     }
 
     // Runs before any node has started, so a workload may still change the options.

@@ -120,6 +120,7 @@ internal static class MachineFaults
             machine.Crash();
         }
 
+        machine.Format = FormatVersions.Latest; // Restarts double as the steps of a rolling upgrade.
         fault.ScheduleRepair(machine.Start);
     }
 }

@@ -7,6 +7,8 @@ namespace KvStore.Tests.Rdb;
 /// <summary>Tests <c>RESTORE</c> with payloads from Redis and Valkey, and with malformed ones.</summary>
 public sealed class PayloadTests
 {
+    private const string Consumer = "0163" + "0000000000000000" + "00"; // A name, a time and no pending entries.
+
     // Reads and writes that depend on the counts, the order and the indexes of a value of each type.
     private static readonly Dictionary<string, string> CommandsByType = new()
     {
@@ -86,6 +88,8 @@ public sealed class PayloadTests
     [InlineData(RdbType.Set, "0201610161")] // A duplicate member.
     [InlineData(RdbType.SortedSet, "010161FD")] // A NaN score.
     [InlineData(RdbType.Hash, "00")] // An empty collection.
+    [InlineData(RdbType.Stream, "0000000002" + "016700000000" + "016700000000")] // A duplicate group.
+    [InlineData(RdbType.Stream, "0000000001" + "016700000002" + Consumer + Consumer)] // A duplicate consumer.
     [InlineData(99, "00")] // An unknown type.
     public void A_malformed_payload_is_rejected(byte type, string value)
     {
@@ -100,13 +104,27 @@ public sealed class PayloadTests
     public void Empty_consumer_groups_and_libraries_count_toward_the_memory_limit()
     {
         const int MaxBytes = 10_000;
-        byte[] emptyStreamWith1000Groups = [0, 0, 0, 0, 0x43, 0xE8, .. new byte[5 * 1_000]];
+        var groups = Enumerable.Range(0, 1_000).SelectMany(i => new byte[] { 2, (byte)(i >> 8), (byte)i, 0, 0, 0, 0 });
+        byte[] emptyStreamWith1000Groups = [0, 0, 0, 0, 0x43, 0xE8, .. groups];
         var stream = RdbPayload.Wrap(RdbType.Stream, emptyStreamWith1000Groups, version: 9);
         var libraries = RdbPayload.WriteLibraries(new ReadOnlyMemory<byte>[1_000]);
 
         Assert.Equal(1_000, RdbPayload.Read(stream, long.MaxValue).Stream!.Groups.Count);
         Assert.Throws<RdbException>(() => RdbPayload.Read(stream, MaxBytes));
         Assert.Throws<RdbException>(() => RdbPayload.ReadLibraries(libraries, MaxBytes));
+    }
+
+    [Fact]
+    public void The_name_of_a_consumer_counts_toward_the_memory_limit_for_each_of_its_pending_entries()
+    {
+        var name = new string('c', 1_000);
+        using var harness = new CommandHarness();
+        harness.Run("XGROUP", "CREATE", "s", "g", "0", "MKSTREAM");
+        Assert.All(Enumerable.Range(0, 50), _ => harness.Run("XADD", "s", "*", "f", "v"));
+        harness.Run("XREADGROUP", "GROUP", "g", name, "STREAMS", "s", ">");
+        var payload = harness.Execute("DUMP", "s").Text;
+
+        Assert.Throws<RdbException>(() => RdbPayload.Read(payload, maxBytes: 50 * name.Length));
     }
 
     [Fact]

@@ -70,10 +70,10 @@ public sealed class RdbReader
     }
 
     /// <summary>Starts retaining the raw bytes that are read, for <see cref="EndCapture"/>.</summary>
-    public void BeginCapture() => _captureOffset = _offset;
+    internal void BeginCapture() => _captureOffset = _offset;
 
     /// <summary>Returns the bytes read since <see cref="BeginCapture"/>, or null if they exceed the limit.</summary>
-    public ReadOnlyMemory<byte>? EndCapture(int maxBytes)
+    internal ReadOnlyMemory<byte>? EndCapture(int maxBytes)
     {
         var start = _captureOffset;
         _captureOffset = NotCapturing;

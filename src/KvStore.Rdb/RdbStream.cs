@@ -58,6 +58,10 @@ public sealed record RdbStream(
             entries.Zip(entries.Skip(1)).Any(pair => pair.First.Id >= pair.Second.Id)
                 || (entries.Count > 0 && entries[^1].Id > lastId),
             "the stream's IDs are out of order");
+        InvalidRdbValueException.ThrowIfBroken(
+            RdbValue.HasDuplicates(groups.Select(group => group.Name))
+                || groups.Exists(group => RdbValue.HasDuplicates(group.Consumers.Select(consumer => consumer.Name))),
+            "a group or consumer occurs twice");
         return new RdbStream(entries, lastId, maxDeletedId, entriesAdded, groups);
     }
 
@@ -157,6 +161,7 @@ public sealed record RdbStream(
         for (var pendingCount = input.ReadLength(); pendingCount > 0; pendingCount--)
         {
             var entry = pending.GetValueOrDefault(ReadRawId(input)) ?? throw new RdbException();
+            input.ChargeBytes(name.Length); // The name is encoded once, but stored with every entry.
             entry.Consumer = owner;
         }
 

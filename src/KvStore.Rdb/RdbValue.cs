@@ -58,6 +58,9 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
         _ => throw new RdbException($"Unknown RDB type {type}"),
     };
 
+    internal static bool HasDuplicates(IEnumerable<ReadOnlyMemory<byte>> names) =>
+        !names.All(new HashSet<ReadOnlyMemory<byte>>(KeyComparer.Instance).Add);
+
     // Rejects what no key can hold: empty collections, NaN scores, and duplicate members or fields.
     private static RdbValue Create(DataType type, IEnumerable<RdbElement> elements)
     {
@@ -65,13 +68,9 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
         InvalidRdbValueException.ThrowIfBroken(list.Count == 0, InvalidRdbValueException.Empty);
         InvalidRdbValueException.ThrowIfBroken(
             list.Exists(element => double.IsNaN(element.Score)), "a score is not a number");
-        if (type != DataType.List && list.Count > 1)
-        {
-            var names = list.Select(element => UnsafeByteOperations.UnsafeWrap(element.Name));
-            InvalidRdbValueException.ThrowIfBroken(
-                names.Distinct(KeyComparer.Instance).Count() < list.Count, "a member or field occurs twice");
-        }
-
+        InvalidRdbValueException.ThrowIfBroken(
+            type != DataType.List && HasDuplicates(list.Select(element => element.Name)),
+            "a member or field occurs twice");
         return new RdbValue(type, list);
     }
 

@@ -1,3 +1,5 @@
+using KvStore.Storage;
+
 namespace KvStore.Backup;
 
 /// <summary>The outcome of verifying one cluster's backups.</summary>
@@ -13,6 +15,7 @@ public static class BackupVerifier
     /// <summary>Verifies the backups of one cluster. It changes nothing, and the cluster can be running.</summary>
     /// <param name="history">One of <see cref="BackupCatalog.GetHistories"/>.</param>
     /// <exception cref="BackupException">A newer release wrote the backups.</exception>
+    /// <exception cref="StorageException">The backups have a format that is no longer supported.</exception>
     /// <exception cref="BackupTargetException">The target failed.</exception>
     public static async Task<VerifyResult> VerifyAsync(
         IBackupTarget target,
@@ -26,6 +29,7 @@ public static class BackupVerifier
         var damaged = new List<(string Owner, DamagedObjectException Error)>(); // The owner is a manifest or a segment.
         var doneBytes = 0L;
         var objectCount = 0;
+        var formats = history.Segments.Select(segment => segment.Format).ToList();
         foreach (var snapshot in snapshots)
         {
             var snapshotBytes = snapshot.SizeBytes;
@@ -34,7 +38,7 @@ public static class BackupVerifier
                 snapshot.Manifest!, async () => parts = await snapshot.ReadPartNamesAsync(target, cancellationToken));
             foreach (var (position, part) in parts.Index())
             {
-                await CheckAsync(snapshot.Manifest!, () => target.ReadVerifiedAsync(part, cancellationToken));
+                await CheckAsync(snapshot.Manifest!, () => ReadPartAsync(part, isFirst: position == 0));
                 var partBytes = snapshotBytes * (position + 1) / parts.Count;
                 progress?.Report(new BackupProgress(doneBytes + partBytes, totalBytes));
             }
@@ -42,6 +46,7 @@ public static class BackupVerifier
             doneBytes += snapshotBytes;
         }
 
+        StoreRestorer.ThrowIfTooOld(formats.DefaultIfEmpty(int.MaxValue).Max());
         foreach (var segment in history.Segments)
         {
             await CheckSegmentAsync(segment);
@@ -73,6 +78,15 @@ public static class BackupVerifier
             [.. damaged.Where(damage => listed.Contains(damage.Owner)).Select(damage => damage.Error)],
             objectCount,
             totalBytes);
+
+        async Task ReadPartAsync(string name, bool isFirst)
+        {
+            var content = await target.ReadVerifiedAsync(name, cancellationToken);
+            if (isFirst)
+            {
+                formats.Add(SnapshotChunk.Parser.ParseFrom(content).Format);
+            }
+        }
 
         Task CheckSegmentAsync(LogSegment segment) => CheckAsync(
             segment.Name, async () => segment.Decode(await target.ReadVerifiedAsync(segment.Name, cancellationToken)));

@@ -19,6 +19,19 @@ public sealed class StoreRestorer(NodeStore store)
     /// <summary>The latest cluster time so far, in Unix milliseconds.</summary>
     public long TimeMs { get; private set; }
 
+    /// <summary>Refuses a backup that this release cannot restore.</summary>
+    /// <param name="format">The backup's latest format: its log can lead from an older snapshot to a newer one.</param>
+    /// <exception cref="StorageException">The format is too old. The message says what to do.</exception>
+    public static void ThrowIfTooOld(int format)
+    {
+        if (format < FormatVersions.Oldest)
+        {
+            throw new StorageException(
+                $"The backup has format {format}, and this release needs format {FormatVersions.Oldest}. Restore it "
+                + $"with {FormatVersions.UpgradeBuild}, and start the new cluster once with that build.");
+        }
+    }
+
     /// <summary>Adds the next chunk of the snapshot. Chunk 0 discards an unfinished snapshot.</summary>
     /// <exception cref="StorageException">A newer release wrote the snapshot.</exception>
     public void AddChunk(SnapshotChunk chunk)
@@ -67,14 +80,7 @@ public sealed class StoreRestorer(NodeStore store)
     /// <exception cref="StorageException">The backup ends before its cluster reached a supported format.</exception>
     public void Finish()
     {
-        // Only the last format counts: the log can lead from an older snapshot to a supported format.
-        if (_format < FormatVersions.Oldest)
-        {
-            throw new StorageException(
-                $"The backup has format {_format}, and this release needs format {FormatVersions.Oldest}. Restore it "
-                + $"with {FormatVersions.UpgradeBuild}, and start the new cluster once with that build.");
-        }
-
+        ThrowIfTooOld(_format);
         ApplyAll();
         store.SetRestoring(false);
         store.Commit(new HardState(_terms.LastTerm, ClusterTimeMs: TimeMs, Format: _format) { Terms = _terms.Starts });

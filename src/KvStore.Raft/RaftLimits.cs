@@ -8,8 +8,8 @@ public sealed record RaftLimits
 {
     /// <summary>
     /// The maximum number of entries that a follower is sent beyond its visible index, and that the leader accepts
-    /// beyond its commit index. A higher value uses more memory when followers are slow; a lower value rejects writes
-    /// sooner.
+    /// beyond <see cref="RaftStatus.PendingAfterIndex"/>. A higher value uses more memory when followers are slow; a
+    /// lower value rejects writes sooner.
     /// </summary>
     public int MaxPendingEntries { get; init; } = 100_000;
 

@@ -157,11 +157,13 @@ public sealed class RaftStatus
 
     /// <summary>
     /// The index after which entries count towards <see cref="RaftLimits.MaxPendingEntries"/> on the leader: the commit
-    /// index. One of two voters commits alone, so the other's match index holds it back while that is active (Rule 12).
+    /// index. A leader of two voters commits alone, so its follower's match index counts instead for as long as writes
+    /// wait for that follower and it responds (Rule 12).
     /// </summary>
     public long PendingAfterIndex => _state.Quorum.VoterCount == 2
-        && Followers.FirstOrDefault(static follower => follower.IsVoter) is { IsProbed: true, IsDamaged: false } other
+        && Followers.FirstOrDefault(static follower => follower.IsVoter) is { IsProbed: true } other
         && _state.IsActive(other.Peer)
+        && _state.Settings!.WriteQuorum > 0
             ? Math.Min(other.MatchIndex, CommitIndex)
             : CommitIndex;
 

@@ -221,7 +221,8 @@ internal sealed class Proposer(
                 new WriteResult.Rejected(ClusterDiagnosis.DescribeLostQuorum(raft)) { IsLeadershipInDoubt = true });
         }
 
-        if (isLogFull)
+        // A change of the settings waits only for its commit, and may be the remedy for a follower's backlog.
+        if (isLogFull && (command.UpdateSettings is null || raft.PendingAfterIndex == raft.CommitIndex))
         {
             return Reject($"{raft.LastIndex - raft.PendingAfterIndex} writes are waiting to be replicated; "
                 + "new writes are rejected until the followers catch up.");

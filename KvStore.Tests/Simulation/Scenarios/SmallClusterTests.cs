@@ -21,15 +21,30 @@ public sealed class SmallClusterTests
 
     // The follower can take 5 entries per second. If the leader accepted all 10, each write would wait longer than the
     // one before, until all of them timed out.
-    [Fact]
-    public void A_leader_of_two_rejects_the_writes_that_its_follower_cannot_keep_up_with()
+    [Theory]
+    [InlineData(5, 20_000)]
+    [InlineData(1_000, 150)] // That is less than five entries.
+    public void A_leader_of_two_rejects_the_writes_that_its_follower_cannot_keep_up_with(int maxEntries, int maxBytes)
     {
-        var cluster = new Scenario(
-            writeQuorum: 1, lagMs: 1_000, limits: new RaftLimits { MaxPendingEntries = 5 }, nodeCount: 2);
+        var limits = new RaftLimits { MaxPendingEntries = maxEntries, MaxPendingBytes = maxBytes };
+        var cluster = new Scenario(writeQuorum: 1, lagMs: 1_000, limits: limits, nodeCount: 2);
 
         cluster.Write("leader", count: 200);
 
         Assert.InRange(cluster.LastIndexOf("leader") - cluster.LastIndexOf("follower1"), 0, 5);
         Assert.InRange(cluster.World.Oracle.CommittedSuccessCount, 50, 150);
+    }
+
+    [Fact]
+    public void A_leader_of_two_accepts_new_settings_while_its_follower_holds_writes_back()
+    {
+        var cluster = new Scenario(writeQuorum: 1, limits: new RaftLimits { MaxPendingEntries = 5 }, nodeCount: 2);
+        cluster.World.Leader!.Post(replica => replica.RaftNode.SetReplicationPaused("follower1", isPaused: true));
+        cluster.Write("leader", count: 20);
+
+        cluster.ChangeSettings(settings => settings with { MaxDelayMs = 7 });
+        cluster.Wait(1);
+
+        Assert.Equal(7, cluster.GetRaft("leader").Settings!.MaxDelayMs);
     }
 }

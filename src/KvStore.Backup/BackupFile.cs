@@ -68,7 +68,7 @@ public sealed class BackupFile : IBackupTarget
         {
             var (item, stored) = VerifiedObjects.Pack(stem, content, Random.Shared);
             var member = new UstarTarEntry(TarEntryType.RegularFile, item.Name);
-            member.DataStream = new MemoryStream(stored);
+            member.DataStream = new MemoryStream(stored.ToArray());
             await archive.WriteEntryAsync(member, cancellationToken);
             return item;
         }
@@ -95,7 +95,7 @@ public sealed class BackupFile : IBackupTarget
             file.Dispose();
 
             // TarReader does not check a header's checksum, and throws whatever the parser of a damaged field does.
-            if (e is EndOfStreamException or not (IOException or OperationCanceledException))
+            if (e is EndOfStreamException or not (IOException or OperationCanceledException or OutOfMemoryException))
             {
                 throw new BackupException($"{path} is not a snapshot, or is truncated or corrupt. Use another one.");
             }

@@ -41,9 +41,10 @@ internal static class LegacySnapshotFile
     // The object is packed again when it is read, so that the file need not fit into memory.
     private static FileObject CreateObject(string stem, Func<byte[]> readContent)
     {
-        return new FileObject(Pack().Source, () => Pack().Stored);
+        return new FileObject(Pack().Source, () => Pack().Stored.ToArray());
 
-        (BackupObject Source, byte[] Stored) Pack() => VerifiedObjects.Pack(stem, readContent(), Random.Shared);
+        (BackupObject Source, ReadOnlyMemory<byte> Stored) Pack() =>
+            VerifiedObjects.Pack(stem, readContent(), Random.Shared);
     }
 
     private static byte[] ReadChunk(FileStream file, long offset)

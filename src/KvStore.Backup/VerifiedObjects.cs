@@ -29,15 +29,17 @@ public static class VerifiedObjects
         this BackupLocation location, string stem, ReadOnlyMemory<byte> content, CancellationToken cancellationToken)
     {
         var target = location.Target;
-        var (item, stored) = Pack(stem, content.Span, location.Random);
+        var buffer = ArrayPool<byte>.Shared.Rent(GetMaxStoredBytes(content.Length));
+        var (item, stored) = Pack(stem, content.Span, location.Random, buffer);
         await target.PutAsync(item.Name, stored, cancellationToken);
         var copy = await target.GetAsync(item.Name, cancellationToken);
-        if (copy is null || !stored.AsSpan().SequenceEqual(copy))
+        if (copy is null || !stored.Span.SequenceEqual(copy))
         {
             await target.DeleteIfDamagedAsync(item.Name, cancellationToken);
             throw new DamagedObjectException(item.Name, $"was not stored correctly by {target.Location}");
         }
 
+        ArrayPool<byte>.Shared.Return(buffer); // After a failure, the target might still be reading it.
         return item;
     }
 
@@ -123,19 +125,22 @@ public static class VerifiedObjects
     }
 
     /// <summary>Compresses an object's content, and returns its new name and the bytes to store.</summary>
-    internal static (BackupObject Source, byte[] Stored) Pack(string stem, ReadOnlySpan<byte> content, Random random)
+    /// <param name="buffer">Where to put those bytes; null for a new array.</param>
+    internal static (BackupObject Source, ReadOnlyMemory<byte> Stored) Pack(
+        string stem, ReadOnlySpan<byte> content, Random random, byte[]? buffer = null)
     {
-        var buffer = ArrayPool<byte>.Shared.Rent(HeaderBytes + BrotliEncoder.GetMaxCompressedLength(content.Length));
+        buffer ??= GC.AllocateUninitializedArray<byte>(GetMaxStoredBytes(content.Length));
         buffer[0] = Version;
         BinaryPrimitives.WriteInt32LittleEndian(buffer.AsSpan(1), content.Length);
         var body = buffer.AsSpan(HeaderBytes);
         var stored = BrotliEncoder.TryCompress(content, body, out var bodyBytes, BrotliQuality, BrotliWindowBits)
-            ? buffer[..(HeaderBytes + bodyBytes)]
+            ? buffer.AsMemory(0, HeaderBytes + bodyBytes)
             : throw new InvalidOperationException("The buffer for the compressed object is too small.");
-        ArrayPool<byte>.Shared.Return(buffer);
-        var name = $"{stem}-{random.GetHexString(NonceDigits, lowercase: true)}-{ComputeHash(stored)}";
+        var name = $"{stem}-{random.GetHexString(NonceDigits, lowercase: true)}-{ComputeHash(stored.Span)}";
         return (new BackupObject(name, stored.Length), stored);
     }
+
+    private static int GetMaxStoredBytes(int bytes) => HeaderBytes + BrotliEncoder.GetMaxCompressedLength(bytes);
 
     private static string ComputeHash(ReadOnlySpan<byte> stored) => Convert.ToHexStringLower(SHA256.HashData(stored));
 

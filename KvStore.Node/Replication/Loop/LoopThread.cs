@@ -70,7 +70,11 @@ internal sealed partial class LoopThread(
     /// <summary>Stops the loop and the work that it has started, after which the store can be closed.</summary>
     public void Dispose()
     {
-        _isStopping = true;
+        if (Interlocked.Exchange(ref _isStopping, true))
+        {
+            return;
+        }
+
         signal.Wake();
         _thread?.Join();
         _watchdog?.Dispose();

@@ -27,14 +27,16 @@ public sealed class SocketTransport(SocketThreads threads, int maxUnsentBytes, I
     /// <exception cref="AddressInUseException">Another socket is already bound to the endpoint.</exception>
     public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default)
     {
+        Socket? socket = null;
         try
         {
-            var socket = SocketTransportOptions.CreateDefaultBoundListenSocket(endpoint);
+            socket = SocketTransportOptions.CreateDefaultBoundListenSocket(endpoint);
             socket.Listen(ListenBacklog);
             return new(new Listener(socket, CreateConnection));
         }
         catch (SocketException e) when (e.SocketErrorCode == SocketError.AddressAlreadyInUse)
         {
+            socket?.Dispose();
             throw new AddressInUseException(e.Message, e);
         }
     }

@@ -15,8 +15,17 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
     public async Task<int> RunAsync(CancellationToken cancellationToken)
     {
         var basePath = OutputFiles.Prepare(settings.Output, "workloads");
-        var systems = CreateSystems().ToList();
-        using ClusterList clusters = [.. systems.Select(system => system.Cluster).Distinct()];
+        using ClusterList clusters = [];
+        var systems = new List<WorkloadSystem>();
+        foreach (var system in CreateSystems())
+        {
+            systems.Add(system);
+            if (!clusters.Contains(system.Cluster))
+            {
+                clusters.Add(system.Cluster);
+            }
+        }
+
         foreach (var cluster in clusters)
         {
             console.WriteLine($"Starting {cluster.Name}");

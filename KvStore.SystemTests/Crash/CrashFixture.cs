@@ -1,3 +1,5 @@
+using KvStore.Tests.Telemetry;
+
 namespace KvStore.SystemTests.Crash;
 
 /// <summary>
@@ -8,21 +10,26 @@ public sealed class CrashFixture : IAsyncLifetime
 {
     private const int DiskMegabytes = 3 << 10;
 
+    private OtlpReceiver _telemetry = null!;
     private bool _isReusable;
 
     /// <summary>The cluster of the current round; null before the first.</summary>
     internal ProcessCluster? Cluster { get; private set; }
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public async Task InitializeAsync() => _telemetry = await OtlpReceiver.StartAsync();
 
-    public Task DisposeAsync() => Cluster?.DisposeAsync().AsTask() ?? Task.CompletedTask;
+    public async Task DisposeAsync()
+    {
+        await StopClusterAsync();
+        await _telemetry.DisposeAsync();
+    }
 
     /// <summary>Provides a cluster without faults, in which the preferred leader leads.</summary>
     public async Task BeginRoundAsync()
     {
         if (!_isReusable)
         {
-            await DisposeAsync();
+            await StopClusterAsync();
             await StartClusterAsync();
         }
 
@@ -33,6 +40,8 @@ public sealed class CrashFixture : IAsyncLifetime
     /// <summary>Declares that the round has succeeded, and has ended all its faults.</summary>
     public void CompleteRound() => _isReusable = true;
 
+    private Task StopClusterAsync() => Cluster?.DisposeAsync().AsTask() ?? Task.CompletedTask;
+
     private async Task StartClusterAsync()
     {
         var usesTls = Environment.GetEnvironmentVariable("KVSTORE_CRASH_TLS") == "1";
@@ -42,7 +51,13 @@ public sealed class CrashFixture : IAsyncLifetime
             WriteTimeoutMs = 2_500,
             Network = new LinkedNetwork(),
             Certificates = usesTls ? new TestCertificateAuthority("crash rounds") : null,
-            Settings = { ["SCRUB_INTERVAL_SECONDS"] = "3", ["SCRUB_RATE_MB"] = "64" },
+            Settings =
+            {
+                ["SCRUB_INTERVAL_SECONDS"] = "3",
+                ["SCRUB_RATE_MB"] = "64",
+                ["OTEL_EXPORTER_OTLP_ENDPOINT"] = _telemetry.GrpcEndpoint,
+                ["OTEL_EXPORTER_OTLP_PROTOCOL"] = "grpc",
+            },
         };
         await Cluster.MountDiskAsync(DiskMegabytes);
         foreach (var node in Cluster.Nodes)

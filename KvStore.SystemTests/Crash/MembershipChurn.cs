@@ -23,15 +23,20 @@ internal sealed class MembershipChurn(ProcessCluster cluster, int seed) : IAsync
     {
         _isStopping = true;
         await _running;
-        await Eventually.IsTrueAsync("every node to be a voter again", async () =>
+        await Eventually.WaitForAsync(
+            AddAllAsync, state => state.AreVoters, state => state.Lists, "every node to be a voter again");
+
+        async Task<(bool AreVoters, string Lists)> AddAllAsync()
         {
             foreach (var node in cluster.Nodes)
             {
                 await AddAsync(cluster.PickNode(_random), node); // This has no effect on a member.
             }
 
-            return await cluster.AreVotersAsync(cluster.Nodes);
-        });
+            var lists = await Task.WhenAll(
+                cluster.Nodes.Select(node => cluster.TrySendAdminAsync(node, HttpMethod.Get, "/admin/members")));
+            return (await cluster.AreVotersAsync(cluster.Nodes), string.Join('\n', cluster.Nodes.Zip(lists)));
+        }
     }
 
     public async ValueTask DisposeAsync()

@@ -122,11 +122,6 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
             await RunAsync(Create, "new-");
             await RunAsync(Modify, "late-");
             await RunAsync(Verify, "old-", "old-leader-", "late-");
-            await RunAsync("""
-                SET @string v EX 5 → +OK
-                HSET @hash a 1 → :1
-                HEXPIRE @hash 5 FIELDS 1 a → *1 :1
-                """, "brief-");
 
             // Both have the same format, so even a complete upgrade can be rolled back.
             await ReplaceAsync(LastRelease, Cluster.Nodes);
@@ -136,8 +131,28 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
 
         output.WriteLine(history.Summary);
         Assert.Empty(history.FindViolations());
-        await Eventually.IsTrueAsync(
-            "the TTLs to run out", async () => await SendToLeaderAsync("EXISTS brief-string brief-hash") == ":0");
+        await Cluster.WaitForConvergenceAsync();
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Keys_that_got_a_TTL_from_one_release_are_deleted_by_the_other(bool isUpgrade)
+    {
+        var (before, after) = isUpgrade ? (LastRelease, ThisBuild) : (ThisBuild, LastRelease);
+        Cluster.Nodes.ToList().ForEach(node => node.Build = before);
+        await Cluster.StartAsync();
+        await RunAsync("""
+            SET @lasting v → +OK
+            SET @string v EX 30 → +OK
+            HSET @hash a 1 → :1
+            HEXPIRE @hash 30 FIELDS 1 a → *1 :1
+            """, "brief-");
+
+        await ReplaceAsync(after, Cluster.Nodes);
+
+        await WaitForKeyCountAsync(1);
+        Assert.Equal("*1 $13 brief-lasting", await SendToLeaderAsync("KEYS *"));
         await Cluster.WaitForConvergenceAsync();
     }
 
@@ -163,6 +178,7 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
 
         Assert.Equal("+OK", await SendToLeaderAsync("FLUSHALL"));
         await WaitForKeyCountAsync(0);
+        await RunAsync(Create, "data-");
         await Cluster.WaitForConvergenceAsync();
     }
 

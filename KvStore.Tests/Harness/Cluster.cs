@@ -137,7 +137,9 @@ public abstract class Cluster<TNode>
     {
         foreach (var node in RunningNodes)
         {
-            if ((await TrySendAdminAsync(node, HttpMethod.Post, $"/admin/handover/{to}"))?.Status == HttpStatusCode.OK)
+            var response = await TrySendAdminAsync(node, HttpMethod.Post, $"/admin/handover/{to}");
+            Assert.True((int?)response?.Status is null or 200 or 404 or 409 or 503, $"{node}: {response}");
+            if (response?.Status == HttpStatusCode.OK)
             {
                 return (await to.GetStatusAsync()).GetString("role") == "leader";
             }

@@ -103,6 +103,25 @@ public sealed class RowBlockTests
         Assert.Equal(2, new RowBlock(bytes).Count);
     }
 
+    [Theory]
+    [InlineData(2, 10, false)] // Watchers see these keys in the order in which they were written.
+    [InlineData(RowBlock.MinLargeRows, 10, true)]
+    [InlineData(3, 1_000_000, true)] // Only packed rows can be split into fragments.
+    public void A_write_to_several_keys_is_packed_if_it_is_large(int keyCount, int valueBytes, bool isPacked)
+    {
+        using var store = Open(new MemoryDisk());
+        var txn = new Transaction(store.State.LogTail);
+        txn.Begin(nowMs: 1);
+        for (var i = 0; i < keyCount; i++)
+        {
+            txn.Put(Encoding.UTF8.GetBytes($"key{i}"), new byte[valueBytes]);
+        }
+
+        txn.CreateEntry();
+
+        Assert.Equal(isPacked, !txn.Entry!.PackedRows.IsEmpty);
+    }
+
     private static NodeStore Open(MemoryDisk disk)
     {
         var store = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1));

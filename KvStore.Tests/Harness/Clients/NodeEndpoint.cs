@@ -137,10 +137,14 @@ public class NodeEndpoint : IAsyncDisposable
         string path, string description, Func<ApiResponse, bool> isExpected)
     {
         var success = await Eventually.WaitForAsync(
-            () =>
+            async () =>
             {
                 AssertCanRespond();
-                return Client.FetchAsync(path).OrNullIfUnansweredAsync();
+                var response = await Client.FetchAsync(path).OrNullIfUnansweredAsync();
+                Assert.True(
+                    response?.Status is null or HttpStatusCode.OK or HttpStatusCode.ServiceUnavailable,
+                    $"GET {path} on {Id}: {response}");
+                return response;
             },
             response => response?.Status == HttpStatusCode.OK && isExpected(response),
             response => $"{response}",

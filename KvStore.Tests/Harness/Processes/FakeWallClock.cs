@@ -19,12 +19,15 @@ internal sealed class FakeWallClock(string path)
         ["FAKETIME_FORCE_MONOTONIC_FIX"] = "0",
     };
 
-    /// <summary>Deletes the shared memory that a killed process leaves behind, as libfaketime's manual asks.</summary>
-    public void CleanUp(int processId)
+    /// <summary>Deletes the shared memory that killed processes leave behind, as libfaketime's manual asks.</summary>
+    public void CleanUp()
     {
-        if (IsFake)
+        foreach (var file in IsFake ? Directory.GetFiles("/dev/shm", "*faketime_s*_*") : [])
         {
-            Array.ForEach(Directory.GetFiles("/dev/shm", $"*faketime_s*_{processId}"), File.Delete);
+            if (!Directory.Exists($"/proc/{file.Split('_')[^1]}"))
+            {
+                File.Delete(file);
+            }
         }
     }
 
@@ -35,6 +38,7 @@ internal sealed class FakeWallClock(string path)
         using var file = File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite);
         RandomAccess.Write(file, Encoding.ASCII.GetBytes($"{offset.TotalSeconds:+0000000000;-0000000000}\n"), 0);
         IsFake = true;
+        CleanUp();
     }
 
     private static string FindLibrary() =>

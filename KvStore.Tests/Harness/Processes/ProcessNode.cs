@@ -149,7 +149,7 @@ internal sealed class ProcessNode(
     {
         IsRunning = false;
         await _process!.WaitForExitAsync().WaitAsync(Eventually.Deadline);
-        Clock.CleanUp(_process.Id);
+        Clock.CleanUp();
         _process.Dispose();
         _process = null;
     }

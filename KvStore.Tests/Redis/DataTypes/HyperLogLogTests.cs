@@ -132,6 +132,22 @@ public sealed class HyperLogLogTests
     }
 
     [Fact]
+    public void A_dense_value_stored_in_format_0_still_recognizes_its_elements()
+    {
+        var registers = new byte[HyperLogLog.RegisterCount];
+        for (var i = 0; i < 100_000; i++)
+        {
+            var (register, rank) = LegacyHyperLogLog.HashElement(BitConverter.GetBytes(i));
+            registers[register] = Math.Max(registers[register], rank);
+        }
+
+        var sketch = new HyperLogLog();
+        Assert.True(sketch.TryMerge([.. "HYLL\u0001"u8, .. registers]));
+        Assert.InRange(sketch.Estimate(), 97_000, 103_000);
+        Assert.False(sketch.Add(BitConverter.GetBytes(7)));
+    }
+
+    [Fact]
     public void A_value_stored_in_format_0_still_recognizes_its_elements()
     {
         // The elements "0" to "9", stored as register numbers, each followed by the register's value.

@@ -85,21 +85,13 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
 
         Assert.True(failure is not null, $"{bug} was not detected.");
         Assert.Matches(GuaranteePattern, failure);
+        Assert.DoesNotContain("(invariant on", failure, StringComparison.Ordinal); // That would not test the oracle.
     }
 
     [Theory]
     [MemberData(nameof(Bugs))]
-    public void The_scenario_passes_without_the_bug(InjectedBug bug)
-    {
-        var failure = RunScenario(bug, activeBug: InjectedBug.None, output, afterwards: cluster =>
-        {
-            cluster.Heal();
-            cluster.World.Machines.ForEach(machine => machine.Start());
-            Simulation.AssertConvergence(cluster.World);
-        });
-
-        Assert.Null(failure);
-    }
+    public async Task The_scenario_passes_without_the_bug(InjectedBug bug) =>
+        Assert.Null(await MutantBuild.InvokeAsync<string?>(RunWithoutBug, bug, output));
 
     // The oracle can object earlier, to a quorum or a lease. This checks that the scenario gets as far as the loss.
     [Fact]
@@ -379,6 +371,15 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
 
     private static string? RunWithBug(InjectedBug bug, ITestOutputHelper output) =>
         RunScenario(bug, activeBug: bug, output, afterwards: _ => { });
+
+    // This also shows that the mutations have no effect while they are inactive.
+    private static string? RunWithoutBug(InjectedBug bug, ITestOutputHelper output) =>
+        RunScenario(bug, activeBug: InjectedBug.None, output, afterwards: cluster =>
+        {
+            cluster.Heal();
+            cluster.World.Machines.ForEach(machine => machine.Start());
+            Simulation.AssertConvergence(cluster.World);
+        });
 
     // Returns the description of the violated guarantee, or null if there is none.
     private static string? RunScenario(

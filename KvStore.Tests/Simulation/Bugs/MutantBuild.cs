@@ -22,11 +22,13 @@ internal sealed class MutantBuild : AssemblyLoadContext
         """;
 
     private static readonly string[] Projects = ["src/KvStore.Raft", "src/KvStore.Storage", "KvStore.Node"];
-    private static readonly string WorkFolder = Repository.GetPath("KvStore.Tests", "obj", Configuration);
-    private static readonly string OutputFolder = Path.Combine(WorkFolder, "bin");
     private static readonly TimeSpan BuildTimeout = TimeSpan.FromMinutes(10);
     private static readonly FieldInfo? ActiveBug = typeof(RaftNode).Assembly.GetType("Mutant")?.GetField("Bug");
     private static readonly Lazy<Task<MutantBuild>> Instance = new(BuildAsync);
+
+    private static string WorkFolder => Repository.GetPath("KvStore.Tests", "obj", Configuration);
+
+    private static string OutputFolder => Path.Combine(WorkFolder, "bin");
 
     /// <summary>Calls a static method of the tests, bound to the mutant build, on a thread of its own.</summary>
     /// <param name="arguments">Enums, or values of types from outside this repository. So is the result.</param>

@@ -143,8 +143,9 @@ internal sealed class Divergences(World world)
     {
         world.Machines.ForEach(Observe);
         var wrong = _lastSeenAt.Keys.Where(seen => world.Time.Now - _lastSeenAt[seen] < VerdictDelay).ToList();
-        var faultCount = wrong.DistinctBy(seen => seen.Fault).CountBy(seen => seen.Value)
-            .Select(count => count.Value)
+        var faultCount = wrong.GroupBy(seen => seen.Value)
+            .Select(same => Math.Min(
+                same.DistinctBy(seen => seen.Fault).Count(), same.DistinctBy(seen => seen.Machine).Count()))
             .DefaultIfEmpty()
             .Max();
         var otherCorrectCount = world.Members.Count(machine => machine != outvoted

@@ -456,7 +456,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         }
         catch (InvariantViolationException e)
         {
-            world.Oracle.Fail($"{e.Message} ({Name})");
+            world.Oracle.Fail($"{e.Message} (invariant on {Name})");
         }
         catch (Exception e) when (IsInjectedFault(e))
         {

@@ -27,7 +27,7 @@ public sealed partial class DependencyTests
         ["KvStore.Node"] = "Backup Client Proxy Raft Rdb Resp Scripting ServiceDefaults Storage Transport",
         ["KvStore.AppHost"] = "Hosting",
         ["tools/KvStore.Cli"] = "Backup Client Raft Rdb Resp Storage",
-        ["tools/KvStore.Analysis"] = "Client Node Resp",
+        ["tools/KvStore.Analysis"] = "Client Node",
     };
 
     // A folder may use only those after it. A subfolder that is not listed counts as a part of its parent. The folders

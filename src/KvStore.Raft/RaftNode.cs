@@ -13,7 +13,8 @@ namespace KvStore.Raft;
 /// <item>Call <see cref="Ready"/> and process the result.</item>
 /// <item>Call <see cref="Advance"/>.</item>
 /// </list>
-/// A call that is out of this order, or that would break a guarantee, throws <see cref="InvariantViolationException"/>.
+/// Input between the last two, or a call that would break a guarantee, throws
+/// <see cref="InvariantViolationException"/>.
 /// Comments in this project cite the numbered rules of docs/replication.md.
 /// </remarks>
 public sealed class RaftNode

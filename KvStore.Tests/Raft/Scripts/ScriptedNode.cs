@@ -12,7 +12,7 @@ internal sealed class ScriptedNode(
     private const int EntryBytes = 100;
     private const int LastChunkNumber = 1;
 
-    private int _storeNumber = 1;
+    private string _storeId = $"{id}1";
     private HardState _hardState = new();
     private (long First, long Last, long Applied) _log = (1, 0, 0);
     private long _reportedCommitIndex;
@@ -35,7 +35,7 @@ internal sealed class ScriptedNode(
         };
         var batches = Enumerable.Range(0, (int)(_log.Last - _log.First + 1)).Select(i => (_log.First + i, EntryBytes));
         var bounds = new LogBounds(_log.First, _log.Last, _log.Applied, TimeMs: 0, [.. batches]);
-        Raft = new RaftNode(options, $"{id}{_storeNumber}", _hardState, bounds, new AlphabeticalJitter(id[0] - 'a'));
+        Raft = new RaftNode(options, _storeId, _hardState, bounds, new AlphabeticalJitter(id[0] - 'a'));
         _reportedCommitIndex = Raft.Status.CommitIndex;
         Tick(now);
     }
@@ -44,7 +44,7 @@ internal sealed class ScriptedNode(
 
     public void Wipe()
     {
-        _storeNumber++;
+        _storeId += "+";
         _hardState = new HardState();
         _log = (1, 0, 0);
     }
@@ -134,6 +134,7 @@ internal sealed class ScriptedNode(
     private void Persist(in Ready ready, RaftStatus status)
     {
         List<string> changes = [];
+        _storeId = ready.NewStoreId ?? _storeId;
         if (ready.HardState is { } hardState)
         {
             if ((hardState.Term, hardState.VotedFor) != (_hardState.Term, _hardState.VotedFor))

@@ -92,7 +92,6 @@ internal static class ClusterResourceExtensions
         });
     }
 
-    /// <summary>Adds the cluster page.</summary>
     internal static void AddPage(this IResourceBuilder<KvStoreResource> cluster)
     {
         var builder = cluster.ApplicationBuilder;
@@ -138,7 +137,6 @@ internal static class ClusterResourceExtensions
         });
     }
 
-    /// <summary>Returns the name under which a resource's health check is registered.</summary>
     internal static string GetHealthCheckName(IResource resource) => $"{resource.Name}_check";
 
     private static HealthCheckRegistration CreateRegistration(IResource resource, IHealthCheck check) =>

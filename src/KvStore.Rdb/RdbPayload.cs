@@ -123,7 +123,6 @@ public static class RdbPayload
         return Join([], output.WrittenSpan, FunctionVersion);
     }
 
-    // Joins a header, the content and the footer.
     private static byte[] Join(ReadOnlySpan<byte> header, ReadOnlySpan<byte> content, ushort version)
     {
         var payload = new byte[header.Length + content.Length + FooterBytes];

@@ -93,7 +93,6 @@ internal static class ResourceCommands
             cluster.Status.Members.Count == 1 ? ResourceCommandState.Disabled : RequireRunning(snapshot);
     }
 
-    /// <summary>Adds the commands that act on one node.</summary>
     internal static IResourceBuilder<KvStoreNodeResource> WithNodeCommands(
         this IResourceBuilder<KvStoreNodeResource> builder)
     {

@@ -11,7 +11,6 @@ namespace Aspire.Hosting.ApplicationModel;
 public sealed class KvStoreResource
     : Resource, IResourceWithConnectionString, IResourceWithArgs, IResourceWithEnvironment, IResourceWithWaitSupport
 {
-    /// <summary>The largest number of followers that a cluster can have.</summary>
     internal const int MaxFollowers = 8;
 
     internal KvStoreResource(string name, string prefix)

@@ -201,7 +201,6 @@ public sealed class LogStore
     /// <exception cref="StorageException">The entry is missing from the log.</exception>
     internal Entry ReadEntry(long index) => DecodeEntries(GetLogRow(index), index).First();
 
-    /// <summary>Removes the entries after an index.</summary>
     internal void Truncate(long lastIndex)
     {
         var boundaryRow = GetLogRow(lastIndex + 1);

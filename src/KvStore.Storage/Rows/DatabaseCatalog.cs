@@ -62,7 +62,6 @@ public sealed class DatabaseCatalog
         return new DatabaseCatalog(stored, row.Index) { Term = term };
     }
 
-    /// <summary>Returns the value of the catalog's row.</summary>
     internal byte[] Encode() => _stored.ToByteArray();
 
     /// <summary>Returns the namespace that holds a database's keys.</summary>

@@ -10,7 +10,6 @@ public static class ElementRow
     /// <summary>The first byte of element keys. Elements sort after every <see cref="StoredKey"/>.</summary>
     internal const byte Marker = 0xFE;
 
-    /// <summary>The length of a collection ID.</summary>
     internal const int IdBytes = 16;
 
     /// <summary>The length of the marker and the ID.</summary>
@@ -46,10 +45,8 @@ public static class ElementRow
     internal static ByteString GetCollectionId(ReadOnlyMemory<byte> key) =>
         UnsafeByteOperations.UnsafeWrap(key[1..PrefixBytes]);
 
-    /// <summary>Extracts the element's name within its collection from an element key.</summary>
     internal static ReadOnlyMemory<byte> GetElement(ReadOnlyMemory<byte> key) => key[PrefixBytes..];
 
-    /// <summary>Returns the range of the keys of a collection's elements.</summary>
     internal static KeyRange GetRange(ReadOnlySpan<byte> id) => KeyRange.WithPrefix(CreateKey(id, default));
 
     private static ByteString CreateReservedId(byte number) => ByteString.CopyFrom([.. new byte[IdBytes - 1], number]);

@@ -34,7 +34,6 @@ public static class StreamRow
     internal static byte[] CreatePrefix(byte tag, ReadOnlySpan<byte> name) =>
         [tag, (byte)(name.Length >> 8), (byte)name.Length, .. name];
 
-    /// <summary>Appends an entry ID to a prefix.</summary>
     internal static byte[] CreateKey(ReadOnlySpan<byte> prefix, StreamId id) => CreateKey(prefix, id, padding: 0);
 
     /// <summary>Returns the range of the keys made of a prefix and an ID between inclusive bounds.</summary>

@@ -49,17 +49,11 @@ internal sealed class BackupCreateCommand : LeafCommand
         }
 
         var time = BackupRange.Format(snapshot.Time);
-        if (IsJson(parseResult))
-        {
-            Context.WriteJson(new { snapshot.ClusterId, Index = snapshot.Version, Time = time, snapshot.SizeBytes });
-        }
-        else
-        {
-            Context.Output.WriteLine(
-                $"Backed up cluster {snapshot.ClusterId} at index {snapshot.Version} "
-                + $"({time}, {ByteSize.Format(snapshot.SizeBytes)}).");
-        }
-
+        WriteResult(
+            parseResult,
+            new { snapshot.ClusterId, Index = snapshot.Version, Time = time, snapshot.SizeBytes },
+            $"Backed up cluster {snapshot.ClusterId} at index {snapshot.Version} "
+            + $"({time}, {ByteSize.Format(snapshot.SizeBytes)}).");
         return ExitCode.Success;
     }
 }

@@ -66,27 +66,19 @@ internal sealed class BackupRestoreCommand : BackupCommand
         }
 
         var time = BackupRange.Format(result.Time);
-        if (IsJson(parseResult))
+        var json = new
         {
-            Context.WriteJson(new
-            {
-                DataDirectory = directory,
-                result.ClusterId,
-                result.Index,
-                Time = time,
-                result.SnapshotIndex,
-                KeyCount = keyCount,
-                result.Warnings,
-            });
-        }
-        else
-        {
-            var keys = keyCount == 1 ? "1 key" : $"{keyCount:N0} keys";
-            Context.Output.WriteLine(
-                $"Restored {keys} of cluster {result.ClusterId} at index {result.Index} ({time}) to {directory}.");
-            Context.Output.WriteLine(RestoreDirectory.NextStep);
-        }
-
+            DataDirectory = directory,
+            result.ClusterId,
+            result.Index,
+            Time = time,
+            result.SnapshotIndex,
+            KeyCount = keyCount,
+            result.Warnings,
+        };
+        var keys = keyCount == 1 ? "1 key" : $"{keyCount:N0} keys";
+        var text = $"Restored {keys} of cluster {result.ClusterId} at index {result.Index} ({time}) to {directory}.";
+        WriteResult(parseResult, json, text, RestoreDirectory.NextStep);
         return ExitCode.Success;
     }
 

@@ -88,7 +88,7 @@ internal sealed class ConnectionOptions
         foreach (var text in result.Tokens.SelectMany(token => token.Value.Split(',', StringSplitOptions.TrimEntries)))
         {
             var url = text.Contains("://", StringComparison.Ordinal) ? text : $"http://{text}";
-            if (Uri.TryCreate(url, UriKind.Absolute, out var address) && address.Scheme is "http" or "https")
+            if (NodeAddress.ParseUrl(url) is { } address)
             {
                 addresses.Add(address);
             }

@@ -44,6 +44,10 @@ internal abstract class LeafCommand : CliCommand
 
     protected bool IsJson(ParseResult parseResult) => parseResult.GetValue(_json);
 
+    /// <summary>Prints a result as JSON if <c>--json</c> is given, and otherwise prints the lines of text.</summary>
+    protected void WriteResult<T>(ParseResult parseResult, T result, params string[] lines) =>
+        WriteResult(parseResult, result, (output, _) => Array.ForEach(lines, output.WriteLine));
+
     protected void WriteResult<T>(ParseResult parseResult, T result, Action<TextWriter, T> writeText)
     {
         if (IsJson(parseResult))

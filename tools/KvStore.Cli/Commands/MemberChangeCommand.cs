@@ -54,15 +54,7 @@ internal abstract class MemberChangeCommand : LeafCommand
         try
         {
             var (members, outcome) = await ChangeAsync(client, parseResult, LiftDefaultLimit, deadline.Token);
-            if (IsJson(parseResult))
-            {
-                Context.WriteJson(members);
-            }
-            else
-            {
-                Context.Output.WriteLine($"{outcome} {MemberListCommand.Summarize(members)}");
-            }
-
+            WriteResult(parseResult, members, $"{outcome} {MemberListCommand.Summarize(members)}");
             return ExitCode.Success;
         }
         catch (OperationCanceledException e) when (!cancellationToken.IsCancellationRequested)

@@ -44,16 +44,8 @@ internal sealed class SnapshotRestoreCommand : LeafCommand
             var latest = new RestorePoint();
             return (await BackupRestorer.RestoreAsync(file, latest, store, progress: null, cancellationToken)).Index;
         });
-        if (IsJson(parseResult))
-        {
-            Context.WriteJson(new { File = path, DataDirectory = directory, Index = index });
-        }
-        else
-        {
-            Context.Output.WriteLine($"Restored {path} at index {index} to {directory}.");
-            Context.Output.WriteLine(RestoreDirectory.NextStep);
-        }
-
+        var json = new { File = path, DataDirectory = directory, Index = index };
+        WriteResult(parseResult, json, $"Restored {path} at index {index} to {directory}.", RestoreDirectory.NextStep);
         return ExitCode.Success;
     }
 }

@@ -83,16 +83,10 @@ internal sealed class SnapshotSaveCommand : LeafCommand
         }
 
         var sizeBytes = new FileInfo(path).Length;
-        if (IsJson(parseResult))
-        {
-            Context.WriteJson(new { File = path, Source = source, Index = index, SizeBytes = sizeBytes });
-        }
-        else
-        {
-            Context.Output.WriteLine(
-                $"Saved a snapshot of {source} at index {index} to {path} ({sizeBytes:N0} bytes).");
-        }
-
+        WriteResult(
+            parseResult,
+            new { File = path, Source = source, Index = index, SizeBytes = sizeBytes },
+            $"Saved a snapshot of {source} at index {index} to {path} ({sizeBytes:N0} bytes).");
         return ExitCode.Success;
     }
 

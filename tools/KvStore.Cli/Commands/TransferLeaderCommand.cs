@@ -54,19 +54,10 @@ internal sealed class TransferLeaderCommand : LeafCommand
             throw new CliException($"{e.Message} The transfer may still complete. Run 'kvstore status' to check.", e);
         }
 
-        if (IsJson(parseResult))
-        {
-            Context.WriteJson(new { PreviousLeader = leader.Id, Leader = target.Id, target.Address });
-        }
-        else if (target.Id == leader.Id)
-        {
-            Context.Output.WriteLine($"{target.Id} is already the leader. It is also the preferred leader.");
-        }
-        else
-        {
-            Context.Output.WriteLine($"Transferred leadership from {leader.Id} to {target.Id} ({target.Address}).");
-        }
-
+        var text = target.Id == leader.Id
+            ? $"{target.Id} is already the leader. It is also the preferred leader."
+            : $"Transferred leadership from {leader.Id} to {target.Id} ({target.Address}).";
+        WriteResult(parseResult, new { PreviousLeader = leader.Id, Leader = target.Id, target.Address }, text);
         return ExitCode.Success;
     }
 

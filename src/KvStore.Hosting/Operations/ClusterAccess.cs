@@ -49,25 +49,23 @@ internal static class ClusterAccess
         this KvStoreNodeResource node, CancellationToken cancellationToken) =>
         await PollAsync(GetAddresses([node]), cancellationToken) is [var info] ? info : null;
 
-    /// <summary>Sends one request to the leader. If there is none, first waits up to 10 s for an election.</summary>
-    /// <exception cref="NodeException">There is no leader, or the request failed.</exception>
-    internal static async Task<T> SendToLeaderAsync<T>(
-        this KvStoreResource cluster, Func<NodeClient, Uri, Task<T>> send, CancellationToken cancellationToken)
+    /// <summary>Returns a client and the leader's address, after waiting up to 10 s for an election.</summary>
+    /// <exception cref="NodeException">There is no leader.</exception>
+    internal static async Task<(NodeClient Client, Uri Leader)> FindLeaderAsync(
+        this KvStoreResource cluster, CancellationToken cancellationToken)
     {
         var client = await cluster.CreateClientAsync(cancellationToken);
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(LeaderTimeout);
-        NodeResponse leader;
         try
         {
-            leader = await client.WaitForLeaderAsync(deadline.Token);
+            var leader = await client.WaitForLeaderAsync(deadline.Token);
+            return (client.Nodes, leader.Address);
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
             throw new NodeException($"{await cluster.PollAsync(cancellationToken)}.");
         }
-
-        return await send(client.Nodes, leader.Address);
     }
 
     private static async Task<List<ReplicationInfo>> PollAsync(

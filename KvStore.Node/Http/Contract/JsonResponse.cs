@@ -7,9 +7,8 @@ namespace KvStore.Node.Http;
 internal static class JsonResponse
 {
     /// <summary>Creates an endpoint result that serializes <paramref name="value"/> when it is executed.</summary>
-    public static IResult Create<T>(
-        T value, int statusCode = StatusCodes.Status200OK, string contentType = ApiJson.ContentType) =>
-        new BufferedResult<T>(value, statusCode, contentType);
+    public static IResult Create<T>(T value, int statusCode = StatusCodes.Status200OK) =>
+        new BufferedResult<T>(value, statusCode);
 
     /// <summary>Creates an endpoint result for a key, which is streamed if its value is large.</summary>
     public static IResult Create(KeyInfo key) =>
@@ -25,14 +24,14 @@ internal static class JsonResponse
         }
     }
 
-    private sealed class BufferedResult<T>(T value, int statusCode, string contentType) : IResult
+    private sealed class BufferedResult<T>(T value, int statusCode) : IResult
     {
         public Task ExecuteAsync(HttpContext httpContext)
         {
             var body = ApiJson.Serialize(value);
             var response = httpContext.Response;
             response.StatusCode = statusCode;
-            response.ContentType = contentType;
+            response.ContentType = ApiJson.ContentType;
             response.ContentLength = body.Length;
             response.BodyWriter.Write(body);
             return Task.CompletedTask;

@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using KvStore.Node.Integrity;
-using KvStore.Node.Replication;
 using KvStore.Node.Runtime;
 using KvStore.Storage;
 

@@ -1,4 +1,3 @@
-using Google.Protobuf;
 using KvStore.Backup;
 using KvStore.Storage;
 

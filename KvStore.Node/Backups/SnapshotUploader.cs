@@ -1,6 +1,5 @@
 using KvStore.Backup;
 using KvStore.Node.Integrity;
-using KvStore.Node.Replication;
 
 namespace KvStore.Node.Backups;
 

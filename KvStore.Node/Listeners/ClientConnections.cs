@@ -1,5 +1,4 @@
 using KvStore.Node.Execution;
-using KvStore.Node.Replication;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;

@@ -1,5 +1,4 @@
 using KvStore.Node.Execution;
-using KvStore.Node.Replication;
 
 namespace KvStore.Node.Listeners;
 

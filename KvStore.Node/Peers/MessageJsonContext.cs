@@ -1,6 +1,5 @@
 using System.Text.Json.Serialization;
 using KvStore.Node.Integrity;
-using KvStore.Node.Replication;
 
 namespace KvStore.Node.Peers;
 

@@ -1,6 +1,5 @@
 using System.IO.Pipelines;
 using System.Net.Sockets;
-using KvStore.Node.Replication;
 using KvStore.Storage;
 
 namespace KvStore.Node.Peers;

@@ -2,7 +2,6 @@ using System.IO.Pipelines;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
-using KvStore.Resp;
 using KvStore.Transport;
 
 namespace KvStore.Node.Peers;

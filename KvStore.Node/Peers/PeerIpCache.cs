@@ -1,6 +1,5 @@
 using System.Net;
 using KvStore.Node.Configuration;
-using KvStore.Node.Replication;
 
 namespace KvStore.Node.Peers;
 

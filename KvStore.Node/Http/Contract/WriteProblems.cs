@@ -1,5 +1,4 @@
 using KvStore.Node.Execution;
-using KvStore.Node.Replication;
 using KvStore.Transport;
 
 namespace KvStore.Node.Http;

@@ -5,7 +5,6 @@ using KvStore.Node.Configuration;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
-using KvStore.Storage;
 using KvStore.Transport;
 
 namespace KvStore.Node.Http;

@@ -1,5 +1,4 @@
 using KvStore.Node.Integrity;
-using KvStore.Node.Replication;
 using KvStore.Storage;
 using KvStore.Transport;
 

@@ -1,7 +1,6 @@
 using System.Collections.Frozen;
 using System.Security.Cryptography;
 using KvStore.Node.Configuration;
-using KvStore.Node.Replication;
 using KvStore.Node.Runtime;
 using KvStore.Resp;
 using KvStore.Storage;

@@ -1,5 +1,4 @@
 using KvStore.Node.Integrity;
-using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Scripting;
 using KvStore.Storage;

@@ -1,6 +1,5 @@
 using System.IO.Pipelines;
 using KvStore.Node.Execution;
-using KvStore.Node.Replication;
 using KvStore.Resp;
 
 namespace KvStore.Node.Redis;

@@ -1,7 +1,6 @@
 using System.Net;
 using KvStore.Node.Configuration;
 using KvStore.Node.Listeners;
-using KvStore.Node.Telemetry;
 using KvStore.Resp;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;

@@ -1,4 +1,3 @@
-using KvStore.Node.Replication;
 using KvStore.Node.Runtime;
 using KvStore.Resp;
 

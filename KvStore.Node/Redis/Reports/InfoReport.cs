@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using KvStore.Node.Execution;
-using KvStore.Node.Listeners;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
 using KvStore.Node.Runtime;

@@ -1,5 +1,4 @@
 using System.Threading.Channels;
-using KvStore.Node.Replication;
 using KvStore.Storage;
 
 namespace KvStore.Node.Redis;

@@ -1,4 +1,3 @@
-using KvStore.Node.Listeners;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Transport;

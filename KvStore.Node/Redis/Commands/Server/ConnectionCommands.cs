@@ -1,5 +1,4 @@
 using KvStore.Resp;
-using KvStore.Storage;
 using static KvStore.Node.Redis.CommandFlags;
 
 namespace KvStore.Node.Redis;

@@ -23,9 +23,16 @@ internal sealed class Divergences(World world)
 
     private readonly Dictionary<Sighting, TimeSpan> _lastSeenAt = [];
 
+    // When the simulated operator has removed a machine's stray row. A view that was open by then still hashes it.
+    private readonly Dictionary<Machine, TimeSpan> _editedAt = [];
+
     // Machines have the same group if snapshots have connected them, directly or not. The default is a machine's name.
     private readonly Dictionary<string, string> _snapshotGroups = [];
     private int _faultCount;
+
+    // A range's hash covers the key at which the next range starts, but not that key's value. If that is the stray row,
+    // all faults have the same effect on the range.
+    private TimeSpan? _rangeEndedAtStrayRowAt;
 
     /// <summary>Injects <see cref="Fault.SilentDivergence"/>. See <see cref="FaultKind.Inject"/>.</summary>
     public static string? Inject(FaultContext fault)
@@ -86,13 +93,18 @@ internal sealed class Divergences(World world)
         else if (message is HashRequest or HashResponse)
         {
             Observe(sender);
+            if (message is HashResponse response && response.Hash.NextKey.AsSpan().SequenceEqual(StrayKey))
+            {
+                _rangeEndedAtStrayRowAt = world.Time.Now;
+            }
         }
     }
 
     /// <summary>Checks that only a real difference is reported, and that no correct store is given up.</summary>
     public void OnLogged(Machine machine, string? eventName)
     {
-        if (eventName == "StateDiverged" && ReadStrayRow(machine) == "")
+        var wasEdited = _editedAt.TryGetValue(machine, out var editedAt) && world.Time.Now - editedAt < VerdictDelay;
+        if (eventName == "StateDiverged" && ReadStrayRow(machine) == "" && !wasEdited)
         {
             CheckOutvotedCorrectStore(machine);
         }
@@ -143,7 +155,8 @@ internal sealed class Divergences(World world)
     {
         world.Machines.ForEach(Observe);
         var wrong = _lastSeenAt.Keys.Where(seen => world.Time.Now - _lastSeenAt[seen] < VerdictDelay).ToList();
-        var faultCount = wrong.GroupBy(seen => seen.Value)
+        var areValuesHashed = !(world.Time.Now - _rangeEndedAtStrayRowAt < VerdictDelay);
+        var faultCount = wrong.GroupBy(seen => areValuesHashed ? seen.Value : "")
             .Select(same => Math.Min(
                 same.DistinctBy(seen => seen.Fault).Count(), same.DistinctBy(seen => seen.Machine).Count()))
             .DefaultIfEmpty()
@@ -160,7 +173,16 @@ internal sealed class Divergences(World world)
 
         // The cluster cannot repair this, so the operator does. The restart makes the node forget the verdict.
         world.Count("correct node outvoted");
-        world.Machines.ForEach(RemoveStrayRow);
+        foreach (var machine in world.Machines)
+        {
+            if (ReadStrayRow(machine) != "")
+            {
+                _editedAt[machine] = world.Time.Now;
+            }
+
+            RemoveStrayRow(machine);
+        }
+
         var incarnation = outvoted.Incarnation;
         world.Time.Schedule(TimeSpan.Zero, () =>
         {

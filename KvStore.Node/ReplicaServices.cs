@@ -41,7 +41,7 @@ internal static class ReplicaServices
         AddPart(replica => replica.Clock);
         AddPart(replica => replica.Commands);
         AddPart(replica => replica.Executor);
-        AddPart(replica => replica.Reads);
+        AddPart(replica => replica.ReadExecutor);
         AddPart(replica => replica.StatusPublisher);
         AddPart(replica => replica.Quota);
         AddPart(replica => replica.Comparison);
@@ -56,7 +56,6 @@ internal static class ReplicaServices
         services.AddSingleton<ReplicationLoop>();
         services.AddSingleton<LoopMaintenance>();
         services.AddSingleton<NodeStatus>();
-        services.AddSingleton<ReadExecutor>();
         services.AddSingleton<ClusterAdmin>();
 
         void AddPart<T>(Func<Replica, T> select)

@@ -32,4 +32,10 @@ internal record ReplicaOptions : RaftOptions
     /// the disk, but the garbage collector has more entries to move, and the commit stalls the replication loop.
     /// </summary>
     public int MaxApplyEntries { get; init; } = 8_000;
+
+    /// <summary>
+    /// How long a command may run on a dedicated thread. A higher value lets a few commands keep all other large ones
+    /// waiting for longer; a lower one fails large reads from a slow disk.
+    /// </summary>
+    public TimeSpan MaxCommandTime { get; init; } = TimeSpan.FromSeconds(30);
 }

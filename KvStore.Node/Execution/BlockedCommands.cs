@@ -30,10 +30,8 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
     /// <summary>Blocks a command on its keys, behind all commands that are already blocked.</summary>
     public void Add(PendingCommand command)
     {
-        Invariant.Check(command.BlockSequence == 0, $"Blocking: command {command.BlockSequence} is blocked twice.");
         _lastSequence++;
-        command.BlockSequence = _lastSequence;
-        command.ConflictCount = 0;
+        command.OnBlocked(_lastSequence);
         foreach (var key in command.BlockingKeys!)
         {
             ref var blocked = ref CollectionsMarshal.GetValueRefOrAddDefault(_byKey, key, out _);
@@ -48,7 +46,7 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
     /// <returns>False if the command was not blocked.</returns>
     public bool Remove(PendingCommand command)
     {
-        if (command.BlockSequence == 0)
+        if (command.State != CommandState.Blocked)
         {
             return false;
         }
@@ -61,8 +59,7 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
             }
         }
 
-        command.BlockSequence = 0;
-        command.ArrivedAt = time.GetTimestamp(); // Time spent blocked does not count as write latency.
+        command.OnUnblocked(time.GetTimestamp());
         Volatile.Write(ref _count, _count - 1);
         return true;
     }

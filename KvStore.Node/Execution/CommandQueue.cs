@@ -49,17 +49,20 @@ internal sealed class CommandQueue(
     /// <summary>Queues a command, or rejects it if the queue is full. Thread-safe.</summary>
     public void Enqueue(PendingCommand command)
     {
-        if (QueuedCount >= limits.MaxPendingEntries || Volatile.Read(ref _queuedBytes) > MaxQueuedBytes)
+        // Writes must not starve a read. Each connection limits its own reads.
+        var isFull = QueuedCount >= limits.MaxPendingEntries || Volatile.Read(ref _queuedBytes) > MaxQueuedBytes;
+        if (isFull && !command.IsReadOnly)
         {
             Reject(command, "The write queue is full.");
             return;
         }
 
-        if (HasLargeWrite && command.Transaction?.Budget.WrittenBytes > Limits.LargeBytes)
+        if (HasLargeWrite && command.IsExecuted && command.Transaction!.Budget.WrittenBytes > Limits.LargeBytes)
         {
             command.DiscardExecution();
         }
 
+        command.OnQueued();
         Interlocked.Add(ref _queuedBytes, GetQueuedBytes(command));
         _queue.Enqueue(command);
         if (_groupCommit.ShouldWakeLoop(Interlocked.Increment(ref _queuedCount)))
@@ -73,8 +76,7 @@ internal sealed class CommandQueue(
     {
         ContendedKeys.Remove(command);
         Interlocked.Decrement(ref _unfinishedCount);
-        CheckHasNoResult(command);
-        command.Result = new WriteResult.Rejected(reason);
+        command.Complete(new WriteResult.Rejected(reason));
         command.PublishResult();
     }
 
@@ -117,8 +119,7 @@ internal sealed class CommandQueue(
     /// <summary>Sets a command's result. The next <see cref="DispatchResults"/> publishes it.</summary>
     public void Complete(PendingCommand command, WriteResult result)
     {
-        CheckHasNoResult(command);
-        command.Result = result;
+        command.Complete(result);
         _completed.Add(command);
     }
 
@@ -133,13 +134,10 @@ internal sealed class CommandQueue(
         }
     }
 
-    private static void CheckHasNoResult(PendingCommand command) => Invariant.Check(
-        command.Result is null, $"Accurate Outcomes: a command was completed again after {command.Result?.Outcome}.");
-
     // One large write must not fill the queue for everyone. Large requests have a memory budget of their own.
     private static long GetQueuedBytes(PendingCommand command)
     {
-        var bytes = command.Transaction?.Budget.WrittenBytes ?? command.RequestBytes;
-        return command.IsLongRunning ? Math.Min(bytes, Limits.LargeBytes) : bytes;
+        var bytes = command.IsExecuted ? command.Transaction!.Budget.WrittenBytes : command.RequestBytes;
+        return command.Mode.IsOnDedicatedThread ? Math.Min(bytes, Limits.LargeBytes) : bytes;
     }
 }

@@ -14,21 +14,21 @@ namespace KvStore.Node.Execution;
 /// </para>
 /// <para>
 /// During an <i>exclusive</i> execution, all commands wait, so that no write can conflict with it. The loop keeps
-/// replicating and confirming reads. The command is validated afterwards like any other, so an exclusive execution can
-/// be abandoned at any time without affecting isolation.
+/// replicating and confirming reads. The command takes effect at the time at which its run began, so nothing that it
+/// reads can expire either. If the execution is abandoned, the command is validated like any other.
 /// </para>
 /// </remarks>
 internal sealed class CommandScheduler(
     CommandQueue commands, CommandExecutor executor, ClusterTime clock, INodeThreads threads)
 {
-    /// <summary>The number of failed validations after which a long-running command executes exclusively.</summary>
-    public const int ConflictsBeforeExclusive = 2;
-
     /// <summary>The longest time for which one exclusive execution holds other commands back.</summary>
     public static readonly TimeSpan ExclusiveTimeout = TimeSpan.FromSeconds(5);
 
-    private readonly ConcurrentQueue<PendingCommand> _returned = new(); // Filled by worker threads.
+    // Filled by other threads: the commands that have got their worker thread, and those whose run has ended.
+    private readonly ConcurrentQueue<(PendingCommand Command, RunResult? Result)> _fromWorkers = new();
     private readonly Queue<PendingCommand> _resumed = new(); // These are older than the commands in the queue.
+    private readonly Queue<PendingCommand> _nextExclusive = new(); // Each has its thread.
+    private readonly Queue<Action> _afterExclusive = new();
     private int _heldBackCount; // How many of the queued commands have waited for an exclusive execution.
 
     /// <summary>The command that is executing exclusively; null if there is none.</summary>
@@ -49,9 +49,11 @@ internal sealed class CommandScheduler(
     /// <param name="allowBlocked">Whether blocked commands can be retried.</param>
     public bool HasPending(bool allowBlocked)
     {
-        var hasWaiting =
-            commands.QueuedCount > 0 || _resumed.Count > 0 || (allowBlocked && commands.Blocked.HasReadyKeys);
-        return (hasWaiting && Exclusive is null && !IsPaused) || !_returned.IsEmpty;
+        var hasWaiting = commands.QueuedCount > 0
+            || _resumed.Count > 0
+            || _nextExclusive.Count > 0
+            || (allowBlocked && commands.Blocked.HasReadyKeys);
+        return (Exclusive is null && ((hasWaiting && !IsPaused) || _afterExclusive.Count > 0)) || !_fromWorkers.IsEmpty;
     }
 
     /// <summary>
@@ -62,15 +64,14 @@ internal sealed class CommandScheduler(
     /// <param name="allowSettingsChange">Whether the command can be a settings change.</param>
     public PendingCommand? Dequeue(bool allowBlocked, bool allowSettingsChange)
     {
-        while (_returned.TryDequeue(out var returned))
+        while (Exclusive is null && _afterExclusive.TryDequeue(out var action))
         {
-            if (returned == Exclusive)
-            {
-                EndExclusive();
-                return returned;
-            }
+            action();
+        }
 
-            _resumed.Enqueue(returned);
+        if (ReceiveFromWorkers() is { } exclusive)
+        {
+            return exclusive;
         }
 
         if (Exclusive is not null || IsPaused)
@@ -84,8 +85,7 @@ internal sealed class CommandScheduler(
             return unblocked;
         }
 
-        // The commands that waited for the last exclusive execution go before the resumed ones, any of which might
-        // start another.
+        // The commands that waited for the last exclusive execution go before the next one.
         while (_heldBackCount > 0 && commands.Dequeue(allowSettingsChange) is { } heldBack)
         {
             _heldBackCount--;
@@ -93,6 +93,14 @@ internal sealed class CommandScheduler(
             {
                 return heldBack;
             }
+        }
+
+        if (_nextExclusive.TryDequeue(out var next))
+        {
+            Exclusive = next;
+            ExclusiveDeadline = clock.Elapsed + ExclusiveTimeout;
+            Start(next);
+            return null;
         }
 
         if (_resumed.TryDequeue(out var resumed))
@@ -112,18 +120,28 @@ internal sealed class CommandScheduler(
     }
 
     /// <summary>Executes a command on a worker thread, after which <see cref="Dequeue"/> returns it again.</summary>
-    /// <param name="isExclusive">Whether all other commands wait for it.</param>
-    public void Offload(PendingCommand command, bool isExclusive)
+    /// <param name="term">The term in which this node is the leader.</param>
+    public void Offload(PendingCommand command, long term)
     {
         Suspend(command);
-        if (isExclusive)
-        {
-            Invariant.Check(Exclusive is null, $"Isolation: two commands would execute exclusively at {clock.NowMs}.");
-            Exclusive = command;
-            ExclusiveDeadline = clock.Elapsed + ExclusiveTimeout;
-        }
+        command.OnOffloaded(term);
+        executor.Reserve(command, () => SendToLoop(command, result: null));
+    }
 
-        _ = executor.ExecuteOnWorkerAsync(command, OnExecuted);
+    /// <summary>
+    /// Runs an action now or, during an exclusive execution, after it. Until that ends, the log tail may lack a write
+    /// that takes effect at an earlier time.
+    /// </summary>
+    public void RunOutsideExclusive(Action action)
+    {
+        if (Exclusive is null)
+        {
+            action();
+        }
+        else
+        {
+            _afterExclusive.Enqueue(action);
+        }
     }
 
     /// <summary>Makes <see cref="Dequeue"/> return a suspended command again.</summary>
@@ -151,12 +169,11 @@ internal sealed class CommandScheduler(
         }
     }
 
-    /// <summary>Stops holding commands back. If the exclusive command is still executing, it continues.</summary>
-    public void EndExclusive()
+    /// <summary>Stops holding commands back for the <see cref="Exclusive"/> command, whose run continues.</summary>
+    public void AbandonExclusive()
     {
-        _heldBackCount = commands.QueuedCount;
-        Exclusive = null;
-        ExclusiveDeadline = TimeSpan.MaxValue;
+        Exclusive!.EndExclusive(isTimedOut: true);
+        EndExclusive();
     }
 
     // Sets a command aside if an earlier command of its pipeline is not sequenced yet.
@@ -171,10 +188,61 @@ internal sealed class CommandScheduler(
         return true;
     }
 
-    // Runs on the worker thread.
-    private void OnExecuted(PendingCommand command)
+    // Returns the exclusive command if its run has ended. It must be sequenced before any other.
+    private PendingCommand? ReceiveFromWorkers()
     {
-        _returned.Enqueue(command);
+        while (_fromWorkers.TryDequeue(out var item))
+        {
+            var command = item.Command;
+            if (item.Result is not { } result)
+            {
+                OnThreadReserved(command);
+                continue;
+            }
+
+            command.OnQueued();
+            executor.Record(command, result);
+            if (command == Exclusive)
+            {
+                EndExclusive();
+                return command;
+            }
+
+            _resumed.Enqueue(command);
+        }
+
+        return null;
+    }
+
+    private void OnThreadReserved(PendingCommand command)
+    {
+        if (command.Mode == ExecutionMode.Exclusive)
+        {
+            _nextExclusive.Enqueue(command);
+        }
+        else if (command.Mode.IsPinned)
+        {
+            RunOutsideExclusive(() => Start(command));
+        }
+        else
+        {
+            Start(command);
+        }
+    }
+
+    private void Start(PendingCommand command) =>
+        _ = executor.StartAsync(command, result => SendToLoop(command, result));
+
+    private void SendToLoop(PendingCommand command, RunResult? result)
+    {
+        _fromWorkers.Enqueue((command, result));
         threads.Wake();
+    }
+
+    private void EndExclusive()
+    {
+        _heldBackCount = commands.QueuedCount;
+        Exclusive = null;
+        ExclusiveDeadline = TimeSpan.MaxValue;
     }
 }

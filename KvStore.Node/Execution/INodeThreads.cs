@@ -14,7 +14,7 @@ internal interface INodeThreads
     void Dispatch(IThreadPoolWorkItem work);
 
     /// <summary>Runs work on a worker thread, where it can block on the disk. Thread-safe.</summary>
-    /// <param name="isLongRunning">Whether the work needs a dedicated thread instead of a thread-pool thread.</param>
+    /// <param name="isLongRunning">Whether to use a dedicated thread, which the caller has reserved.</param>
     Task RunOnWorkerAsync(Action work, bool isLongRunning);
 
     /// <summary>Requests an iteration of the replication loop as soon as possible. Thread-safe.</summary>

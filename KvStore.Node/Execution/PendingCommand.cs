@@ -1,24 +1,21 @@
-using KvStore.Node.Replication;
 using KvStore.Storage;
+using static KvStore.Node.Execution.CommandState;
 
 namespace KvStore.Node.Execution;
 
 /// <summary>
-/// A command from its submission until its result is published. It is executed (<see cref="CommandExecutor"/>), queued
-/// (<see cref="CommandQueue"/>) and validated (<see cref="Proposer"/>). If it writes anything, it then waits for its
-/// quorum as a <see cref="LoggedWrite"/>.
+/// A command from its submission until its result is published: an immutable request, and a <see cref="State"/> that
+/// changes only through checked transitions.
 /// </summary>
 /// <param name="key">The command's first key, which predicts conflicts and appears in diagnostics; or empty.</param>
 /// <param name="arrivedAt">The timestamp of its arrival; 0 for an internal command, which has no client.</param>
-internal sealed class PendingCommand(byte[] key, long arrivedAt)
+internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandler
 {
     // Continuations run synchronously on purpose: they only write the reply, which is cheaper than a thread switch.
     private readonly TaskCompletionSource<WriteResult> _completion = new();
+    private Action? _sideEffects;
 
-    /// <summary>
-    /// The handler, whose writes become one log entry. It can be called several times and on different threads, but
-    /// never concurrently. Null for a settings change.
-    /// </summary>
+    /// <summary>The <see cref="ICommandHandler"/>, whose writes become one entry. Null for a settings change.</summary>
     public Action<Transaction>? Execute { get; init; }
 
     /// <summary>Whether the handler never writes, like a read that is pipelined behind a write.</summary>
@@ -51,65 +48,184 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt)
     /// <summary>The context of the request's span; <c>default</c> if the request is not sampled.</summary>
     public ActivityContext Trace { get; init; }
 
-    /// <summary>
-    /// Whether the continuation of <see cref="Completion"/> can run on the replication loop: it writes one short reply,
-    /// and switches to another thread before it does anything else.
-    /// </summary>
-    public bool HasShortReply { get; set; }
+    /// <summary>Whether the request is so large that it starts on a dedicated thread.</summary>
+    public bool IsExpensive { get; init; }
 
-    /// <summary>
-    /// The keys on which the command blocks while it <see cref="HasEmptyResult"/>. Null if it is not a blocking command
-    /// or blocking was canceled.
-    /// </summary>
-    public IReadOnlyList<DatabaseKey>? BlockingKeys { get; set; }
+    /// <summary>The memory that the command occupies while it is queued without having been executed.</summary>
+    public long RequestBytes { get; init; }
+
+    /// <summary>The keys on which the command blocks while it <see cref="HasEmptyResult"/>; otherwise null.</summary>
+    public IReadOnlyList<DatabaseKey>? BlockingKeys { get; init; }
 
     /// <summary>The data type that unblocks the command; null if any change does, including a deletion.</summary>
     public DataType? BlockingType { get; init; }
 
-    /// <summary>Whether the latest execution found nothing to return.</summary>
-    public bool HasEmptyResult { get; set; }
-
-    /// <summary>The command's position in the FIFO order of blocked commands; 0 while it is not blocked.</summary>
-    public long BlockSequence { get; set; }
-
-    /// <summary>The latest execution's reads and writes. Null before execution and once they are logged.</summary>
-    public Transaction? Transaction { get; set; }
-
-    /// <summary>The outcome of the latest execution; null before the first one.</summary>
-    public ExecutionOutcome? Outcome { get; set; }
-
-    /// <summary>The stripe in which <see cref="ContendedKeys"/> counts the command; null if it does not.</summary>
-    public int? Stripe { get; set; }
-
-    /// <summary>Whether the handler is too slow for a shared thread, so that it runs on a dedicated one.</summary>
-    public bool IsLongRunning { get; set; }
-
-    /// <summary>The number of failed validations since the command was submitted or last blocked.</summary>
-    public int ConflictCount { get; set; }
-
-    /// <summary>The memory that the command occupies while it is queued without having been executed.</summary>
-    public long RequestBytes { get; set; }
-
     public byte[] Key => key;
-
-    /// <summary>The timestamp from which latency is measured: the arrival, or the latest unblocking.</summary>
-    public long ArrivedAt { get; set; } = arrivedAt;
 
     public bool HasClient => ArrivedAt != 0;
 
-    /// <summary>The result; null until it is determined.</summary>
-    public WriteResult? Result { get; set; }
+    /// <summary>The timestamp from which latency is measured: the arrival, or the latest unblocking.</summary>
+    public long ArrivedAt { get; private set; } = arrivedAt;
+
+    public CommandState State { get; private set; }
+
+    /// <summary>The mode of the latest run if the command <see cref="IsExecuted"/>; else of the next.</summary>
+    public ExecutionMode Mode { get; private set; }
+
+    /// <summary>Whether <see cref="Transaction"/> holds the reads and writes of a complete run.</summary>
+    public bool IsExecuted { get; private set; }
+
+    /// <summary>Why the command has to be rejected instead of running again; null if it does not.</summary>
+    public string? Failure { get; private set; }
+
+    /// <summary>The number of conflicts since the command was submitted or last blocked.</summary>
+    public int ConflictCount { get; private set; }
+
+    /// <summary>The transaction of the latest run. Null before the first, and once its writes are logged.</summary>
+    public Transaction? Transaction { get; private set; }
+
+    /// <summary>The term in which the loop has last offloaded the command.</summary>
+    public long OffloadedInTerm { get; private set; }
+
+    /// <summary>The command's position in the FIFO order of blocked commands; 0 while it is not blocked.</summary>
+    public long BlockSequence { get; private set; }
+
+    /// <summary>Whether the client has stopped waiting for the <see cref="BlockingKeys"/>.</summary>
+    public bool IsBlockingCanceled { get; private set; }
+
+    /// <summary>The result; null until the command is <see cref="CommandState.Done"/>.</summary>
+    public WriteResult? Result { get; private set; }
 
     /// <summary>A task that completes with <see cref="Result"/> when the result is published.</summary>
     public Task<WriteResult> Completion => _completion.Task;
+
+    /// <summary>Set by the handler: whether it has found nothing to return.</summary>
+    public bool HasEmptyResult { get; set; }
+
+    /// <summary>
+    /// Set by the handler: whether the continuation of <see cref="Completion"/> can run on the replication loop,
+    /// because it writes one short reply and switches to another thread before it does anything else.
+    /// </summary>
+    public bool HasShortReply { get; set; }
+
+    /// <summary>Set by <see cref="ContendedKeys"/>: the stripe in which it counts the command, if it does.</summary>
+    public int? Stripe { get; set; }
+
+    /// <summary>Chooses the mode of the first run.</summary>
+    /// <param name="isContended">Whether a run before the loop would probably be wasted.</param>
+    public void OnSubmitted(bool isContended)
+    {
+        if (IsExpensive)
+        {
+            Interrupt(Interruption.OverBudget);
+        }
+        else if (isContended || Execute is null)
+        {
+            Mode = ExecutionMode.LoopCached;
+        }
+    }
+
+    /// <summary>Returns the transaction for a run, which the caller must begin.</summary>
+    public Transaction PrepareRun(KeySource logTail)
+    {
+        Invariant.Check(
+            State is Executing or Queued or Offloaded && !IsExecuted && Failure is null,
+            $"Accurate Outcomes: a command would run again while it is {State}.");
+
+        // A blocking command can keep state between runs, so it must not mistake a miss for a missing key.
+        return Transaction ??= new Transaction(logTail) { ContinuesAfterCacheMiss = BlockingKeys is null };
+    }
+
+    /// <summary>Records that the handler has returned.</summary>
+    public void OnExecuted()
+    {
+        IsExecuted = true;
+        _sideEffects = Transaction!.SideEffects;
+    }
+
+    /// <summary>Discards the latest run, and lets <see cref="ExecutionPolicy"/> choose the next.</summary>
+    public void Interrupt(Interruption reason)
+    {
+        IsExecuted = false;
+        ConflictCount += reason == Interruption.Conflict ? 1 : 0;
+        if (ExecutionPolicy.GetNextMode(IsReadOnly, Mode, reason, ConflictCount) is { } next)
+        {
+            Mode = next;
+        }
+        else
+        {
+            Fail("The command kept conflicting with concurrent changes to the keys that it reads.");
+        }
+    }
+
+    public void Fail(string reason) => Failure = reason;
 
     /// <summary>Frees the writes of a large command that has to wait. It is executed again on its turn.</summary>
     public void DiscardExecution()
     {
         Transaction = null;
-        Outcome = null;
+        IsExecuted = false;
+        Mode = Mode.IsOnDedicatedThread ? ExecutionMode.Dedicated : ExecutionMode.LoopCached;
+    }
+
+    /// <summary>Records that other writes no longer wait, so that the run has to be validated like any other.</summary>
+    /// <param name="isTimedOut">Whether they have waited in vain, and must not do so again.</param>
+    public void EndExclusive(bool isTimedOut)
+    {
+        Mode = ExecutionMode.Dedicated;
+        ConflictCount = isTimedOut ? ExecutionPolicy.MaxConflicts : ConflictCount;
+    }
+
+    public void OnQueued() => MoveTo(Queued, isAllowed: State is Executing or Queued or Offloaded);
+
+    public void OnOffloaded(long term)
+    {
+        MoveTo(Offloaded, isAllowed: State is Queued);
+        OffloadedInTerm = term;
+    }
+
+    public void OnBlocked(long sequence)
+    {
+        MoveTo(Blocked, isAllowed: State is Queued);
+        BlockSequence = sequence;
+        ConflictCount = 0;
+    }
+
+    /// <param name="timestamp">The current time. Time spent blocked does not count as write latency.</param>
+    public void OnUnblocked(long timestamp)
+    {
+        MoveTo(Queued, isAllowed: State is Blocked);
+        BlockSequence = 0;
+        ArrivedAt = timestamp;
+    }
+
+    public void CancelBlocking() => IsBlockingCanceled = true;
+
+    public void OnLogged()
+    {
+        MoveTo(Logged, isAllowed: State is Queued);
+        Transaction = null; // Frees the read set while the client waits for replication.
+    }
+
+    /// <summary>Sets the result. A command is logged if and only if its result says so.</summary>
+    public void Complete(WriteResult result)
+    {
+        MoveTo(Done, isAllowed: result is WriteResult.Logged ? State is Logged : State is Executing or Queued);
+        Result = result;
     }
 
     /// <summary>Completes <see cref="Completion"/>, which runs its continuation on the calling thread.</summary>
-    public void PublishResult() => _completion.SetResult(Result!);
+    public void PublishResult()
+    {
+        _sideEffects?.Invoke();
+        _completion.SetResult(Result!);
+    }
+
+    void ICommandHandler.Execute(Transaction txn) => Execute!(txn);
+
+    private void MoveTo(CommandState next, bool isAllowed)
+    {
+        Invariant.Check(isAllowed, $"Accurate Outcomes: a command cannot become {next} while it is {State}.");
+        State = next;
+    }
 }

@@ -58,7 +58,8 @@ internal sealed class Replica
         _inbox = new ReplicaInbox(threads, health, Clock);
         Statistics = new WriteStatistics(time);
         Commands = new CommandQueue(options.Limits, store.State.LogTail, Clock, time, threads);
-        Executor = new CommandExecutor(store.State.LogTail, Commands, Clock, threads, log);
+        var runner = new CommandRunner(Clock, threads, options.MaxCommandTime);
+        Executor = new CommandExecutor(store.State.LogTail, Commands, runner, Clock, log);
         Expiration = new ExpirationSweeper(store, Executor, Clock);
         _writes = new PendingWrites(Raft, Commands, Statistics);
         _reads = new PendingReads(RaftNode, options.WriteTimeout);
@@ -71,6 +72,7 @@ internal sealed class Replica
         Membership = new MembershipPublisher(options.NodeId, Raft, network);
         StatusPublisher = new StatusPublisher(options.NodeId, store, Raft, Membership, network, Clock, time, log);
         Reads = new ReadCoordinator(store, Raft, _reads, StatusPublisher, Clock, threads);
+        ReadExecutor = new ReadExecutor(store.State, Reads, runner, _scheduler, Clock, action => Post(_ => action()));
         Views = new StoreViews(options.NodeId, store, Raft, Clock, health);
         LogWriter = new LogWriter(store, _writes, Statistics, Comparison.Hasher, Clock, time);
         Sender = new MessageSender(options.Limits, store, Raft, Statistics, network, _inbox.RunOnWorker);
@@ -115,6 +117,9 @@ internal sealed class Replica
     public ReplicaStatus Status => StatusPublisher.Current;
 
     public ReadCoordinator Reads { get; }
+
+    /// <summary>The entry point for client reads. Thread-safe.</summary>
+    public ReadExecutor ReadExecutor { get; }
 
     public StoreViews Views { get; }
 
@@ -353,6 +358,11 @@ internal sealed class Replica
         RaftNode.Advance(fsyncTime ?? TimeSpan.Zero);
         Policies.AfterAdvance(fsyncTime);
         Reads.PublishLeaderReads(ready); // The fsync can have advanced the commit index.
+        if (_scheduler.Exclusive is null)
+        {
+            Reads.Settle();
+        }
+
         PublishMembers();
         Sender.CloseFinishedSnapshots();
     }

@@ -7,9 +7,13 @@ namespace KvStore.Node.Runtime;
 /// </summary>
 internal sealed class ClusterTime(TimeProvider time)
 {
+    // The leader corrects its clock in steps of a few milliseconds. A larger step back means that it has been reset.
+    private const long MaxHeldTicks = 100 * TimeSpan.TicksPerMillisecond;
+
     private readonly long _startedAt = time.GetTimestamp();
     private readonly double _ticksPerTimestamp = (double)TimeSpan.TicksPerSecond / time.TimestampFrequency;
     private long _offsetTicks;
+    private long _minTimeTicks = long.MinValue;
 
     /// <summary>The monotonic time since this instance was created. The Raft core's timers use this scale.</summary>
     public TimeSpan Elapsed => new((long)((time.GetTimestamp() - _startedAt) * _ticksPerTimestamp));
@@ -17,13 +21,38 @@ internal sealed class ClusterTime(TimeProvider time)
     /// <summary>The cluster time, in milliseconds since the Unix epoch.</summary>
     public long NowMs => ToClusterTimeMs(Elapsed);
 
+    /// <summary>The cluster time, in microseconds since the Unix epoch.</summary>
+    public long NowUs => ToClusterTimeUs(Elapsed);
+
     /// <inheritdoc cref="RaftStatus.ClockOffset"/>
+    /// <remarks>
+    /// Only the replication loop may set it. After a small correction the time stands still instead of going back,
+    /// which would revive a key that has just expired.
+    /// </remarks>
     public TimeSpan Offset
     {
         get => new(Volatile.Read(ref _offsetTicks));
-        set => Volatile.Write(ref _offsetTicks, value.Ticks);
+        set
+        {
+            var stepBackTicks = _offsetTicks - value.Ticks;
+            if (stepBackTicks > 0)
+            {
+                var heldTicks = Math.Max(_minTimeTicks, Elapsed.Ticks + _offsetTicks);
+                Volatile.Write(ref _minTimeTicks, stepBackTicks <= MaxHeldTicks ? heldTicks : long.MinValue);
+            }
+
+            Volatile.Write(ref _offsetTicks, value.Ticks);
+        }
     }
 
-    /// <summary>Converts a value of <see cref="Elapsed"/> to cluster time.</summary>
-    public long ToClusterTimeMs(TimeSpan elapsed) => (long)(elapsed + Offset).TotalMilliseconds;
+    /// <summary>Makes all later readings exceed a time that a client has been given. Call it on the loop.</summary>
+    public void AdvancePast(long timeUs) =>
+        Volatile.Write(ref _minTimeTicks, Math.Max(_minTimeTicks, (timeUs + 1) * TimeSpan.TicksPerMicrosecond));
+
+    /// <summary>Converts a current or future value of <see cref="Elapsed"/> to cluster time.</summary>
+    public long ToClusterTimeMs(TimeSpan elapsed) => ToClusterTimeUs(elapsed) / 1_000;
+
+    /// <inheritdoc cref="ToClusterTimeMs"/>
+    public long ToClusterTimeUs(TimeSpan elapsed) =>
+        Math.Max((elapsed + Offset).Ticks, Volatile.Read(ref _minTimeTicks)) / TimeSpan.TicksPerMicrosecond;
 }

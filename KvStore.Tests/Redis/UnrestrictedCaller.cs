@@ -18,6 +18,8 @@ internal sealed class UnrestrictedCaller : IRedisCaller
 
     public LocalScriptCache LocalScripts => new(); // Tests share this caller, and must not share scripts.
 
+    public RunningScripts RunningScripts { get; } = new();
+
     public string? ReadOnlyError => null;
 
     /// <summary>Finds and validates the command of a request, as a connection does.</summary>
@@ -29,7 +31,7 @@ internal sealed class UnrestrictedCaller : IRedisCaller
         return command;
     }
 
-    public void Authorize(Command command, Arguments request, string context)
+    public void Authorize(Command command, Arguments request, string context, Transaction? txn)
     {
     }
 

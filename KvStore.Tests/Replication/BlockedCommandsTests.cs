@@ -77,6 +77,7 @@ public sealed class BlockedCommandsTests
             BlockingKeys = [Key, Key, Key with { Database = 1 }],
             BlockingType = type,
         };
+        command.OnQueued();
         _blocked.Add(command);
         return command;
     }

@@ -26,7 +26,8 @@ public sealed class CommandExecutorTests : IDisposable
     public CommandExecutorTests()
     {
         _queue = new CommandQueue(new RaftLimits(), _store.State.LogTail, _clock, TimeProvider.System, _threads);
-        _executor = new CommandExecutor(_store.State.LogTail, _queue, _clock, _threads, NullLogger.Instance);
+        var runner = new CommandRunner(_clock, _threads, maxRunTime: TimeSpan.FromDays(1));
+        _executor = new CommandExecutor(_store.State.LogTail, _queue, runner, _clock, NullLogger.Instance);
     }
 
     public void Dispose() => _store.Dispose();
@@ -53,7 +54,7 @@ public sealed class CommandExecutorTests : IDisposable
     {
         await _executor.SubmitAsync(new PendingCommand([], arrivedAt: 1)
         {
-            Execute = txn => txn.Budget.Steps += CommandExecutor.MaxSharedThreadSteps,
+            Execute = txn => txn.Budget.Steps += ExecutionPolicy.MaxSharedThreadSteps,
         });
 
         Assert.Empty(_threads.Workers);
@@ -61,17 +62,17 @@ public sealed class CommandExecutorTests : IDisposable
     }
 
     [Fact]
-    public async Task A_command_over_the_step_budget_moves_to_the_thread_pool_and_then_to_a_dedicated_thread()
+    public async Task A_command_over_the_step_budget_moves_straight_to_a_dedicated_thread()
     {
         var command = new PendingCommand([], arrivedAt: 1)
         {
-            Execute = txn => txn.Budget.Steps += CommandExecutor.MaxSharedThreadSteps + 1,
+            Execute = txn => txn.Budget.Steps += ExecutionPolicy.MaxSharedThreadSteps + 1,
         };
 
         await _executor.SubmitAsync(command);
 
-        Assert.Equal([ExecutionThread.ThreadPool, ExecutionThread.Dedicated], _threads.Workers);
-        Assert.True(command.IsLongRunning);
+        Assert.Equal([ExecutionMode.Dedicated], _threads.Workers);
+        Assert.True(command.IsExecuted);
         Assert.Equal(1, _queue.QueuedCount);
         Assert.Equal(0, _executor.OffloadedCount);
     }
@@ -104,7 +105,7 @@ public sealed class CommandExecutorTests : IDisposable
 
         await _executor.SubmitAsync(command);
 
-        Assert.Equal(isDeferred, command.Outcome is null);
+        Assert.Equal(isDeferred, !command.IsExecuted);
         Assert.Equal(2, _queue.QueuedCount);
     }
 
@@ -118,7 +119,7 @@ public sealed class CommandExecutorTests : IDisposable
 
         await _executor.SubmitAsync(command);
 
-        Assert.Equal(ExecutionOutcome.Completed, command.Outcome);
+        Assert.True(command.IsExecuted);
     }
 
     [Theory]
@@ -130,10 +131,12 @@ public sealed class CommandExecutorTests : IDisposable
         var command = new PendingCommand([], arrivedAt: 1) { Execute = txn => txn.Budget.Steps += steps };
         await _executor.SubmitAsync(command);
 
-        steps = budgets * CommandExecutor.MaxSharedThreadSteps;
-        var outcome = _executor.Execute(command, ExecutionThread.Loop);
+        steps = budgets * ExecutionPolicy.MaxSharedThreadSteps;
+        command.Interrupt(Interruption.Conflict);
+        _executor.Execute(command);
 
-        Assert.Equal(completes ? ExecutionOutcome.Completed : ExecutionOutcome.NeedsOffload, outcome);
+        Assert.Equal(completes ? ExecutionMode.Loop : ExecutionMode.Dedicated, command.Mode);
+        Assert.Equal(completes, command.IsExecuted);
     }
 
     // XREAD BLOCK resolves "$" once. If it saw no stream, it would go on to return all existing entries.
@@ -149,7 +152,7 @@ public sealed class CommandExecutorTests : IDisposable
             BlockingKeys = [new DatabaseKey(0, UncachedKey.Memory)],
         });
 
-        Assert.Equal([ExecutionThread.ThreadPool], _threads.Workers);
+        Assert.Equal([ExecutionMode.ThreadPool], _threads.Workers);
         Assert.Equal([true], wasFound);
     }
 
@@ -210,7 +213,7 @@ public sealed class CommandExecutorTests : IDisposable
     {
         await SubmitAsync("hot");
         var deferred = await SubmitAsync("hot", requestBytes: 1 << 30);
-        Assert.Null(deferred.Outcome);
+        Assert.False(deferred.IsExecuted);
 
         Assert.IsType<WriteResult.Rejected>((await SubmitAsync("cold")).Result);
 
@@ -227,15 +230,25 @@ public sealed class CommandExecutorTests : IDisposable
         var exclusive = await SubmitAsync("exclusive");
         Assert.Same(nextExclusive, Dequeue());
         Assert.Same(exclusive, Dequeue());
-        scheduler.Offload(nextExclusive, isExclusive: false);
-        scheduler.Offload(exclusive, isExclusive: true);
+        OffloadExclusively(exclusive);
+        OffloadExclusively(nextExclusive);
+        Assert.Null(Dequeue());
         var held = await SubmitAsync("held");
         Assert.Same(exclusive, Dequeue());
         var later = await SubmitAsync("later");
 
         Assert.Same(held, Dequeue());
+        Assert.Null(Dequeue());
         Assert.Same(nextExclusive, Dequeue());
         Assert.Same(later, Dequeue());
+
+        void OffloadExclusively(PendingCommand command)
+        {
+            command.Interrupt(Interruption.OverBudget);
+            command.Interrupt(Interruption.Conflict);
+            command.Interrupt(Interruption.Conflict);
+            scheduler.Offload(command, term: 1);
+        }
 
         PendingCommand? Dequeue() => scheduler.Dequeue(allowBlocked: true, allowSettingsChange: true);
     }
@@ -262,11 +275,11 @@ public sealed class CommandExecutorTests : IDisposable
     /// <summary>Runs work synchronously, and records the kind of worker thread that was requested.</summary>
     private sealed class RecordingThreads : INodeThreads
     {
-        public List<ExecutionThread> Workers { get; } = [];
+        public List<ExecutionMode> Workers { get; } = [];
 
         public Task RunOnWorkerAsync(Action work, bool isLongRunning)
         {
-            Workers.Add(isLongRunning ? ExecutionThread.Dedicated : ExecutionThread.ThreadPool);
+            Workers.Add(isLongRunning ? ExecutionMode.Dedicated : ExecutionMode.ThreadPool);
             work();
             return Task.CompletedTask;
         }

@@ -44,8 +44,8 @@ public sealed class ReadExecutorTests : IDisposable
         using var node = StartReplica(threads);
         var reads = node.GetRequiredService<ReadExecutor>();
 
-        Assert.Equal([ExecutionThread.ThreadPool], await ReadKeyAsync(reads, isLinearizable));
-        Assert.Equal([ExecutionThread.Inline], await ReadKeyAsync(reads, isLinearizable));
+        Assert.Equal([ExecutionMode.ThreadPool], await ReadKeyAsync(reads, isLinearizable));
+        Assert.Equal([ExecutionMode.Inline], await ReadKeyAsync(reads, isLinearizable));
     }
 
     [Fact]
@@ -76,25 +76,25 @@ public sealed class ReadExecutorTests : IDisposable
     }
 
     /// <summary>Reads the test key, and returns the threads on which the handler ran to completion.</summary>
-    private static async Task<List<ExecutionThread>> ReadKeyAsync(ReadExecutor reads, bool isLinearizable)
+    private static async Task<List<ExecutionMode>> ReadKeyAsync(ReadExecutor reads, bool isLinearizable)
     {
         using var isCallingThread = new ThreadLocal<bool> { Value = true };
-        var threads = new List<ExecutionThread>();
-        var reading = reads.ReadAsync(Read, isLinearizable: isLinearizable);
+        var threads = new List<ExecutionMode>();
+        string? value = null;
+        var reading = reads.ReadAsync(Read, isLinearizable ? ReadConsistency.Linearizable : ReadConsistency.Local);
         isCallingThread.Value = false; // After the await, the thread pool can reuse this thread for the read.
-        var (outcome, value) = await reading;
+        var outcome = (await reading).Outcome;
 
         // The node's only peer is not running, so the node never becomes the leader.
         Assert.Equal(isLinearizable ? ReadOutcome.NotLeader : ReadOutcome.Ready, outcome);
         Assert.Equal("value", value);
         return threads;
 
-        string Read(Transaction txn)
+        void Read(Transaction txn)
         {
-            var found = Encoding.UTF8.GetString(txn.Read("key"u8).Value!.Value.Span);
-            var clientThread = isCallingThread.Value ? ExecutionThread.Inline : ExecutionThread.ThreadPool;
-            threads.Add(LoopThread.IsCurrent ? ExecutionThread.Loop : clientThread);
-            return found;
+            value = Encoding.UTF8.GetString(txn.Read("key"u8).Value!.Value.Span);
+            var clientThread = isCallingThread.Value ? ExecutionMode.Inline : ExecutionMode.ThreadPool;
+            threads.Add(LoopThread.IsCurrent ? ExecutionMode.Loop : clientThread);
         }
     }
 

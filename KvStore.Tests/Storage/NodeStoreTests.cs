@@ -522,7 +522,7 @@ public sealed class NodeStoreTests : IDisposable
         using var reopened = Open();
 
         Assert.True(reopened.State.Visible.Read("k1"u8, cacheOnly: true).IsNotCached);
-        Assert.Throws<OffloadRequiredException>(() => ScanElements(cacheOnly: true));
+        Assert.Throws<ExecutionInterruptedException>(() => ScanElements(cacheOnly: true));
         Assert.False(reopened.State.Visible.Read("absent"u8, cacheOnly: true).IsNotCached);
         Assert.Single(ScanElements(cacheOnly: false));
         Assert.Single(ScanElements(cacheOnly: true));

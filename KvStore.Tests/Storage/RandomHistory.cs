@@ -19,6 +19,7 @@ internal sealed class RandomHistory : IDisposable
     private readonly List<LoggedEntry> _log = [new(new Entry { IsConfig = true }, StoreModel.Empty)]; // By index.
     private readonly HashSet<long> _hiddenIndexes = [];
     private readonly List<OpenRead> _openReads = [];
+    private readonly List<(Transaction Txn, StoreModel State)> _pinnedReads = [];
     private readonly Queue<Action> _remainingApplySteps = [];
     private readonly NodeStore _reference = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "node", new Random(0));
     private NodeStore _store;
@@ -53,6 +54,7 @@ internal sealed class RandomHistory : IDisposable
             < 95 => MakeVisible,
             < 125 => ContinueApply,
             < 145 => ContinueOpenRead,
+            < 160 => ReadPinned,
             _ => Read,
         };
         action();
@@ -229,6 +231,7 @@ internal sealed class RandomHistory : IDisposable
         _store = Open(_disk);
         _hiddenIndexes.Clear();
         _openReads.Clear();
+        _pinnedReads.Clear();
         AssertDisk();
     }
 
@@ -280,9 +283,39 @@ internal sealed class RandomHistory : IDisposable
                 _openReads.Remove(read);
             }
         }
-        catch (OffloadRequiredException)
+        catch (ExecutionInterruptedException)
         {
             _openReads.Remove(read);
+        }
+    }
+
+    // Whatever has happened since a state was pinned, a transaction reads exactly that state, and never gives up.
+    private void ReadPinned()
+    {
+        if (_pinnedReads.Count < MaxOpenReads)
+        {
+            var isVisible = _random.Next(2) == 0;
+            var pinned = (isVisible ? _store.State.Visible : _store.State.LogTail).Pin();
+            var opened = new Transaction(pinned.Source);
+            opened.BeginAt(_nowMs * 1_000, pinned);
+            _pinnedReads.Add((opened, isVisible ? GetVisibleState() : _log[^1].State));
+        }
+
+        var position = _random.Next(_pinnedReads.Count);
+        var (txn, state) = _pinnedReads[position];
+        if (_random.Next(4) == 0)
+        {
+            state.AssertKeyspace(txn);
+        }
+        else
+        {
+            state.AssertKey(txn, StoreModel.PickKey(_random), _random);
+        }
+
+        if (_random.Next(6) == 0)
+        {
+            txn.Pinned!.Dispose();
+            _pinnedReads.RemoveAt(position);
         }
     }
 

@@ -127,7 +127,7 @@ public sealed class StateCacheTests
             {
                 var key = StoreModel.PickKey(random);
                 var read = txn.Read(KeyName.Select(txn, key));
-                if (read.Value is not null && txn.IsSnapshot)
+                if (read.Value is not null && txn.IsConsistent)
                 {
                     StoreModel.AssertValue(txn, read, states[txn.ReadPosition.Index].Find(key, txn.NowMs), random);
                 }
@@ -142,7 +142,7 @@ public sealed class StateCacheTests
                 var keyCount = txn.Keyspace.Scan(txn.Keyspace.GetRange()).Count();
                 Assert.True(keyCount == txn.Keyspace.Count().Keys || !txn.Validate(nowMs: 1));
             }
-            catch (OffloadRequiredException)
+            catch (ExecutionInterruptedException)
             {
                 // The disk has moved past the snapshot, so a command would start over.
             }

@@ -33,7 +33,7 @@ public sealed class TransactionTests : IDisposable
         var rowsReadBefore = txn.Budget.RowsRead;
         txn.Budget.MaxSteps = txn.Budget.Steps + 10;
 
-        Assert.Throws<OffloadRequiredException>(() => rows.Scan(KeyRange.All).ToList());
+        Assert.Throws<ExecutionInterruptedException>(() => rows.Scan(KeyRange.All).ToList());
         Assert.Equal(11, txn.Budget.RowsRead - rowsReadBefore);
     }
 
@@ -44,25 +44,27 @@ public sealed class TransactionTests : IDisposable
         txn.Budget.MaxSteps = 100;
         txn.Begin(nowMs: 10_000);
         txn.Put("k"u8.ToArray(), new byte[1 << 20]);
-        Assert.Throws<OffloadRequiredException>(() => txn.Read("k"u8, DataType.String));
+        Assert.Throws<ExecutionInterruptedException>(() => txn.Read("k"u8, DataType.String));
 
+        txn.Budget.MaxSteps = long.MaxValue;
         txn.Begin(nowMs: 10_000);
         var rows = CreateRows(txn, count: 10_000);
+        txn.Budget.MaxSteps = txn.Budget.Steps + 100;
 
-        Assert.Throws<OffloadRequiredException>(() => rows.Scan(KeyRange.All, limit: 1).ToList());
+        Assert.Throws<ExecutionInterruptedException>(() => rows.Scan(KeyRange.All, limit: 1).ToList());
     }
 
     [Fact]
     public void A_single_key_cache_miss_fails_validation_instead_of_throwing()
     {
-        var txn = new Transaction(Source, isSingleKey: true);
+        var txn = new Transaction(Source) { ContinuesAfterCacheMiss = true };
         txn.Budget.IsCacheOnly = true;
         txn.Begin(nowMs: 10_000);
 
         // MemoryEngine reports a cache miss for every key of even length.
         Assert.Null(txn.Read("disk"u8).Value);
         Assert.False(txn.Validate(10_000));
-        Assert.Throws<OffloadRequiredException>(() => txn.Read("cold"u8)); // Only the first miss is tolerated.
+        Assert.Throws<ExecutionInterruptedException>(() => txn.Read("cold"u8)); // Only the first miss is tolerated.
     }
 
     [Fact]

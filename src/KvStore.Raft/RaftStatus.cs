@@ -52,6 +52,9 @@ public sealed class RaftStatus
     /// </summary>
     public TimeSpan LeaseExpiresAt => _state.Leader?.Lease.ExpiresAt ?? TimeSpan.MinValue;
 
+    /// <summary>On a new leader, until when an earlier one may still be serving reads; otherwise null.</summary>
+    public TimeSpan? PreviousLeaseExpiresAt => _state.Leader?.Lease.PreviousExpiresAt;
+
     /// <summary>Whether a leadership transfer is in progress, during which new proposals must wait.</summary>
     public bool IsTransferringLeadership => _state.Leader?.Transfer.IsInProgress ?? false;
 

@@ -52,7 +52,7 @@ public sealed class ScriptEngine
     /// </param>
     /// <exception cref="CommandException">The function does not exist, or may write in a read-only call.</exception>
     /// <exception cref="ScriptLimitException">The script has exceeded a limit.</exception>
-    /// <exception cref="OffloadRequiredException">The script has exceeded this thread's step budget.</exception>
+    /// <exception cref="ExecutionInterruptedException">The script has exceeded this thread's step budget.</exception>
     public static Reply Run(
         Script script,
         ScriptCommandExecutor executor,
@@ -104,7 +104,7 @@ public sealed class ScriptEngine
     /// <summary>Runs a library's top-level code and returns the functions that it registers.</summary>
     /// <exception cref="CommandException">The code raised an error.</exception>
     /// <exception cref="ScriptLimitException">The code has exceeded a limit.</exception>
-    /// <exception cref="OffloadRequiredException">The code has exceeded this thread's step budget.</exception>
+    /// <exception cref="ExecutionInterruptedException">The code has exceeded this thread's step budget.</exception>
     public static List<LibraryFunction> LoadLibrary(Script library, Transaction txn)
     {
         // RedisLibrary rejects redis.call while a library is loading, so the executor is never called.

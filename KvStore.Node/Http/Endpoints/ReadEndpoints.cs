@@ -66,18 +66,21 @@ internal static class ReadEndpoints
         var database = caller.SelectDatabase();
         caller.Authorize("get", key);
 
-        var isLinearizable = latest == "true";
-        var (outcome, read) =
-            await reads.ReadAsync(txn => ReadKey(txn, database, key, allowLarge: false), session, isLinearizable);
+        var consistency = latest == "true" ? ReadConsistency.Linearizable
+            : session is null ? ReadConsistency.Local
+            : ReadConsistency.Session;
+        var sessionPosition = session ?? default;
+        var allowLarge = false;
+        (ReadResult Result, JsonNode? Elements)? read = null;
+        var outcome = (await reads.ReadAsync(Read, consistency, sessionPosition)).Outcome;
         if (outcome == ReadOutcome.Ready && read is null)
         {
             await context.RequestServices.GetRequiredService<LargeReadSlots>().AcquireAsync(context);
-            (outcome, read) =
-                await reads.ReadAsync(txn => ReadKey(txn, database, key, allowLarge: true), session, isLinearizable);
+            allowLarge = true;
+            outcome = (await reads.ReadAsync(Read, consistency, sessionPosition)).Outcome;
         }
 
         var (result, elements) = read.GetValueOrDefault();
-        var sessionPosition = session ?? default;
         SessionToken.ThrowIfReadFailed(outcome, sessionPosition, context);
 
         // The data type is known only now, and a collection needs the permission of its own read command as well.
@@ -99,15 +102,14 @@ internal static class ReadEndpoints
         return precondition.IsNotModified(result)
             ? TypedResults.StatusCode(StatusCodes.Status304NotModified)
             : Precondition.CreateFailure(key, result) with { Token = token };
-    }
 
-    private static (ReadResult Result, JsonNode? Elements)? ReadKey(
-        Transaction txn, int database, byte[] key, bool allowLarge)
-    {
-        txn.Select(database);
-        return CollectionJson.Read(txn, key, allowLarge) is var (result, elements)
-            ? (Precondition.WithVersion(txn, result), elements)
-            : null;
+        void Read(Transaction txn)
+        {
+            txn.Select(database);
+            read = CollectionJson.Read(txn, key, allowLarge) is var (row, rendered)
+                ? (Precondition.WithVersion(txn, row), rendered)
+                : null;
+        }
     }
 
     // Returns the Redis command that reads a whole value of the given type.
@@ -147,7 +149,11 @@ internal static class ReadEndpoints
         var after = KeyEncoding.ParseCursor(context.Request.Query["after"].ToString());
 
         // The cache can answer a local read. Only a view gives the consistent prefix of the log that a session needs.
-        var page = session is null ? (await reads.ReadAsync(ReadKeyspace)).Result : null;
+        KeysInfo? page = null;
+        if (session is null)
+        {
+            await reads.ReadAsync(ReadKeyspace, ReadConsistency.Local);
+        }
 
         // The view is opened second, so that its token covers the keys above. A page is small and buffered, so it does
         // not count against StateStreamer's limit on concurrent streams.
@@ -162,13 +168,11 @@ internal static class ReadEndpoints
         context.Response.Headers[ApiHeaders.SessionToken] = token;
         return JsonResponse.Create(page with { Token = token });
 
-        KeysInfo ReadKeyspace(Transaction txn)
+        void ReadKeyspace(Transaction txn)
         {
             txn.Select(database);
             var range = StoredKey.GetRange(txn.Namespace, prefixBytes, after);
-            var result = TakePage(txn.Keyspace.Scan(range).Select(item => item.Key));
-            txn.DiscardReadSet(); // Otherwise every new key would force a retry.
-            return result;
+            page = TakePage(txn.Keyspace.Scan(range).Select(item => item.Key));
         }
 
         KeysInfo TakePage(IEnumerable<ReadOnlyMemory<byte>> keys) => CreatePage(keys.Where(caller.CanRead), pageSize);

@@ -165,7 +165,7 @@ internal sealed class UserStore(NodeStore store, ClusterTime clock, NodeOptions 
                     _snapshot = snapshot;
                     return snapshot;
                 }
-                catch (OffloadRequiredException)
+                catch (ExecutionInterruptedException)
                 {
                     // The users changed while they were being read from disk, or a snapshot was installed.
                 }

@@ -1,4 +1,5 @@
 using KvStore.Resp;
+using KvStore.Storage;
 
 namespace KvStore.Node.Redis;
 
@@ -103,7 +104,7 @@ internal sealed class AclSession(RedisConnection connection)
     }
 
     /// <inheritdoc cref="IRedisCaller.Authorize"/>
-    public void Authorize(Command command, Arguments request, string context)
+    public void Authorize(Command command, Arguments request, string context, Transaction? txn = null)
     {
         if (_isUnrestricted)
         {
@@ -116,10 +117,25 @@ internal sealed class AclSession(RedisConnection connection)
         }
         else if (user.Check(command, request) is { } denial)
         {
-            _users.Log.Add(denial.ReasonName, context, denial.Subject, user.Name, ClientInfo.Format(connection));
+            LogDenial(denial.ReasonName, context, Command.Truncate(denial.Subject), user.Name, txn);
             var prefix = context == AclContext.Lua ? "ERR ACL failure in script:" : "NOPERM";
             throw new CommandException($"{prefix} {denial.DescribeRedacted(user)}");
         }
+    }
+
+    private void LogDenial(string reason, string context, string subject, string userName, Transaction? txn)
+    {
+        var clientInfo = ClientInfo.Format(connection);
+        if (txn is null)
+        {
+            Log();
+        }
+        else
+        {
+            txn.SideEffects += Log;
+        }
+
+        void Log() => _users.Log.Add(reason, context, subject, userName, clientInfo);
     }
 
     // Returns null if the user has been deleted, or now requires a password that the client has never presented.

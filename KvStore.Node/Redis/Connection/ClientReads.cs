@@ -1,3 +1,4 @@
+using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;
@@ -14,83 +15,49 @@ internal sealed class ClientReads(RedisConnection connection)
     /// <inheritdoc cref="IRedisCaller.ReadOnlyError"/>
     public string? ReadOnlyError { get; private set; }
 
-    /// <summary>Tries to execute a read on the current thread, and adds its reply to the reply queue.</summary>
-    /// <param name="isSingleKey">Whether the request names at most one key.</param>
-    /// <returns>
-    /// False if the read exceeds its step budget, needs the disk on a thread that must not block, or conflicts with a
-    /// concurrent write.
-    /// </returns>
-    public bool TryReadInline(DataHandler handler, Arguments request, bool isSingleKey)
+    /// <summary>Serves a read, on the current thread if it can, and adds its reply to the reply queue.</summary>
+    /// <returns>A task that completes when the client's next command may start.</returns>
+    public ValueTask ExecuteAsync(DataHandler handler, Arguments request)
     {
         // After one disk read, a pipeline continues on the thread pool. A permit lets its later reads use the disk
         // right there, without a thread switch and a separate packet for each.
-        using var diskPermit = _server.Reads.TryAcquireDiskReadPermit();
-        var txn = _server.InlineReads.Get(isSingleKey);
-        txn.Budget.IsCacheOnly = !diskPermit.IsAcquired;
-        var ticket = _server.Reads.BeginRead();
-        Reply reply;
-        try
+        using var diskPermit = _server.Threads.TryAcquireDiskReadPermit();
+        var mode = diskPermit.IsAcquired ? ExecutionMode.ThreadPool : ExecutionMode.Inline;
+        var txn = _server.InlineReads.Value!;
+        var read = new InlineRead(connection, handler, request);
+        if (_server.Reads.TryRead(ref read, txn, mode, out var ticket) is { } nextMode)
         {
-            txn.Begin(ticket.NowMs);
-            reply = connection.RunHandler(handler, txn, request, connection.Database);
-            if (!txn.Validate(txn.NowMs))
-            {
-                return false;
-            }
-        }
-        catch (OffloadRequiredException)
-        {
-            return false;
-        }
-        finally
-        {
-            txn.CloseTrees();
+            return ContinueAsync(handler, request, nextMode);
         }
 
         connection.Calls.RecordLookups(txn.Lookups);
         if (txn.HasRead && Confirm(ticket, txn.ReadPosition) is { } confirmation)
         {
-            var detached = reply.DetachFrom(request.Raw.Span);
+            var detached = read.Reply.DetachFrom(request.Raw.Span);
             connection.Replies.Add(new UnconfirmedRead(this, detached, confirmation, ticket.LeaderTerm));
         }
         else
         {
-            connection.Replies.Add(reply);
+            connection.Replies.Add(read.Reply);
         }
 
-        return true;
+        return ValueTask.CompletedTask;
     }
 
-    /// <summary>Serves a read on whichever thread it needs. It sees all keys as of one point in time.</summary>
-    /// <param name="tryInline">False if an attempt on the current thread has already failed.</param>
-    /// <param name="database">The database of a command that was submitted earlier; null for the selected one.</param>
+    /// <summary>Serves a read on whichever thread it needs. No later command of the client may be in flight.</summary>
+    /// <param name="mode">The mode of the first run.</param>
     /// <param name="allowsStale">Whether the read is local even on the leader, and so works without a quorum.</param>
-    public async Task<Reply> ReadConsistentAsync(
-        DataHandler handler, Arguments request, bool tryInline = true, int? database = null, bool allowsStale = false)
+    public async Task<Reply> ReadAsync(
+        DataHandler handler, Arguments request, ExecutionMode mode = ExecutionMode.Inline, bool allowsStale = false)
     {
-        database ??= connection.Database;
-        var ticket = _server.Reads.BeginRead();
-        LogPosition? position = null;
-        Reply reply;
-        try
-        {
-            reply = (await _server.Reads.ReadAsync(Read, tryInline: tryInline)).Result;
-        }
-        catch (OffloadRequiredException)
-        {
-            return Reply.Error("TRYAGAIN The keys are being modified faster than the command can read them.");
-        }
-
-        var confirmation = allowsStale || position is null ? null : Confirm(ticket, position.Value);
+        Reply reply = default;
+        var (_, ticket, txn) = await _server.Reads.ReadAsync(
+            txn => reply = connection.RunHandler(handler, txn, request, connection.Database),
+            allowsStale ? ReadConsistency.Local : ReadConsistency.Lease,
+            mode: mode);
+        _server.Statistics.RecordLookups(txn!.Lookups);
+        var confirmation = allowsStale || !txn.HasRead ? null : Confirm(ticket, txn.ReadPosition);
         return confirmation is null ? reply : await new UnconfirmedRead(this, reply, confirmation).GetReplyAsync();
-
-        Reply Read(Transaction txn)
-        {
-            var result = connection.RunHandler(handler, txn, request, database.Value);
-            _server.Statistics.RecordLookups(txn.Lookups);
-            position = txn.HasRead ? txn.ReadPosition : null;
-            return result;
-        }
     }
 
     /// <summary>
@@ -102,7 +69,7 @@ internal sealed class ClientReads(RedisConnection connection)
         ReadOnlyError = _server.FormatReadOnlyError(leaderId);
         try
         {
-            return await ReadConsistentAsync(handler, request);
+            return await ReadAsync(handler, request);
         }
         finally
         {
@@ -125,6 +92,9 @@ internal sealed class ClientReads(RedisConnection connection)
                 + "elected. Try again, or read a possibly stale value from a follower.");
     }
 
+    private ValueTask ContinueAsync(DataHandler handler, Arguments request, ExecutionMode mode) =>
+        connection.ExecuteInOrderAsync((_, request) => ReadAsync(handler, request, mode), request);
+
     // Returns null if the reply can be sent at once.
     private Task<ReadOutcome>? Confirm(in ReadTicket ticket, LogPosition position)
     {
@@ -136,5 +106,13 @@ internal sealed class ClientReads(RedisConnection connection)
         }
 
         return ticket.IsConfirmed(position) ? null : ticket.ConfirmAsync(position);
+    }
+
+    private struct InlineRead(RedisConnection connection, DataHandler handler, Arguments request) : ICommandHandler
+    {
+        public Reply Reply { get; private set; }
+
+        public void Execute(Transaction txn) =>
+            Reply = connection.RunHandler(handler, txn, request, connection.Database);
     }
 }

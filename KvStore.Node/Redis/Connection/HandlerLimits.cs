@@ -1,6 +1,5 @@
 using KvStore.Node.Integrity;
 using KvStore.Resp;
-using KvStore.Scripting;
 using KvStore.Storage;
 
 namespace KvStore.Node.Redis;
@@ -14,8 +13,8 @@ internal static class HandlerLimits
     private const long MaxReadBytes = ExecutionBudget.MaxWrittenBytes;
 
     /// <summary>
-    /// Runs a handler. If it exceeds a limit on reads, writes or script execution, or meets damaged data, discards
-    /// its writes and returns an error.
+    /// Runs a handler. If it exceeds a limit, is aborted or meets damaged data, discards its
+    /// writes and returns an error.
     /// </summary>
     public static Reply Run(DataHandler handler, Transaction txn, Arguments request)
     {
@@ -31,7 +30,7 @@ internal static class HandlerLimits
 
             error = DescribeViolation(txn);
         }
-        catch (ScriptLimitException e)
+        catch (ExecutionAbortedException e)
         {
             error = e.Message;
         }
@@ -40,11 +39,7 @@ internal static class HandlerLimits
             error = DamagedDataError;
         }
 
-        if (!txn.HasCacheMiss) // Otherwise the error means nothing, and the command must still be executed again.
-        {
-            txn.Begin(txn.NowMs); // Discards the writes.
-        }
-
+        txn.Rollback();
         return Reply.Error(error);
     }
 

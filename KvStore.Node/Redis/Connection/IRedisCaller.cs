@@ -22,6 +22,9 @@ internal interface IRedisCaller : ICommandCaller, IScriptCaller
     /// <summary>The scripts that only this node knows.</summary>
     LocalScriptCache LocalScripts { get; }
 
+    /// <summary>The node's running scripts.</summary>
+    RunningScripts RunningScripts { get; }
+
     /// <summary>The error for a script that tries to write while it runs on a follower; null on the leader.</summary>
     string? ReadOnlyError { get; }
 
@@ -32,8 +35,9 @@ internal interface IRedisCaller : ICommandCaller, IScriptCaller
 
     /// <summary>Checks that the client may execute a request.</summary>
     /// <param name="context">One of the <see cref="AclContext"/> constants.</param>
+    /// <param name="txn">The transaction of the handler that asks, if one does. A denial is its side effect.</param>
     /// <exception cref="CommandException">The client is not authenticated, or lacks a permission.</exception>
-    void Authorize(Command command, Arguments request, string context);
+    void Authorize(Command command, Arguments request, string context, Transaction? txn = null);
 
     /// <summary>Returns whether the client may execute a request, without logging a denial.</summary>
     bool IsPermitted(Command command, Arguments request);

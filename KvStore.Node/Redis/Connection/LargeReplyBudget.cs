@@ -23,7 +23,7 @@ internal sealed class LargeReplyBudget
 
     /// <summary>Waits until other clients have read enough of their replies for a large one to fit.</summary>
     /// <returns>The reply; or an error, with the writes discarded, if there was no room in time.</returns>
-    /// <exception cref="OffloadRequiredException">There is no room, and the thread must not wait.</exception>
+    /// <exception cref="ExecutionInterruptedException">There is no room, and the thread must not wait.</exception>
     public Reply Admit(RedisConnection connection, Transaction txn, in Reply reply)
     {
         var server = connection.Server;
@@ -35,7 +35,7 @@ internal sealed class LargeReplyBudget
             if (server.Time.GetElapsedTime(startedAt) > ReplyWaitTimeout
                 || server.Stopping.WaitHandle.WaitOne(ReplyPollInterval))
             {
-                txn.Begin(txn.NowMs);
+                txn.Rollback();
                 return Reply.Error(server.RequestBudget.DescribeShortage("replies", bytes));
             }
 

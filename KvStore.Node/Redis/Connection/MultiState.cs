@@ -18,7 +18,7 @@ internal sealed class MultiState
     public int Count => _queued.Count;
 
     /// <summary>Whether the commands are so many or so large that they must execute on a dedicated thread.</summary>
-    public bool IsLongRunning => Count > LongRunningThreshold || ReceivedBytes > Limits.LargeBytes;
+    public bool IsExpensive => Count > LongRunningThreshold || ReceivedBytes > Limits.LargeBytes;
 
     /// <summary>The size of the requests so far.</summary>
     public long ReceivedBytes { get; private set; }

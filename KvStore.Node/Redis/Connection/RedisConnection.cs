@@ -153,6 +153,8 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
 
     LocalScriptCache IRedisCaller.LocalScripts => Server.LocalScripts;
 
+    RunningScripts IRedisCaller.RunningScripts => Server.RunningScripts;
+
     private EndPoint? RemoteEndPoint => _relayedAddress ?? _transport.RemoteEndPoint;
 
     CommandTable IRedisCaller.Commands => Server.Commands;
@@ -161,8 +163,8 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
 
     bool IRedisCaller.CanFlush => Server.Options.AllowFlush;
 
-    void IRedisCaller.Authorize(Command command, Arguments request, string context) =>
-        Session.Authorize(command, request, context);
+    void IRedisCaller.Authorize(Command command, Arguments request, string context, Transaction? txn) =>
+        Session.Authorize(command, request, context, txn);
 
     bool IRedisCaller.IsPermitted(Command command, Arguments request) =>
         Session.User is { } user && user.Check(command, request) is null;
@@ -208,6 +210,14 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         var reply = HandlerLimits.Run(handler, txn, request);
         return HandlerLimits.GetReadBytes(txn) > Limits.LargeBytes ? Server.ReplyBudget.Admit(this, txn, reply) : reply;
     }
+
+    /// <summary>
+    /// Submits a command to the replication loop, behind the client's earlier ones. If it is a read and this node
+    /// sequences no commands, it waits for those instead, and then reads the visible state.
+    /// </summary>
+    /// <returns>A task that completes when the client's next command may start.</returns>
+    public ValueTask SubmitAsync(SubmittedCommand command) =>
+        command.CanSubmit ? Replies.SubmitAsync(command) : RunInOrderAsync(command);
 
     /// <summary>
     /// Returns the leader's ID if this node is a follower that may run the client's scripts itself, or else null.
@@ -279,7 +289,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     public bool TakeLeaderCheckRequest() =>
         _isLeaderCheckRequested && Interlocked.Exchange(ref _isLeaderCheckRequested, false);
 
-    /// <summary>Closes the connection gracefully, and unblocks the client if it is blocked. Thread-safe.</summary>
+    /// <summary>Closes the connection gracefully, and ends its blocked or long-running command. Thread-safe.</summary>
     public void Kill()
     {
         _isKilled = true;
@@ -359,6 +369,9 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     }
 
     void IThreadPoolWorkItem.Execute() => Wake();
+
+    private ValueTask RunInOrderAsync(SubmittedCommand command) =>
+        ExecuteInOrderAsync((_, _) => command.RunAsync(), request: default);
 
     private void Wake()
     {

@@ -16,6 +16,7 @@ internal sealed record RedisServer(
     NodeStore Store,
     CommandExecutor Executor,
     ReadExecutor Reads,
+    NodeThreads Threads,
     PeerDirectory Peers,
     AdvertisedAddresses Addresses,
     ClusterTime Clock,
@@ -41,7 +42,13 @@ internal sealed record RedisServer(
 
     public LocalScriptCache LocalScripts { get; } = new();
 
-    public InlineReadTransactions InlineReads { get; } = new(Store.State.Visible);
+    public RunningScripts RunningScripts { get; } = new();
+
+    /// <summary>
+    /// The transactions of the reads that are served inline. They belong to threads rather than to connections, so they
+    /// stay in the processor's cache, and an idle connection does not keep the values of its last read alive.
+    /// </summary>
+    public ThreadLocal<Transaction> InlineReads { get; } = new(Reads.CreateTransaction);
 
     /// <summary>The memory for large requests. Unread large replies can take as much again.</summary>
     public LargeRequestBudget RequestBudget { get; } =
@@ -51,6 +58,8 @@ internal sealed record RedisServer(
 
     /// <summary>A token that is canceled when the node begins to shut down.</summary>
     public CancellationToken Stopping => Lifetime.ApplicationStopping;
+
+    public bool IsStopping => Stopping.IsCancellationRequested;
 
     public TrackingTable Tracking { get; } = new(Store);
 

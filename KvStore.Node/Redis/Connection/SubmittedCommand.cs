@@ -21,6 +21,7 @@ internal sealed class SubmittedCommand : IPendingReply
     private readonly Activity? _span;
     private readonly PendingCommand _pending;
     private Reply _reply; // From the most recent execution.
+    private (int Hits, int Misses) _lookups;
     private long _largeReplyBytes;
     private Reply? _unblockReply;
     private volatile bool _isUnblocked;
@@ -28,6 +29,8 @@ internal sealed class SubmittedCommand : IPendingReply
     /// <summary>Prepares the command for <see cref="SubmitAsync"/>.</summary>
     /// <param name="key">The first key; empty if there is none.</param>
     /// <param name="request">A copy of the request that outlives the connection's receive buffer.</param>
+    /// <param name="bytes">The memory that the request and its reply occupy while the command is in flight.</param>
+    /// <param name="isExpensive">Whether the command starts on a dedicated thread even if its request is small.</param>
     /// <param name="wait">
     /// The keys to block on while the handler returns a null reply, and the type that wakes it; null not to block.
     /// </param>
@@ -38,6 +41,8 @@ internal sealed class SubmittedCommand : IPendingReply
         ReadOnlyMemory<byte> key,
         DataHandler handler,
         Arguments request,
+        long bytes = 0,
+        bool isExpensive = false,
         (IEnumerable<ReadOnlyMemory<byte>> Keys, DataType? Type)? wait = null)
     {
         _connection = connection;
@@ -50,7 +55,8 @@ internal sealed class SubmittedCommand : IPendingReply
         {
             Execute = Execute,
             IsReadOnly = !isWrite,
-            IsLongRunning = request.ByteCount > Limits.LargeBytes,
+            IsExpensive = isExpensive || request.ByteCount > Limits.LargeBytes,
+            RequestBytes = bytes,
             Pipeline = connection.Replies.Pipeline,
             Trace = _span?.Context ?? default,
             RequiresCommit = true, // A Redis reply cannot express that a write is not yet committed.
@@ -63,18 +69,13 @@ internal sealed class SubmittedCommand : IPendingReply
 
     public Task Completion => _pending.Completion;
 
-    public long Bytes
-    {
-        get => _pending.RequestBytes;
-        init => _pending.RequestBytes = value;
-    }
+    public long Bytes => _pending.RequestBytes;
 
     /// <summary>Whether the command executes on a dedicated thread, where later commands could overtake it.</summary>
-    public bool IsLongRunning
-    {
-        get => _pending.IsLongRunning;
-        init => _pending.IsLongRunning = value;
-    }
+    public bool IsLongRunning => _pending.Mode.IsOnDedicatedThread;
+
+    /// <summary>False for a read while this node sequences no commands, but can still read its visible state.</summary>
+    public bool CanSubmit => _isWrite || _connection.Server is { Status.IsWritableLeader: true, IsStopping: false };
 
     /// <summary>
     /// Whether a blocking command has completed only because it wrote something, and has found nothing to return.
@@ -97,9 +98,14 @@ internal sealed class SubmittedCommand : IPendingReply
     /// <returns>A task that completes when the client's next command may execute.</returns>
     public Task SubmitAsync() => _connection.Server.Executor.SubmitAsync(_pending);
 
-    /// <summary>Submits the command and waits for its reply, for a caller that has no other in flight.</summary>
+    /// <summary>Executes the command and waits for its reply, for a caller that has no other in flight.</summary>
     public async Task<Reply> RunAsync()
     {
+        if (!CanSubmit)
+        {
+            return await _connection.Reads.ReadAsync(_handler, _request);
+        }
+
         await SubmitAsync();
         var reply = await GetReplyAsync();
         await Task.Yield(); // The completing thread has other clients' replies to send.
@@ -132,15 +138,16 @@ internal sealed class SubmittedCommand : IPendingReply
             ThrowIfLeadershipLost(relay, result);
         }
 
+        // A read must not run again here, where it would see the client's later writes.
         if (!_isWrite)
         {
+            _connection.Server.Statistics.RecordLookups(_lookups);
             return result switch
             {
                 WriteResult.Unchanged => _reply,
-                WriteResult.Rejected { IsUnconfirmed: true } => _connection.Reads.RefuseRead(ReadOutcome.TimedOut),
-
-                // A follower, or a leader that accepts no commands at present, can still read its visible state.
-                _ => await _connection.Reads.ReadConsistentAsync(_handler, _request, database: _database),
+                WriteResult.Rejected { IsUnconfirmed: false } rejected => Reply.Error($"TRYAGAIN {rejected.Reason}"),
+                WriteResult.Rejected => _connection.Reads.RefuseRead(ReadOutcome.TimedOut),
+                _ => _connection.Reads.RefuseRead(ReadOutcome.NotLeader),
             };
         }
 
@@ -166,7 +173,7 @@ internal sealed class SubmittedCommand : IPendingReply
         SetLargeReplyBytes(0);
         _reply = _connection.RunHandler(_handler, txn, _request, _database);
         SetLargeReplyBytes(HandlerLimits.GetReadBytes(txn) > Limits.LargeBytes ? _reply.CountTextBytes() : 0);
-        _connection.Server.Statistics.RecordLookups(_isWrite || txn.HasCacheMiss ? default : txn.Lookups);
+        _lookups = txn.Lookups;
         _pending.HasEmptyResult = _reply.Kind is ReplyKind.Null or ReplyKind.NullArray;
         _pending.HasShortReply = _isWrite && _reply.Kind is ReplyKind.Status or ReplyKind.Integer or ReplyKind.Null;
     }
@@ -184,8 +191,8 @@ internal sealed class SubmittedCommand : IPendingReply
     // what its clients recover from.
     private void ThrowIfLeadershipLost(RelayedSession relay, WriteResult result)
     {
-        var isStillWaiting =
-            result is WriteResult.Success && _pending is { HasEmptyResult: true, BlockingKeys: not null };
+        var isStillWaiting = result is WriteResult.Success
+            && _pending is { HasEmptyResult: true, BlockingKeys: not null, IsBlockingCanceled: false };
         relay.HasUnansweredWrite |= IsLogged && !isStillWaiting;
         if (result is WriteResult.NotLeader or WriteResult.Rejected { IsLeadershipInDoubt: true }
             || (result is WriteResult.Unknown && !_connection.Server.Status.IsWritableLeader))

@@ -56,7 +56,7 @@ internal sealed class BlockingCommand(
         do
         {
             submitted = new SubmittedCommand(
-                connection, Name, isWrite: true, wait.Keys.First(), handler, request, (wait.Keys, wait.Type));
+                connection, Name, isWrite: true, wait.Keys.First(), handler, request, wait: (wait.Keys, wait.Type));
             connection.BlockedCommand = submitted;
             await submitted.SubmitAsync();
             await using (timeout.Token.Register(() => submitted.Unblock(Reply.NullArray)))
@@ -76,7 +76,7 @@ internal sealed class BlockingCommand(
         Reply AuthorizeAndRun(Transaction txn, Arguments request)
         {
             connection.Session.Refresh();
-            connection.Session.Authorize(this, request, AclContext.TopLevel);
+            connection.Session.Authorize(this, request, AclContext.TopLevel, txn);
             return (wait.Handler ?? Handler)(txn, request);
         }
     }

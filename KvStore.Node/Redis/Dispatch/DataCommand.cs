@@ -31,14 +31,15 @@ internal class DataCommand : ExecutableCommand
     public DataHandler Handler { get; }
 
     /// <summary>
-    /// Wraps a handler with the two steps that complete every data command. After a success, the wrapper calls
-    /// <see cref="Transaction.SaveCollections"/>, which writes the metadata of each collection that the handler
-    /// modified; without it, those changes would be incomplete. After a failure, it turns the exception into an error
-    /// reply, so that the other commands of a <c>MULTI</c> still take effect.
+    /// Wraps a handler with the steps that complete every data command. After a success, the wrapper writes the
+    /// metadata of each collection that the handler modified. After a failure, it turns the exception into an error
+    /// reply, so that the other commands of a <c>MULTI</c> still take effect. A handler that fails after it has begun
+    /// to write aborts the whole transaction instead, because half of a command must never be logged.
     /// </summary>
     /// <param name="addsData">The <see cref="DataGrowth.IsAddingData"/> with which the handler starts.</param>
     public static DataHandler WithSaveAndErrorReplies(DataHandler handler, bool addsData = false) => (txn, request) =>
     {
+        var writeCount = txn.Budget.WriteCount;
         try
         {
             txn.Growth.IsAddingData = addsData;
@@ -46,13 +47,12 @@ internal class DataCommand : ExecutableCommand
             txn.SaveCollections();
             return reply;
         }
-        catch (CommandException e)
+        catch (Exception e) when (e is CommandException or WrongTypeException)
         {
-            return e.Reply;
-        }
-        catch (WrongTypeException)
-        {
-            return Reply.Error(CommandException.WrongType);
+            var error = e is CommandException failed ? failed.Reply : Reply.Error(CommandException.WrongType);
+            return txn.Budget.WriteCount == writeCount && !txn.HasUnsavedCollections
+                ? error
+                : throw new ExecutionAbortedException(e is CommandException ? e.Message : CommandException.WrongType);
         }
     };
 
@@ -74,20 +74,14 @@ internal class DataCommand : ExecutableCommand
         {
             var copy = request.Copy();
             var key = Keys.First < copy.Count ? copy[Keys.First] : default;
-            return connection.Replies.SubmitAsync(
-                new SubmittedCommand(connection, Name, IsWrite, key, Handler, copy) { Bytes = EstimateBytes(copy) });
+            return connection.SubmitAsync(
+                new SubmittedCommand(connection, Name, IsWrite, key, Handler, copy, EstimateBytes(copy)));
         }
 
-        var isSingleKey = !CanAccessMultipleKeys || request.Count <= 2;
-        if (!isSingleKey && connection.Replies.HasSubmitted)
-        {
-            // The keys have no fixed positions, as in XREAD. The read must still see the client's in-flight writes.
-            return connection.ExecuteInOrderAsync(ReadAsync, request);
-        }
-
-        return connection.Reads.TryReadInline(Handler, request, isSingleKey)
-            ? ValueTask.CompletedTask
-            : connection.ExecuteInOrderAsync(ReadOnWorkerAsync, request);
+        // The keys have no fixed positions, as in XREAD. The read must still see the client's in-flight writes.
+        return CanAccessMultipleKeys && request.Count > 2 && connection.Replies.HasSubmitted
+            ? connection.ExecuteInOrderAsync(ReadAsync, request)
+            : connection.Reads.ExecuteAsync(Handler, request);
     }
 
     /// <summary>Estimates the memory that a request and its reply occupy while the request is in flight.</summary>
@@ -95,8 +89,5 @@ internal class DataCommand : ExecutableCommand
         request.ByteCount + (IsWrite ? 0 : (request.Count - 1L) * ReplyQueue.EstimatedReadBytes);
 
     private Task<Reply> ReadAsync(RedisConnection connection, Arguments request) =>
-        connection.Reads.ReadConsistentAsync(Handler, request);
-
-    private Task<Reply> ReadOnWorkerAsync(RedisConnection connection, Arguments request) =>
-        connection.Reads.ReadConsistentAsync(Handler, request, tryInline: false);
+        connection.Reads.ReadAsync(Handler, request);
 }

@@ -80,9 +80,9 @@ internal sealed class MultiTransaction(MultiState multi)
         var replies = Reply.Array(_dataCommands
             .TakeWhile(_ => !txn.Budget.ExceedsWriteLimit)
             .Select(queued => Execute(txn, queued.Command, queued.Request)));
-        if (replies.Kind == ReplyKind.Error && !txn.HasCacheMiss)
+        if (replies.Kind == ReplyKind.Error)
         {
-            txn.Begin(txn.NowMs); // The reply is too large, so all writes are discarded.
+            txn.Rollback(); // The reply is too large, so all writes are discarded.
         }
 
         // A non-null list makes the pub/sub broker look for publications in the nested replies.
@@ -128,7 +128,7 @@ internal sealed class MultiTransaction(MultiState multi)
         try
         {
             // The user's permissions can have changed since the command was queued.
-            IRedisCaller.Require(txn).Authorize(command, request, AclContext.Multi);
+            IRedisCaller.Require(txn).Authorize(command, request, AclContext.Multi, txn);
             return command.ExecuteNested(txn, request);
         }
         catch (CommandException e)

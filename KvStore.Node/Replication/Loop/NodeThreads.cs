@@ -11,7 +11,7 @@ internal sealed class NodeThreads(LoopSignal signal, SocketThreads threads) : IN
 {
     // Disk reads block thread-pool threads, and the pool must stay available for sending replies.
     private const int MaxConcurrentDiskReads = 16;
-    private const int MaxDedicatedThreads = 3;
+    private const int MaxDedicatedThreads = CommandRunner.MaxDedicatedThreads;
 
     private readonly SemaphoreSlim _diskReads = new(MaxConcurrentDiskReads);
     private readonly SemaphoreSlim _dedicatedThreads = new(MaxDedicatedThreads);

@@ -55,7 +55,7 @@ internal sealed class ReplicationLoop(Replica replica)
     /// Starts the operation. To complete it, the operation calls the second argument, also on the loop, with a function
     /// that produces the result.
     /// </param>
-    public Task<T> RunOnLoopAsync<T>(Action<Replica, Action<Func<T>>> start)
+    private Task<T> RunOnLoopAsync<T>(Action<Replica, Action<Func<T>>> start)
     {
         var completion = new TaskCompletionSource<T>(TaskCreationOptions.RunContinuationsAsynchronously);
         Post(Start);

@@ -15,6 +15,7 @@ internal sealed class LeaderReads(long term, INodeThreads threads)
     private readonly Lock _lock = new();
     private Batch? _waiting; // The reads that the loop has not seen yet.
     private long _commitIndex;
+    private long _settledMs;
     private long _leaseExpiresAtTicks = long.MinValue;
     private volatile bool _isDeposed;
 
@@ -22,6 +23,16 @@ internal sealed class LeaderReads(long term, INodeThreads threads)
 
     /// <summary>The commit index. It stops advancing when the term ends, because the log may then change.</summary>
     public long CommitIndex => Volatile.Read(ref _commitIndex);
+
+    /// <summary>
+    /// A cluster time such that every write that has taken effect before it is visible. A later one may have found a
+    /// key alive and be renewing it, so the visible state proves only the expiries up to this time. The loop sets it.
+    /// </summary>
+    public long SettledMs
+    {
+        get => Volatile.Read(ref _settledMs);
+        set => Volatile.Write(ref _settledMs, value);
+    }
 
     /// <summary>Whether the term has ended.</summary>
     public bool IsDeposed => _isDeposed;

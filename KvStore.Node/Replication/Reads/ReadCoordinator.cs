@@ -62,6 +62,15 @@ internal sealed class ReadCoordinator(
     /// <summary>Starts to confirm the reads that other threads have queued since the last iteration.</summary>
     public void StartConfirmation() => _leaderReads?.StartConfirmation(pending, clock);
 
+    /// <summary>Advances <see cref="LeaderReads.SettledMs"/>. No command may be executing exclusively.</summary>
+    public void Settle()
+    {
+        if (raft.VisibleIndex == raft.LastIndex)
+        {
+            _leaderReads?.SettledMs = clock.NowMs;
+        }
+    }
+
     /// <summary>Gives up the lease, if this node has one, and fails the reads that wait for a confirmation.</summary>
     public void Depose() => _leaderReads?.Depose();
 

@@ -19,13 +19,17 @@ internal readonly struct ReadTicket
     {
         var now = clock.Elapsed;
         _reads = reads;
-        NowMs = clock.ToClusterTimeMs(now);
+        NowUs = clock.ToClusterTimeUs(now);
         IsLeader = reads is { IsDeposed: false };
+        SettledMs = IsLeader ? reads!.SettledMs : long.MaxValue;
         HasLease = IsLeader && reads!.HasLease(now);
     }
 
-    /// <summary>The cluster time at the start, in milliseconds since the Unix epoch.</summary>
-    public long NowMs { get; }
+    /// <summary>The cluster time at the start, in microseconds since the Unix epoch.</summary>
+    public long NowUs { get; }
+
+    /// <summary>The <see cref="LeaderReads.SettledMs"/> at the start; the maximum value on a follower.</summary>
+    public long SettledMs { get; }
 
     /// <summary>Whether the node was the leader, as far as it knew.</summary>
     public bool IsLeader { get; }

@@ -58,9 +58,11 @@ internal sealed class LargeWrites(
         _run = new FragmentedWrite(command, appender.NextIndex, raft, options.Limits, clock);
         appender.ProposeFragment(_run.CreateFragment(appender.NextIndex), _run.Data);
 
-        // A run is applied as one batch, in which the deletion of all keys must come first.
+        // A run is applied as one batch, in which the deletion of all keys must come first. A write that has read
+        // TIME must not be overtaken by one that reads a later time.
         scheduler.IsPaused = _wasRunCanceled
-            || command.ConflictCount >= CommandScheduler.ConflictsBeforeExclusive
+            || command.Transaction!.Clock.LastReadUs > 0
+            || command.ConflictCount >= ExecutionPolicy.ConflictsBeforeExclusive
             || command.Transaction!.Entry!.DeletesAll;
     }
 

@@ -121,7 +121,6 @@ internal sealed class LogAppender(
     {
         store.State.Add(entry);
         blocked.SignalKeys(entry, store.State.LogTail.Catalog);
-        command.Transaction = null; // Frees the read set while the client waits for replication.
         Track(command, new LogPosition(_raft.Term, entry.Index), entry.WriteQuorum);
     }
 
@@ -131,6 +130,9 @@ internal sealed class LogAppender(
         raftNode.Propose(count, encoded.Length);
     }
 
-    private void Track(PendingCommand command, LogPosition position, int writeQuorum, bool isDuplicate = false) =>
+    private void Track(PendingCommand command, LogPosition position, int writeQuorum, bool isDuplicate = false)
+    {
+        command.OnLogged();
         writes.Add(new LoggedWrite(command, position, writeQuorum, isDuplicate, clock.Elapsed + options.WriteTimeout));
+    }
 }

@@ -27,7 +27,6 @@ internal sealed class PendingWrites(RaftStatus raft, CommandQueue commands, Writ
     public void Add(LoggedWrite write)
     {
         var index = write.Position.Index;
-        Invariant.Check(write.Command.Result is null, $"Accurate Outcomes: the write at {index} was answered already.");
         Invariant.Check(
             write.IsDuplicate || _lastAdded.IsOlderThan(write.Position),
             $"Log Matching: the write at {write.Position} was logged after the one at {_lastAdded}.");

@@ -24,10 +24,6 @@ internal sealed class Proposer(
     DiskQuota quota,
     ClusterTime clock)
 {
-    // The number of failed validations after which a long-running command is rejected. Even an exclusive execution can
-    // fail, because a key that it has read can expire.
-    private const int MaxConflicts = 4;
-
     // The maximum age, at validation, of the clock value that a command used. A TTL can be too short by this much.
     private const int ClockToleranceMs = 10;
     private const int LongRunningClockToleranceMs = 1_000;
@@ -37,10 +33,16 @@ internal sealed class Proposer(
     private static readonly TimeSpan MaxTimePerIteration = TimeSpan.FromMilliseconds(100);
 
     private readonly LargeWrites _largeWrites = new(options, raft, commands, scheduler, appender, clock);
+    private readonly Queue<PendingCommand> _awaitingPreviousLease = new();
     private WriteResult.Rejected? _stopResult;
+    private long _lastClockReadUs; // The latest result of TIME in a command that has been sequenced.
 
     /// <summary>Whether <see cref="ProposePending"/> has a command or a fragment to process.</summary>
-    public bool HasPending => scheduler.HasPending(CanRetryBlocked) || _largeWrites.CanContinueRun;
+    public bool HasPending =>
+        scheduler.HasPending(CanRetryBlocked) || _largeWrites.CanContinueRun || CanResumeAfterPreviousLease;
+
+    private bool CanResumeAfterPreviousLease =>
+        _awaitingPreviousLease.Count > 0 && (raft.PreviousLeaseExpiresAt is null || !CanAcceptWrites);
 
     private bool CanAcceptWrites => raft.Role == Role.Leader && !raft.HasLostQuorum && _stopResult is null;
 
@@ -69,6 +71,11 @@ internal sealed class Proposer(
             commands.UnblockAll();
         }
 
+        while (CanResumeAfterPreviousLease)
+        {
+            scheduler.Resume(_awaitingPreviousLease.Dequeue());
+        }
+
         var deadline = clock.Elapsed + MaxTimePerIteration;
         if (_largeWrites.Run is { } run)
         {
@@ -87,10 +94,9 @@ internal sealed class Proposer(
     /// </summary>
     public void CheckExclusiveExecution()
     {
-        if (scheduler.Exclusive is { } command && (!CanAcceptWrites || clock.Elapsed >= scheduler.ExclusiveDeadline))
+        if (scheduler.Exclusive is not null && (!CanAcceptWrites || clock.Elapsed >= scheduler.ExclusiveDeadline))
         {
-            command.ConflictCount = MaxConflicts; // It does not get to hold other clients up again.
-            scheduler.EndExclusive();
+            scheduler.AbandonExclusive();
         }
     }
 
@@ -110,30 +116,15 @@ internal sealed class Proposer(
             Respond(command, response);
         }
 
-        command.BlockingKeys = null; // The command might still be queued, and must not block when it is dequeued.
+        command.CancelBlocking(); // The command might still be queued, and must not block when it is dequeued.
     }
 
     private static int GetClockToleranceMs(PendingCommand command) => command switch
     {
-        { IsLongRunning: false } => ClockToleranceMs,
-        { ConflictCount: < CommandScheduler.ConflictsBeforeExclusive } => LongRunningClockToleranceMs,
+        { Mode.IsOnDedicatedThread: false } => ClockToleranceMs,
+        { ConflictCount: < ExecutionPolicy.ConflictsBeforeExclusive } => LongRunningClockToleranceMs,
         _ => ExclusiveClockToleranceMs,
     };
-
-    private static Verdict GetVerdict(PendingCommand command, Transaction txn)
-    {
-        if (txn.Entry is not null)
-        {
-            return Verdict.Append.Instance;
-        }
-
-        if (command is { HasEmptyResult: true, BlockingKeys: not null })
-        {
-            return Verdict.Block.Instance;
-        }
-
-        return new Verdict.Respond(new WriteResult.Unchanged(txn.ReadPosition), txn.ReadPosition.Index);
-    }
 
     private static Verdict.Respond Reject(string reason) => new(new WriteResult.Rejected(reason));
 
@@ -171,7 +162,11 @@ internal sealed class Proposer(
                     commands.Blocked.Add(command); // No write runs between validation and blocking: no lost wake-up.
                     break;
                 case Verdict.Offload:
-                    scheduler.Offload(command, command.ConflictCount >= CommandScheduler.ConflictsBeforeExclusive);
+                    scheduler.Offload(command, raft.Term);
+                    continue;
+                case Verdict.AwaitPreviousLease:
+                    CommandScheduler.Suspend(command);
+                    _awaitingPreviousLease.Enqueue(command);
                     continue;
                 case Verdict.Respond response:
                     Respond(command, response);
@@ -221,8 +216,11 @@ internal sealed class Proposer(
                 new WriteResult.Rejected(ClusterDiagnosis.DescribeLostQuorum(raft)) { IsLeadershipInDoubt = true });
         }
 
-        // A change of the settings waits only for its commit, and may be the remedy for a follower's backlog.
-        if (isLogFull && (command.UpdateSettings is null || raft.PendingAfterIndex == raft.CommitIndex))
+        // A read takes no room in the log. A change of the settings waits only for its commit, and may be the remedy
+        // for a follower's backlog.
+        if (isLogFull
+            && !command.IsReadOnly
+            && (command.UpdateSettings is null || raft.PendingAfterIndex == raft.CommitIndex))
         {
             return Reject($"{raft.LastIndex - raft.PendingAfterIndex} writes are waiting to be replicated; "
                 + "new writes are rejected until the followers catch up.");
@@ -259,42 +257,72 @@ internal sealed class Proposer(
             return Verdict.Append.Instance; // A settings change reads no keys.
         }
 
-        if (command.Outcome is null)
+        if (command.IsExecuted && !IsValid(command, command.Transaction!))
         {
-            if (command.IsLongRunning)
-            {
-                return Verdict.Offload.Instance;
-            }
-
-            executor.Execute(command, ExecutionThread.Inline);
-        }
-        else if (HasConflict(command))
-        {
-            command.ConflictCount++;
-            if (command.IsLongRunning)
-            {
-                return command.ConflictCount < MaxConflicts
-                    ? Verdict.Offload.Instance
-                    : Reject("The command kept conflicting with concurrent changes to the keys that it reads.");
-            }
-
-            command.IsLongRunning = executor.Execute(command, ExecutionThread.Loop) == ExecutionOutcome.NeedsOffload;
+            command.Interrupt(Interruption.Conflict);
         }
 
-        return command.Outcome switch
+        while (command is { IsExecuted: false, Failure: null, Mode.IsOnLoop: true })
         {
-            ExecutionOutcome.Completed => GetVerdict(command, command.Transaction!),
-            ExecutionOutcome.NeedsOffload => Verdict.Offload.Instance,
-            _ => Reject(CommandExecutor.DescribeFailure(command)),
-        };
+            executor.Execute(command);
+        }
+
+        if (command.Failure is { } failure)
+        {
+            return Reject(failure);
+        }
+
+        return command.IsExecuted ? Accept(command, command.Transaction!) : Verdict.Offload.Instance;
     }
 
-    private bool HasConflict(PendingCommand command) => command.Outcome switch
+    private bool IsValid(PendingCommand command, Transaction txn)
     {
-        ExecutionOutcome.Completed => !command.Transaction!.Validate(clock.NowMs, GetClockToleranceMs(command)),
-        ExecutionOutcome.NeedsOffload => true, // A concurrent write interrupted it on its dedicated thread.
-        _ => false,
-    };
+        if (command.Mode.IsPinned)
+        {
+            return command.OffloadedInTerm == raft.Term; // It was sequenced when this leader pinned its log tail.
+        }
+
+        var nowMs = clock.NowMs;
+        if (command.Mode == ExecutionMode.Exclusive)
+        {
+            command.EndExclusive(isTimedOut: false);
+            nowMs = txn.StartTimeMs;
+        }
+
+        // TIME increases in the order of the log, so that scripts can derive unique, ordered IDs from it.
+        var isTimeInOrder = txn.Clock.LastReadUs == 0 || txn.Clock.StartUs > _lastClockReadUs;
+        return isTimeInOrder && txn.Validate(nowMs, GetClockToleranceMs(command));
+    }
+
+    private Verdict Accept(PendingCommand command, Transaction txn)
+    {
+        // The previous leader may yet tell a client that a key has expired, which this write has found alive.
+        if (txn.Entry is not null
+            && raft.PreviousLeaseExpiresAt is { } leaseEnd
+            && txn.Clock.NextExpiryMs <= clock.ToClusterTimeMs(leaseEnd)
+            && CanAcceptWrites)
+        {
+            return Verdict.AwaitPreviousLease.Instance;
+        }
+
+        if (txn.Clock.LastReadUs > 0 && !command.Mode.IsPinned)
+        {
+            _lastClockReadUs = txn.Clock.LastReadUs;
+            clock.AdvancePast(_lastClockReadUs);
+        }
+
+        if (txn.Entry is not null)
+        {
+            return Verdict.Append.Instance;
+        }
+
+        if (command is { HasEmptyResult: true, BlockingKeys: not null, IsBlockingCanceled: false })
+        {
+            return Verdict.Block.Instance;
+        }
+
+        return new Verdict.Respond(new WriteResult.Unchanged(txn.ReadPosition), txn.ReadPosition.Index);
+    }
 
     // Rule 14: a result that depends on what the command read is confirmed like a linearizable read.
     private void Respond(PendingCommand command, Verdict.Respond response)
@@ -356,6 +384,12 @@ internal sealed class Proposer(
         public sealed record Offload : Verdict
         {
             public static readonly Verdict Instance = new Offload();
+        }
+
+        /// <summary>Validate the command again once no earlier leader can be serving reads.</summary>
+        public sealed record AwaitPreviousLease : Verdict
+        {
+            public static readonly Verdict Instance = new AwaitPreviousLease();
         }
 
         /// <summary>Complete the command without logging it, so it never takes effect (Accurate Outcomes).</summary>

@@ -236,11 +236,11 @@ public sealed class DatabaseTests
     {
         using var store = new CommandHarness();
         var txn = store.Prepare("SET", "k", "v");
-        Assert.True(txn.Validate(store.NowMs) && txn.IsSnapshot);
+        Assert.True(txn.Validate(store.NowMs) && txn.IsConsistent);
 
         store.Run("SWAPDB", "0", "1");
 
-        Assert.False(txn.Validate(store.NowMs) || txn.IsSnapshot);
+        Assert.False(txn.Validate(store.NowMs) || txn.IsConsistent);
     }
 
     [Fact]

@@ -135,16 +135,14 @@ public sealed class KeyspaceTests
     [InlineData("SCAN 0")]
     [InlineData("RANDOMKEY")]
     [InlineData("INFO keyspace")]
-    public void A_new_key_invalidates_a_nested_command_but_not_one_on_its_own(string commandLine)
+    public void A_new_key_invalidates_a_write_that_has_read_the_keyspace_but_not_a_read(string commandLine)
     {
         using var store = OpenStore();
         var input = new ReadOnlySequence<byte>(RedisClient.Encode(commandLine));
         Assert.True(new RequestReader().TryRead(ref input, out var request));
         var command = (KeyspaceCommand)UnrestrictedCaller.Resolve(request);
-        var nested = Begin(store);
-        var alone = Begin(store);
-        command.ExecuteNested(nested, request);
-        command.ExecuteUnvalidated(alone, request);
+        var txn = Begin(store);
+        command.ExecuteNested(txn, request);
 
         var write = Begin(store);
         write.Put("k"u8.ToArray(), "v"u8.ToArray());
@@ -152,8 +150,8 @@ public sealed class KeyspaceTests
         write.Entry!.SetPosition(term: 1, index: 1);
         store.State.Add(write.Entry);
 
-        Assert.False(nested.Validate(nowMs: 1));
-        Assert.True(alone.Validate(nowMs: 1));
+        Assert.False(txn.Validate(nowMs: 1));
+        Assert.True(txn.IsConsistent);
     }
 
     [Fact]

@@ -20,6 +20,6 @@ public sealed class ScriptContextTests
         context.Charge(1);
 
         Assert.InRange(txn.Budget.Steps, 1, 20_000);
-        Assert.Throws<OffloadRequiredException>(() => context.Charge(20_000));
+        Assert.Throws<ExecutionInterruptedException>(() => context.Charge(20_000));
     }
 }

@@ -29,6 +29,9 @@ internal sealed class LeaderLease(RaftState state, LeaderState leader, List<Gran
     /// <summary>Whether an earlier leader may still be serving reads, so that nothing may be committed.</summary>
     public bool IsPreviousLeaseActive => previousLeases.Count > 0;
 
+    /// <inheritdoc cref="RaftStatus.PreviousLeaseExpiresAt"/>
+    public TimeSpan? PreviousExpiresAt => IsPreviousLeaseActive ? previousLeases.Max(lease => lease.ExpiresAt) : null;
+
     /// <summary>When the next previous lease expires; <see cref="TimeSpan.MaxValue"/> if there is none.</summary>
     public TimeSpan NextTimer =>
         previousLeases.Count > 0 ? previousLeases.Min(lease => lease.ExpiresAt) : TimeSpan.MaxValue;

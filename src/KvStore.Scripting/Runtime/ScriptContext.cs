@@ -72,7 +72,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     /// <summary>Accounts for work, and enforces the time and memory limits.</summary>
     /// <param name="steps">The estimated cost. Pass 0 to charge only the CPU time used since the last call.</param>
     /// <exception cref="ScriptLimitException">The script has exceeded a limit.</exception>
-    /// <exception cref="OffloadRequiredException">The script has exceeded this thread's step budget.</exception>
+    /// <exception cref="ExecutionInterruptedException">The script has exceeded this thread's step budget.</exception>
     public void Charge(long steps)
     {
         txn.Budget.Steps += steps;

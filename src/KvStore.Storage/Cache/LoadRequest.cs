@@ -22,8 +22,8 @@ internal readonly record struct LoadRequest(KeyRange Range, bool IsReverse, long
 
     /// <summary>Reads the rows.</summary>
     /// <returns>The rows in key order, and the part of <see cref="Range"/> that they cover completely.</returns>
-    /// <exception cref="OffloadRequiredException">A cache-only read needs the disk.</exception>
-    public (List<Row> Rows, KeyRange Range) Read(IStorageEngine engine, ColumnFamily family, TreeId id, bool cacheOnly)
+    /// <exception cref="ExecutionInterruptedException">A cache-only read needs the disk.</exception>
+    public (List<Row> Rows, KeyRange Range) Read(IStorageReader reader, ColumnFamily family, TreeId id, bool cacheOnly)
     {
         var request = this; // A local function in a struct cannot capture this.
         var rows = new List<Row>();
@@ -32,7 +32,7 @@ internal readonly record struct LoadRequest(KeyRange Range, bool IsReverse, long
         var (start, end) = id.ToStoredRange(Range);
         if (start.AsSpan().SequenceCompareTo(end) < 0)
         {
-            engine.Scan(family, start, end, IsReverse, cacheOnly, Visit);
+            reader.Scan(family, start, end, IsReverse, cacheOnly, Visit);
         }
 
         if (IsReverse)

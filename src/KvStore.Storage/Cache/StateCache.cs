@@ -60,18 +60,7 @@ internal sealed class StateCache(
             return ReadResult.NotCached;
         }
 
-        // An empty row belongs to the expiry index. A lookup of a key that starts with U+0000 can hit one.
-        if (stored is not { Length: > 0 })
-        {
-            // The applied index is read after the row, so that it covers the entry that deleted the key.
-            result = new ReadResult(null, Entries.AppliedPosition);
-        }
-        else
-        {
-            var row = StateRow.Decode(default, stored);
-            result = ReadResult.FromRow(row, Entries.GetPosition(row.Index));
-        }
-
+        result = Decode(stored, Entries.AppliedIndex); // Read after the row, the index covers the key's deletion.
         var isChosen = Table.Counters.AddMiss(rowsLoaded: 1) % AdmissionInterval == 0;
         if (fillCache && (isChosen || !Table.IsFull))
         {
@@ -79,6 +68,19 @@ internal sealed class StateCache(
         }
 
         return result;
+    }
+
+    /// <summary>Decodes what the state machine holds under a key at an applied index.</summary>
+    public ReadResult Decode(byte[]? stored, long appliedIndex)
+    {
+        // An empty row belongs to the expiry index. A lookup of a key that starts with U+0000 can hit one.
+        if (stored is not { Length: > 0 })
+        {
+            return new ReadResult(null, Entries.GetPosition(appliedIndex));
+        }
+
+        var row = StateRow.Decode(default, stored);
+        return ReadResult.FromRow(row, Entries.GetPosition(row.Index));
     }
 
     /// <summary>Reads a key if that takes no call to the storage engine.</summary>
@@ -109,15 +111,13 @@ internal sealed class StateCache(
         return version is not null;
     }
 
-    /// <summary>Returns a collection's tree as of the entry that wrote its key.</summary>
-    /// <param name="sequence">The <see cref="KeyChangeTracker.Sequence"/> from before the key was read.</param>
-    /// <returns>Null if the disk may have moved past that entry.</returns>
-    public TreeSnapshot? OpenCollection(TreeId id, long index, long sequence)
+    /// <summary>Returns a tree as of a log index, which for a collection is that of its key.</summary>
+    /// <param name="sequence">The <see cref="KeyChangeTracker.Sequence"/> from before that index was read.</param>
+    /// <returns>Null if the disk may have moved past the index.</returns>
+    public TreeSnapshot? OpenTree(TreeId id, long index, long sequence)
     {
-        var tree = GetTrustedTree(id, sequence);
-        return tree?.Open(Table, index, Entries.VisibleIndex) is { } snapshot
-            ? snapshot with { Version = index }
-            : null;
+        var snapshot = GetTrustedTree(id, sequence)?.Open(Table, index, Entries.VisibleIndex);
+        return snapshot is { } opened && id.IsCollection ? opened with { Version = index } : snapshot;
     }
 
     /// <summary>Returns a position as of which a collection has all changes that a view includes.</summary>
@@ -132,28 +132,10 @@ internal sealed class StateCache(
         return change?.Owner.Position ?? Entries.AppliedPosition;
     }
 
-    /// <summary>
-    /// Returns the tree of the keys or of the expiry index as of a log index or, if the disk has moved past it, as the
-    /// view has it now.
-    /// </summary>
-    public TreeSnapshot OpenKeyspaceTree(TreeId id, long index, bool includeHidden)
-    {
-        var tree = id.IsKeys ? KeyTree : ExpiryTree;
-        while (true)
-        {
-            if (tree.Open(Table, index, Entries.VisibleIndex) is { } snapshot)
-            {
-                return snapshot;
-            }
-
-            index = includeHidden ? Entries.Tail.Index : Entries.VisibleIndex;
-        }
-    }
-
     /// <summary>Loads rows from disk into a reader's tree and into the cache.</summary>
     /// <param name="sequence">The sequence number with which the snapshot was opened.</param>
     /// <returns>The number of rows, or null if the disk may have moved past the snapshot.</returns>
-    /// <exception cref="OffloadRequiredException">A cache-only read needs the disk.</exception>
+    /// <exception cref="ExecutionInterruptedException">A cache-only read needs the disk.</exception>
     public int? Load(
         TreeId id, in TreeSnapshot snapshot, long sequence, in LoadRequest request, bool cacheOnly, ref RowTree tree)
     {

@@ -107,12 +107,8 @@ internal sealed class UnappliedEntries
     public LogPosition GetPosition(DatabaseCatalog catalog, long index) =>
         catalog.Term == 0 || index < catalog.Index ? GetPosition(index) : new(catalog.Term, index);
 
-    /// <summary>Returns a position that no entry of a view exceeds.</summary>
-    public LogPosition GetLatestPosition(bool includeHidden)
-    {
-        var index = includeHidden ? _tail.Index : Math.Max(_visiblePrefix.Index, Volatile.Read(ref _lastVisibleIndex));
-        return GetPosition(index);
-    }
+    /// <summary>Returns the index up to which a view includes every entry.</summary>
+    public long GetPrefixIndex(bool includeHidden) => includeHidden ? _tail.Index : VisibleIndex;
 
     /// <summary>Captures the keyspace that a view includes.</summary>
     public KeyspaceSnapshot OpenKeyspace(bool includeHidden)

@@ -4,7 +4,7 @@ namespace KvStore.Storage;
 /// The ordered key-value engine under a node's store. Keys are compared as unsigned bytes. Production uses
 /// RocksDB; the simulation uses an in-memory map that loses unsynced writes in a crash.
 /// </summary>
-internal interface IStorageEngine : IDisposable
+internal interface IStorageEngine : IStorageReader
 {
     /// <summary>The size of the engine's own cache, and how much of it is in use. Thread-safe.</summary>
     (long CapacityBytes, long UsedBytes) BlockCache => default;
@@ -32,9 +32,6 @@ internal interface IStorageEngine : IDisposable
     {
     }
 
-    /// <summary>Returns the value of <paramref name="key"/>, or null if the key does not exist.</summary>
-    byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key);
-
     /// <summary>Looks up a key in the engine's memory only, without blocking on disk.</summary>
     /// <param name="value">The value, or null if the key is known not to exist.</param>
     /// <returns>False if the lookup needs a disk read.</returns>
@@ -44,21 +41,8 @@ internal interface IStorageEngine : IDisposable
     /// <remarks>It is meant for reading everything once, so it bypasses the block cache.</remarks>
     IStorageView OpenView(ColumnFamily family);
 
-    /// <summary>
-    /// Passes the rows in [<paramref name="start"/>, <paramref name="end"/>) to a callback without copying them. They
-    /// all come from one point in time.
-    /// </summary>
-    /// <param name="cacheOnly">Whether to throw instead of reading from disk.</param>
-    /// <param name="visit">Receives a key and its value, and returns false to stop.</param>
-    /// <exception cref="OffloadRequiredException">A cache-only scan needs the disk.</exception>
-    /// <exception cref="StorageException">The engine failed to read.</exception>
-    void Scan(
-        ColumnFamily family,
-        ReadOnlySpan<byte> start,
-        ReadOnlySpan<byte> end,
-        bool isReverse,
-        bool cacheOnly,
-        Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit);
+    /// <summary>Opens a reader that later commits do not affect. Dispose it soon: it keeps old rows on disk.</summary>
+    IStorageReader OpenReader();
 
     /// <summary>Lists the files that hold the data and have checksums. It can block on the disk. Thread-safe.</summary>
     /// <param name="persistMemtables">

@@ -18,6 +18,8 @@ internal sealed class PlaceholderEngine : IStorageEngine, IStorageView, IStorage
 
     public IStorageView OpenView(ColumnFamily family) => this;
 
+    public IStorageReader OpenReader() => this;
+
     public void Scan(
         ColumnFamily family,
         ReadOnlySpan<byte> start,

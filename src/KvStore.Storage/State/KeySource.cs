@@ -33,6 +33,12 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// </summary>
     public long LastEventIndex => Cache.Entries.LastEventIndex;
 
+    /// <summary>An object that is replaced whenever the log is truncated or a snapshot is installed.</summary>
+    public object Generation => Cache.Identity;
+
+    /// <summary>Pins the view as it is now. Call it on the replication loop, and dispose the result.</summary>
+    public PinnedState Pin() => new(this, state.OpenReader());
+
     /// <summary>Computes the hash by which <see cref="MayHaveChanged"/> identifies a collection.</summary>
     public static int HashCollection(ByteString id) => TreeId.OfCollection(id).Hash;
 

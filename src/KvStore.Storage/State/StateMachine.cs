@@ -254,6 +254,9 @@ public sealed class StateMachine
         };
     }
 
+    /// <inheritdoc cref="IStorageEngine.OpenReader"/>
+    internal IStorageReader OpenReader() => _engine.OpenReader();
+
     /// <summary>Opens a point-in-time view of the stored rows at the applied index.</summary>
     internal IStorageView OpenRows() => _engine.OpenView(_writer.Cache.Family);
 

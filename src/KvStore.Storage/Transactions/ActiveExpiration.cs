@@ -36,7 +36,7 @@ public static class ActiveExpiration
 
             return keys;
         }
-        catch (OffloadRequiredException)
+        catch (ExecutionInterruptedException)
         {
             return []; // The log was truncated or replaced meanwhile.
         }
@@ -64,6 +64,7 @@ public static class ActiveExpiration
                 txn.DeleteRow(key);
             }
 
+            txn.Clock.NextExpiryMs = long.MaxValue; // Whatever expires meanwhile is left to the next sweep.
             if (remainingFields == 0 || txn.Budget.WrittenBytes >= MaxBytesPerEntry)
             {
                 return true;

@@ -16,22 +16,32 @@ public struct ExecutionBudget()
     public const int MaxWrites = 2_000_000;
 
     private const int ValueBytesPerStep = 4 << 10;
+    private const int LookupsPerStep = 4;
+    private const int WritesPerStep = 4;
+    private const int StepsPerCheckpoint = 64;
 
     /// <summary>The number of <see cref="Steps"/> for which the current thread may be occupied.</summary>
     public long MaxSteps { get; set; } = long.MaxValue;
 
     /// <summary>
     /// Whether the current thread must not block on disk. A cache miss then throws
-    /// <see cref="OffloadRequiredException"/>, unless the transaction
+    /// <see cref="ExecutionInterruptedException"/>, unless the transaction
     /// <see cref="Transaction.ContinuesAfterCacheMiss"/>.
     /// </summary>
     public bool IsCacheOnly { get; set; }
 
     /// <summary>
-    /// A measure of the work done so far, in units of about one scanned row. Large values, scripts and expensive
-    /// commands add steps in proportion to their cost. Point reads of small values are free.
+    /// Called every few dozen <see cref="Steps"/>, and throws <see cref="ExecutionAbortedException"/> to end the
+    /// command. Null on a shared thread, where <see cref="MaxSteps"/> ends the run soon enough.
     /// </summary>
-    /// <exception cref="OffloadRequiredException">The new value exceeds <see cref="MaxSteps"/>.</exception>
+    public Action? Checkpoint { get; set; }
+
+    /// <summary>
+    /// A measure of the work done so far, in units of about a microsecond or one scanned row. Every loop whose length a
+    /// client controls must add to it, in proportion to its cost.
+    /// </summary>
+    /// <exception cref="ExecutionInterruptedException">The new value exceeds <see cref="MaxSteps"/>.</exception>
+    /// <exception cref="ExecutionAbortedException">The <see cref="Checkpoint"/> has ended the command.</exception>
     public long Steps
     {
         readonly get;
@@ -39,7 +49,12 @@ public struct ExecutionBudget()
         {
             if (value > MaxSteps)
             {
-                throw new OffloadRequiredException();
+                throw new ExecutionInterruptedException(Interruption.OverBudget);
+            }
+
+            if (Checkpoint is not null && value / StepsPerCheckpoint != field / StepsPerCheckpoint)
+            {
+                Checkpoint();
             }
 
             field = value;
@@ -73,12 +88,12 @@ public struct ExecutionBudget()
     /// <summary>
     /// Keeps large copies off shared threads. Dedicated threads are few, which also bounds the memory of the copies.
     /// </summary>
-    /// <exception cref="OffloadRequiredException">The size is large, and the thread has a step budget.</exception>
+    /// <exception cref="ExecutionInterruptedException">The size is large, and the thread is shared.</exception>
     public readonly void RequireDedicatedThreadIfLarge(long bytes)
     {
         if (bytes > Limits.LargeBytes && MaxSteps < long.MaxValue)
         {
-            throw new OffloadRequiredException();
+            throw new ExecutionInterruptedException(Interruption.OverBudget);
         }
     }
 
@@ -106,13 +121,25 @@ public struct ExecutionBudget()
         Steps += 1 + (bytes / ValueBytesPerStep);
     }
 
-    internal void CountLookup() => RowsRead++;
+    internal void ChargeLookup()
+    {
+        RowsRead++;
+        if (RowsRead % LookupsPerStep == 0)
+        {
+            Steps++;
+        }
+    }
 
     /// <summary>Counts a write to a key or an element.</summary>
     /// <returns>False if the write must be dropped, because the transaction <see cref="IsTooLarge"/>.</returns>
     internal bool TryChargeWrite(int bytes)
     {
         WriteCount++;
+        if (WriteCount % WritesPerStep == 0)
+        {
+            Steps++;
+        }
+
         ChargeWrittenBytes(bytes);
         return !IsTooLarge;
     }
@@ -132,6 +159,7 @@ public struct ExecutionBudget()
     {
         MaxSteps = MaxSteps,
         IsCacheOnly = IsCacheOnly,
+        Checkpoint = Checkpoint,
         RemainingReadBytes = long.MaxValue,
     };
 }

@@ -224,14 +224,33 @@ public static class KeyOperations
     {
         var encoded = hash.Value!.Value.Span;
         var nextExpiryMs = CollectionMetadata.ReadNextFieldExpiryMs(encoded);
-        if (nextExpiryMs == 0 || nextExpiryMs > txn.NowMs)
+        if (!txn.IsPast(nextExpiryMs))
         {
-            return false;
+            return txn.Clock.HasExpired(nextExpiryMs);
         }
 
         var metadata = CollectionMetadata.Parser.ParseFrom(encoded);
         var expiryIndex = txn.OpenRows(metadata.ExpiryIndexId, hash.Position.Index);
-        return expiryIndex.Count(FieldExpiryRow.GetExpiredRange(nextExpiryMs, txn.StartTimeMs)) >= metadata.Count;
+        if (txn.CountExpiredFields(expiryIndex, nextExpiryMs) < metadata.Count)
+        {
+            return false;
+        }
+
+        txn.Clock.DependOnPastExpiries();
+        return true;
+    }
+
+    /// <summary>Counts the expired fields of a hash, and notes when that count will change.</summary>
+    /// <param name="earliestMs">The earliest expiry in the index.</param>
+    internal static long CountExpiredFields(this Transaction txn, OrderedRows expiryIndex, long earliestMs)
+    {
+        var expired = FieldExpiryRow.GetExpiredRange(earliestMs, txn.StartTimeMs);
+        foreach (var next in expiryIndex.Scan(new KeyRange(expired.End), limit: 1))
+        {
+            txn.Clock.HasExpired(FieldExpiryRow.GetExpiry(next.Key));
+        }
+
+        return expiryIndex.Count(expired);
     }
 
     // Returns null if the rows exceed the limits for point deletions.

@@ -78,9 +78,20 @@ public sealed class Keyspace
     public KeyCounts Count()
     {
         var counts = _counts[_txn.Namespace];
+        if (counts is { KeysWithExpiry: 0, HashesWithFieldExpiry: 0 })
+        {
+            return counts;
+        }
+
+        _txn.Clock.HasExpired(_txn.StartTimeMs + 1); // Any millisecond can bring the next expiry.
         if (counts.HashesWithFieldExpiry == 0)
         {
-            var expired = counts.KeysWithExpiry == 0 ? 0 : _expiryIndex.Count(GetDueRange());
+            var expired = _expiryIndex.Count(GetDueRange());
+            if (expired > 0)
+            {
+                _txn.Clock.DependOnPastExpiries();
+            }
+
             var expirySumMs = counts.ExpirySumMs - ((Int128)expired * _txn.StartTimeMs);
             return new KeyCounts(counts.Keys - expired, counts.KeysWithExpiry - expired, 0, expirySumMs);
         }
@@ -140,16 +151,9 @@ public sealed class Keyspace
         _expiryIndex.Detach();
     }
 
-    private KeyRange GetDueRange() => ExpiryIndexRow.GetDueRange(_txn.Namespace, _txn.NowMs);
+    private KeyRange GetDueRange() => ExpiryIndexRow.GetDueRange(_txn.Namespace, _txn.StartTimeMs);
 
-    private bool IsLive(ReadOnlySpan<byte> key, KeySummary summary)
-    {
-        if (summary.NextExpiryMs == 0 || summary.NextExpiryMs > _txn.NowMs)
-        {
-            return true;
-        }
-
-        // If only fields have expired, the hash lives on unless they were all of its fields.
-        return (summary.ExpiresAtMs == 0 || summary.ExpiresAtMs > _txn.NowMs) && _txn.Read(key).Value is not null;
-    }
+    // If only fields have expired, the hash lives on unless they were all of its fields.
+    private bool IsLive(ReadOnlySpan<byte> key, KeySummary summary) => !_txn.Clock.HasExpired(summary.ExpiresAtMs)
+        && (!_txn.Clock.HasExpired(summary.FieldExpiryMs) || _txn.Read(key).Value is not null);
 }

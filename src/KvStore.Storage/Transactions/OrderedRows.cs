@@ -7,7 +7,7 @@ namespace KvStore.Storage;
 /// </summary>
 /// <remarks>
 /// Lookups, counts and ranks take O(log n) steps once the leaves involved have been loaded. Any read may throw
-/// <see cref="OffloadRequiredException"/>. Writes read nothing, and the snapshot is not opened before the first read.
+/// <see cref="ExecutionInterruptedException"/>. Writes read nothing, and the snapshot is not opened before the first read.
 /// </remarks>
 public sealed class OrderedRows
 {
@@ -19,11 +19,14 @@ public sealed class OrderedRows
     // After this much, the snapshot lets go of what it has loaded, so that a scan does not hold the whole collection.
     private const int MaxRetainedBytes = 1 << 20;
 
+    private const int PinnedEntriesPerStep = 32;
+
     private readonly Transaction _txn;
     private WriteSet<Row>? _writes;
     private List<Row>? _unmergedWrites; // The writes that _tree lacks.
     private TreeSnapshot _snapshot;
     private bool _isOpen;
+    private bool _isPinned; // Whether _tree comes from the pinned state, because the cache has moved on.
     private RowTree _tree;
     private RowTree _treeBeforeLoads;
     private int _loadBytes = FirstLoadBytes;
@@ -68,7 +71,7 @@ public sealed class OrderedRows
     /// <summary>Looks up a row like <see cref="Find"/>, without counting its value toward the read limit.</summary>
     internal Row? Peek(ReadOnlySpan<byte> key)
     {
-        _txn.Budget.CountLookup();
+        _txn.Budget.ChargeLookup();
         if (_writes is not null && _writes.TryFind(key, out var write))
         {
             return write.IsDeleted ? null : write;
@@ -190,7 +193,7 @@ public sealed class OrderedRows
 
     private RankWalk Walk(KeyRange range, bool isReverse, long limit)
     {
-        _txn.Budget.CountLookup();
+        _txn.Budget.ChargeLookup();
         _loadBytes = FirstLoadBytes;
         var walk = new RankWalk(range, isReverse, limit);
         MergeWrites();
@@ -205,17 +208,52 @@ public sealed class OrderedRows
 
     private void Open()
     {
-        if (!_isOpen)
+        if (!_isOpen && !TryOpenCached(Version))
         {
-            // A collection's version can be too old to be read.
-            _snapshot = Id.IsCollection
-                ? _txn.Cache.OpenCollection(Id, Version, _txn.StartSequence) ?? throw new OffloadRequiredException()
-                : _txn.Cache.OpenKeyspaceTree(Id, Version, _txn.Source.IncludesHidden);
-            _tree = _snapshot.Tree;
-            _treeBeforeLoads = _tree;
-            _unmergedWrites = null;
-            _isOpen = true;
+            Reopen();
         }
+    }
+
+    private bool TryOpenCached(long version)
+    {
+        if (_txn.Cache?.OpenTree(Id, version, _txn.StartSequence) is not { } snapshot)
+        {
+            return false;
+        }
+
+        _snapshot = snapshot;
+        SetTree(snapshot.Tree);
+        return true;
+    }
+
+    // The cache no longer has the version that is being read, because the disk has moved past it.
+    private void Reopen()
+    {
+        if (_txn.Pinned is { } pinned)
+        {
+            _txn.Budget.Steps += pinned.EntryCount / PinnedEntriesPerStep;
+            _isPinned = true;
+            SetTree(pinned.OpenTree(Id, Version));
+            return;
+        }
+
+        if (Id.IsCollection)
+        {
+            throw new ExecutionInterruptedException(Interruption.Conflict);
+        }
+
+        // Every entry is a new version of the keyspace, but most change no key's summary. Validation will tell.
+        while (!TryOpenCached(_txn.AdvanceKeyspace()))
+        {
+        }
+    }
+
+    private void SetTree(in RowTree tree)
+    {
+        _tree = tree;
+        _treeBeforeLoads = tree;
+        _unmergedWrites = null;
+        _isOpen = true;
     }
 
     // Until the first ordered read, the write set alone records the writes.
@@ -243,21 +281,16 @@ public sealed class OrderedRows
         var retained = _tree.Bytes - _treeBeforeLoads.Bytes > MaxRetainedBytes ? _treeBeforeLoads : _tree;
         var request = LoadRequest.Create(_tree, range, isReverse, _loadBytes);
         _loadBytes = Math.Min(2 * _loadBytes, MaxLoadBytes);
-        var cacheOnly = _txn.Budget.IsCacheOnly;
-        if (_txn.Cache.Load(Id, _snapshot, _txn.StartSequence, request, cacheOnly, ref retained) is { } rowCount)
+        var rowCount = _isPinned
+            ? _txn.Pinned!.Load(Id, request, ref retained)
+            : _txn.Cache?.Load(Id, _snapshot, _txn.StartSequence, request, _txn.Budget.IsCacheOnly, ref retained);
+        if (rowCount is null)
         {
-            _txn.Budget.Steps += rowCount;
-            _tree = retained;
+            Reopen();
+            return;
         }
-        else if (Id.IsCollection)
-        {
-            throw new OffloadRequiredException();
-        }
-        else
-        {
-            // A scan of the keyspace is either validated or allowed to see later writes, so it can move on.
-            _isOpen = false;
-            Open();
-        }
+
+        _txn.Budget.Steps += rowCount.Value;
+        _tree = retained;
     }
 }

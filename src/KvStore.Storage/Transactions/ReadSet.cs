@@ -18,6 +18,7 @@ internal sealed class ReadSet(KeySource source)
     private List<KeyRead> _reads = [];
     private byte[] _keys = []; // The keys of _reads, back to back.
     private List<int>? _treeHashes;
+    private bool _hasKeyspaceAdvanced;
     private long _startAppliedIndex = source.Cache.Entries.AppliedIndex;
 
     /// <summary>The <see cref="KeyChangeTracker.Sequence"/> against which the reads are validated.</summary>
@@ -29,14 +30,19 @@ internal sealed class ReadSet(KeySource source)
     /// <summary>Whether no more than one key, and nothing else, has been read.</summary>
     public bool IsSingleKey => _reads.Count <= 1 && _treeHashes is null;
 
-    /// <summary>Starts an empty read set at the current sequence number.</summary>
-    public void Begin()
+    /// <summary>Whether no more than one key, or else only one version of the keyspace, has been read.</summary>
+    public bool IsOneRead => IsSingleKey
+        || (_reads.Count == 0 && _treeHashes is [KeyChangeTracker.KeyspaceHash] && !_hasKeyspaceAdvanced);
+
+    /// <summary>Starts an empty read set at the current sequence number, or at that of a pinned state.</summary>
+    public void Begin(PinnedState? pinned)
     {
-        StartSequence = source.Changes.Sequence;
+        StartSequence = pinned?.Sequence ?? source.Changes.Sequence;
         var cache = source.Cache;
-        CacheIdentity = cache.Identity;
+        CacheIdentity = pinned?.CacheIdentity ?? cache.Identity;
         _startAppliedIndex = cache.Entries.AppliedIndex;
         _treeHashes = null;
+        _hasKeyspaceAdvanced = false;
         if (_reads.Count > MaxReusedReads)
         {
             _reads = [];
@@ -47,18 +53,11 @@ internal sealed class ReadSet(KeySource source)
     }
 
     /// <summary>Returns whether every read would still give the same result. May be called on any thread.</summary>
-    /// <param name="readTimeMs">The cluster time at which the reads evaluated TTLs.</param>
-    public bool Validate(long readTimeMs, long nowMs)
+    public bool Validate()
     {
         var changes = source.Changes;
         foreach (ref readonly var read in CollectionsMarshal.AsSpan(_reads))
         {
-            var hasExpiredSince = read.Result.ExpiresAtMs > readTimeMs && read.Result.ExpiresAtMs <= nowMs;
-            if (hasExpiredSince)
-            {
-                return false;
-            }
-
             // The tracker has false positives, which a cache lookup usually rules out.
             var mayHaveChanged = !changes.IsUnchanged(read.Hash, StartSequence) || changes.HasFlushed(StartSequence);
             if (mayHaveChanged && !IsCurrent(read))
@@ -115,6 +114,9 @@ internal sealed class ReadSet(KeySource source)
             _treeHashes.Add(hash);
         }
     }
+
+    /// <summary>Records that different parts of the keyspace were read as of different entries.</summary>
+    public void OnKeyspaceAdvanced() => _hasKeyspaceAdvanced = true;
 
     // Returns whether memory alone shows that a key is still as it was read.
     private bool IsCurrent(in KeyRead read)

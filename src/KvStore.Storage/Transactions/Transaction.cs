@@ -11,24 +11,17 @@ namespace KvStore.Storage;
 /// <see cref="Validate"/>. If that fails, the command is re-executed.
 /// </para>
 /// <para>
-/// The lifecycle is <see cref="Begin"/>, the command handler, <see cref="SaveCollections"/>, <see cref="CreateEntry"/>
-/// and <see cref="Validate"/>. Any read or write may throw <see cref="OffloadRequiredException"/>; see
-/// <see cref="Budget"/>. Keys belong to the selected database. <see cref="KeyOperations"/> and
-/// <see cref="DatabaseOperations"/> build on the rows that this class reads and writes.
+/// The lifecycle is <see cref="Begin"/>, the command handler, <see cref="CreateEntry"/> and <see cref="Validate"/>. Any
+/// read or write may throw <see cref="ExecutionInterruptedException"/>; see <see cref="Budget"/>. Keys belong to the
+/// selected database. <see cref="KeyOperations"/> and <see cref="DatabaseOperations"/> build on the rows that this
+/// class reads and writes.
 /// </para>
 /// </remarks>
-/// <param name="isSingleKey">
-/// Whether the transaction is a local read that usually names one key. One key is read as a snapshot, elements
-/// included, so <see cref="Validate"/> then has nothing to check. It also implies
-/// <see cref="ContinuesAfterCacheMiss"/>.
-/// </param>
-public sealed class Transaction(KeySource source, bool isSingleKey = false)
+public sealed class Transaction(KeySource source)
 {
-    private readonly bool _isSingleKey = isSingleKey;
     private readonly ReadSet _reads = new(source);
     private List<IModifiedCollection>? _modifiedCollections;
-    private bool _dependsOnTime;
-    private long _clockStartTimestamp;
+    private TransactionClock _clock;
     private ExecutionBudget _budget = new();
     private DataGrowth _growth;
     private EntryBuilder _writes;
@@ -46,6 +39,9 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
     /// <summary>The accounting from which <see cref="GrowsData"/> follows.</summary>
     public ref DataGrowth Growth => ref _growth;
 
+    /// <summary>The transaction's time, and the expiries on which its result depends.</summary>
+    public ref TransactionClock Clock => ref _clock;
+
     /// <summary>The <see cref="KeyChangeTracker.Sequence"/> at which the transaction began.</summary>
     public long StartSequence => _reads.StartSequence;
 
@@ -57,7 +53,7 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
     {
         get
         {
-            _dependsOnTime = true;
+            _clock.IsInResult = true;
             return StartTimeMs;
         }
     }
@@ -65,25 +61,7 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
     /// <summary>
     /// The transaction's start time. It equals <see cref="NowMs"/>, but reading it never forces re-execution.
     /// </summary>
-    public long StartTimeMs { get; private set; }
-
-    /// <summary>
-    /// The cluster time in Unix microseconds, for <c>TIME</c>. It starts at <see cref="NowMs"/> on first use and then
-    /// advances, so that a script that busy-waits for it terminates.
-    /// </summary>
-    public long ClockUs
-    {
-        get
-        {
-            var timestamp = Stopwatch.GetTimestamp();
-            if (_clockStartTimestamp == 0)
-            {
-                _clockStartTimestamp = timestamp;
-            }
-
-            return (NowMs * 1_000) + (long)Stopwatch.GetElapsedTime(_clockStartTimestamp, timestamp).TotalMicroseconds;
-        }
-    }
+    public long StartTimeMs => _clock.StartMs;
 
     /// <summary>The latest log position that any read has observed.</summary>
     public LogPosition ReadPosition { get; private set; }
@@ -95,7 +73,7 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
     /// Whether a cache miss on the transaction's first key sets <see cref="HasCacheMiss"/> instead of throwing. The key
     /// then reads as missing. Letting a simple command finish is cheaper than an exception.
     /// </summary>
-    public bool ContinuesAfterCacheMiss { get; set; } = isSingleKey;
+    public bool ContinuesAfterCacheMiss { get; set; }
 
     /// <summary>
     /// Whether the transaction has continued after a cache miss. The result is then wrong, and <see cref="Validate"/>
@@ -104,10 +82,20 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
     public bool HasCacheMiss { get; private set; }
 
     /// <summary>
-    /// Whether the transaction has read no more than one key. Its reads then reflect one point in time even if that key
-    /// has changed since.
+    /// Whether all reads reflect one point in time, which is all that a read-only command needs. They always do if the
+    /// transaction is pinned, or has read just one key with its elements, or just the keyspace.
     /// </summary>
-    public bool IsSnapshot => _reads.IsSingleKey && !HasCacheMiss && IsCatalogCurrent;
+    public bool IsConsistent =>
+        Pinned is not null || (!HasCacheMiss && (_reads.IsOneRead || _reads.Validate()) && IsCatalogCurrent);
+
+    /// <summary>Whether a collection has changes that <see cref="SaveCollections"/> has yet to write.</summary>
+    public bool HasUnsavedCollections => _modifiedCollections is { Count: > 0 };
+
+    /// <summary>
+    /// What the handler wants done outside the transaction, such as logging a denial. The caller invokes it once, and
+    /// only for the last run of the handler.
+    /// </summary>
+    public Action? SideEffects { get; set; }
 
     /// <summary>
     /// The client on whose behalf the command runs, for ACL checks in scripts and for <c>INFO</c>. Null if the
@@ -152,12 +140,11 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
 
     internal bool RecordsEvents => (EventFlags & KeyspaceEventFlags.Channels) != 0;
 
-    /// <summary>The cache from which the transaction has read so far.</summary>
-    /// <exception cref="OffloadRequiredException">A truncation or a snapshot has replaced it.</exception>
-    internal StateCache Cache =>
-        source.Cache is { } cache && cache.Identity == _reads.CacheIdentity
-            ? cache
-            : throw new OffloadRequiredException();
+    /// <summary>The state that the transaction reads in place of the latest one; null if it is not pinned.</summary>
+    internal PinnedState? Pinned { get; private set; }
+
+    /// <summary>The cache from which the transaction reads; null once a truncation or a snapshot replaces it.</summary>
+    internal StateCache? Cache => source.Cache is { } cache && cache.Identity == _reads.CacheIdentity ? cache : null;
 
     private KeyspaceEventFlags EventFlags => _startCatalog.KeyspaceEvents ?? source.DefaultKeyspaceEvents;
 
@@ -165,38 +152,29 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
     private bool IsCatalogCurrent => source.Catalog == _startCatalog;
 
     /// <summary>Starts the transaction, discarding the reads and writes of any earlier use.</summary>
-    public void Begin(long nowMs)
+    /// <param name="nowMs">The cluster time in Unix milliseconds.</param>
+    public void Begin(long nowMs) => BeginAt(nowMs * 1_000);
+
+    /// <summary>Starts the transaction like <see cref="Begin"/>, at a time in Unix microseconds.</summary>
+    /// <param name="pinned">For a read-only command, a state of <see cref="Source"/> to read; otherwise null.</param>
+    public void BeginAt(long nowUs, PinnedState? pinned = null)
     {
-        _reads.Begin();
-        _startCatalog = source.Catalog;
-        Catalog = _startCatalog;
-        Database = 0;
-        Namespace = Catalog.GetNamespace(0);
-        StartTimeMs = nowMs;
-        _dependsOnTime = false;
-        _clockStartTimestamp = 0;
+        Pinned = pinned;
         HasCacheMiss = false;
-        ReadPosition = default;
-        Lookups = default;
-        Entry = null;
-        _budget.Reset();
-        _growth = default;
-        _writes = default;
-        _modifiedCollections?.Clear();
-        CloseTrees();
+        SideEffects = null;
+        Reset(nowUs);
     }
+
+    /// <summary>Discards the reads and writes, for a command that answers with an error instead.</summary>
+    public void Rollback() => Reset(_clock.StartUs);
 
     /// <summary>Returns whether executing the command now would give the same result. Any thread may call it.</summary>
     /// <param name="toleranceMs">How stale <see cref="NowMs"/> may be if the command has read it.</param>
     public bool Validate(long nowMs, long toleranceMs = 10)
     {
-        // Without the check of the time, a short TTL could run out before the write even reaches the log.
-        if (HasCacheMiss || (_dependsOnTime && Math.Abs(nowMs - StartTimeMs) > toleranceMs))
-        {
-            return false;
-        }
-
-        return (_isSingleKey && IsSnapshot) || (_reads.Validate(StartTimeMs, nowMs) && IsCatalogCurrent);
+        // Without the tolerance, a short TTL could run out before the write even reaches the log.
+        var isStale = _clock.IsInResult && Math.Abs(nowMs - StartTimeMs) > toleranceMs;
+        return !isStale && nowMs < _clock.NextExpiryMs && !HasCacheMiss && _reads.Validate() && IsCatalogCurrent;
     }
 
     /// <summary>Selects the database to which later reads and writes refer.</summary>
@@ -237,17 +215,6 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
         return TryReadOwnWrite(storedKey, out var row) ? row : ReadFromSource(storedKey);
     }
 
-    /// <summary>
-    /// Exempts the reads so far from <see cref="Validate"/>. Only a read-only command may call this, as its last step.
-    /// </summary>
-    public void DiscardReadSet()
-    {
-        _reads.Begin();
-
-        // Without validation, a scan may have seen entries that arrived after it opened the keyspace.
-        ReadPosition = ReadPosition.Max(source.Cache.Entries.GetLatestPosition(source.IncludesHidden));
-    }
-
     /// <summary>Opens one of the collections that have no key, such as <see cref="ElementRow.UsersId"/>.</summary>
     /// <param name="ignoresAdditions">
     /// Whether only the removal of a row makes the transaction conflict. That suffices if the collection's rows are
@@ -263,7 +230,7 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
             return open;
         }
 
-        var position = Cache.GetLatestChange(tree, source.IncludesHidden);
+        var position = Pinned?.GetLatestChange(tree) ?? RequireCache().GetLatestChange(tree, source.IncludesHidden);
         ReadPosition = ReadPosition.Max(position);
         return _collections.Add(new OrderedRows(this, tree, position.Index));
     }
@@ -335,7 +302,7 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
 
     /// <summary>
     /// Writes the metadata row of every collection that the current command has modified. It must be called after each
-    /// command handler, because later commands in the transaction and the log entry see only what has been written.
+    /// command handler, because later commands in the transaction see only what has been written.
     /// </summary>
     public void SaveCollections()
     {
@@ -363,6 +330,7 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
     /// <exception cref="InvalidDataException">The nodes could not apply the entry; it must not be logged.</exception>
     public void CreateEntry(int minPackedRows = RowBlock.MinLargeRows)
     {
+        SaveCollections(); // Elements must never be logged without their metadata.
         if (_budget.WriteCount > 0 && Entry is null && _writes.Build(_collections, _budget, minPackedRows) is { } entry)
         {
             EntryValidator.Validate(entry);
@@ -404,7 +372,17 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
         }
 
         // The key has changed between two reads of it, so the transaction is bound to fail validation.
-        return rows.IsDetached || rows.Version == version ? rows : throw new OffloadRequiredException();
+        return rows.IsDetached || rows.Version == version
+            ? rows
+            : throw new ExecutionInterruptedException(Interruption.Conflict);
+    }
+
+    /// <summary>Returns the latest index of the view, for a scan of the keyspace that an apply has overtaken.</summary>
+    /// <exception cref="ExecutionInterruptedException">The cache has been replaced.</exception>
+    internal long AdvanceKeyspace()
+    {
+        _reads.OnKeyspaceAdvanced();
+        return RequireCache().Entries.GetPrefixIndex(source.IncludesHidden);
     }
 
     /// <summary>Writes a key's own row, without touching any elements.</summary>
@@ -437,6 +415,24 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
         _modifiedCollections.Add(collection);
     }
 
+    private void Reset(long nowUs)
+    {
+        _reads.Begin(Pinned);
+        _startCatalog = Pinned?.Catalog ?? source.Catalog;
+        Catalog = _startCatalog;
+        Database = 0;
+        Namespace = Catalog.GetNamespace(0);
+        _clock = new TransactionClock(nowUs);
+        ReadPosition = default;
+        Lookups = default;
+        Entry = null;
+        _budget.Reset();
+        _growth = default;
+        _writes = default;
+        _modifiedCollections?.Clear();
+        CloseTrees();
+    }
+
     private ReadResult ReadFromSource(ReadOnlySpan<byte> storedKey)
     {
         if (_budget.IsTooLarge || _writes.DeletesAll)
@@ -444,14 +440,14 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
             return default;
         }
 
-        _budget.CountLookup();
-        var result = _reads.Read(storedKey, _budget.IsCacheOnly);
+        _budget.ChargeLookup();
+        var result = Pinned?.Read(storedKey) ?? _reads.Read(storedKey, _budget.IsCacheOnly);
         if (result.IsNotCached)
         {
             // The read set repeats its last result, so a command can go on to write the key that it has missed.
             if (!ContinuesAfterCacheMiss || !_reads.IsSingleKey)
             {
-                throw new OffloadRequiredException();
+                throw new ExecutionInterruptedException(Interruption.NeedsDisk);
             }
 
             HasCacheMiss = true;
@@ -459,8 +455,11 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
         }
 
         Observe(result.Position);
+        _clock.HasExpired(result.ExpiresAtMs);
         return result;
     }
+
+    private StateCache RequireCache() => Cache ?? throw new ExecutionInterruptedException(Interruption.Conflict);
 
     private bool TryReadOwnWrite(ReadOnlySpan<byte> storedKey, out ReadResult result)
     {
@@ -488,7 +487,7 @@ public sealed class Transaction(KeySource source, bool isSingleKey = false)
     private Keyspace OpenKeyspace()
     {
         _reads.AddTree(KeyChangeTracker.KeyspaceHash);
-        var snapshot = Cache.Entries.OpenKeyspace(source.IncludesHidden);
+        var snapshot = Pinned?.Keyspace ?? RequireCache().Entries.OpenKeyspace(source.IncludesHidden);
         Observe(snapshot.Position);
         var keyspace = new Keyspace(this, snapshot);
         if (_writes.DeletesAll)

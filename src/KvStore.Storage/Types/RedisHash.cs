@@ -232,8 +232,14 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
         }
     }
 
-    private long CountExpiredFields() =>
-        Metadata.NextFieldExpiryMs == 0 || Metadata.NextFieldExpiryMs > Transaction.NowMs
-            ? 0
-            : ExpiryIndex.Count(FieldExpiryRow.GetExpiredRange(Metadata.NextFieldExpiryMs, Transaction.NowMs));
+    private long CountExpiredFields()
+    {
+        if (!Transaction.Clock.HasExpired(Metadata.NextFieldExpiryMs))
+        {
+            return 0;
+        }
+
+        Transaction.Clock.DependOnPastExpiries();
+        return Transaction.CountExpiredFields(ExpiryIndex, Metadata.NextFieldExpiryMs);
+    }
 }

@@ -124,7 +124,7 @@ public sealed class StoredCollection(
         Rows.Find(element) is { } row && IsLive(row) ? row.Value : (ReadOnlyMemory<byte>?)null;
 
     /// <summary>Returns whether an element has not expired.</summary>
-    public bool IsLive(in Row row) => row.ExpiresAtMs == 0 || row.ExpiresAtMs > txn.NowMs;
+    public bool IsLive(in Row row) => row.ExpiresAtMs == 0 || !txn.Clock.HasExpired(row.ExpiresAtMs);
 
     /// <summary>Takes the value of a row that was just read off the read limit, because it is not used.</summary>
     public void IgnoreValue(in Row row) => txn.Budget.RemainingReadBytes += row.Value.Length;

@@ -44,8 +44,7 @@ internal static class FunctionCommands
         var source = FunctionLibraries.FindSourceByFunction(txn, functionName)
             ?? throw new CommandException("ERR Function not found");
         var library = Script.GetOrCompile(source.Span, txn, isLibrary: true);
-        return ScriptEngine.Run(
-            library, ScriptCommands.ExecuteFromScript, txn, request, keyCount, isReadOnly, functionName);
+        return ScriptCommands.Run(library, txn, request, keyCount, isReadOnly, functionName);
     }
 
     private static Reply Load(Transaction txn, Arguments request)

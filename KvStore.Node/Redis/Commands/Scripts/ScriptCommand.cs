@@ -42,13 +42,21 @@ internal sealed class ScriptCommand : DataCommand
 
     public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
     {
+        // This must not queue behind the script that it is meant to end.
+        if (FindSubcommand(request) is { Name: "kill" })
+        {
+            var isKilled = connection.Server.RunningScripts.Kill(isFunction: Name == "function");
+            connection.Replies.Add(isKilled ? Reply.Ok : ScriptCommands.NotBusy);
+            return ValueTask.CompletedTask;
+        }
+
         if (connection.FindRemoteLeader() is not null || connection.Tracking is { TracksReads: true })
         {
             // The script consults the connection's state while it runs, so later commands must not change that.
             return connection.ExecuteInOrderAsync(RunAloneAsync, request);
         }
 
-        return connection.Replies.SubmitAsync(CreateSubmission(connection, request));
+        return connection.SubmitAsync(CreateSubmission(connection, request));
     }
 
     private Task<Reply> RunAloneAsync(RedisConnection connection, Arguments request) =>
@@ -62,9 +70,7 @@ internal sealed class ScriptCommand : DataCommand
         var isWrite = IsWrite && FindSubcommand(copy) is not { IsReadOnly: true };
         var hasKey = copy.Count > FirstKeyIndex && !copy[KeyCountIndex].Span.SequenceEqual("0"u8);
         var key = hasKey ? copy[FirstKeyIndex] : default;
-        return new SubmittedCommand(connection, Name, isWrite, key, Handler, copy)
-        {
-            Bytes = copy.ByteCount + (isWrite ? 0 : ReplyQueue.EstimatedReadBytes),
-        };
+        var bytes = copy.ByteCount + (isWrite ? 0 : ReplyQueue.EstimatedReadBytes);
+        return new SubmittedCommand(connection, Name, isWrite, key, Handler, copy, bytes);
     }
 }

@@ -31,6 +31,9 @@ internal static class ScriptCommands
         ]),
     ];
 
+    /// <summary>The reply to <c>SCRIPT KILL</c> or <c>FUNCTION KILL</c> if there is nothing to kill.</summary>
+    public static Reply NotBusy => Reply.Error("NOTBUSY No scripts in execution right now.");
+
     /// <summary>Executes a command for <c>redis.call</c>, with the permissions of the script's caller.</summary>
     /// <param name="isReadOnly">Whether the script may neither write nor publish.</param>
     /// <exception cref="CommandException">The command is invalid or denied, or the caller is unknown.</exception>
@@ -49,7 +52,7 @@ internal static class ScriptCommands
             "ERR Write commands are not allowed from read-only scripts.");
         CommandException.ThrowIf(
             !command.AcceptsArgumentCount(request.Count), "ERR Wrong number of args calling Redis command from script");
-        caller.Authorize(command, request, AclContext.Lua);
+        caller.Authorize(command, request, AclContext.Lua, txn);
         command.ValidateArguments(request);
         if (command.IsWrite && caller.ReadOnlyError is { } error)
         {
@@ -64,12 +67,16 @@ internal static class ScriptCommands
             : reply;
     }
 
-    /// <summary>
-    /// Handles <c>SCRIPT KILL</c> and <c>FUNCTION KILL</c>. A running script never blocks reads, and is stopped by its
-    /// own limits, so there is never one to kill.
-    /// </summary>
-    public static Reply Kill(Transaction txn, Arguments request) =>
-        Reply.Error("NOTBUSY No scripts in execution right now.");
+    /// <summary>Runs a script or a function. On a dedicated thread it can be killed.</summary>
+    /// <inheritdoc cref="ScriptEngine.Run"/>
+    public static Reply Run(
+        Script script, Transaction txn, Arguments request, int keyCount, bool isReadOnly, string? functionName) =>
+        txn.Budget.Checkpoint is null
+            ? ScriptEngine.Run(script, ExecuteFromScript, txn, request, keyCount, isReadOnly, functionName)
+            : RunKillable(script, txn, request, keyCount, isReadOnly, functionName);
+
+    /// <summary>Handles <c>SCRIPT KILL</c> and <c>FUNCTION KILL</c> in <c>MULTI</c>, which runs on its own.</summary>
+    public static Reply Kill(Transaction txn, Arguments request) => NotBusy;
 
     /// <summary>
     /// Returns whether a <c>FLUSH</c> subcommand has no argument, or just <c>ASYNC</c> or <c>SYNC</c>.
@@ -77,12 +84,19 @@ internal static class ScriptCommands
     public static bool HasValidFlushMode(Arguments request) =>
         request.Count == 2 || (request.Count == 3 && (request.Is(2, "ASYNC"u8) || request.Is(2, "SYNC"u8)));
 
+    private static Reply RunKillable(
+        Script script, Transaction txn, Arguments request, int keyCount, bool isReadOnly, string? functionName) =>
+        IRedisCaller.Require(txn).RunningScripts.Run(
+            txn,
+            isFunction: functionName is not null,
+            () => ScriptEngine.Run(script, ExecuteFromScript, txn, request, keyCount, isReadOnly, functionName));
+
     private static Reply Eval(Transaction txn, Arguments request, bool isReadOnly)
     {
         var keyCount = ScriptCommand.ParseKeyCount(request);
         var script = Script.GetOrCompile(request[1].Span, txn);
         ScriptCache.Add(txn, script.Name, request[1], isReadOnly);
-        return ScriptEngine.Run(script, ExecuteFromScript, txn, request, keyCount, isReadOnly);
+        return Run(script, txn, request, keyCount, isReadOnly, functionName: null);
     }
 
     private static Reply EvalSha(Transaction txn, Arguments request, bool isReadOnly)
@@ -91,7 +105,7 @@ internal static class ScriptCommands
         var source = ScriptCache.Find(txn, request[1])
             ?? throw new CommandException("NOSCRIPT No matching script. Please use EVAL.");
         var script = Script.GetOrCompile(source.Span, txn);
-        return ScriptEngine.Run(script, ExecuteFromScript, txn, request, keyCount, isReadOnly);
+        return Run(script, txn, request, keyCount, isReadOnly, functionName: null);
     }
 
     private static Reply Load(Transaction txn, Arguments request)

@@ -59,7 +59,7 @@ internal static class ServerCommands
 
     private static Reply Time(Transaction txn, Arguments request)
     {
-        var microseconds = txn.ClockUs;
+        var microseconds = txn.Clock.ReadUs();
         return new Reply[] { $"{microseconds / 1_000_000}", $"{microseconds % 1_000_000}" };
     }
 

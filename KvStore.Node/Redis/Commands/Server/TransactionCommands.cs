@@ -43,7 +43,7 @@ internal static class TransactionCommands
         // The handler can run several times, and the command can still fail afterwards. Only the final result counts.
         // The reply reveals nothing about the keys, and EXEC fails if the captured writes are lost.
         List<WatchedKey> captured = [];
-        var reply = await connection.Reads.ReadConsistentAsync(Capture, request, allowsStale: true);
+        var reply = await connection.Reads.ReadAsync(Capture, request, allowsStale: true);
         if (reply.Kind != ReplyKind.Error)
         {
             connection.WatchedKeys.AddRange(captured);
@@ -94,15 +94,11 @@ internal static class TransactionCommands
             }
             else
             {
-                await connection.Replies.SubmitAsync(CreateSubmission());
+                await connection.SubmitAsync(CreateSubmission());
             }
 
-            SubmittedCommand CreateSubmission() =>
-                new(connection, Name, multi.IsWrite, multi.GetFirstKey(), Execute, request: default)
-                {
-                    Bytes = bytes,
-                    IsLongRunning = queued.IsLongRunning,
-                };
+            SubmittedCommand CreateSubmission() => new(
+                connection, Name, multi.IsWrite, multi.GetFirstKey(), Execute, default, bytes, queued.IsExpensive);
 
             async Task<Reply> RunAloneAsync(RedisConnection connection, Arguments request)
             {

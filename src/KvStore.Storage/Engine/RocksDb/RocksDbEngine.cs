@@ -143,30 +143,10 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         ReadOnlySpan<byte> end,
         bool isReverse,
         bool cacheOnly,
-        Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
-    {
-        // Without bounds, the iterator would go on through the deleted rows of whatever follows the range. RocksDB
-        // keeps the pointers to them.
-        fixed (byte* lowerBound = start, upperBound = end)
-        {
-            var lease = _database.AcquireLease();
-            var options = rocksdb_readoptions_create();
-            try
-            {
-                rocksdb_readoptions_set_read_tier(options, cacheOnly ? BlockCacheTier : 0);
-                rocksdb_readoptions_set_max_skippable_internal_keys(options, cacheOnly ? MaxSkippedRowsInline : 0);
-                rocksdb_readoptions_set_iterate_lower_bound(options, lowerBound, start.Length);
-                rocksdb_readoptions_set_iterate_upper_bound(options, upperBound, end.Length);
-                var iterator = rocksdb_create_iterator_cf(_database.Handle, options, _database.GetFamily(family));
-                using var view = new RocksDbView(_database, iterator, lease, cacheOnly);
-                view.VisitAll(isReverse, visit);
-            }
-            finally
-            {
-                rocksdb_readoptions_destroy(options);
-            }
-        }
-    }
+        Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit) =>
+        ScanCore(snapshot: 0, family, start, end, isReverse, cacheOnly, visit);
+
+    public IStorageReader OpenReader() => new SnapshotRowReader(this, _database.AcquireLease());
 
     public IStorageBatch CreateBatch() => _database.CreateBatch();
 
@@ -221,11 +201,74 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         return error;
     }
 
+    /// <param name="snapshot">A native snapshot, or 0 for the latest rows.</param>
+    private void ScanCore(
+        nint snapshot,
+        ColumnFamily family,
+        ReadOnlySpan<byte> start,
+        ReadOnlySpan<byte> end,
+        bool isReverse,
+        bool cacheOnly,
+        Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
+    {
+        // Without bounds, the iterator would go on through the deleted rows of whatever follows the range. RocksDB
+        // keeps the pointers to them.
+        fixed (byte* lowerBound = start, upperBound = end)
+        {
+            var lease = _database.AcquireLease();
+            var options = rocksdb_readoptions_create();
+            try
+            {
+                rocksdb_readoptions_set_snapshot(options, snapshot);
+                rocksdb_readoptions_set_read_tier(options, cacheOnly ? BlockCacheTier : 0);
+                rocksdb_readoptions_set_max_skippable_internal_keys(options, cacheOnly ? MaxSkippedRowsInline : 0);
+                rocksdb_readoptions_set_iterate_lower_bound(options, lowerBound, start.Length);
+                rocksdb_readoptions_set_iterate_upper_bound(options, upperBound, end.Length);
+                var iterator = rocksdb_create_iterator_cf(_database.Handle, options, _database.GetFamily(family));
+                using var view = new RocksDbView(_database, iterator, lease, cacheOnly);
+                view.VisitAll(isReverse, visit);
+            }
+            finally
+            {
+                rocksdb_readoptions_destroy(options);
+            }
+        }
+    }
+
     private void Ingest(RocksDbSstBatch batch)
     {
         var paths = batch.Finish();
         var family = _database.GetFamily(batch.Family);
         rocksdb_ingest_external_file_cf(_database.Handle, family, paths, paths.Length, IngestOptions, out var error);
         RocksDbErrors.ThrowIfFailed(error);
+    }
+
+    private sealed class SnapshotRowReader(RocksDbEngine engine, RocksDbDatabase.Lease lease) : IStorageReader
+    {
+        private readonly nint _snapshot = rocksdb_create_snapshot(engine._database.Handle);
+        private readonly nint _options = rocksdb_readoptions_create();
+
+        public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key)
+        {
+            rocksdb_readoptions_set_snapshot(_options, _snapshot);
+            engine._database.ThrowIfReadFailed(engine.GetCore(family, key, _options, out var value));
+            return value;
+        }
+
+        public void Scan(
+            ColumnFamily family,
+            ReadOnlySpan<byte> start,
+            ReadOnlySpan<byte> end,
+            bool isReverse,
+            bool cacheOnly,
+            Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit) =>
+            engine.ScanCore(_snapshot, family, start, end, isReverse, cacheOnly, visit);
+
+        public void Dispose()
+        {
+            rocksdb_readoptions_destroy(_options);
+            rocksdb_release_snapshot(engine._database.Handle, _snapshot);
+            lease.Dispose();
+        }
     }
 }

@@ -217,7 +217,16 @@ internal static unsafe partial class RocksDbNative
     public static partial long rocksdb_get_latest_sequence_number(nint db);
 
     [LibraryImport(Library)]
+    public static partial nint rocksdb_create_snapshot(nint database);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_release_snapshot(nint database, nint snapshot);
+
+    [LibraryImport(Library)]
     public static partial nint rocksdb_readoptions_create();
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_readoptions_set_snapshot(nint options, nint snapshot);
 
     [LibraryImport(Library)]
     public static partial void rocksdb_readoptions_destroy(nint options);

@@ -73,7 +73,7 @@ internal sealed unsafe class RocksDbView(
         if (cacheOnly && error != 0)
         {
             rocksdb_free(error);
-            throw new OffloadRequiredException();
+            throw new ExecutionInterruptedException(Interruption.NeedsDisk);
         }
 
         database.ThrowIfReadFailed(error);

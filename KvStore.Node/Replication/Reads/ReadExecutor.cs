@@ -1,0 +1,278 @@
+using System.Runtime.ExceptionServices;
+using KvStore.Node.Execution;
+using KvStore.Node.Runtime;
+using KvStore.Storage;
+
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// Executes the reads that need no place in a client's sequence of writes. Most run once, on the calling thread. The
+/// others move on as <see cref="ExecutionPolicy"/> decides, and no write can keep them from finishing. Thread-safe.
+/// </summary>
+/// <param name="post">Runs an action on the replication loop.</param>
+internal sealed class ReadExecutor(
+    StateMachine state,
+    ReadCoordinator coordinator,
+    CommandRunner runner,
+    CommandScheduler scheduler,
+    ClusterTime clock,
+    Action<Action> post)
+{
+    /// <summary>Creates a transaction that one thread can reuse for every <see cref="TryRead"/>.</summary>
+    public Transaction CreateTransaction() => CreateTransaction(state.Visible);
+
+    /// <summary>Makes the first run of a <see cref="ReadConsistency.Lease"/> read, without allocating.</summary>
+    /// <param name="mode">The mode that the calling thread allows.</param>
+    /// <returns>Null on success; otherwise the mode in which <see cref="ReadAsync"/> continues.</returns>
+    public ExecutionMode? TryRead<THandler>(
+        ref THandler handler, Transaction txn, ExecutionMode mode, out ReadTicket ticket)
+        where THandler : ICommandHandler
+    {
+        ticket = coordinator.BeginRead();
+        txn.BeginAt(ticket.NowUs);
+        var result = runner.Run(ref handler, txn, mode);
+        txn.CloseTrees();
+        if (result.Failure is { } failure)
+        {
+            ExceptionDispatchInfo.Throw(failure);
+        }
+
+        if (result.Interruption is null && IsValid(txn, ticket.SettledMs))
+        {
+            txn.SideEffects?.Invoke();
+            return null;
+        }
+
+        return GetNextMode(mode, result.Interruption ?? Interruption.Conflict);
+    }
+
+    /// <summary>Runs a read-only handler against one point in time.</summary>
+    /// <param name="handler">See <see cref="ICommandHandler"/>. The task fails with its exception.</param>
+    /// <param name="after">The latest position that the client's session has seen.</param>
+    /// <param name="mode">The mode of the first run.</param>
+    public Task<FinishedRead> ReadAsync(
+        Action<Transaction> handler,
+        ReadConsistency consistency,
+        LogPosition after = default,
+        ExecutionMode mode = ExecutionMode.Inline)
+    {
+        // Continuations never run on the loop, and never occupy a dedicated thread.
+        var completion = new TaskCompletionSource<FinishedRead>(TaskCreationOptions.RunContinuationsAsynchronously);
+        Start(handler, consistency, after, mode, completion.SetResult, completion.SetException);
+        return completion.Task;
+    }
+
+    /// <summary>Starts a read like <see cref="ReadAsync"/>. One of the callbacks is called, on any thread.</summary>
+    public void Start(
+        Action<Transaction> handler,
+        ReadConsistency consistency,
+        LogPosition after,
+        ExecutionMode mode,
+        Action<FinishedRead> onFinished,
+        Action<Exception> onFailed)
+    {
+        var read = new Read(handler, consistency, after, onFinished, onFailed);
+        if (consistency == ReadConsistency.Session)
+        {
+            AwaitSession(read);
+        }
+        else
+        {
+            Continue(read, mode);
+        }
+    }
+
+    private static Transaction CreateTransaction(KeySource source) => new(source) { ContinuesAfterCacheMiss = true };
+
+    private static ExecutionMode GetNextMode(ExecutionMode mode, Interruption reason) =>
+        ExecutionPolicy.GetNextMode(isReadOnly: true, mode, reason, conflictCount: 0)!.Value;
+
+    // Checks a run that writes could interleave with. On the leader it must also agree with them on what has expired:
+    // a write that it has seen may have found something expired that it has found alive, and a write that it has missed
+    // the other way round.
+    private bool IsValid(Transaction txn, long settledMs)
+    {
+        ref var time = ref txn.Clock;
+        return txn.IsConsistent
+            && time.LatestExpiryMs <= settledMs
+            && (settledMs == long.MaxValue || time.NextExpiryMs == long.MaxValue || clock.NowMs < time.NextExpiryMs);
+    }
+
+    private void AwaitSession(Read read) => post(() => coordinator.ReadAfter(read.After, outcome =>
+    {
+        if (outcome == ReadOutcome.Ready)
+        {
+            read.SessionGeneration = state.Visible.Generation;
+            Continue(read, ExecutionMode.ThreadPool);
+        }
+        else
+        {
+            read.OnFinished(new FinishedRead(outcome, Ticket: default, Transaction: null));
+        }
+    }));
+
+    // A truncation after the wait may have removed the session's position from the log.
+    private bool HasLostSession(Read read) =>
+        read.SessionGeneration is { } generation && generation != state.Visible.Generation;
+
+    private void Continue(Read read, ExecutionMode mode)
+    {
+        if (mode == ExecutionMode.Inline)
+        {
+            RunOptimistically(read, mode);
+        }
+        else if (mode == ExecutionMode.ThreadPool)
+        {
+            _ = runner.StartAsync(mode, () => RunOptimistically(read, mode));
+        }
+        else if (read.MustAwaitExclusive)
+        {
+            runner.Reserve(mode, () => post(() => scheduler.RunOutsideExclusive(() => StartOnLoop(read, mode))));
+        }
+        else
+        {
+            runner.Reserve(mode, () => post(() => StartOnLoop(read, mode)));
+        }
+    }
+
+    private void RunOptimistically(Read read, ExecutionMode mode)
+    {
+        var isLinearizable = read.Consistency == ReadConsistency.Linearizable;
+        var txn = CreateTransaction(isLinearizable ? state.LogTail : state.Visible);
+        var ticket = coordinator.BeginRead();
+        txn.BeginAt(ticket.NowUs);
+        if (!TryRun(read, txn, mode))
+        {
+            return;
+        }
+
+        if (isLinearizable)
+        {
+            post(() => ValidateOnLoop(read, txn, mode));
+        }
+        else if (HasLostSession(read))
+        {
+            AwaitSession(read);
+        }
+        else if (IsValid(txn, read.Consistency == ReadConsistency.Lease ? ticket.SettledMs : long.MaxValue))
+        {
+            read.Finish(ReadOutcome.Ready, ticket, txn);
+        }
+        else
+        {
+            Continue(read, GetNextMode(mode, Interruption.Conflict));
+        }
+    }
+
+    private void ValidateOnLoop(Read read, Transaction txn, ExecutionMode mode)
+    {
+        // A read stores no time, so the one that it has used never becomes too old.
+        var ticket = coordinator.BeginRead();
+        if (txn.Validate(clock.NowMs, toleranceMs: long.MaxValue) && txn.Clock.LatestExpiryMs <= GetSettledMs(ticket))
+        {
+            Confirm(read, ticket, txn);
+        }
+        else
+        {
+            Continue(read, GetNextMode(mode, Interruption.Conflict));
+        }
+    }
+
+    // The leader reads its log tail here, which has every write that has taken effect so far.
+    private void StartOnLoop(Read read, ExecutionMode mode)
+    {
+        if (HasLostSession(read))
+        {
+            runner.Release(mode);
+            AwaitSession(read);
+            return;
+        }
+
+        var ticket = coordinator.BeginRead();
+        var readsLogTail = read.Consistency == ReadConsistency.Linearizable
+            || (read.Consistency == ReadConsistency.Lease && ticket.IsLeader);
+        var settledMs = readsLogTail ? GetSettledMs(ticket) : long.MaxValue;
+        var txn = CreateTransaction(readsLogTail ? state.LogTail : state.Visible);
+        var pinned = mode.IsPinned ? txn.Source.Pin() : null;
+        txn.BeginAt(ticket.NowUs, pinned);
+        if (mode.IsOnLoop)
+        {
+            Run();
+        }
+        else
+        {
+            _ = runner.StartAsync(mode, Run);
+        }
+
+        void Run()
+        {
+            var isCompleted = TryRun(read, txn, mode);
+            pinned?.Dispose();
+            if (isCompleted && txn.Clock.LatestExpiryMs > settledMs)
+            {
+                read.MustAwaitExclusive = true;
+                Continue(read, mode);
+            }
+            else if (isCompleted && read.Consistency == ReadConsistency.Linearizable)
+            {
+                post(() => Confirm(read, ticket, txn));
+            }
+            else if (isCompleted)
+            {
+                read.Finish(ReadOutcome.Ready, ticket, txn);
+            }
+        }
+    }
+
+    // An exclusive command is the only write that can have taken effect without being in the log tail.
+    private long GetSettledMs(in ReadTicket ticket) => scheduler.Exclusive is null ? long.MaxValue : ticket.SettledMs;
+
+    private void Confirm(Read read, ReadTicket ticket, Transaction txn)
+    {
+        if (coordinator.BeginRead().LeaderTerm != ticket.LeaderTerm)
+        {
+            Continue(read, ExecutionMode.LoopCached); // The log tail that it has read may have been replaced.
+            return;
+        }
+
+        coordinator.ConfirmLinearizableRead(read.After, txn.ReadPosition, outcome => read.Finish(outcome, ticket, txn));
+    }
+
+    // Returns false if the read has failed or moved on to another mode.
+    private bool TryRun(Read read, Transaction txn, ExecutionMode mode)
+    {
+        var result = runner.Run(ref read, txn, mode);
+        if (result.Failure is { } failure)
+        {
+            read.OnFailed(failure);
+        }
+        else if (result.Interruption is { } reason)
+        {
+            Continue(read, GetNextMode(mode, reason));
+        }
+
+        return result is { Failure: null, Interruption: null };
+    }
+
+    private sealed record Read(
+        Action<Transaction> Handler,
+        ReadConsistency Consistency,
+        LogPosition After,
+        Action<FinishedRead> OnFinished,
+        Action<Exception> OnFailed) : ICommandHandler
+    {
+        /// <summary>The <see cref="KeySource.Generation"/> in which a session's position has become visible.</summary>
+        public object? SessionGeneration { get; set; }
+
+        /// <summary>Whether the read has met an expiry that an exclusive command might be preventing.</summary>
+        public bool MustAwaitExclusive { get; set; }
+
+        public void Execute(Transaction txn) => Handler(txn);
+
+        public void Finish(ReadOutcome outcome, in ReadTicket ticket, Transaction txn)
+        {
+            txn.SideEffects?.Invoke();
+            OnFinished(new FinishedRead(outcome, ticket, txn));
+        }
+    }
+}

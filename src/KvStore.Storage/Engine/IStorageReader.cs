@@ -1,0 +1,24 @@
+namespace KvStore.Storage;
+
+/// <summary>Reads the rows of an <see cref="IStorageEngine"/>: the latest, or those of one point in time.</summary>
+internal interface IStorageReader : IDisposable
+{
+    /// <summary>Returns the value of <paramref name="key"/>, or null if the key does not exist.</summary>
+    byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key);
+
+    /// <summary>
+    /// Passes the rows in [<paramref name="start"/>, <paramref name="end"/>) to a callback without copying them. They
+    /// all come from one point in time.
+    /// </summary>
+    /// <param name="cacheOnly">Whether to throw instead of reading from disk.</param>
+    /// <param name="visit">Receives a key and its value, and returns false to stop.</param>
+    /// <exception cref="ExecutionInterruptedException">A cache-only scan needs the disk.</exception>
+    /// <exception cref="StorageException">The engine failed to read.</exception>
+    void Scan(
+        ColumnFamily family,
+        ReadOnlySpan<byte> start,
+        ReadOnlySpan<byte> end,
+        bool isReverse,
+        bool cacheOnly,
+        Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit);
+}

@@ -1,0 +1,129 @@
+namespace KvStore.Storage;
+
+/// <summary>
+/// A <see cref="KeySource"/> as it was at one moment: a snapshot of the storage engine, and the entries that had not
+/// been applied. A transaction that reads it cannot conflict with any write. One thread at a time may use it.
+/// </summary>
+/// <remarks>
+/// The transaction still reads the cache for whatever is unchanged, and turns to this class for the rest. Pinning
+/// therefore takes only a copy of the list of entries, and a read of cached data stays as fast as any other.
+/// </remarks>
+public sealed class PinnedState : IDisposable
+{
+    private readonly StateCache _cache;
+    private readonly IStorageReader _disk;
+    private readonly long _appliedIndex;
+    private readonly List<Entry> _unapplied;
+    private readonly List<Entry> _included; // Those of _unapplied that the view includes.
+    private Dictionary<ReadOnlyMemory<byte>, ReadResult>? _writtenKeys;
+    private Entry? _flush; // The last included entry that deletes all keys. It is found with _writtenKeys.
+
+    /// <summary>Pins a view. Call it on the replication loop.</summary>
+    internal PinnedState(KeySource source, IStorageReader disk)
+    {
+        _cache = source.Cache;
+        _disk = disk;
+        _appliedIndex = _cache.Entries.AppliedIndex;
+        _unapplied = _cache.Entries.Copy(static _ => true);
+        _included = source.IncludesHidden ? _unapplied : _cache.Entries.Copy(static entry => entry.IsVisible);
+        Source = source;
+        Sequence = source.Changes.Sequence;
+        Catalog = source.Catalog;
+        Keyspace = _cache.Entries.OpenKeyspace(source.IncludesHidden);
+    }
+
+    /// <summary>The view that was pinned.</summary>
+    public KeySource Source { get; }
+
+    /// <summary>The <see cref="KeyChangeTracker.Sequence"/> at that moment.</summary>
+    internal long Sequence { get; }
+
+    internal object CacheIdentity => _cache.Identity;
+
+    internal DatabaseCatalog Catalog { get; }
+
+    internal KeyspaceSnapshot Keyspace { get; }
+
+    /// <summary>The number of entries that <see cref="OpenTree"/> goes through.</summary>
+    internal int EntryCount => _unapplied.Count;
+
+    /// <summary>Releases the snapshot of the storage engine.</summary>
+    public void Dispose() => _disk.Dispose();
+
+    /// <summary>Reads a <see cref="StoredKey"/>, even if it has expired.</summary>
+    internal ReadResult Read(ReadOnlySpan<byte> key)
+    {
+        var hash = KeyComparer.HashKey(key);
+        if (IsUnchanged(hash))
+        {
+            // A missing key is reported at the applied index, which may have moved on.
+            var current = Source.Read(key, hash, cacheOnly: false, fillCache: true);
+            if (IsUnchanged(hash) && (current.Value is not null || current.Position.Index <= Keyspace.Position.Index))
+            {
+                return current;
+            }
+        }
+
+        _writtenKeys ??= IndexKeys();
+        if (_writtenKeys.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out var written))
+        {
+            return written;
+        }
+
+        return _flush is null
+            ? _cache.Decode(_disk.Get(_cache.Family, key), _appliedIndex)
+            : new ReadResult(null, GetPosition(_flush));
+    }
+
+    /// <inheritdoc cref="StateCache.GetLatestChange"/>
+    internal LogPosition GetLatestChange(TreeId id)
+    {
+        var writes = new List<Row>();
+        return _included.FindLast(entry => id.CollectWrites(entry, writes) || writes.Count > 0) is { } latest
+            ? GetPosition(latest)
+            : _cache.Entries.GetPosition(_appliedIndex);
+    }
+
+    /// <summary>Returns a tree as of a log index. Its incomplete leaves must be filled by <see cref="Load"/>.</summary>
+    internal RowTree OpenTree(TreeId id, long index)
+    {
+        var tree = RowTree.NotLoaded;
+        var writes = new List<Row>();
+        foreach (var entry in _unapplied.TakeWhile(entry => entry.Index <= index))
+        {
+            tree = id.CollectWrites(entry, writes) ? RowTree.CreateEmpty(index) : tree;
+        }
+
+        return tree.Write(writes, index);
+    }
+
+    /// <summary>Loads rows from disk into a tree from <see cref="OpenTree"/>, and returns their number.</summary>
+    internal int Load(TreeId id, in LoadRequest request, ref RowTree tree)
+    {
+        var (rows, range) = request.Read(_disk, _cache.Family, id, cacheOnly: false);
+        _cache.Table.Counters.AddMiss(rows.Count);
+        tree = tree.Fill(range, rows);
+        return rows.Count;
+    }
+
+    private static LogPosition GetPosition(Entry entry) => new(entry.Term, entry.Index);
+
+    private bool IsUnchanged(int hash) =>
+        Source.Changes.IsUnchanged(hash, Sequence) && !Source.Changes.HasFlushed(Sequence);
+
+    private Dictionary<ReadOnlyMemory<byte>, ReadResult> IndexKeys()
+    {
+        var keys = new Dictionary<ReadOnlyMemory<byte>, ReadResult>(KeyComparer.Instance);
+        _flush = _included.FindLast(static entry => entry.DeletesAll);
+        foreach (var entry in _included.SkipWhile(entry => entry.Index < _flush?.Index))
+        {
+            for (var i = 0; i < entry.KeyCount; i++)
+            {
+                var row = entry.GetRow(i);
+                keys[row.Key] = ReadResult.FromRow(row, GetPosition(entry));
+            }
+        }
+
+        return keys;
+    }
+}

@@ -1,0 +1,57 @@
+namespace KvStore.Storage;
+
+/// <summary>The cluster time at which a <see cref="Transaction"/> executes, and how its result depends on it.</summary>
+/// <remarks>It is a mutable structure, to save an allocation per command. Use it in place, and never copy it.</remarks>
+/// <param name="startUs">The cluster time, in Unix microseconds.</param>
+public struct TransactionClock(long startUs)
+{
+    private long _firstReadTimestamp;
+
+    /// <summary>The time in Unix microseconds. It is fixed for the transaction.</summary>
+    public long StartUs { get; } = startUs;
+
+    /// <summary>The time in Unix milliseconds. Reading it never makes the transaction depend on it.</summary>
+    public long StartMs { get; } = startUs / 1_000;
+
+    /// <summary>The last result of <see cref="ReadUs"/>, or 0 if it has not been called.</summary>
+    public long LastReadUs { readonly get; private set; }
+
+    /// <summary>The latest expiry that the transaction has found to have passed, or 0 if there is none.</summary>
+    public long LatestExpiryMs { readonly get; private set; }
+
+    /// <summary>The earliest expiry of anything that it has found alive; the maximum value if there is none.</summary>
+    public long NextExpiryMs { readonly get; internal set; } = long.MaxValue;
+
+    /// <summary>Whether the result contains the time, as a relative TTL does, so that it can become stale.</summary>
+    internal bool IsInResult { readonly get; set; }
+
+    /// <summary>
+    /// Returns the time in Unix microseconds, for <c>TIME</c>. It is <see cref="StartUs"/> on first use and then
+    /// advances, so that a script that busy-waits for it terminates.
+    /// </summary>
+    public long ReadUs()
+    {
+        var timestamp = Stopwatch.GetTimestamp();
+        _firstReadTimestamp = LastReadUs == 0 ? timestamp : _firstReadTimestamp;
+        IsInResult = true;
+        LastReadUs = StartUs + (long)Stopwatch.GetElapsedTime(_firstReadTimestamp, timestamp).TotalMicroseconds;
+        return LastReadUs;
+    }
+
+    /// <summary>Returns whether a stored key or field has expired, and notes that the result depends on that.</summary>
+    /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
+    internal bool HasExpired(long expiresAtMs)
+    {
+        if (expiresAtMs > StartMs)
+        {
+            NextExpiryMs = Math.Min(NextExpiryMs, expiresAtMs);
+            return false;
+        }
+
+        LatestExpiryMs = Math.Max(LatestExpiryMs, expiresAtMs);
+        return expiresAtMs > 0;
+    }
+
+    /// <summary>Notes that the result depends on expiries that have passed, without knowing their times.</summary>
+    internal void DependOnPastExpiries() => LatestExpiryMs = StartMs;
+}

@@ -161,6 +161,22 @@ internal static class Simulation
             SimulatedQueueClient.StartAll(world);
         }
 
+        if (world.Workloads.Contains(Workload.Pipelines))
+        {
+            new SimulatedPipelineClient(world).Start();
+        }
+
+        if (world.Workloads.Contains(Workload.LongReads))
+        {
+            new SimulatedScanClient(world).Start();
+        }
+
+        if (world.Workloads.Contains(Workload.Renewals))
+        {
+            new SimulatedLockClient(world, isField: false).Start();
+            new SimulatedLockClient(world, isField: true).Start();
+        }
+
         if (world.Workloads.Contains(Workload.StateComparison))
         {
             world.Divergences.StartComparing();

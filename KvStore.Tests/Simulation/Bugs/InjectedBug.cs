@@ -106,7 +106,7 @@ public enum InjectedBug
     ReadIndexWithoutQuorum,
 
     /// <summary>A transaction is logged without validating that its reads are still current.</summary>
-    [Mutation(".Validate(clock.NowMs, GetClockToleranceMs(command))[[ && !BUG]],")]
+    [Mutation("return isTimeInOrder && [[(BUG || ]]txn.Validate(nowMs, GetClockToleranceMs(command))[[)]];")]
     SkipsValidation,
 
     /// <summary>A write is reported as successful as soon as it has an index, before the fsync.</summary>
@@ -116,7 +116,7 @@ public enum InjectedBug
     RespondsBeforeFsync,
 
     /// <summary>All clients in a batch of responses receive the same response.</summary>
-    [Mutation("command.Result = [[BUG && _completed.Count > 0 ? _completed[0].Result : ]]result; _completed.Add(")]
+    [Mutation("command.Complete([[BUG && _completed.Count > 0 ? _completed[0].Result : ]]result); _completed.Add(")]
     ResponsesMixedUp,
 
     /// <summary>Group commit waits for all recent writers, even if they never write again.</summary>
@@ -126,6 +126,62 @@ public enum InjectedBug
     /// <summary>A long-running command that fails validation is not re-executed, and never completes.</summary>
     [Mutation("case Verdict.Offload[[ when !BUG]]:")]
     LongRunningCommandNotReexecuted,
+
+    /// <summary>A pipelined read that meets a full log runs again later, after its connection's next write.</summary>
+    [Mutation("[[private PendingCommand? _postponed; ]]private long _lastClockReadUs;")]
+    [Mutation("""
+        [[if (BUG && isLogFull && command.IsReadOnly && _postponed is null)
+        {
+            _postponed = command;
+            continue;
+        }
+
+        if (BUG && !isLogFull && _postponed?.Pipeline is { } waiting && waiting == command.Pipeline)
+        {
+            scheduler.Resume(_postponed);
+            _postponed = null;
+        }
+        ]]var verdict = CheckAdmission(command, isLogFull)
+        """)]
+    RejectedReadRunsLater,
+
+    /// <summary>A long scan of the keyspace continues in a later version once the disk has moved on.</summary>
+    [Mutation("if ([[!(BUG && !Id.IsCollection) && ]]_txn.Pinned is { } pinned) { _txn.Budget.Steps")]
+    LongReadSeesLaterKeys,
+
+    /// <summary>A long read starts over whenever the disk has moved past what it is reading.</summary>
+    [Mutation("""
+        private void Reopen() { [[if (BUG) throw new ExecutionInterruptedException(Interruption.Conflict);]]
+        """)]
+    LongReadRestarts,
+
+    /// <summary>A read finds a key expired although a renewal is on its way to the disk.</summary>
+    [Mutation("&& [[(BUG || ]]time.LatestExpiryMs <= settledMs[[)]]")]
+    ReadMissesRenewal,
+
+    /// <summary>A read finds a hash field expired although a renewal is on its way to the disk.</summary>
+    [Mutation("IsLive(in Row row) => [[!(BUG && txn.IsPast(row.ExpiresAtMs)) && (]]row.ExpiresAtMs == 0")]
+    [Mutation("!txn.Clock.HasExpired(row.ExpiresAtMs)[[)]];")]
+    ReadMissesFieldRenewal,
+
+    /// <summary>A write is logged although a hash field that it has found alive has expired since.</summary>
+    [Mutation("""
+        row.ExpiresAtMs == 0 || [[(BUG && !txn.IsPast(row.ExpiresAtMs)) || ]]!txn.Clock.HasExpired(row.ExpiresAtMs);
+        """)]
+    [Mutation("return [[!BUG && ]]txn.Clock.HasExpired(nextExpiryMs);")]
+    [Mutation("""
+        [[if (BUG && !Transaction.IsPast(Metadata.NextFieldExpiryMs)) return 0;
+        ]]if (!Transaction.Clock.HasExpired(Metadata.NextFieldExpiryMs))
+        """)]
+    FieldExpiryNotValidated,
+
+    /// <summary>A new leader renews a key that its predecessor, who still has a lease, may find expired.</summary>
+    [Mutation("if ([[!BUG && ]]txn.Entry is not null && raft.PreviousLeaseExpiresAt")]
+    RenewalIgnoresPreviousLease,
+
+    /// <summary>A command is logged although an earlier entry has read the same or a later <c>TIME</c>.</summary>
+    [Mutation("var isTimeInOrder = [[BUG || ]]txn.Clock.LastReadUs == 0")]
+    TimeNotValidated,
 
     /// <summary>A watcher receives entries that are visible but not committed.</summary>
     [Mutation("var lastIndex = [[BUG ? raft.VisibleIndex : ]]raft.ApplicableIndex; if (from > lastIndex)")]

@@ -147,14 +147,37 @@ internal sealed partial class Oracle
         // An entry that no client has requested may only delete keys that have expired or belong to no database.
         if (entry.Fingerprint == 0)
         {
-            foreach (var key in durable.Writes.Keys.Select(durable.State.Resolve))
+            foreach (var (storedKey, write) in durable.Writes)
             {
+                if (write is { IsDelete: false, Type: DataType.Hash })
+                {
+                    CheckOnlyExpiredFieldsDeleted(durable, CollectionMetadata.Parser.ParseFrom(write.Value));
+                    continue;
+                }
+
+                var key = durable.State.Resolve(storedKey);
                 world.Count(key is null ? "abandoned key deleted" : "expired key deleted");
                 if (key is not null)
                 {
                     CheckValue(key, durable.Previous, entry.TimeMs, read: default, "Active Expiration");
                 }
             }
+        }
+    }
+
+    // The names in a hash's expiry index start with the time.
+    private void CheckOnlyExpiredFieldsDeleted(DurableEntry durable, CollectionMetadata hash)
+    {
+        world.Count("expired field deleted");
+        var before = GetState(durable.Previous);
+        var deleted = before.GetElements(hash.ExpiryIndexId.Span).Keys
+            .Except(durable.State.GetElements(hash.ExpiryIndexId.Span).Keys)
+            .Select(name => FieldExpiryRow.GetExpiry(Convert.FromHexString(name)))
+            .ToList();
+        if (deleted.Exists(expiryMs => expiryMs > durable.Entry.TimeMs)
+            || before.GetElements(hash.Id.Span).Count - durable.State.GetElements(hash.Id.Span).Count != deleted.Count)
+        {
+            Fail($"Active Expiration: {durable.Entry} deletes a field that has not expired.");
         }
     }
 
@@ -253,6 +276,11 @@ internal sealed partial class Oracle
         foreach (var (key, read) in command.Reads)
         {
             CheckValue(key, durable.Previous, command.ExecutedAtMs, read, "Isolation");
+        }
+
+        if (command.ClockUs > 0)
+        {
+            CheckClockOrder(GetPosition(success), command.ClockUs);
         }
 
         command.ElementReads.ForEach(read => CheckElements(read, durable.Previous, "Isolation"));

@@ -95,6 +95,9 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     /// </summary>
     public TimeSpan TimeAheadOnDisk { get; private set; }
 
+    /// <summary>Called once, at the end of the next fsync of the loop, before its entries become visible.</summary>
+    public Action? DuringNextSync { get; set; }
+
     /// <summary>The number of writes whose result has not been reported yet.</summary>
     public int PendingWriteCount => _pendingWrites.Count;
 
@@ -104,6 +107,10 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
 
     // The time that the current iteration has spent in fsyncs so far.
     private TimeSpan ElapsedSyncTime => (Disk.SyncCount - _syncCountBeforeIteration) * _iterationSyncTime;
+
+    /// <summary>Runs an action as soon as a task completes, on the simulation's thread.</summary>
+    public static void When(Task task, Action action) => task.ContinueWith(
+        _ => action(), CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
 
     /// <summary>Starts the process unless it is already running, or has been retired.</summary>
     public void Start()
@@ -122,6 +129,11 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         {
             _time.SyncDelay = ElapsedSyncTime;
             world.Oracle.OnBatchDurable(this, batch);
+            if (_iterationSyncTime > TimeSpan.Zero && DuringNextSync is { } action)
+            {
+                DuringNextSync = null;
+                action();
+            }
         };
         try
         {
@@ -159,6 +171,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         _supervisor = null;
         EndIteration();
         _pendingWrites.Clear();
+        DuringNextSync = null;
         Disk.Crash(world.Random);
         world.Network.Disconnect(this);
     }
@@ -221,14 +234,57 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
 
     /// <summary>Submits a client's write.</summary>
     /// <param name="onResult">Receives the result. Never called if the process is down or crashes first.</param>
-    public void Propose(PendingCommand command, Action<WriteResult> onResult)
+    /// <inheritdoc cref="CommandExecutor.SubmitAsync" path="/returns"/>
+    public Task Propose(PendingCommand command, Action<WriteResult> onResult)
     {
-        if (Replica is { } replica)
+        if (Replica is not { } replica)
         {
-            _pendingWrites.Add((command, onResult));
-            _ = replica.Executor.SubmitAsync(command);
-            ReportCompletedWrites();
+            return Task.CompletedTask;
         }
+
+        _pendingWrites.Add((command, onResult));
+        var submitted = replica.Executor.SubmitAsync(command);
+        ReportCompletedWrites();
+        return submitted;
+    }
+
+    /// <summary>Executes a read as the node does for a client, and confirms it as a Redis connection does.</summary>
+    /// <param name="onResult">
+    /// Called if the client gets the handler's result, with the term of the leader that has confirmed it, if one has.
+    /// </param>
+    public void Read(Action<Transaction> handler, ReadConsistency consistency, Action<long?> onResult)
+    {
+        if (Replica is { Unavailability: null } replica)
+        {
+            replica.ReadExecutor.Start(handler, consistency, after: default, ExecutionMode.Inline, Confirm, OnFailed);
+        }
+
+        void Confirm(FinishedRead read)
+        {
+            var (outcome, ticket, txn) = read;
+            if (outcome != ReadOutcome.Ready)
+            {
+                return;
+            }
+
+            var isConfirmed = consistency != ReadConsistency.Lease || ticket.IsConfirmed(txn!.ReadPosition);
+            var confirmation = isConfirmed ? Task.FromResult(outcome) : ticket.ConfirmAsync(txn!.ReadPosition);
+            When(confirmation, () =>
+            {
+                if (confirmation.Result == ReadOutcome.Ready)
+                {
+                    world.Time.Schedule(TimeSpan.Zero, () => onResult(ticket.LeaderTerm));
+                }
+            });
+        }
+
+        void OnFailed(Exception e) => world.Time.Schedule(TimeSpan.Zero, () =>
+        {
+            if (e is not CorruptionException)
+            {
+                world.Oracle.Fail($"Availability: a read on {Name} has failed: {e}");
+            }
+        });
     }
 
     /// <summary>
@@ -246,27 +302,24 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         var knowledge = world.Oracle.CaptureClientKnowledge(key);
         var ticket = replica.Reads.BeginRead();
         ReadResult read = default;
-        if (!TryRead(() => read = KeyName.Read(Store!.State.Visible, key, ticket.NowMs)) || !ticket.IsLeader)
+        if (!TryRead(() => read = KeyName.Read(Store!.State.Visible, key, ticket.NowUs / 1_000)) || !ticket.IsLeader)
         {
             onOutcome?.Invoke(ReadOutcome.NotLeader);
         }
         else if (ticket.IsConfirmed(read.Position))
         {
-            world.Oracle.OnImmediateRead(knowledge, key, ticket.NowMs, read);
+            world.Oracle.OnImmediateRead(knowledge, key, ticket.NowUs / 1_000, read);
             onOutcome?.Invoke(ReadOutcome.Ready);
         }
         else
         {
             world.Count(ticket.HasLease ? "lease read waits for commit" : "lease read waits for round");
-            ticket.ConfirmAsync(read.Position).ContinueWith(
-                confirmation =>
-                {
-                    world.Oracle.OnLinearizableRead(knowledge, key, ticket.NowMs, confirmation.Result, read);
-                    onOutcome?.Invoke(confirmation.Result);
-                },
-                CancellationToken.None,
-                TaskContinuationOptions.ExecuteSynchronously,
-                TaskScheduler.Default);
+            var confirmation = ticket.ConfirmAsync(read.Position);
+            When(confirmation, () =>
+            {
+                world.Oracle.OnLinearizableRead(knowledge, key, ticket.NowUs / 1_000, confirmation.Result, read);
+                onOutcome?.Invoke(confirmation.Result);
+            });
         }
     }
 

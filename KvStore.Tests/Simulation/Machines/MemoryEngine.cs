@@ -5,6 +5,8 @@ namespace KvStore.Tests.Simulation;
 /// <summary>A storage engine that keeps its data on a <see cref="MemoryDisk"/> instead of in RocksDB.</summary>
 internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
 {
+    private MemoryDisk? _pinnedRows; // What a reader of one point in time reads in place of the disk's rows.
+
     /// <summary>Whether a compaction can meet a corrupt row. See <see cref="DiskDefects.FailsCompaction"/>.</summary>
     public bool HasCompactions { get; init; } = true;
 
@@ -17,7 +19,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
         disk.OnRead();
         disk.ReadCount++;
         CheckRead(family, key);
-        var value = disk[family].Get(key);
+        var value = (_pinnedRows ?? disk)[family].Get(key);
         disk.OnReadCompleted();
         return value;
     }
@@ -38,12 +40,12 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
         bool cacheOnly,
         Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
     {
-        var rows = disk[family];
+        var rows = (_pinnedRows ?? disk)[family];
         var first = rows.LowerBound(start);
         var count = rows.LowerBound(end) - first;
         if (cacheOnly && (count % 2 != 0 || disk.Defects.HasDamage))
         {
-            throw new OffloadRequiredException(); // Simulates a cache miss for half of the ranges.
+            throw new ExecutionInterruptedException(Interruption.NeedsDisk); // For half of the ranges.
         }
 
         for (var i = 0; i < count; i++)
@@ -55,6 +57,13 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
                 return;
             }
         }
+    }
+
+    /// <inheritdoc />
+    public IStorageReader OpenReader()
+    {
+        disk.OpenViewCount++;
+        return new MemoryEngine(disk) { _pinnedRows = disk.Copy(), OnCorruption = OnCorruption };
     }
 
     /// <inheritdoc />
@@ -93,9 +102,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     }
 
     /// <inheritdoc />
-    public void Dispose()
-    {
-    }
+    public void Dispose() => disk.OpenViewCount -= _pinnedRows is null ? 0 : 1;
 
     private void CheckRead(ColumnFamily family, ReadOnlySpan<byte> key)
     {

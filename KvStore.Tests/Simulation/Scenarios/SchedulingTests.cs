@@ -145,8 +145,39 @@ public sealed class SchedulingTests
         _cluster.AssertAllWritesComplete();
     }
 
+    [Fact]
+    public void Writes_continue_while_a_command_waits_for_the_thread_of_its_exclusive_execution()
+    {
+        var executions = 0;
+        Submit("exclusive", HotKey, prologue: txn =>
+        {
+            ExceedSharedThreadBudget(txn);
+            if (++executions == ExecutionPolicy.ConflictsBeforeExclusive)
+            {
+                _leader.LongRunningTime = TimeSpan.FromSeconds(4);
+                for (var i = 0; i < CommandRunner.MaxDedicatedThreads; i++)
+                {
+                    Submit($"slow {i}", $"key{i}", prologue: ExceedSharedThreadBudget);
+                }
+            }
+
+            if (executions <= ExecutionPolicy.ConflictsBeforeExclusive)
+            {
+                throw new ExecutionInterruptedException(Interruption.Conflict);
+            }
+        });
+        _cluster.Wait(2.5);
+
+        Submit("not held", "cold");
+        _cluster.Wait(0.1);
+        AssertLogOrder("not held");
+
+        _cluster.Wait(10);
+        Assert.IsType<WriteResult.Success>(FindResult("exclusive"));
+    }
+
     private static void ExceedSharedThreadBudget(Transaction txn) =>
-        txn.Budget.Steps += CommandExecutor.MaxSharedThreadSteps + 1;
+        txn.Budget.Steps += ExecutionPolicy.MaxSharedThreadSteps + 1;
 
     // Submits a command whose first execution on a dedicated thread fails validation, and whose second one is
     // interrupted. Once the third one has started, submits another write.
@@ -164,7 +195,7 @@ public sealed class SchedulingTests
             else if (executions == 2)
             {
                 _leader.LongRunningTime = duration;
-                throw new OffloadRequiredException();
+                throw new ExecutionInterruptedException(Interruption.Conflict);
             }
         });
         _cluster.Wait(2.5);

@@ -46,7 +46,7 @@ internal sealed class BlockingPop
     {
         Popped = null;
         ExecutedAtMs = txn.NowMs;
-        txn.Budget.Steps += _isExpensive ? CommandExecutor.MaxSharedThreadSteps + 1 : 0;
+        txn.Budget.Steps += _isExpensive ? ExecutionPolicy.MaxSharedThreadSteps + 1 : 0;
         foreach (var key in Keys)
         {
             if (RedisList.Find(txn, KeyName.Select(txn, key)) is { } list)

@@ -12,6 +12,15 @@ internal enum KeyOperation
     Pop,
     SetField,
 
+    /// <summary>Only reads the key, in a read-only command. It must be the only operation.</summary>
+    Get,
+
+    /// <summary>Gives the key a new TTL if it is alive, and otherwise creates it.</summary>
+    RenewKey,
+
+    /// <summary>Does the same to <see cref="SimulatedLockClient.Field"/>, in a hash that outlives it.</summary>
+    RenewField,
+
     /// <summary>Moves the key to the next database, unless it exists there. It must be the only operation.</summary>
     Move,
 

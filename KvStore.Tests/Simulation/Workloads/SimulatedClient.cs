@@ -24,6 +24,7 @@ internal sealed class SimulatedClient(World world, int clientId)
     private static readonly KeyOperation[] CommonOperations =
     [
         .. Enum.GetValues<KeyOperation>()
+            .Except([KeyOperation.Get, KeyOperation.RenewKey, KeyOperation.RenewField])
             .Except([KeyOperation.ChangeScores, KeyOperation.DeleteAll, .. DatabaseOperations]),
     ];
 

@@ -34,6 +34,12 @@ internal sealed record SimulatedCommand(
     /// <summary>The cluster time of the last execution.</summary>
     public long ExecutedAtMs { get; private set; }
 
+    /// <summary>What <c>TIME</c> returned to the last execution, or 0 if it did not ask.</summary>
+    public long ClockUs { get; private set; }
+
+    /// <summary>The expiry that the last execution found in the future and replaced, or 0 if there is none.</summary>
+    public long RenewedExpiryMs { get; private set; }
+
     /// <summary>What the last execution wrote, by key. A null value is a deletion.</summary>
     public Dictionary<string, string?> Changes { get; private set; } = [];
 
@@ -54,10 +60,12 @@ internal sealed record SimulatedCommand(
     /// Creates the command to submit. Every other one declares no key, as a script might, so that it is executed
     /// optimistically even if its key is contended.
     /// </summary>
-    public PendingCommand ToPendingCommand(LogPosition sessionToken = default) =>
+    public PendingCommand ToPendingCommand(LogPosition sessionToken = default, CommandPipeline? pipeline = null) =>
         new(Id % 2 == 0 ? [] : Encoding.UTF8.GetBytes(Operations[0].Key), arrivedAt: 1)
         {
             Execute = Execute,
+            IsReadOnly = Operations is [(_, KeyOperation.Get)],
+            Pipeline = pipeline,
             SessionPosition = sessionToken,
             IdempotencyKey = IsIdempotent ? $"{Id}" : null,
             Fingerprint = Id,
@@ -67,7 +75,8 @@ internal sealed record SimulatedCommand(
 
     private static bool IsAddition(KeyOperation operation) => operation
         is KeyOperation.Put or KeyOperation.PutIfExists or KeyOperation.PutIfAbsent or KeyOperation.Increment
-        or KeyOperation.Push or KeyOperation.SetField or KeyOperation.ChangeScores;
+        or KeyOperation.Push or KeyOperation.SetField or KeyOperation.ChangeScores
+        or KeyOperation.RenewKey or KeyOperation.RenewField;
 
     private static string GetMoveTarget(string source)
     {
@@ -84,9 +93,11 @@ internal sealed record SimulatedCommand(
         ElementReads = [];
         Changes = [];
         ExecutedAtMs = txn.NowMs;
+        ClockUs = Id % 5 == 0 ? txn.Clock.ReadUs() : 0;
+        RenewedExpiryMs = 0;
         if (IsExpensive)
         {
-            txn.Budget.Steps += CommandExecutor.MaxSharedThreadSteps + 1;
+            txn.Budget.Steps += ExecutionPolicy.MaxSharedThreadSteps + 1;
         }
 
         foreach (var (key, operation) in Operations)
@@ -123,6 +134,14 @@ internal sealed record SimulatedCommand(
             case KeyOperation.PutIfExists when current is not null:
             case KeyOperation.PutIfAbsent when current is null:
                 Put($"w{Id}");
+                break;
+            case KeyOperation.RenewKey:
+                OnRenewed(txn, txn.Read(keyBytes).ExpiresAtMs);
+                Put($"w{Id}");
+                break;
+            case KeyOperation.RenewField:
+                RenewField(txn, RedisHash.FindOrCreate(txn, keyBytes));
+                Changes[key] = GetText(txn.Read(keyBytes));
                 break;
             case KeyOperation.Increment:
                 _ = int.TryParse(current, NumberStyles.None, CultureInfo.InvariantCulture, out var number);
@@ -161,6 +180,17 @@ internal sealed record SimulatedCommand(
             Changes[key] = value;
             txn.Put(keyBytes, Encoding.UTF8.GetBytes(value), GetExpiresAtMs(txn));
         }
+    }
+
+    private void OnRenewed(Transaction txn, long oldExpiryMs) =>
+        RenewedExpiryMs = oldExpiryMs == GetExpiresAtMs(txn) ? 0 : oldExpiryMs;
+
+    private void RenewField(Transaction txn, RedisHash hash)
+    {
+        OnRenewed(txn, hash.FindField(SimulatedLockClient.Field)?.ExpiresAtMs ?? 0);
+        hash.Put("lasting"u8.ToArray(), BitConverter.GetBytes(Id));
+        hash.Put(SimulatedLockClient.Field, BitConverter.GetBytes(Id), GetExpiresAtMs(txn));
+        txn.SaveCollections();
     }
 
     private void Move(Transaction txn, string source, ReadResult value)

@@ -28,4 +28,13 @@ internal enum Workload
 
     /// <summary>The leader writes continuous backups, and random points are restored from them.</summary>
     Backups,
+
+    /// <summary>A client pipelines writes and reads of one key, in bursts that can fill the log.</summary>
+    Pipelines,
+
+    /// <summary>A client reads all keys and collections in one command, while the others write.</summary>
+    LongReads,
+
+    /// <summary>Clients renew the TTL of a key and of a hash field just as it runs out, while others read it.</summary>
+    Renewals,
 }

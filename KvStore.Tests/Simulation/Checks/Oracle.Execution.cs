@@ -1,0 +1,116 @@
+using KvStore.Node.Execution;
+
+namespace KvStore.Tests.Simulation;
+
+// Checks what concerns several commands, or several keys of one: their order, their atomicity and their times.
+internal sealed partial class Oracle
+{
+    private readonly HashSet<(string Key, long ExpiryMs, long Term)> _renewed = [];
+    private readonly HashSet<(string Key, long ExpiryMs, long Term)> _foundExpired = [];
+    private readonly List<(LogPosition Position, long TimeUs)> _clockReads = [];
+
+    /// <summary>
+    /// Whether all leaders have the same cluster time, so that they must agree on what has expired. In general a new
+    /// leader's time can be behind by the delay of a message.
+    /// </summary>
+    public bool AssumesEqualClocks { get; set; }
+
+    /// <summary>Checks that the commands of one connection have taken effect in the order of their requests.</summary>
+    /// <param name="results">The results so far, in that order.</param>
+    public void CheckPipelineOrder(string key, IEnumerable<(SimulatedCommand Command, WriteResult Result)> results)
+    {
+        var latestIndex = 0L;
+        foreach (var (command, result) in results)
+        {
+            // A read must see the earlier writes, and a write must follow what the earlier reads have seen.
+            var (index, minIndex) = result switch
+            {
+                WriteResult.Success success => (success.Index, latestIndex + 1),
+                WriteResult.Unchanged => (command.Reads![key].Position.Index, latestIndex),
+                _ => (latestIndex, latestIndex),
+            };
+            if (index < minIndex)
+            {
+                Fail($"Linearizability: the pipelined command {command.Id} is at index {index}, "
+                    + $"but an earlier one of its connection is at {latestIndex}.");
+            }
+
+            // A missing key is reported at any index at which it was missing.
+            var isMissing = result is WriteResult.Unchanged && command.Reads![key].Value is null;
+            latestIndex = isMissing ? latestIndex : index;
+            world.Count($"pipelined {command.Operations[0].Operation} {result.GetType().Name}");
+        }
+    }
+
+    /// <summary>Checks that a command has read a whole database as of one point in time.</summary>
+    /// <param name="isLinearizable">Whether a leader has confirmed it. If not, entries may be out of order.</param>
+    public void OnScan(KeyspaceRead read, bool isLinearizable) => _pendingResponseChecks.Enqueue(() =>
+    {
+        world.Count(isLinearizable ? "long read on a leader" : "long read on a follower");
+        var listed = string.Join(", ", read.Keys.Select(key => key.Name));
+        if (read.Count != read.Keys.Count || read.Keys.Exists(key => key.Row.Value is null))
+        {
+            Fail($"Isolation: one command has listed [{listed}], but counted {read.Count} keys or not found them all.");
+        }
+
+        foreach (var (name, row, elements) in read.Keys)
+        {
+            CheckValue(name, isLinearizable ? read.Position : row.Position, read.ReadAtMs, row, "Isolation");
+            if (elements is not null)
+            {
+                CheckElements(elements, row.Position, "Isolation");
+            }
+        }
+
+        if (isLinearizable)
+        {
+            var expected = string.Join(", ", GetState(read.Position).GetDatabase(read.Database)
+                .Where(key => !key.Write.IsExpired(read.ReadAtMs))
+                .Select(key => KeyName.Create(read.Database, key.Key)));
+            if (listed != expected || !IsCommitted(read.Position))
+            {
+                Fail($"Linearizability: [{listed}] were listed at {read.Position}, which has [{expected}] "
+                    + "or is not committed.");
+            }
+        }
+    });
+
+    /// <summary>Records that a committed write has extended the life of a key or field beyond an expiry.</summary>
+    public void OnRenewed(string key, long expiryMs, long term)
+    {
+        world.Count($"{key} renewed");
+        _renewed.Add((key, expiryMs, AssumesEqualClocks ? 0 : term));
+        CheckNotRevived(key, expiryMs, term);
+    }
+
+    /// <summary>Records that a linearizable read has found a key or field to have reached an expiry.</summary>
+    public void OnFoundExpired(string key, long expiryMs, long term)
+    {
+        world.Count($"{key} found expired");
+        _foundExpired.Add((key, expiryMs, AssumesEqualClocks ? 0 : term));
+        CheckNotRevived(key, expiryMs, term);
+    }
+
+    private void CheckNotRevived(string key, long expiryMs, long term)
+    {
+        var expiry = (key, expiryMs, AssumesEqualClocks ? 0 : term);
+        if (_renewed.Contains(expiry) && _foundExpired.Contains(expiry))
+        {
+            Fail($"Linearizability: one client has found {key} expired at {expiryMs}, and another has renewed it.");
+        }
+    }
+
+    private void CheckClockOrder(LogPosition position, long timeUs)
+    {
+        foreach (var other in _clockReads)
+        {
+            if (other.Position.Term == position.Term
+                && Math.Sign(other.TimeUs - timeUs) != Math.Sign(other.Position.Index - position.Index))
+            {
+                Fail($"Linearizability: TIME was {other.TimeUs} at {other.Position}, and {timeUs} at {position}.");
+            }
+        }
+
+        _clockReads.Add((position, timeUs));
+    }
+}

@@ -8,7 +8,6 @@ namespace KvStore.Scripting;
 /// <summary>A compiled <c>EVAL</c> script or function library. Immutable, and shared between threads.</summary>
 public sealed class Script
 {
-    private const int MaxSourceBytes = 8 << 20;
     private const int MaxCacheBytes = 4 << 20;
     private const int MinCacheEntryBytes = 4 << 10; // A short script is counted as this large.
 
@@ -24,12 +23,16 @@ public sealed class Script
     {
         Name = name;
         Code = code;
+        MaxConstantLength = GetMaxConstantLength(code);
     }
 
     /// <summary>The SHA-1 of a script's source in lowercase hexadecimal, or a library's name.</summary>
     public string Name { get; }
 
     internal Prototype Code { get; }
+
+    /// <summary>The length of the longest string constant.</summary>
+    internal int MaxConstantLength { get; }
 
     /// <summary>Whether the source was given to <c>FUNCTION LOAD</c>.</summary>
     internal bool IsLibrary { get; private init; }
@@ -44,15 +47,16 @@ public sealed class Script
     /// <param name="txn">The transaction that is charged for the compilation.</param>
     /// <param name="isLibrary">Whether the source is a function library rather than an <c>EVAL</c> script.</param>
     /// <exception cref="CommandException">The source has a syntax error or an invalid shebang line.</exception>
+    /// <exception cref="ScriptLimitException">The compilation takes too long.</exception>
     public static Script GetOrCompile(ReadOnlySpan<byte> source, Transaction txn, bool isLibrary = false)
     {
-        CommandException.ThrowIfOverLimit("ERR the script is too long", source.Length, MaxSourceBytes);
+        CommandException.ThrowIfOverLimit("ERR the script is too long", source.Length, LuaCompiler.MaxSourceBytes);
         if (CacheBySpan.TryGetValue(source, out var script) && script.IsLibrary == isLibrary)
         {
             return script;
         }
 
-        txn.Budget.Steps += source.Length / LuaCompiler.SourceBytesPerStep;
+        LuaCompiler.Charge(txn, source.Length);
         try
         {
             script = isLibrary ? CompileLibrary(source) : CompileScript(source);
@@ -72,6 +76,22 @@ public sealed class Script
 
         CacheBySpan[source] = script;
         return script;
+    }
+
+    private static int GetMaxConstantLength(Prototype function)
+    {
+        var length = 0;
+        foreach (var constant in function.Constants)
+        {
+            length = Math.Max(length, constant.Type == LuaValueType.String ? constant.Read<string>().Length : 0);
+        }
+
+        foreach (var child in function.ChildPrototypes)
+        {
+            length = Math.Max(length, GetMaxConstantLength(child));
+        }
+
+        return length;
     }
 
     private static Script CompileScript(ReadOnlySpan<byte> source)

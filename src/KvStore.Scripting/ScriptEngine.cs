@@ -15,8 +15,6 @@ namespace KvStore.Scripting;
 /// </remarks>
 public sealed class ScriptEngine
 {
-    private const int InstructionsPerHook = 500;
-    private const int StepsPerHook = 5; // The cost of those instructions in ExecutionBudget.Steps (about 1 µs each).
     private const int MaxPooledStackSlots = 10_000;
 
     // EVAL and FCALL requests have the form: command, script, key count, keys..., arguments...
@@ -38,8 +36,6 @@ public sealed class ScriptEngine
         {
             stringMethods[name] = value;
         }
-
-        _state.SetHook(LuaFactory.CreateFunction("hook", ChargeInstructions), "", InstructionsPerHook);
     }
 
     /// <summary>
@@ -74,6 +70,11 @@ public sealed class ScriptEngine
         };
 
         context.AllowMemoryFor(request.ByteCount);
+        for (var i = FirstKeyIndex; i < request.Count; i++)
+        {
+            context.DeclareString(request[i].Length);
+        }
+
         var database = txn.Database;
         var hadAddedData = txn.Growth.HasAddedData;
         Reply reply;
@@ -82,7 +83,7 @@ public sealed class ScriptEngine
             reply = WithEngine(context, engine =>
             {
                 var result = functionName is null
-                    ? engine.RunChunk(script.Code, context)
+                    ? engine.RunChunk(script, context)
                     : engine.CallFunction(script, context, functionName, keys, arguments);
                 return ReplyConverter.ToReply(context, result);
             });
@@ -120,12 +121,6 @@ public sealed class ScriptEngine
         {
             throw new CommandException($"ERR Error registering functions: {BaseLibrary.GetErrorValue(e)}");
         }
-    }
-
-    private static int ChargeInstructions(LuaCall call)
-    {
-        call.Context.Charge(StepsPerHook);
-        return call.Return();
     }
 
     private static LuaTable ToLuaArray(Arguments request, int start, int count)
@@ -197,7 +192,7 @@ public sealed class ScriptEngine
 
         // The exception's message has the form "Lua-CSharp: user_script:12: ...".
         var chunkName = script.IsLibrary ? "user_function" : "user_script";
-        var location = e.Message.Split(':') is [_, var chunk, var line, ..] && chunk == $" {chunkName}"
+        var location = e.Message.Split(':', 4) is [_, var chunk, var line, ..] && chunk == $" {chunkName}"
             ? $"{chunkName}:{line}"
             : chunkName;
         return ReplyConverter.CreateSingleLineReply(
@@ -205,9 +200,10 @@ public sealed class ScriptEngine
     }
 
     /// <summary>Runs compiled code and returns its first result, or nil if it has none.</summary>
-    private LuaValue RunChunk(Prototype code, ScriptContext context)
+    private LuaValue RunChunk(Script script, ScriptContext context)
     {
-        var resultCount = LuaCall.GetResult(_state.RunAsync(new LuaClosure(_state, code, context.Globals)));
+        context.DeclareString(script.MaxConstantLength);
+        var resultCount = LuaCall.GetResult(_state.RunAsync(new LuaClosure(_state, script.Code, context.Globals)));
         var result = resultCount == 0 ? LuaValue.Nil : _state.Stack[0];
         _state.Stack.PopUntil(0);
         return result;
@@ -217,7 +213,7 @@ public sealed class ScriptEngine
     {
         List<LibraryFunction> functions = [];
         context.RegisteredFunctions = functions;
-        RunChunk(library.Code, context);
+        RunChunk(library, context);
         context.RegisteredFunctions = null;
         return functions;
     }

@@ -91,6 +91,8 @@ public sealed class ScriptTests
         { "return {unpack({1, 2}), table.getn({1, 2}), select('#', 1, nil)}", "*3 :1 :2 :2" },
 
         // The standard libraries.
+        { "return {('ab'):rep(3), #('ab'):rep(0), ('aB'):upper():reverse()}", "*3 $6 ababab :0 $2 BA" },
+        { "return string.format('%q', 'a\\0\\r\"')", "$11 \"a\\000\\r\\\"\"" },
         { "return {('key:12'):match('^(%a+):(%d+)$')}", "*2 $3 key $2 12" },
         { "return {('a b c'):gsub('%s', '_'), (('f(a(b))c'):gsub('%b()', ''))}", "*2 $5 a_b_c $2 fc" },
         { "return {('abc'):find('b', 1, true), (('x=1,y=2'):gsub('(%w)=(%w)', '%2%1'))}", "*2 :2 $5 1x,2y" },

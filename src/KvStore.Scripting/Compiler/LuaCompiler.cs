@@ -1,3 +1,4 @@
+using KvStore.Storage;
 using Lua;
 using Lua.Runtime;
 
@@ -6,13 +7,58 @@ namespace KvStore.Scripting;
 /// <summary>Compiles Lua source into the bytecode that scripts run.</summary>
 internal static class LuaCompiler
 {
-    /// <summary>How many bytes of source are compiled in one step of the budget, about a microsecond.</summary>
-    public const int SourceBytesPerStep = 20;
+    /// <summary>The size limit of a source.</summary>
+    public const int MaxSourceBytes = 8 << 20;
+
+    private const int SourceBytesPerStep = 20;
+
+    // The size of a source predicts only its usual compile time. Up to this size, the worst case is short too.
+    private const int MaxShortSourceBytes = 16 << 10;
+
+    // The timeout cannot interrupt the parser while it resolves labels, which Redis's Lua 5.1 does not even have.
+    private const long MaxLabelDelimitersTimesBytes = 20_000_000_000;
+
+    private static readonly TimeSpan CompileTimeout = TimeSpan.FromSeconds(5);
+
+    /// <summary>Charges a compilation in advance, and keeps that of a long source off shared threads.</summary>
+    /// <exception cref="OffloadRequiredException">The compilation needs a dedicated thread.</exception>
+    public static void Charge(Transaction txn, int sourceBytes)
+    {
+        txn.Budget.RequireDedicatedThreadIfLarge((long)sourceBytes * (Limits.LargeBytes / MaxShortSourceBytes));
+        txn.Budget.Steps += sourceBytes / SourceBytesPerStep;
+    }
 
     /// <param name="chunkName">The name that error messages use for the source.</param>
     /// <exception cref="LuaCompileException">The source has a syntax error or is too large.</exception>
-    public static Prototype Compile(string source, string chunkName = "@user_script") =>
-        BytecodeRewriter.Rewrite(LuaState.Create().Load(source, chunkName).Proto);
+    /// <exception cref="ScriptLimitException">The compilation takes too long.</exception>
+    public static Prototype Compile(string source, string chunkName = "@user_script")
+    {
+        if ((long)source.AsSpan().Count("::") * source.Length > MaxLabelDelimitersTimesBytes)
+        {
+            throw new ScriptLimitException("ERR the script has too many '::' for its size. Nothing was changed.");
+        }
+
+        using var timeout = source.Length > MaxShortSourceBytes ? new CancellationTokenSource(CompileTimeout) : null;
+        return Compile(source, chunkName, timeout?.Token ?? CancellationToken.None);
+    }
+
+    /// <inheritdoc cref="Compile(string, string)"/>
+    public static Prototype Compile(string source, string chunkName, CancellationToken timeout)
+    {
+        // The parser has no hook, but it reads the text in place. Overwriting the text makes it fail at its next token.
+        var text = source.ToCharArray();
+        using var registration = timeout.Register(() => Array.Fill(text, '@'));
+        try
+        {
+            var code = LuaState.Create().Load(text, chunkName).Proto;
+            timeout.ThrowIfCancellationRequested(); // Only a comment may have been overwritten, or made longer.
+            return BytecodeRewriter.Rewrite(code);
+        }
+        catch (Exception) when (timeout.IsCancellationRequested)
+        {
+            throw new ScriptLimitException("ERR script exceeded the time limit while compiling. Nothing was changed.");
+        }
+    }
 
     /// <summary>
     /// Returns the message for a compile error. Lua-CSharp prints some tokens as internal non-ASCII characters, and

@@ -28,6 +28,11 @@ internal static class LuaOperators
             high = low + 1;
             while (table.HashMapCount > 0 && table[high].Type != LuaValueType.Nil)
             {
+                if (high > int.MaxValue / 4)
+                {
+                    return CountLeadingItems(table); // No table is this long, so this one is almost empty.
+                }
+
                 low = high;
                 high *= 2;
             }
@@ -47,6 +52,17 @@ internal static class LuaOperators
         }
 
         return low;
+    }
+
+    private static int CountLeadingItems(LuaTable table)
+    {
+        var count = 0;
+        while (table[count + 1].Type != LuaValueType.Nil)
+        {
+            count++;
+        }
+
+        return count;
     }
 
     private static int Concat(LuaCall call)

@@ -1,3 +1,4 @@
+using KvStore.Resp;
 using Lua;
 using Lua.Runtime;
 using Lua.Standard;
@@ -160,7 +161,15 @@ internal static class BaseLibrary
     private static int Load(LuaCall call)
     {
         var source = call.GetString(0);
-        call.Context.Charge(source.Length / LuaCompiler.SourceBytesPerStep);
+        if (source.Length > LuaCompiler.MaxSourceBytes)
+        {
+            var error = CommandException.DescribeLimit(
+                "the script is too long", source.Length, LuaCompiler.MaxSourceBytes);
+            return call.Return(LuaValue.Nil, error);
+        }
+
+        LuaCompiler.Charge(call.Context.Transaction, source.Length);
+        call.Context.Charge(0);
         try
         {
             return call.Return(new LuaClosure(call.State, LuaCompiler.Compile(source), call.Context.Globals));
@@ -198,10 +207,10 @@ internal static class BaseLibrary
 
     private static int ToNumber(LuaCall call)
     {
-        var value = call.GetAny(0);
+        call.GetAny(0);
         var radix = call.GetInt32(1, 10);
         call.ThrowIf(radix is < 2 or > 36, "bad argument #2 to 'tonumber' (base out of range)");
-        var number = radix == 10 ? LuaConvert.AsNumber(value) : ParseUnsigned(call.GetString(0), radix);
+        var number = radix == 10 ? call.AsNumber(0) : ParseUnsigned(call.ChargeScan(call.GetString(0)), radix);
         return call.Return(number.HasValue ? number.Value : LuaValue.Nil);
     }
 

@@ -75,10 +75,11 @@ internal static class CjsonLibrary
     private static void EncodeValue(LuaCall call, StringBuilder output, LuaValue value, int depth)
     {
         call.CheckStringLength(output.Length);
+        call.Context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
         switch (value.Type)
         {
             case LuaValueType.String:
-                EncodeString(output, value.Read<string>());
+                EncodeString(call.Context, output, value.Read<string>());
                 break;
             case LuaValueType.Number:
                 EncodeNumber(call, output, value.Read<double>());
@@ -143,7 +144,7 @@ internal static class CjsonLibrary
             var name = LuaConvert.AsString(key)
                 ?? throw call.Error("Cannot serialise table: table key must be a number or string");
             output.Append(separator);
-            EncodeString(output, name);
+            EncodeString(call.Context, output, name);
             output.Append(':');
             EncodeValue(call, output, value, depth);
             separator = ",";
@@ -177,11 +178,12 @@ internal static class CjsonLibrary
         return options.ConvertSparseArrays ? 0 : throw call.Error("Cannot serialise table: excessively sparse array");
     }
 
-    private static void EncodeString(StringBuilder output, string text)
+    private static void EncodeString(ScriptContext context, StringBuilder output, string text)
     {
         output.Append('"');
         foreach (var c in text)
         {
+            context.ChargeNanoseconds(ScriptContext.NanosecondsPerCharacter);
             _ = c switch
             {
                 '"' or '\\' or '/' => output.Append('\\').Append(c),
@@ -208,7 +210,7 @@ internal static class CjsonLibrary
         try
         {
             reader.Read();
-            var value = DecodeValue(ref reader);
+            var value = DecodeValue(call.Context, ref reader);
             reader.Read(); // Throws if anything follows the value.
             return call.Return(value);
         }
@@ -218,35 +220,37 @@ internal static class CjsonLibrary
         }
     }
 
-    private static LuaValue DecodeValue(ref Utf8JsonReader reader) => reader.TokenType switch
+    private static LuaValue DecodeValue(ScriptContext context, ref Utf8JsonReader reader) => reader.TokenType switch
     {
         JsonTokenType.String => DecodeString(ref reader),
         JsonTokenType.Number => reader.GetDouble(),
-        JsonTokenType.StartArray => DecodeArray(ref reader),
-        JsonTokenType.StartObject => DecodeObject(ref reader),
+        JsonTokenType.StartArray => DecodeArray(context, ref reader),
+        JsonTokenType.StartObject => DecodeObject(context, ref reader),
         JsonTokenType.Null => Null,
         _ => reader.GetBoolean(),
     };
 
-    private static LuaTable DecodeArray(ref Utf8JsonReader reader)
+    private static LuaTable DecodeArray(ScriptContext context, ref Utf8JsonReader reader)
     {
         var array = new LuaTable(0, 0);
         for (var i = 1; reader.Read() && reader.TokenType != JsonTokenType.EndArray; i++)
         {
-            array[i] = DecodeValue(ref reader);
+            context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
+            array[i] = DecodeValue(context, ref reader);
         }
 
         return array;
     }
 
-    private static LuaTable DecodeObject(ref Utf8JsonReader reader)
+    private static LuaTable DecodeObject(ScriptContext context, ref Utf8JsonReader reader)
     {
         var table = new LuaTable(0, 4);
         while (reader.Read() && reader.TokenType != JsonTokenType.EndObject)
         {
             var name = DecodeString(ref reader);
             reader.Read();
-            table[name] = DecodeValue(ref reader);
+            context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
+            table[name] = DecodeValue(context, ref reader);
         }
 
         return table;

@@ -53,6 +53,7 @@ internal static class MessagePackLibrary
     private static void PackValue(LuaCall call, StringBuilder output, LuaValue value, int depth)
     {
         call.CheckStringLength(output.Length);
+        call.Context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
         switch (value.Type)
         {
             case LuaValueType.String:
@@ -192,10 +193,13 @@ internal static class MessagePackLibrary
 
     private sealed class Reader(LuaCall call, string input)
     {
+        private readonly ScriptContext _context = call.Context;
+
         public int Position { get; set; }
 
         public LuaValue ReadValue()
         {
+            _context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
             var code = (int)ReadUnsigned(1);
             return code switch
             {
@@ -221,6 +225,7 @@ internal static class MessagePackLibrary
         private string ReadString(ulong length)
         {
             call.ThrowIf(length > (ulong)(input.Length - Position), "Missing bytes in input.");
+            call.ChargeCopy((long)length);
             var text = input.Substring(Position, (int)length);
             Position += text.Length;
             return text;

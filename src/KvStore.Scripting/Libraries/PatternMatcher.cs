@@ -13,7 +13,8 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
 {
     private const int MaxCaptures = 32;
     private const int MaxDepth = 200;
-    private const int OperationsPerStep = 200;
+    private const int NanosecondsPerOperation = 5;
+    private const int ComparedCharactersPerOperation = 32;
     private const int NoMatch = -1;
 
     // Special capture lengths.
@@ -21,8 +22,8 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
     private const int PositionCapture = -2;
 
     private readonly List<(int Start, int Length)> _captures = [];
+    private readonly ScriptContext _context = call.Context;
     private int _depth;
-    private int _operationCount;
 
     /// <summary>Returns the first match at or after an offset, or null. <c>End</c> is exclusive.</summary>
     public (int Start, int End)? Find(int offset)
@@ -99,6 +100,7 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
     /// <summary>Matches the remainder of the pattern. All recursion passes through here, which bounds it.</summary>
     private int MatchRest(int textPos, int patternPos)
     {
+        CountOperation();
         _depth++;
         call.ThrowIf(_depth > MaxDepth, "pattern too complex");
         var end = MatchSequence(textPos, patternPos);
@@ -264,8 +266,9 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
             captureIndex < 0 || captureIndex >= _captures.Count || _captures[captureIndex].Length < 0,
             "invalid capture index");
         var (start, length) = _captures[captureIndex];
-        var isRepeated = text.AsSpan(textPos).StartsWith(text.AsSpan(start, length), StringComparison.Ordinal);
-        return isRepeated ? textPos + length : NoMatch;
+        var commonLength = text.AsSpan(textPos).CommonPrefixLength(text.AsSpan(start, length));
+        _context.ChargeNanoseconds(commonLength / ComparedCharactersPerOperation * NanosecondsPerOperation);
+        return commonLength == length ? textPos + length : NoMatch;
     }
 
     /// <summary>Returns the offset in the pattern just past the item.</summary>
@@ -287,6 +290,7 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
         var position = PeekPattern(itemStart + 1) == '^' ? itemStart + 2 : itemStart + 1;
         do
         {
+            _context.ChargeNanoseconds(ScriptContext.NanosecondsPerCharacter);
             position += PeekPattern(position) == '%' ? 2 : 1;
             call.ThrowIf(position >= pattern.Length, "malformed pattern (missing ']')");
         }
@@ -315,6 +319,7 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
         var isFound = false;
         while (i < closingBracket && !isFound)
         {
+            _context.ChargeNanoseconds(ScriptContext.NanosecondsPerCharacter);
             if (pattern[i] == '%')
             {
                 isFound = IsInClass(c, pattern[i + 1]);
@@ -344,12 +349,5 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
         return text.Substring(start, length);
     }
 
-    private void CountOperation()
-    {
-        _operationCount++;
-        if (_operationCount % OperationsPerStep == 0)
-        {
-            call.Context.Charge(1);
-        }
-    }
+    private void CountOperation() => _context.ChargeNanoseconds(NanosecondsPerOperation);
 }

@@ -67,7 +67,7 @@ internal static class RedisLibrary
             reply = Reply.Error("ERR Lua redis lib command arguments must be strings or integers");
         }
 
-        var result = ReplyConverter.ToLua(reply, context.IsResp3);
+        var result = ReplyConverter.ToLua(context, reply);
         if (reply.Kind == ReplyKind.Error && raisesErrors)
         {
             throw new LuaRuntimeException(call.State, result);
@@ -83,13 +83,14 @@ internal static class RedisLibrary
             throw call.Error("redis.acl_check_cmd() takes a command and its arguments, as strings or integers");
         }
 
+        call.Context.Charge(0);
         try
         {
             return call.Return(call.Context.Caller?.MayExecute(request) == true);
         }
         catch (CommandException e)
         {
-            throw new LuaRuntimeException(call.State, ReplyConverter.ToLua(e.Reply, call.Context.IsResp3));
+            throw new LuaRuntimeException(call.State, ReplyConverter.ToLua(call.Context, e.Reply));
         }
     }
 
@@ -225,7 +226,7 @@ internal static class RedisLibrary
     private static int Sha1Hex(LuaCall call)
     {
         call.ThrowIf(call.Count != 1, "wrong number of arguments");
-        return call.Return(ComputeSha1(Encoding.Latin1.GetBytes(call.GetString(0))));
+        return call.Return(ComputeSha1(Encoding.Latin1.GetBytes(call.ChargeScan(call.GetString(0)))));
     }
 
     // The message is dropped, because a script may be re-executed and would then log more than once.

@@ -14,8 +14,10 @@ internal static class StringFormatter
         var format = call.GetString(0);
         var result = new StringBuilder();
         var argumentIndex = 1;
+        var context = call.Context;
         for (var i = 0; i < format.Length; i++)
         {
+            context.ChargeNanoseconds(ScriptContext.NanosecondsPerCharacter);
             if (format[i] != '%')
             {
                 result.Append(format[i]);
@@ -27,6 +29,8 @@ internal static class StringFormatter
             }
             else
             {
+                context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
+
                 // If the format ends before a conversion character, NUL takes its place and is rejected as invalid.
                 var rest = format.AsSpan(i + 1);
                 var modifierLength = rest.IndexOfAnyExcept(ModifierCharacters);
@@ -48,7 +52,7 @@ internal static class StringFormatter
     private static Specifier ParseSpecifier(LuaCall call, string modifiers, char conversion)
     {
         var widthAndPrecision = modifiers.TrimStart(FlagCharacters);
-        var numbers = widthAndPrecision.Split('.');
+        var numbers = widthAndPrecision.Split('.', 3);
         call.ThrowIf(
             numbers.Length > 2 || numbers.Any(static digits => digits.Length > MaxWidthDigits),
             "invalid format (width or precision too long)");
@@ -82,7 +86,7 @@ internal static class StringFormatter
             'G' => NumberFormat.General(call.GetNumber(index), floatPrecision).ToUpperInvariant(),
             'c' => $"{(char)(byte)call.GetInt32(index)}",
             's' => Truncate(call.GetString(index), precision),
-            'q' => Quote(call.GetString(index)),
+            'q' => Quote(call.Context, call.GetString(index)),
             _ => throw call.Error($"invalid option '%{conversion}' to 'format'"),
         };
     }
@@ -93,15 +97,22 @@ internal static class StringFormatter
     private static string Truncate(string text, int? maxLength) =>
         maxLength < text.Length ? text[..maxLength.Value] : text;
 
-    private static string Quote(string text)
+    private static string Quote(ScriptContext context, string text)
     {
-        var escaped = text
-            .Replace("\\", "\\\\")
-            .Replace("\"", "\\\"")
-            .Replace("\n", "\\\n")
-            .Replace("\r", "\\r")
-            .Replace("\0", "\\000");
-        return $"\"{escaped}\"";
+        var output = new StringBuilder().Append('"');
+        foreach (var c in text)
+        {
+            context.ChargeNanoseconds(ScriptContext.NanosecondsPerCharacter);
+            _ = c switch
+            {
+                '\\' or '"' or '\n' => output.Append('\\').Append(c),
+                '\r' => output.Append(@"\r"),
+                '\0' => output.Append(@"\000"),
+                _ => output.Append(c),
+            };
+        }
+
+        return output.Append('"').ToString();
     }
 
     /// <summary>Applies the sign flags and the minimum width.</summary>

@@ -7,6 +7,10 @@ internal static class StringLibrary
 {
     private const int AsciiCaseBit = 0x20;
 
+    // A plain search is charged after each window of positions. At worst, it compares the whole pattern at each one.
+    private const int MaxWindowPositions = 1 << 20;
+    private const int MaxWindowComparisons = 64 << 20;
+
     public static readonly (LuaValue Name, LuaValue Value)[] Members = LuaFactory.CreateFunctions(
         ("byte", Byte),
         ("char", Char),
@@ -62,14 +66,28 @@ internal static class StringLibrary
         return call.Return(new string(characters));
     }
 
-    private static int Map(LuaCall call, Converter<char, char> convert) =>
-        call.ReturnString(new string(Array.ConvertAll(call.GetString(0).ToCharArray(), convert)));
+    private static int Map(LuaCall call, Converter<char, char> convert)
+    {
+        var text = call.GetString(0);
+        return call.Return(string.Create(text.Length, (text, convert, call.Context), static (result, state) =>
+        {
+            for (var i = 0; i < result.Length; i++)
+            {
+                state.Context.ChargeNanoseconds(ScriptContext.NanosecondsPerCharacter);
+                result[i] = state.convert(state.text[i]);
+            }
+        }));
+    }
 
     private static int Reverse(LuaCall call)
     {
-        var characters = call.GetString(0).ToCharArray();
-        Array.Reverse(characters);
-        return call.ReturnString(new string(characters));
+        var text = call.GetString(0);
+        call.ChargeCopy(text.Length);
+        return call.Return(string.Create(text.Length, text, static (result, text) =>
+        {
+            text.CopyTo(result);
+            result.Reverse();
+        }));
     }
 
     private static int Repeat(LuaCall call)
@@ -77,7 +95,15 @@ internal static class StringLibrary
         var text = call.GetString(0);
         var count = Math.Max(call.GetInt32(1), 0);
         call.ChargeString((long)text.Length * count);
-        return call.Return(new StringBuilder().Insert(0, text, text.Length == 0 ? 0 : count).ToString());
+        return call.Return(string.Create(text.Length * count, text, static (result, text) =>
+        {
+            // Each copy doubles the part that is filled.
+            text.CopyTo(result);
+            for (var filled = text.Length; filled < result.Length; filled *= 2)
+            {
+                result[..Math.Min(filled, result.Length - filled)].CopyTo(result[filled..]);
+            }
+        }));
     }
 
     /// <summary>
@@ -98,8 +124,7 @@ internal static class StringLibrary
         var isPlain = call[3].ToBoolean() || !pattern.AsSpan().ContainsAny(PatternMetacharacters);
         if (isPlain)
         {
-            call.Context.Charge(text.Length / LuaCall.StringBytesPerStep);
-            var index = text.IndexOf(pattern, offset, StringComparison.Ordinal);
+            var index = FindPlain(call.Context, text, pattern, offset);
             return index < 0 ? call.Return(LuaValue.Nil) : call.Return(index + 1, index + pattern.Length);
         }
 
@@ -107,6 +132,24 @@ internal static class StringLibrary
         return matcher.Find(offset) is { } match
             ? call.Return([match.Start + 1, match.End, .. matcher.GetCaptures(match, defaultToMatch: false)])
             : call.Return(LuaValue.Nil);
+    }
+
+    private static int FindPlain(ScriptContext context, string text, string pattern, int offset)
+    {
+        var windowPositions = Math.Clamp(MaxWindowComparisons / Math.Max(pattern.Length, 1), 1, MaxWindowPositions);
+        for (var start = offset; start <= text.Length - pattern.Length; start += windowPositions)
+        {
+            var window = text.AsSpan(start, Math.Min(windowPositions - 1 + pattern.Length, text.Length - start));
+            var index = window.IndexOf(pattern);
+            var positions = index >= 0 ? index : window.Length - pattern.Length;
+            context.Charge(positions / LuaCall.StringBytesPerStep);
+            if (index >= 0)
+            {
+                return start + index;
+            }
+        }
+
+        return -1;
     }
 
     private static int Match(LuaCall call)
@@ -192,6 +235,7 @@ internal static class StringLibrary
                 : template;
         }
 
+        call.Context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
         var value = replacement.TryRead<LuaTable>(out var table)
             ? table[matcher.GetCapture(0, match)]
             : call.Invoke(replacement, matcher.GetCaptures(match)).FirstOrDefault();
@@ -213,8 +257,10 @@ internal static class StringLibrary
         LuaCall call, PatternMatcher matcher, (int Start, int End) match, string template)
     {
         var result = new StringBuilder();
+        var context = call.Context;
         for (var i = 0; i < template.Length; i++)
         {
+            context.ChargeNanoseconds(ScriptContext.NanosecondsPerCharacter);
             if (template[i] != '%' || i + 1 == template.Length)
             {
                 result.Append(template[i]);

@@ -137,8 +137,10 @@ internal static class StructLibrary
         var isLittleEndian = true;
         var maxAlignment = 1;
         var position = 0;
+        var context = call.Context;
         while (position < format.Length)
         {
+            context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
             var code = format[position];
             position++;
             var number = code is 'i' or 'I' or 'c' or '!' ? ReadNumber(call, format, ref position) : null;

@@ -6,9 +6,10 @@ namespace KvStore.Scripting;
 /// <summary>Lua's <c>table</c> library.</summary>
 internal static class TableLibrary
 {
-    // The items that can be traversed or sorted in one step of the script's budget, which is about a microsecond.
+    // The items that can be traversed in one step of the script's budget, which is about a microsecond.
     private const int TraversedItemsPerStep = 1_000;
-    private const int SortedItemsPerStep = 50;
+    private const int NanosecondsPerComparison = 10;
+    private const int ComparedCharactersPerNanosecond = 8;
 
     public static readonly (LuaValue Name, LuaValue Value)[] Members = LuaFactory.CreateFunctions(
         ("concat", Concat),
@@ -29,12 +30,13 @@ internal static class TableLibrary
         var separator = call.GetString(1, "");
         var first = call.GetTableIndex(2, 1);
         var length = LuaOperators.GetLength(table);
-        ChargeTraversal(call, length);
         var last = call.GetTableIndex(3, length);
 
         var result = new StringBuilder();
+        var context = call.Context;
         for (long i = first; i <= last; i++)
         {
+            context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
             var item = LuaConvert.AsString(table[i])
                 ?? throw call.Error($"invalid value ({table[i].TypeToString()}) at index {i} in table for 'concat'");
             result.Append(item).Append(i < last ? separator : "");
@@ -128,20 +130,29 @@ internal static class TableLibrary
         var table = call.GetWritableTable(0);
         var comparator = call.IsNil(1) ? LuaValue.Nil : call.GetFunction(1);
         var length = LuaOperators.GetLength(table);
-        ChargeTraversal(call, length);
-        var items = Enumerable.Range(1, length).Select(i => table[i]).ToArray();
-        call.Context.Charge(length / SortedItemsPerStep);
+
+        // The length of a table with holes can far exceed its size, so the list grows while it is being charged for.
+        var items = new List<LuaValue>();
+        var context = call.Context;
+        for (var i = 1; i <= length; i++)
+        {
+            context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
+            items.Add(table[i]);
+        }
+
         try
         {
-            Array.Sort(items, (a, b) => Compare(call, comparator, a, b));
+            items.Sort(comparator.Type == LuaValueType.Nil
+                ? (a, b) => Compare(call, context, a, b)
+                : (a, b) => CompareWith(call, comparator, a, b));
         }
         catch (InvalidOperationException e)
         {
-            // Array.Sort wraps whatever the comparison throws.
+            // Sort wraps whatever the comparison throws.
             ExceptionDispatchInfo.Throw(e.InnerException ?? call.Error("invalid order function for sorting"));
         }
 
-        for (var i = 0; i < items.Length; i++)
+        for (var i = 0; i < items.Count; i++)
         {
             table[i + 1] = items[i];
         }
@@ -149,31 +160,33 @@ internal static class TableLibrary
         return call.Return();
     }
 
-    private static int Compare(LuaCall call, LuaValue comparator, LuaValue a, LuaValue b)
+    private static int CompareWith(LuaCall call, LuaValue comparator, LuaValue a, LuaValue b)
     {
-        if (IsLess(call, comparator, a, b))
+        if (IsLess(a, b))
         {
             return -1;
         }
 
-        return IsLess(call, comparator, b, a) ? 1 : 0;
+        return IsLess(b, a) ? 1 : 0;
+
+        bool IsLess(LuaValue left, LuaValue right) =>
+            call.Invoke(comparator, left, right) is [var result, ..] && result.ToBoolean();
     }
 
-    private static bool IsLess(LuaCall call, LuaValue comparator, LuaValue left, LuaValue right)
+    private static int Compare(LuaCall call, ScriptContext context, LuaValue left, LuaValue right)
     {
-        if (comparator.Type != LuaValueType.Nil)
-        {
-            return call.Invoke(comparator, left, right) is [var result, ..] && result.ToBoolean();
-        }
-
+        context.ChargeNanoseconds(NanosecondsPerComparison);
         if (LuaConvert.IsNumber(left, out var leftNumber) && LuaConvert.IsNumber(right, out var rightNumber))
         {
-            return leftNumber < rightNumber;
+            // NaN is neither less nor greater than any number.
+            return (leftNumber > rightNumber ? 1 : 0) - (leftNumber < rightNumber ? 1 : 0);
         }
 
         if (left.TryRead<string>(out var leftText) && right.TryRead<string>(out var rightText))
         {
-            return string.CompareOrdinal(leftText, rightText) < 0;
+            var common = leftText.AsSpan().CommonPrefixLength(rightText);
+            context.ChargeNanoseconds(common / ComparedCharactersPerNanosecond);
+            return leftText.AsSpan(common).SequenceCompareTo(rightText.AsSpan(common));
         }
 
         throw call.Error($"attempt to compare {left.TypeToString()} with {right.TypeToString()}");

@@ -1,5 +1,6 @@
 using KvStore.Storage;
 using Lua;
+using Lua.Runtime;
 
 namespace KvStore.Scripting;
 
@@ -63,6 +64,17 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
     {
         CheckStringLength(length);
         ChargeCopy(length);
+        if (length > StringBytesPerStep)
+        {
+            Context.DeclareString(length);
+        }
+    }
+
+    /// <summary>Charges the time to examine each character of a string, and returns the string.</summary>
+    public string ChargeScan(string text)
+    {
+        Context.ChargeNanoseconds((long)text.Length * ScriptContext.NanosecondsPerCharacter);
+        return text;
     }
 
     /// <summary>Charges the time to copy a number of bytes.</summary>
@@ -78,6 +90,13 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
     public LuaValue[] Invoke(LuaValue function, params ReadOnlySpan<LuaValue> arguments)
     {
         var context = Context;
+        if (!function.TryRead<LuaFunction>(out var callee) || callee is not LuaClosure)
+        {
+            // A host function executes no instructions, so the hook does not see a loop that calls one.
+            context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
+            context.Charge(0);
+        }
+
         context.CallDepth++;
         ThrowIf(context.CallDepth > MaxCallDepth, "stack overflow");
         try
@@ -97,7 +116,14 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
 
     public string GetString(int index, string defaultValue) => IsNil(index) ? defaultValue : GetString(index);
 
-    public double GetNumber(int index) => LuaConvert.AsNumber(this[index]) ?? throw BadArgument(index, "number");
+    public double GetNumber(int index) => AsNumber(index) ?? throw BadArgument(index, "number");
+
+    /// <summary>Returns an argument as a number, or null if it is neither a number nor a numeric string.</summary>
+    public double? AsNumber(int index)
+    {
+        var value = this[index];
+        return LuaConvert.AsNumber(value.Type == LuaValueType.String ? ChargeScan(value.Read<string>()) : value);
+    }
 
     /// <summary>Returns a number, converted as by <see cref="LuaConvert.ToInt64"/>.</summary>
     public long GetInt64(int index) => LuaConvert.ToInt64(GetNumber(index));

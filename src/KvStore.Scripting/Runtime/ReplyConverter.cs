@@ -26,8 +26,11 @@ internal static class ReplyConverter
     }
 
     /// <summary>Converts a command's reply into the result of <c>redis.call</c>.</summary>
-    public static LuaValue ToLua(Reply reply, bool isResp3)
+    public static LuaValue ToLua(ScriptContext context, Reply reply)
     {
+        context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
+        context.DeclareString(reply.Kind is ReplyKind.Array or ReplyKind.Set or ReplyKind.Map ? 0 : reply.Text.Length);
+        var isResp3 = context.IsResp3;
         var text = Encoding.Latin1.GetString(reply.Text.Span);
         return reply.Kind switch
         {
@@ -37,7 +40,7 @@ internal static class ReplyConverter
             ReplyKind.Null or ReplyKind.NullArray => isResp3 ? LuaValue.Nil : false,
             ReplyKind.Double when isResp3 => CreateTaggedTable("double", LuaConvert.AsNumber(text) ?? 0),
             ReplyKind.Bulk or ReplyKind.Verbatim or ReplyKind.Double => text,
-            _ => AggregateToLua(reply, isResp3),
+            _ => AggregateToLua(context, reply),
         };
     }
 
@@ -85,9 +88,10 @@ internal static class ReplyConverter
         Reply ConvertItem(LuaValue value) => ToReply(context, value, depth);
     }
 
-    private static LuaTable AggregateToLua(Reply reply, bool isResp3)
+    private static LuaTable AggregateToLua(ScriptContext context, Reply reply)
     {
-        var items = reply.Items!.Select(item => ToLua(item, isResp3));
+        var isResp3 = context.IsResp3;
+        var items = reply.Items!.Select(item => ToLua(context, item));
         return reply.Kind switch
         {
             ReplyKind.Map or ReplyKind.MapOrPairs when isResp3 =>

@@ -8,9 +8,28 @@ namespace KvStore.Scripting;
 /// <remarks>
 /// Time is measured in the steps of <see cref="ExecutionBudget.Steps"/>, each roughly a microsecond of work. CPU time
 /// and allocations are read per thread, so a context must be created and used on a single thread.
+/// <para>
+/// A script can be stopped only when it is charged. Host functions charge it as they loop, and the interpreter calls
+/// a hook after a number of instructions. One instruction can read a whole string or table, so that number falls as
+/// the script's strings and its memory grow.
+/// </para>
 /// </remarks>
 internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor executor)
 {
+    /// <summary>The estimated cost of converting or examining one character of a string.</summary>
+    public const int NanosecondsPerCharacter = 2;
+
+    /// <summary>The estimated cost of converting or comparing one value.</summary>
+    public const int NanosecondsPerValue = 50;
+
+    private const int NanosecondsPerInstruction = 10;
+    private const int NanosecondsPerStep = 1_000;
+    private const int MinChargedNanoseconds = 4 * NanosecondsPerStep; // Smaller charges are collected first.
+
+    private const int MaxInstructionsPerHook = 500;
+    private const int MaxCharactersPerHook = 32 << 20; // Hashing them takes some tens of milliseconds.
+    private const int MemoryBytesPerCharacter = 128; // Scanning so much of a table costs as much as one character.
+
     private const int MaxSteps = 1_000_000;
     private const int BaseMemoryBytes = 128 << 20; // Includes garbage.
     private const int MaxWrites = 50_000; // Written rows plus published messages.
@@ -25,18 +44,26 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     private const string WriteLimitExceeded = "ERR script exceeded the write limit";
 
     // The Lua registry holds host data and is invisible to scripts.
-    private const string RegistryKey = "context";
+    private const int RegistryKey = 1;
+
+    private static readonly LuaFunction Hook = LuaFactory.CreateFunction("hook", ChargeInstructions);
 
     private readonly long _allocatedBytesAtStart = GC.GetAllocatedBytesForCurrentThread();
     private long _memoryLimitBytes = BaseMemoryBytes;
     private TimeSpan _chargedCpuTime = ThreadCpuTime.Now;
     private long _estimatedSteps; // Charged since _chargedCpuTime was read.
+    private long _pendingNanoseconds;
+    private LuaState? _state;
+    private int _instructionsPerHook = MaxInstructionsPerHook;
 
     /// <summary>Messages from <c>PUBLISH</c>, which are delivered after the script has finished; or null.</summary>
     public List<Publication>? Publications { get; private set; }
 
     /// <summary>The script's own globals, which fall back to the shared ones.</summary>
     public required LuaTable Globals { get; init; }
+
+    /// <summary>The transaction in which the script runs.</summary>
+    public Transaction Transaction => txn;
 
     /// <summary>Whether write commands are rejected.</summary>
     public bool IsReadOnly { get; set; }
@@ -66,8 +93,33 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
 
     public static void Detach(LuaState state) => state.Registry[RegistryKey] = LuaValue.Nil;
 
-    /// <summary>Makes this context available to host functions through <see cref="From"/>.</summary>
-    public void Attach(LuaState state) => state.Registry[RegistryKey] = LuaValue.FromObject(this);
+    /// <summary>Makes this context available to host functions through <see cref="From"/>, and sets the hook.</summary>
+    public void Attach(LuaState state)
+    {
+        _state = state;
+        state.Registry[RegistryKey] = LuaValue.FromObject(this);
+        state.SetHook(Hook, "", _instructionsPerHook);
+    }
+
+    /// <summary>Declares the length of a string that the script can use. A long one makes the hook run more.</summary>
+    public void DeclareString(long length)
+    {
+        if (length * _instructionsPerHook > MaxCharactersPerHook && _instructionsPerHook > 1)
+        {
+            _instructionsPerHook = (int)Math.Max(MaxCharactersPerHook / length, 1);
+            _state?.SetHook(Hook, "", _instructionsPerHook);
+        }
+    }
+
+    /// <summary>Accounts for work like <see cref="Charge"/>, but is cheap enough to call in an inner loop.</summary>
+    public void ChargeNanoseconds(long nanoseconds)
+    {
+        _pendingNanoseconds += nanoseconds;
+        if (_pendingNanoseconds >= MinChargedNanoseconds)
+        {
+            ChargePending();
+        }
+    }
 
     /// <summary>Accounts for work, and enforces the time and memory limits.</summary>
     /// <param name="steps">The estimated cost. Pass 0 to charge only the CPU time used since the last call.</param>
@@ -97,6 +149,8 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
         {
             throw CreateLimitException("ERR script exceeded the memory limit", allocatedBytes, _memoryLimitBytes);
         }
+
+        DeclareString(allocatedBytes / MemoryBytesPerCharacter); // Memory is the only bound on the size of a table.
     }
 
     /// <summary>Raises the memory limit for data that the script receives, if there is a large amount of it.</summary>
@@ -135,6 +189,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
             }
 
             AllowMemoryFor(reply.CountTextBytes());
+            Charge(0);
             return reply;
         }
         catch (CommandException e)
@@ -146,6 +201,21 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
             // The wrapper keeps pcall from catching a disk failure. ScriptEngine unwraps it.
             throw new OperationCanceledException(e.Message, e);
         }
+    }
+
+    private static int ChargeInstructions(LuaCall call)
+    {
+        var context = call.Context;
+        context._pendingNanoseconds += context._instructionsPerHook * NanosecondsPerInstruction;
+        context.ChargePending();
+        return call.Return();
+    }
+
+    private void ChargePending()
+    {
+        var steps = _pendingNanoseconds / NanosecondsPerStep;
+        _pendingNanoseconds %= NanosecondsPerStep;
+        Charge(steps);
     }
 
     private static ScriptLimitException CreateLimitException(

@@ -6,8 +6,13 @@ namespace KvStore.Resp;
 /// </summary>
 public readonly struct RequestOptions
 {
+    private const int MaxSearchedOptions = 16;
+
     private readonly Arguments _request;
     private readonly List<(string Name, int ArgumentIndex)>? _options; // Null if there are none, which is common.
+
+    // Set if there are many options. A handler may look one up for each element, so that must take constant time.
+    private readonly Dictionary<string, int>? _lastIndexes;
 
     /// <summary>Parses options until one is unknown or lacks an argument. See <see cref="NextIndex"/>.</summary>
     /// <param name="from">The index of the first option.</param>
@@ -25,6 +30,15 @@ public readonly struct RequestOptions
             _options ??= [];
             _options.Add((option.Name, NextIndex + 1));
             NextIndex += 1 + option.ArgumentCount;
+        }
+
+        if (_options is { Count: > MaxSearchedOptions })
+        {
+            _lastIndexes = [];
+            foreach (var (name, index) in _options)
+            {
+                _lastIndexes[name] = index;
+            }
         }
     }
 
@@ -44,6 +58,11 @@ public readonly struct RequestOptions
     /// <summary>Returns the index in the request of an option's first argument, or 0 if the option is absent.</summary>
     public int ArgumentIndex(string name)
     {
+        if (_lastIndexes is not null)
+        {
+            return _lastIndexes.GetValueOrDefault(name);
+        }
+
         for (var i = (_options?.Count ?? 0) - 1; i >= 0; i--)
         {
             if (_options![i].Name == name)

@@ -37,11 +37,12 @@ public static class RdbPayload
 
     /// <summary>Parses the value in a payload. The checksum is not verified.</summary>
     /// <param name="maxBytes">The limit on the memory that the value may expand to.</param>
+    /// <param name="txn">The transaction that is charged for the work, if any.</param>
     /// <exception cref="RdbException">The value is malformed, too large or of an unsupported type.</exception>
-    public static RdbValue Read(ReadOnlyMemory<byte> payload, long maxBytes)
+    public static RdbValue Read(ReadOnlyMemory<byte> payload, long maxBytes, Transaction? txn = null)
     {
         RdbException.ThrowIf(payload.Length == FooterBytes);
-        return RdbValue.Read(payload.Span[0], new RdbReader(payload[1..^FooterBytes], maxBytes));
+        return RdbValue.Read(payload.Span[0], new RdbReader(payload[1..^FooterBytes], maxBytes) { Transaction = txn });
     }
 
     /// <summary>Serializes a value as a payload.</summary>
@@ -95,10 +96,12 @@ public static class RdbPayload
 
     /// <summary>Extracts the source code of each library from a <c>FUNCTION DUMP</c> payload.</summary>
     /// <param name="maxBytes">The limit on the memory that the sources may expand to.</param>
+    /// <param name="txn">The transaction that is charged for the work, if any.</param>
     /// <exception cref="RdbException">The payload contains anything other than function libraries.</exception>
-    public static List<ReadOnlyMemory<byte>> ReadLibraries(ReadOnlyMemory<byte> payload, long maxBytes)
+    public static List<ReadOnlyMemory<byte>> ReadLibraries(
+        ReadOnlyMemory<byte> payload, long maxBytes, Transaction? txn = null)
     {
-        var input = new RdbReader(payload[..^FooterBytes], maxBytes);
+        var input = new RdbReader(payload[..^FooterBytes], maxBytes) { Transaction = txn };
         var sources = new List<ReadOnlyMemory<byte>>();
         while (input.HasBufferedData)
         {

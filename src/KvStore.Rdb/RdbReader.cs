@@ -1,5 +1,6 @@
 using System.IO.Hashing;
 using KvStore.Resp;
+using KvStore.Storage;
 
 namespace KvStore.Rdb;
 
@@ -14,6 +15,7 @@ public sealed class RdbReader
 
     private const int MaxStringBytes = 512 << 20; // Redis's own limit.
     private const int MinBufferBytes = 64 << 10;
+    private const int BytesPerStep = 512;
     private const int NotCapturing = -1;
 
     private readonly long _maxBytes = long.MaxValue;
@@ -40,6 +42,9 @@ public sealed class RdbReader
 
     /// <summary>Creates a reader that blocks on a function which works like <see cref="Stream.ReadAtLeast"/>.</summary>
     public RdbReader(Func<Span<byte>, int, int> readAtLeast) => _readAtLeast = readAtLeast;
+
+    /// <summary>The transaction that is charged for the parsing as it proceeds, or null.</summary>
+    internal Transaction? Transaction { get; init; }
 
     /// <summary>The number of bytes consumed so far.</summary>
     public long Position => _discardedBytes + _offset;
@@ -94,6 +99,11 @@ public sealed class RdbReader
         {
             throw new RdbException(
                 CommandException.DescribeLimit("The value is too large", _chargedBytes, _maxBytes, "bytes or more"));
+        }
+
+        if (Transaction is { } txn)
+        {
+            txn.Budget.Steps += 1 + (bytes / BytesPerStep);
         }
     }
 

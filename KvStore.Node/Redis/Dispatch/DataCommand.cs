@@ -9,6 +9,9 @@ namespace KvStore.Node.Redis;
 /// </summary>
 internal class DataCommand : ExecutableCommand
 {
+    private const int ArgumentsPerStep = 8;
+    private const int ArgumentBytesPerStep = 4 << 10;
+
     /// <summary>Declares a command. See <see cref="Command"/> for the parameters.</summary>
     public DataCommand(
         string name, int arity, CommandFlags flags, AclCategories categories, KeySpec keys, DataHandler handler)
@@ -42,6 +45,12 @@ internal class DataCommand : ExecutableCommand
         var writeCount = txn.Budget.WriteCount;
         try
         {
+            // This pays for the loops in which a handler parses, hashes or copies its arguments.
+            if ((request.Count / ArgumentsPerStep) + (request.ByteCount / ArgumentBytesPerStep) is > 0 and var steps)
+            {
+                txn.Budget.Steps += steps;
+            }
+
             txn.Growth.IsAddingData = addsData;
             var reply = handler(txn, request);
             txn.SaveCollections();

@@ -9,7 +9,8 @@ public abstract class RedisCollection(StoredCollection collection)
     /// <summary>The number of elements.</summary>
     public virtual long Count => collection.Count;
 
-    internal Transaction Transaction => collection.Transaction;
+    /// <summary>The transaction in which the collection is open.</summary>
+    public Transaction Transaction => collection.Transaction;
 
     private protected CollectionMetadata Metadata => collection.Metadata;
 }

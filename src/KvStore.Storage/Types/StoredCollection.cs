@@ -18,6 +18,9 @@ public sealed class StoredCollection(
     long expiresAtMs,
     long version) : IModifiedCollection
 {
+    // Set operations look one stored member up in many collections, and each lookup copies and compares it.
+    private const int ElementBytesPerStep = 1 << 10;
+
     private OrderedRows? _rows;
     private bool _isModified;
     private List<ReadOnlyMemory<byte>>? _changedFields;
@@ -120,8 +123,15 @@ public sealed class StoredCollection(
     internal OrderedRows OpenRows(ByteString id) => txn.OpenRows(id, version);
 
     /// <summary>Returns an element's value, or null if the element is missing or expired.</summary>
-    internal ReadOnlyMemory<byte>? Get(ReadOnlySpan<byte> element) =>
-        Rows.Find(element) is { } row && IsLive(row) ? row.Value : (ReadOnlyMemory<byte>?)null;
+    internal ReadOnlyMemory<byte>? Get(ReadOnlySpan<byte> element)
+    {
+        if (element.Length >= ElementBytesPerStep)
+        {
+            txn.Budget.Steps += element.Length / ElementBytesPerStep;
+        }
+
+        return Rows.Find(element) is { } row && IsLive(row) ? row.Value : (ReadOnlyMemory<byte>?)null;
+    }
 
     /// <summary>Returns whether an element has not expired.</summary>
     public bool IsLive(in Row row) => row.ExpiresAtMs == 0 || !txn.Clock.HasExpired(row.ExpiresAtMs);

@@ -37,12 +37,12 @@ internal static class RandomSampling
         where T : struct
     {
         var size = int.CreateSaturating(Math.Abs(count));
+        txn.Budget.Steps += count < 0 ? size : Math.Min(size, population.Count);
         if (size > population.Count / MinElementsPerLookup)
         {
             return DrawFromAll([.. population.GetAll()], size, allowsRepetition: count < 0);
         }
 
-        txn.Budget.Steps += size;
         var samples = new List<T>(size);
         var drawnSlots = count > 1 ? new HashSet<long>() : null;
         for (var lookups = 0L; samples.Count < size && !txn.Budget.IsTooLarge; lookups++)

@@ -61,8 +61,7 @@ internal static class DumpCommands
         var expiresAtMs = ttlMs == 0 || options.Has("ABSTTL")
             ? ttlMs
             : ExpiryFormat.Milliseconds.Parse(txn, request, 2);
-        var value = Decode(payload);
-        txn.Budget.Steps += value.Elements.Count + (value.Stream?.Entries.Count ?? 0);
+        var value = Decode(txn, payload);
         if (txn.IsPast(expiresAtMs))
         {
             txn.Delete(key);
@@ -77,11 +76,11 @@ internal static class DumpCommands
         return Reply.Ok;
     }
 
-    private static RdbValue Decode(ReadOnlyMemory<byte> payload)
+    private static RdbValue Decode(Transaction txn, ReadOnlyMemory<byte> payload)
     {
         try
         {
-            var value = RdbPayload.Read(payload, Limits.MaxRequestBytes);
+            var value = RdbPayload.Read(payload, Limits.MaxRequestBytes, txn);
             ValidateSizes(value);
             return value;
         }

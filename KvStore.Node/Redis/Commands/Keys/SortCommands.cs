@@ -11,6 +11,7 @@ namespace KvStore.Node.Redis;
 internal static class SortCommands
 {
     private const int MaxLookups = 1_000_000;
+    private const int KeyBytesPerStep = 1 << 10;
 
     private const AclCategories Categories =
         AclCategories.Set | AclCategories.SortedSet | AclCategories.List | AclCategories.Dangerous;
@@ -141,6 +142,7 @@ internal static class SortCommands
             return element;
         }
 
+        txn.Budget.Steps += (text.Length + element.Length) / KeyBytesPerStep;
         var asterisk = text.IndexOf((byte)'*');
         if (asterisk < 0)
         {

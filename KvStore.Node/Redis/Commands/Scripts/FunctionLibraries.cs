@@ -11,6 +11,7 @@ namespace KvStore.Node.Redis;
 internal static class FunctionLibraries
 {
     private const int MaxFunctions = 1_000;
+    private const int IndexEntriesPerStep = 100;
 
     // The first byte of a row's name. These values are part of the disk format.
     private const byte LibraryTag = 0;
@@ -79,6 +80,7 @@ internal static class FunctionLibraries
         Transaction txn, Dictionary<string, string> index, ReadOnlyMemory<byte> source, bool replace)
     {
         var library = Script.GetOrCompile(source.Span, txn, isLibrary: true);
+        txn.Budget.Steps += 1 + (index.Count / IndexEntriesPerStep);
         var existed = RemoveFromIndex(index, library.Name);
         CommandException.ThrowIf(existed && !replace, $"ERR Library '{library.Name}' already exists");
 

@@ -192,9 +192,10 @@ internal static class ConsumerGroupCommands
         var isHistory = afterId != StreamId.Max;
         var entries = read.ClaimMinIdleMs switch
         {
-            _ when isHistory => StreamReplies.FormatEntries(RedeliverPending(stream, group, read, afterId, txn.NowMs)),
+            _ when isHistory =>
+                StreamReplies.FormatEntries(stream, RedeliverPending(stream, group, read, afterId, txn.NowMs)),
             { } minIdleMs => ClaimIdleThenDeliverNew(stream, group, read, minIdleMs, txn.NowMs),
-            null => StreamReplies.FormatEntries(DeliverNew(stream, group, read, read.Count, txn.NowMs)),
+            null => StreamReplies.FormatEntries(stream, DeliverNew(stream, group, read, read.Count, txn.NowMs)),
         };
 
         // The metadata is written now because the request can name the same stream again.
@@ -293,8 +294,10 @@ internal static class ConsumerGroupCommands
         var newItems = delivered.Select(item => Format(item.Id, item.Entry!.Value, idleMs: 0, deliveryCount: 0));
         return Reply.Array(claimedItems.Concat(newItems));
 
-        static Reply Format(StreamId id, ReadOnlyMemory<byte> entry, long idleMs, long deliveryCount) =>
-            new Reply[] { StreamReplies.FormatId(id), StreamReplies.FormatFields(entry), idleMs, deliveryCount };
+        Reply Format(StreamId id, ReadOnlyMemory<byte> entry, long idleMs, long deliveryCount) => new Reply[]
+        {
+            StreamReplies.FormatId(id), StreamReplies.FormatFields(stream, entry), idleMs, deliveryCount,
+        };
     }
 
     // Returns the consumer's own pending entries. An entry that was deleted from the stream is null.

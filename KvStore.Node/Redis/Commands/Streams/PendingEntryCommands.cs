@@ -159,7 +159,7 @@ internal static class PendingEntryCommands
         }
 
         group.TouchConsumer(consumer, nowMs, isActive: claimed.Count > 0);
-        return FormatClaimed(claimed, justIds);
+        return FormatClaimed(stream, claimed, justIds);
     }
 
     /// <summary><c>XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]</c></summary>
@@ -205,7 +205,7 @@ internal static class PendingEntryCommands
         }
 
         group.TouchConsumer(consumer, nowMs, isActive: claimed.Count > 0);
-        return new Reply[] { $"{nextStart}", FormatClaimed(claimed, justIds), deletedIds.ToArray() };
+        return new Reply[] { $"{nextStart}", FormatClaimed(stream, claimed, justIds), deletedIds.ToArray() };
     }
 
     // The summary form of XPENDING: the total, the lowest and highest ID, and a count per consumer.
@@ -259,6 +259,7 @@ internal static class PendingEntryCommands
     private static long GetCountAfterClaim(PendingEntry? pending, bool justIds) =>
         (pending?.DeliveryCount ?? 1) + (justIds ? 0 : 1);
 
-    private static Reply FormatClaimed(List<(StreamId Id, ReadOnlyMemory<byte>? Entry)> claimed, bool justIds) =>
-        justIds ? claimed.Select(item => (Reply)$"{item.Id}").ToArray() : StreamReplies.FormatEntries(claimed);
+    private static Reply FormatClaimed(
+        RedisStream stream, List<(StreamId Id, ReadOnlyMemory<byte>? Entry)> claimed, bool justIds) =>
+        justIds ? claimed.Select(item => (Reply)$"{item.Id}").ToArray() : StreamReplies.FormatEntries(stream, claimed);
 }

@@ -7,6 +7,7 @@ namespace KvStore.Node.Redis;
 internal static class StreamReplies
 {
     // A range may hold far fewer entries than its COUNT, so a large reply starts at this size and grows.
+    private const int ItemsPerStep = 32;
     private const int MaxInitialEntries = 64;
 
     // The length of a generated ID, such as "1700000000000-10".
@@ -20,10 +21,15 @@ internal static class StreamReplies
     }
 
     /// <summary>Converts an encoded entry to a flat array of its fields and values, without copying them.</summary>
-    public static Reply[] FormatFields(ReadOnlyMemory<byte> entry)
+    public static Reply[] FormatFields(RedisStream stream, ReadOnlyMemory<byte> entry)
     {
         var encoded = entry.Span;
         var items = new Reply[StreamEntryCodec.CountItems(encoded)];
+        if (items.Length >= ItemsPerStep)
+        {
+            stream.Transaction.Budget.Steps += items.Length / ItemsPerStep;
+        }
+
         var offset = 0;
         for (var i = 0; i < items.Length; i++)
         {
@@ -58,7 +64,7 @@ internal static class StreamReplies
             var idLength = StreamRow.GetId(row).Format(idBuffer.AsSpan(idOffset));
             var id = new ReadOnlyMemory<byte>(idBuffer, idOffset, idLength);
             idOffset += idLength;
-            items[itemCount++] = new Reply[] { id, FormatFields(row.Value) };
+            items[itemCount++] = new Reply[] { id, FormatFields(stream, row.Value) };
         }
 
         Array.Resize(ref items, itemCount);
@@ -69,11 +75,11 @@ internal static class StreamReplies
     /// Converts encoded entries to an array of ID and fields pairs. A null entry, which was deleted while it was
     /// pending, has nil in place of its fields.
     /// </summary>
-    public static Reply FormatEntries(List<(StreamId Id, ReadOnlyMemory<byte>? Entry)> entries) =>
-        Reply.Array(entries.Select(static item => (Reply)new Reply[]
+    public static Reply FormatEntries(RedisStream stream, List<(StreamId Id, ReadOnlyMemory<byte>? Entry)> entries) =>
+        Reply.Array(entries.Select(item => (Reply)new Reply[]
         {
             FormatId(item.Id),
-            item.Entry is { } entry ? FormatFields(entry) : Reply.NullArray,
+            item.Entry is { } entry ? FormatFields(stream, entry) : Reply.NullArray,
         }));
 
     /// <summary>Builds the reply of <c>XREAD</c> or <c>XREADGROUP</c>, which is nil if it has no streams.</summary>

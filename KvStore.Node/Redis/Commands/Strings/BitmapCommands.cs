@@ -12,7 +12,7 @@ namespace KvStore.Node.Redis;
 internal static class BitmapCommands
 {
     // Combining this many bytes takes about as long as reading a row; see ExecutionBudget.Steps.
-    private const int BytesPerStep = 4_096;
+    private const int BytesPerStep = 512;
 
     public static DataCommand[] All { get; } =
     [
@@ -239,9 +239,12 @@ internal static class BitmapCommands
     {
         for (var i = 0; i < accumulators.Length; i++)
         {
+            if (i % BytesPerStep == 0)
+            {
+                txn.Budget.Steps++;
+            }
+
             accumulators[i] = (ushort)combine(accumulators[i], i < source.Length ? source[i] : 0);
         }
-
-        txn.Budget.Steps += accumulators.Length / BytesPerStep;
     }
 }

@@ -7,8 +7,9 @@ namespace KvStore.Node.Redis;
 /// <summary>The cardinality estimation commands. As in Redis, a HyperLogLog is stored as a string value.</summary>
 internal static class HyperLogLogCommands
 {
-    // Merging one HyperLogLog takes about as long as reading this many rows; see ExecutionBudget.Steps.
+    // The fixed and the proportional cost of merging one HyperLogLog; see ExecutionBudget.Steps.
     private const int StepsPerMerge = 4;
+    private const int BytesPerStep = 512;
 
     public static DataCommand[] All { get; } =
     [
@@ -94,7 +95,7 @@ internal static class HyperLogLogCommands
 
     private static void Merge(Transaction txn, StoredString source, HyperLogLog union)
     {
-        txn.Budget.Steps += StepsPerMerge;
+        txn.Budget.Steps += StepsPerMerge + (source.Length / BytesPerStep);
         CommandException.ThrowIf(
             source.Exists && !union.TryMerge(source.Read(0, source.Length).Span),
             "WRONGTYPE Key is not a valid HyperLogLog string value.");

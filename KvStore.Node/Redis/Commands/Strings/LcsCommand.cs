@@ -11,7 +11,7 @@ internal static class LcsCommand
     private const int MaxCells = 1 << 24;
 
     // Filling this many cells takes about as long as reading a row; see ExecutionBudget.Steps.
-    private const int CellsPerStep = 1_000;
+    private const int CellsPerStep = 400;
 
     public static DataCommand[] All { get; } =
     [
@@ -30,7 +30,7 @@ internal static class LcsCommand
             "ERR If you want both the length and indexes, please just use IDX.");
         var cells = (long)a.Length * b.Length;
         CommandException.ThrowIfOverLimit("ERR LCS inputs are too long", cells, MaxCells, "pairs of bytes");
-        txn.Budget.Steps += cells / CellsPerStep;
+        txn.Budget.Steps += (cells + a.Length + b.Length) / CellsPerStep;
 
         var matches = FindMatches(a.Span, b.Span);
         long totalLength = matches.Sum(match => match.Length);

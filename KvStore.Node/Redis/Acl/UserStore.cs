@@ -16,6 +16,8 @@ internal sealed class UserStore(NodeStore store, ClusterTime clock, NodeOptions 
     private const int MaxUsers = 1_000;
     private const int MaxNameLength = 256;
     private const int MaxRulesLength = 16 << 10;
+    private const int MaxRequestedRulesLength = 2 * MaxRulesLength; // Rules can cancel or repeat each other.
+    private const int CharacterPairsPerStep = 2_000;
     private const string AllPermissions = "on sanitize-payload ~* &* +@all";
 
     // Holds the number of users.
@@ -80,7 +82,7 @@ internal sealed class UserStore(NodeStore store, ClusterTime clock, NodeOptions 
 
     /// <summary>Applies rules to a user, and creates the user if necessary.</summary>
     /// <exception cref="CommandException">The name or a rule is invalid, or a limit is exceeded.</exception>
-    public void Put(Transaction txn, string name, IEnumerable<string> rules)
+    public void Put(Transaction txn, string name, IReadOnlyList<string> rules)
     {
         CommandException.ThrowIf(
             name.AsSpan().ContainsAny(' ', '\0'), "ERR Usernames can't contain spaces or null characters");
@@ -95,6 +97,14 @@ internal sealed class UserStore(NodeStore store, ClusterTime clock, NodeOptions 
         var rows = OpenRows(txn);
         var rowKey = CreateRowKey(name);
         var row = rows.Find(rowKey)?.Value;
+
+        // Each rule is compared with the earlier ones.
+        var requestedLength = rules.Sum(static rule => (long)rule.Length);
+        CommandException.ThrowIfOverLimit(
+            "ERR the rules are too long", requestedLength, MaxRequestedRulesLength, "characters");
+        var totalLength = requestedLength + (row?.Length ?? 0);
+        txn.Budget.Steps += totalLength * totalLength / CharacterPairsPerStep;
+
         var user = row is null ? CreateUser(txn, name) : Parse(name, row.Value.Span);
         foreach (var rule in User.MergeSelectorRules(rules))
         {

@@ -129,6 +129,15 @@ public sealed class AclTests(FlushableCluster cluster)
         await ReplyTable.AssertRepliesAsync(cluster.GetRedisPort("leader"), subject, table);
 
     [Fact]
+    public async Task Too_many_rules_are_refused_even_if_they_repeat_each_other()
+    {
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        var reply = await client.ExecuteAsync($"ACL SETUSER verbose{string.Concat(Enumerable.Repeat(" ~abc", 9_000))}");
+        await client.ExecuteAsync("ACL DELUSER verbose");
+        Assert.Equal("-ERR the rules are too long: 36000 characters, and the limit is 32768", reply);
+    }
+
+    [Fact]
     public async Task Every_node_disconnects_a_client_that_loses_its_user_or_a_subscribed_channel()
     {
         using var admin = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));

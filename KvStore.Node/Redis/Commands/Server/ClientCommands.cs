@@ -7,6 +7,7 @@ namespace KvStore.Node.Redis;
 internal static class ClientCommands
 {
     private const int MaxLibraryInfoLength = 1_000;
+    private const int MaxNameBytes = 4 << 10; // CLIENT LIST copies every name, and each ACL denial copies one.
 
     private const string KillUsage =
         "KILL <address>\n"
@@ -48,9 +49,10 @@ internal static class ClientCommands
     ];
 
     /// <summary>Sets the name of a connection.</summary>
-    /// <exception cref="CommandException">The name contains anything but printable ASCII without spaces.</exception>
+    /// <exception cref="CommandException">The name is too long, or is not printable ASCII without spaces.</exception>
     public static void SetClientName(RedisConnection connection, string name)
     {
+        CommandException.ThrowIfOverLimit("ERR the client name is too long", name.Length, MaxNameBytes);
         CommandException.ThrowIf(
             !IsPrintableWord(name), "ERR Client names cannot contain spaces, newlines or special characters.");
         connection.Name = name;

@@ -21,7 +21,7 @@ internal sealed class AclSelector
         _allowsByDefault && _commandRules.Count == 0 && _keys.AllowsAll && _channels.AllowsAll;
 
     /// <summary>Whether the selector grants read access to every key.</summary>
-    public bool CanReadAllKeys => _keys.Allows("*"u8, KeyAccess.Read, isPattern: true);
+    public bool CanReadAllKeys => _keys.Contains("*"u8, KeyAccess.Read);
 
     /// <summary>The command rules, as <c>ACL GETUSER</c> reports them.</summary>
     public string CommandRules =>
@@ -84,15 +84,16 @@ internal sealed class AclSelector
     }
 
     /// <summary>Returns why the selector denies a request, or null if it allows the request.</summary>
-    public AclDenial? Check(Command command, Arguments request) =>
-        CheckCommand(command, request) ?? CheckKeys(command, request) ?? CheckChannels(command, request);
+    public AclDenial? Check(Command command, Arguments request, MatchBudget budget) => CheckCommand(command, request)
+        ?? CheckKeys(command, request, budget)
+        ?? CheckChannels(command, request, budget);
 
     /// <summary>
     /// Returns whether the selector allows a channel. A subscription pattern is allowed only if it is literally one of
     /// the selector's patterns.
     /// </summary>
-    public bool AllowsChannel(ReadOnlySpan<byte> name, bool isPattern) =>
-        _channels.AllowsAll || _channels.Allows(name, KeyAccess.ReadWrite, isPattern);
+    public bool AllowsChannel(ReadOnlySpan<byte> name, bool isPattern, MatchBudget budget) =>
+        _channels.AllowsAll || _channels.Allows(name, KeyAccess.ReadWrite, budget, isPattern);
 
     private string? AddCommandRule(CommandRule rule, CommandTable commands)
     {
@@ -119,7 +120,7 @@ internal sealed class AclSelector
         return new AclDenial(DenialReason.Command, fullName);
     }
 
-    private AclDenial? CheckKeys(Command command, Arguments request)
+    private AclDenial? CheckKeys(Command command, Arguments request, MatchBudget budget)
     {
         if (_keys.AllowsAll)
         {
@@ -128,7 +129,7 @@ internal sealed class AclSelector
 
         foreach (var (key, access) in command.Keys.GetKeysWithAccess(request))
         {
-            if (!_keys.Allows(key.Span, access))
+            if (!_keys.Allows(key.Span, access, budget))
             {
                 return new AclDenial(DenialReason.Key, Encoding.UTF8.GetString(key.Span));
             }
@@ -137,7 +138,7 @@ internal sealed class AclSelector
         return null;
     }
 
-    private AclDenial? CheckChannels(Command command, Arguments request)
+    private AclDenial? CheckChannels(Command command, Arguments request, MatchBudget budget)
     {
         var channelCount = command.Channels switch
         {
@@ -147,7 +148,7 @@ internal sealed class AclSelector
         };
         for (var i = 1; i <= channelCount; i++)
         {
-            if (!AllowsChannel(request[i].Span, isPattern: command.Channels == ChannelArguments.Patterns))
+            if (!AllowsChannel(request[i].Span, isPattern: command.Channels == ChannelArguments.Patterns, budget))
             {
                 return new AclDenial(DenialReason.Channel, request.GetString(i));
             }

@@ -45,13 +45,32 @@ internal sealed class PatternList
         AllowsAll = false;
     }
 
-    /// <summary>Returns whether a single pattern both matches the name and grants the access.</summary>
-    /// <param name="isPattern">Whether the name is itself a pattern, which only an identical one matches.</param>
-    public bool Allows(ReadOnlySpan<byte> name, KeyAccess access, bool isPattern = false)
+    /// <summary>Returns whether the list has exactly this pattern, and the pattern grants the access.</summary>
+    public bool Contains(ReadOnlySpan<byte> wanted, KeyAccess access)
     {
         foreach (var (pattern, granted) in _entries)
         {
-            if ((granted & access) == access && (isPattern ? name.SequenceEqual(pattern) : Glob.IsMatch(pattern, name)))
+            if ((granted & access) == access && wanted.SequenceEqual(pattern))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>Returns whether a single pattern both matches the name and grants the access.</summary>
+    /// <param name="isPattern">Whether the name is itself a pattern, which only an identical one matches.</param>
+    public bool Allows(ReadOnlySpan<byte> name, KeyAccess access, MatchBudget budget, bool isPattern = false)
+    {
+        if (isPattern)
+        {
+            return budget.TryCharge(_entries.Count) && Contains(name, access);
+        }
+
+        foreach (var (pattern, granted) in _entries)
+        {
+            if (budget.TryCharge(1) && (granted & access) == access && Glob.IsMatch(pattern, name, budget))
             {
                 return true;
             }

@@ -136,6 +136,7 @@ internal sealed class User(string name, ByteString id)
     }
 
     /// <summary>Returns why the user may not execute a request, or null if the request is allowed.</summary>
+    /// <remarks>A key or a channel is denied if matching the request's names exhausts their budget.</remarks>
     public AclDenial? Check(Command command, Arguments request)
     {
         if (!IsRestricted)
@@ -143,13 +144,17 @@ internal sealed class User(string name, ByteString id)
             return null;
         }
 
-        var denials = _selectors.Select(selector => selector.Check(command, request)).ToList();
+        var budget = MatchBudget.ForNames(request.Count);
+        var denials = _selectors.Select(selector => selector.Check(command, request, budget)).ToList();
         return denials.Contains(null) ? null : denials.MaxBy(static denial => denial!.Reason);
     }
 
     /// <summary>Returns whether the user may subscribe to a channel or a pattern.</summary>
-    public bool CanSubscribe(ReadOnlyMemory<byte> name, bool isPattern) =>
-        _selectors.Exists(selector => selector.AllowsChannel(name.Span, isPattern));
+    public bool CanSubscribe(ReadOnlyMemory<byte> name, bool isPattern)
+    {
+        var budget = MatchBudget.ForNames(1);
+        return _selectors.Exists(selector => selector.AllowsChannel(name.Span, isPattern, budget));
+    }
 
     private static string HashPassword(ReadOnlySpan<byte> password) =>
         Convert.ToHexStringLower(SHA256.HashData(password));

@@ -14,6 +14,9 @@ internal sealed class PubSubBroker(PubSubRelay relay)
 {
     private const int MaxMessageFramingBytes = 96;
 
+    // Every message is matched against the patterns of all clients, so their worst cases together are limited.
+    private const long MaxPatternOperations = MatchBudget.BaseOperations;
+
     // The first element of a pushed message, indexed by ChannelKind.
     private static readonly Reply[] MessageTypes = ["message", "pmessage", "smessage", ""];
     private static readonly TimeSpan CountTimeout = TimeSpan.FromSeconds(1);
@@ -28,6 +31,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     private int _keyspaceSubscriptionCount;
     private int _patternSubscriptionCount;
     private int _monitorCount;
+    private long _patternOperations; // The sum of GetMaxOperations over the distinct patterns.
 
     /// <summary>Whether any client of this node has subscribed to a keyspace channel or to a pattern.</summary>
     public bool MayHaveKeyspaceSubscribers => Volatile.Read(ref _keyspaceSubscriptionCount) > 0;
@@ -42,13 +46,29 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     public IReadOnlyCollection<Subscriber> GetSubscribers(ReadOnlySpan<byte> channel) =>
         Find(ChannelKind.Plain, channel, out _);
 
+    /// <summary>Throws if subscribing to the patterns would make matching a message too expensive.</summary>
+    /// <exception cref="CommandException">The patterns of this node would exceed their limit.</exception>
+    public void CheckPatternLimit(IEnumerable<ReadOnlyMemory<byte>> patterns)
+    {
+        var added = patterns
+            .Where(pattern => Find(ChannelKind.Pattern, pattern.Span, out _).Length == 0)
+            .Sum(pattern => GetMaxOperations(pattern.Span));
+        if (added > 0)
+        {
+            var total = Volatile.Read(ref _patternOperations) + added;
+            CommandException.ThrowIfOverLimit(
+                "ERR too many patterns on this node", total, MaxPatternOperations, "comparisons per message");
+        }
+    }
+
     /// <summary>Adds a subscription, unless it exists.</summary>
     public void Subscribe(ChannelKind kind, ByteString name, Subscriber subscriber)
     {
         if (subscriber.Add(kind, name))
         {
-            _subscribers[(int)kind].AddOrUpdate(name, [subscriber], (_, existing) => [.. existing, subscriber]);
-            AdjustCounts(kind, name, 1);
+            var current = _subscribers[(int)kind]
+                .AddOrUpdate(name, [subscriber], (_, existing) => [.. existing, subscriber]);
+            AdjustCounts(kind, name, 1, isOnlySubscriber: current.Length == 1);
         }
     }
 
@@ -60,12 +80,12 @@ internal sealed class PubSubBroker(PubSubRelay relay)
             return;
         }
 
-        AdjustCounts(kind, name, -1);
         var subscribers = _subscribers[(int)kind];
-        subscribers.AddOrUpdate(
+        var remaining = subscribers.AddOrUpdate(
             name,
             [],
             (_, existing) => existing.Length == 1 ? [] : Array.FindAll(existing, other => other != subscriber));
+        AdjustCounts(kind, name, -1, isOnlySubscriber: remaining.Length == 0);
 
         // Atomically removes the name only if it has no subscribers left: every [] is the same array instance.
         subscribers.TryRemove(new(name, []));
@@ -114,8 +134,9 @@ internal sealed class PubSubBroker(PubSubRelay relay)
             return Find(ChannelKind.Sharded, channel.Span, out _).Length;
         }
 
+        var budget = CreateMessageBudget();
         return Find(ChannelKind.Plain, channel.Span, out _).Length + _subscribers[(int)ChannelKind.Pattern]
-            .Sum(pattern => Glob.IsMatch(pattern.Key.Span, channel.Span) ? pattern.Value.Length : 0);
+            .Sum(pattern => Glob.IsMatch(pattern.Key.Span, channel.Span, budget) ? pattern.Value.Length : 0);
     }
 
     /// <summary>Delivers a message to the subscribers on this node only.</summary>
@@ -131,9 +152,10 @@ internal sealed class PubSubBroker(PubSubRelay relay)
             return receiverCount;
         }
 
+        var budget = CreateMessageBudget();
         foreach (var (pattern, patternSubscribers) in _subscribers[(int)ChannelKind.Pattern])
         {
-            if (Glob.IsMatch(pattern.Span, channel.Span))
+            if (Glob.IsMatch(pattern.Span, channel.Span, budget))
             {
                 receiverCount += Deliver(
                     ChannelKind.Pattern, pattern, patternSubscribers, pattern.Memory, channel, publication.Body);
@@ -207,6 +229,13 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         return counts;
     }
 
+    private static long GetMaxOperations(ReadOnlySpan<byte> pattern) =>
+        Glob.GetMaxOperations(pattern, Limits.MaxNameBytes);
+
+    // Only the channel of a keyspace event is long enough to exhaust this. The margin is for concurrent subscriptions,
+    // which can exceed the limit together.
+    private static MatchBudget CreateMessageBudget() => new(4 * MaxPatternOperations);
+
     // The message is serialized once and shared by all subscribers.
     private static int Deliver(
         ChannelKind kind, ByteString name, Subscriber[] subscribers, params ReadOnlySpan<ReadOnlyMemory<byte>> elements)
@@ -235,7 +264,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         return subscribers.Length;
     }
 
-    private void AdjustCounts(ChannelKind kind, ByteString name, int delta)
+    private void AdjustCounts(ChannelKind kind, ByteString name, int delta, bool isOnlySubscriber)
     {
         if (kind == ChannelKind.Monitor)
         {
@@ -247,6 +276,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         if (kind == ChannelKind.Pattern)
         {
             Interlocked.Add(ref _patternSubscriptionCount, delta);
+            Interlocked.Add(ref _patternOperations, isOnlySubscriber ? delta * GetMaxOperations(name.Span) : 0);
         }
 
         if (kind == ChannelKind.Pattern || KeyspaceNotifications.IsKeyspaceChannel(name.Span))

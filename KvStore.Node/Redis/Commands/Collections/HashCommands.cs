@@ -53,6 +53,7 @@ internal static class HashCommands
 
     /// <summary><c>HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]</c></summary>
     private static Reply HScan(Transaction txn, Arguments request) => ScanRequest.ScanCollection(
+        txn,
         request,
         () => RedisHash.Find(txn, request[1]) is { } hash
             ? new(hash.Collection, RowPrefix: default, row => hash.Decode(row), hash.FitsListpack, () => hash.Fields())

@@ -159,6 +159,7 @@ internal static class SetCommands
 
     /// <summary><c>SSCAN key cursor [MATCH pattern] [COUNT count]</c></summary>
     private static Reply SScan(Transaction txn, Arguments request) => ScanRequest.ScanCollection(
+        txn,
         request,
         () => RedisSet.Find(txn, request[1]) is { } set
             ? new(

@@ -175,6 +175,7 @@ internal static class SortedSetCommands
 
     /// <summary><c>ZSCAN key cursor [MATCH pattern] [COUNT count]</c></summary>
     private static Reply ZScan(Transaction txn, Arguments request) => ScanRequest.ScanCollection(
+        txn,
         request,
         () => RedisSortedSet.Find(txn, request[1]) is { } set
             ? new(

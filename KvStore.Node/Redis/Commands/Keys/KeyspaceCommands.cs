@@ -29,8 +29,9 @@ internal static class KeyspaceCommands
     private static Reply Keys(Transaction txn, Arguments request)
     {
         var pattern = request[1];
+        var budget = new MatchBudget(txn);
         var keys = txn.Keyspace.Scan(GetCandidateRange(txn, pattern))
-            .Where(item => Glob.IsMatch(pattern.Span, item.Key.Span))
+            .Where(item => Glob.IsMatch(pattern.Span, item.Key.Span, budget))
             .Take(MaxListedKeys + 1)
             .Select(item => (Reply)item.Key)
             .ToArray();
@@ -42,7 +43,7 @@ internal static class KeyspaceCommands
     /// <summary><c>SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]</c></summary>
     private static Reply Scan(Transaction txn, Arguments request)
     {
-        var scan = ScanRequest.Parse(request, cursorIndex: 1);
+        var scan = ScanRequest.Parse(txn, request, cursorIndex: 1);
         var keyspace = txn.Keyspace;
         return scan.ReadPage(keyspace.Rows, GetCandidateRange(txn, scan.Pattern), Format);
 

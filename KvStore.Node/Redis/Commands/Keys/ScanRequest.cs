@@ -8,14 +8,14 @@ namespace KvStore.Node.Redis;
 /// <param name="TypeName">The <c>TYPE</c> filter in lower case, or null for all types.</param>
 /// <param name="OmitsValues">The <c>NOVALUES</c> option of <c>HSCAN</c>.</param>
 internal readonly record struct ScanRequest(
-    long Cursor, ReadOnlyMemory<byte> Pattern, int Count, string? TypeName, bool OmitsValues)
+    long Cursor, ReadOnlyMemory<byte> Pattern, int Count, string? TypeName, bool OmitsValues, MatchBudget Budget)
 {
     private const int DefaultCount = 10;
     private const int MaxCount = 10_000;
 
     /// <summary>Parses the cursor at an index and the options after it.</summary>
     /// <exception cref="CommandException">The cursor or an option is invalid.</exception>
-    public static ScanRequest Parse(Arguments request, int cursorIndex)
+    public static ScanRequest Parse(Transaction txn, Arguments request, int cursorIndex)
     {
         var cursor = ScanCursor.Parse(request, cursorIndex);
         var options = request.ParseOptions(cursorIndex + 1, "MATCH 1", "COUNT 1", "TYPE 1", "NOVALUES");
@@ -29,13 +29,15 @@ internal readonly record struct ScanRequest(
             options["MATCH"] ?? "*"u8.ToArray(),
             (int)Math.Min(count, MaxCount),
             options.GetString("TYPE")?.ToLowerInvariant(),
-            options.Has("NOVALUES"));
+            options.Has("NOVALUES"),
+            new MatchBudget(txn));
     }
 
     /// <summary>Executes <c>HSCAN</c>, <c>SSCAN</c> or <c>ZSCAN</c>.</summary>
     /// <param name="findCollection">Looks up the collection, or returns null if the key does not exist.</param>
     /// <param name="hasValues">Whether each name is followed by a value or a score.</param>
-    public static Reply ScanCollection(Arguments request, Func<ScannedCollection?> findCollection, bool hasValues)
+    public static Reply ScanCollection(
+        Transaction txn, Arguments request, Func<ScannedCollection?> findCollection, bool hasValues)
     {
         // Redis validates the cursor, then the key's type, and the options only if the key exists.
         ScanCursor.Parse(request, 2);
@@ -44,7 +46,7 @@ internal readonly record struct ScanRequest(
             return new Reply[] { "0", Array.Empty<Reply>() };
         }
 
-        var scan = Parse(request, cursorIndex: 2);
+        var scan = Parse(txn, request, cursorIndex: 2);
         if (scan.Cursor == 0 && source.IsSmall())
         {
             return new Reply[] { "0", source.GetAll().SelectMany(Format).ToArray() };
@@ -67,7 +69,7 @@ internal readonly record struct ScanRequest(
     }
 
     /// <summary>Returns whether a key or an element's name matches the <c>MATCH</c> pattern.</summary>
-    public bool Matches(ReadOnlySpan<byte> name) => Glob.IsMatch(Pattern.Span, name);
+    public bool Matches(ReadOnlySpan<byte> name) => Glob.IsMatch(Pattern.Span, name, Budget);
 
     /// <summary>Examines up to <see cref="Count"/> rows from the cursor's position on.</summary>
     /// <param name="range">The whole range of the scan.</param>

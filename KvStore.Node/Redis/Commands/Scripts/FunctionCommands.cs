@@ -75,8 +75,9 @@ internal static class FunctionCommands
         var options = new RequestOptions(request, 2, "LIBRARYNAME 1", "WITHCODE");
         options.ThrowIfAnyRemain(argument => $"ERR Unknown argument {argument}");
         var pattern = options["LIBRARYNAME"] ?? "*"u8.ToArray();
+        var budget = new MatchBudget(txn);
         return Reply.Array(FunctionLibraries.GetAll(txn)
-            .Where(library => Glob.IsMatch(pattern.Span, Encoding.UTF8.GetBytes(library.Name)))
+            .Where(library => Glob.IsMatch(pattern.Span, Encoding.UTF8.GetBytes(library.Name), budget))
             .Select(library => DescribeLibrary(txn, library.Name, library.Source, options.Has("WITHCODE"))));
     }
 
@@ -105,7 +106,7 @@ internal static class FunctionCommands
         CommandException.ThrowIf(!RdbPayload.HasValidChecksum(request[2].Span), CommandException.BadPayload);
         try
         {
-            var sources = RdbPayload.ReadLibraries(request[2], Limits.MaxRequestBytes);
+            var sources = RdbPayload.ReadLibraries(request[2], Limits.MaxRequestBytes, txn);
             txn.Growth.IsAddingData = true;
             FunctionLibraries.Add(txn, sources, replace: policy == "REPLACE", deleteOthers: policy == "FLUSH");
             return Reply.Ok;

@@ -84,15 +84,18 @@ internal static class ConfigCommands
         var parameters = ImmutableParameters
             .Concat(MutableParameters)
             .Append(new(KeyspaceEventsParameter, KeyspaceEventSetting.Format(GetKeyspaceEvents(connection))));
+        var budget = new MatchBudget(MatchBudget.BaseOperations);
         foreach (var (name, defaultValue) in parameters)
         {
-            if (patterns.Exists(pattern => Glob.IsMatch(pattern, Encoding.ASCII.GetBytes(name))))
+            var text = Encoding.ASCII.GetBytes(name);
+            if (patterns.Exists(pattern => Glob.IsMatch(pattern, text, budget)))
             {
                 fields.Add(name);
                 fields.Add(connection.Server.ConfigOverrides.GetValueOrDefault(name, defaultValue));
             }
         }
 
+        budget.ThrowIfExhausted();
         return Reply.Map([.. fields]);
     }
 

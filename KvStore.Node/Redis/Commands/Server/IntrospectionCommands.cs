@@ -74,10 +74,14 @@ internal static class IntrospectionCommands
     {
         var hasPattern = request.Count == 5 && request.Is(2, "FILTERBY"u8) && request.Is(3, "PATTERN"u8);
         CommandException.ThrowIf(request.Count != 2 && !hasPattern);
-        return connection.Server.Commands.All
-            .Where(command => !hasPattern || Glob.IsMatch(request[4].Span, Encoding.ASCII.GetBytes(command.Name)))
-            .Select(command => (Reply)command.Name)
+        var budget = new MatchBudget(MatchBudget.BaseOperations);
+        var names = connection.Server.Commands.All
+            .Select(command => Encoding.ASCII.GetBytes(command.Name))
+            .Where(name => !hasPattern || Glob.IsMatch(request[4].Span, name, budget))
+            .Select(name => (Reply)name)
             .ToArray();
+        budget.ThrowIfExhausted();
+        return names;
     }
 
     private static Reply GetKeys(RedisConnection connection, Arguments request) =>

@@ -75,6 +75,10 @@ internal static class PubSubCommands
         var unit = kind == ChannelKind.Pattern ? "patterns" : "channels";
         CommandException.ThrowIfOverLimit("ERR too many subscriptions", newCount, maxCount, unit);
         CommandException.ThrowIfOverLimit(NameTooLong, request.Rest.Max(name => name.Length), Limits.MaxNameBytes);
+        if (kind == ChannelKind.Pattern)
+        {
+            connection.Server.PubSub.CheckPatternLimit(request.Rest);
+        }
 
         var subscriber = connection.GetOrCreateSubscriber();
         var confirmations = new List<Reply>();
@@ -121,10 +125,16 @@ internal static class PubSubCommands
     }
 
     private static AsyncHandler ListChannels(ChannelKind kind) => Sync((connection, request) =>
-        connection.Server.PubSub.GetActiveNames(kind)
-            .Where(name => request.Count == 2 || Glob.IsMatch(request[2].Span, name.Span))
+    {
+        var names = connection.Server.PubSub.GetActiveNames(kind);
+        var budget = MatchBudget.ForNames(names.Count);
+        var matches = names
+            .Where(name => request.Count == 2 || Glob.IsMatch(request[2].Span, name.Span, budget))
             .Select(name => (Reply)name.Memory)
-            .ToArray());
+            .ToArray();
+        budget.ThrowIfExhausted();
+        return matches;
+    });
 
     private static Reply CountPatterns(RedisConnection connection, Arguments request) =>
         connection.Server.PubSub.GetActiveNames(ChannelKind.Pattern).Count;

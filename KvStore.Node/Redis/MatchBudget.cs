@@ -1,0 +1,55 @@
+using KvStore.Resp;
+using KvStore.Storage;
+
+namespace KvStore.Node.Redis;
+
+/// <summary>
+/// Accounts for the work of <see cref="Glob"/> for one request or message, in operations of a few nanoseconds each.
+/// A transaction is charged for the work. Work without one cannot leave its thread, so it has a limit instead.
+/// </summary>
+internal sealed class MatchBudget
+{
+    /// <summary>Some tens of milliseconds of work.</summary>
+    public const long BaseOperations = 16_000_000;
+
+    // Enough for a few searches of a channel name of the maximum length, or for hundreds of prefixes.
+    private const long OperationsPerName = 4 * Limits.MaxNameBytes;
+    private const long OperationsPerStep = 400;
+
+    private readonly Transaction? _txn;
+    private long _remaining;
+
+    /// <summary>Creates a budget that charges a transaction, and is never exhausted.</summary>
+    public MatchBudget(Transaction txn)
+    {
+        _txn = txn;
+        _remaining = OperationsPerStep;
+    }
+
+    /// <summary>Creates a budget with a limit.</summary>
+    public MatchBudget(long maxOperations) => _remaining = maxOperations;
+
+    /// <summary>Whether the limit was exceeded. From then on, no pattern matches.</summary>
+    public bool IsExhausted => _remaining < 0;
+
+    /// <summary>Creates a budget whose limit grows in proportion to the number of names to be matched.</summary>
+    public static MatchBudget ForNames(int count) => new(BaseOperations + (count * OperationsPerName));
+
+    /// <summary>Accounts for work, and returns whether it is within the limit.</summary>
+    /// <exception cref="OffloadRequiredException">The transaction has exceeded its thread's step budget.</exception>
+    public bool TryCharge(long operations)
+    {
+        _remaining -= operations;
+        if (_remaining < 0 && _txn is not null)
+        {
+            _txn.Budget.Steps += 1 - (_remaining / OperationsPerStep);
+            _remaining = OperationsPerStep;
+        }
+
+        return _remaining >= 0;
+    }
+
+    /// <summary>Throws if the budget <see cref="IsExhausted"/>, because the matches may then be incomplete.</summary>
+    public void ThrowIfExhausted() =>
+        CommandException.ThrowIf(IsExhausted, "ERR matching the pattern takes too long: use a simpler one");
+}

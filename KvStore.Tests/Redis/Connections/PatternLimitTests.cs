@@ -1,0 +1,85 @@
+using KvStore.Node.Redis;
+using KvStore.Resp;
+
+namespace KvStore.Tests.Redis;
+
+/// <summary>Tests the limits on pattern matching outside a transaction.</summary>
+public sealed class PatternLimitTests(LeaderlessNodes nodes) : IClassFixture<LeaderlessNodes>
+{
+    private const string TooComplex = "-ERR matching the pattern takes too long";
+
+    private static readonly string LongPattern = $"*{new string('a', 500)}b*";
+
+    [Theory]
+    [InlineData("CONFIG GET", 500_000)]
+    [InlineData("COMMAND LIST FILTERBY PATTERN", 200_000)]
+    public async Task A_request_fails_if_its_pattern_takes_too_long(string command, int length)
+    {
+        using var client = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        var reply = await client.ExecuteAsync($"{command} *{new string('x', length)}");
+        Assert.StartsWith(TooComplex, reply, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Listing_channels_is_limited_in_total()
+    {
+        using var subscriber = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        using var client = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        for (var i = 0; i < 100; i++)
+        {
+            await subscriber.ExecuteAsync($"SUBSCRIBE {new string('a', 1_000)}{i}");
+        }
+
+        Assert.Equal("*0", await client.ExecuteAsync("PUBSUB CHANNELS *ab*"));
+        var reply = await client.ExecuteAsync($"PUBSUB CHANNELS {LongPattern}");
+        Assert.StartsWith(TooComplex, reply, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task The_patterns_of_all_subscribers_share_a_limit()
+    {
+        using var first = await RedisClient.ConnectAsync(nodes.Ports[1]);
+        using var second = await RedisClient.ConnectAsync(nodes.Ports[1]);
+        var count = 0;
+        while (count < 100 && await TrySubscribeAsync(first, count))
+        {
+            count++;
+        }
+
+        Assert.InRange(count, 10, 99);
+        Assert.False(await TrySubscribeAsync(second, count));
+        Assert.True(await TrySubscribeAsync(second, 0)); // A pattern is matched once for all of its subscribers.
+
+        await first.ExecuteAsync($"PUNSUBSCRIBE {LongPattern}1");
+        Assert.True(await TrySubscribeAsync(second, count));
+
+        static async Task<bool> TrySubscribeAsync(RedisClient client, int number) =>
+            !(await client.ExecuteAsync($"PSUBSCRIBE {LongPattern}{number}"))
+                .StartsWith("-ERR too many patterns on this node", StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_request_is_denied_if_checking_its_keys_takes_too_long()
+    {
+        var user = new User("ana", Google.Protobuf.ByteString.Empty);
+        user.Apply("+mget", BuiltInCommands.Table);
+        user.Apply($"~{LongPattern}", BuiltInCommands.Table);
+        ReadOnlyMemory<byte> key = Encoding.ASCII.GetBytes($"{new string('a', 1_000)}b");
+
+        Assert.Null(Check(keyCount: 1));
+        Assert.Equal(DenialReason.Key, Check(keyCount: 100)?.Reason);
+
+        AclDenial? Check(int keyCount) => user.Check(
+            BuiltInCommands.Table.Find("mget"u8)!,
+            Arguments.Create(["mget"u8.ToArray(), .. Enumerable.Repeat(key, keyCount)]));
+    }
+
+    [Fact]
+    public async Task A_client_name_has_a_limit()
+    {
+        using var client = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        Assert.Equal(
+            "-ERR the client name is too long: 4097 bytes, and the limit is 4096",
+            await client.ExecuteAsync($"CLIENT SETNAME {new string('a', 4_097)}"));
+    }
+}

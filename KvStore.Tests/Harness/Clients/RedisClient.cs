@@ -72,6 +72,28 @@ internal sealed class RedisClient : IDisposable
         return await ReadReplyAsync() ?? Closed;
     }
 
+    /// <summary>Sends command lines in one write, and returns their replies like <see cref="ExecuteAsync"/>.</summary>
+    public async Task<string[]> ExecutePipelineAsync(params string[] commands)
+    {
+        await SendPipelineAsync(commands);
+        return await ReadRepliesAsync(commands.Length);
+    }
+
+    /// <summary>Sends command lines in one write, without waiting for their replies.</summary>
+    public Task SendPipelineAsync(params string[] commands) => SendAsync(commands.SelectMany(Encode).ToArray());
+
+    /// <summary>Reads a number of replies, with <see cref="Closed"/> for each one that does not arrive.</summary>
+    public async Task<string[]> ReadRepliesAsync(int count)
+    {
+        var replies = new string[count];
+        for (var i = 0; i < count; i++)
+        {
+            replies[i] = await ReadReplyAsync() ?? Closed;
+        }
+
+        return replies;
+    }
+
     /// <summary>Sends raw bytes without waiting for a reply.</summary>
     public async Task SendAsync(ReadOnlyMemory<byte> bytes) => await Connection.WriteAsync(bytes, _deadline.Token);
 
@@ -93,12 +115,13 @@ internal sealed class RedisClient : IDisposable
                 return $"{line} {Encoding.UTF8.GetString(payload, 0, length)}";
             case '*' or '~' or '%' or '>':
                 var itemCount = line[0] == '%' ? 2 * length : length;
+                var aggregate = new StringBuilder(line);
                 for (var i = 0; i < itemCount; i++)
                 {
-                    line += $" {await ReadReplyAsync()}";
+                    aggregate.Append(' ').Append(await ReadReplyAsync());
                 }
 
-                return line;
+                return aggregate.ToString();
             default:
                 return line;
         }

@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Text.Json;
+using KvStore.Node;
+using KvStore.Node.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Harness;
@@ -44,6 +46,9 @@ public sealed class TestCluster : Cluster<TestNode>, IAsyncLifetime
 
     /// <summary>The value of <c>NODES</c>.</summary>
     public string NodesSetting => string.Join(',', GetInitialIds(Size).Select(id => $"{id}={GetUrl(id)}"));
+
+    /// <summary>Changes the options of every node beyond what its settings allow, such as its limits.</summary>
+    internal Func<NodeOptions, NodeOptions>? ChangeOptions { get; init; }
 
     private IEnumerable<string> NodeIds => GetInitialIds(Size).Concat(_joinedIds);
 
@@ -95,7 +100,7 @@ public sealed class TestCluster : Cluster<TestNode>, IAsyncLifetime
         }
 
         settings.AddRange(overrides ?? []);
-        var node = await TestNode.StartAsync(id, GetUrl(id), settings, id == LeaderId ? ConfigureLeaderServices : null);
+        var node = await TestNode.StartAsync(id, GetUrl(id), settings, services => ConfigureServices(id, services));
         _running[id] = node;
         return node;
     }
@@ -181,6 +186,23 @@ public sealed class TestCluster : Cluster<TestNode>, IAsyncLifetime
     public string GetUrl(string id) => $"{Scheme}://127.0.0.1:{_httpPorts.GetOrAdd(id, _ => FreePort.Next())}";
 
     public int GetRedisPort(string id) => _redisPorts.GetOrAdd(id, _ => FreePort.Next());
+
+    private void ConfigureServices(string id, IServiceCollection services)
+    {
+        if (ChangeOptions is not null)
+        {
+            // The replica's registrations capture the options, so they are replaced too.
+            var registered = services.Single(service => service.ServiceType == typeof(NodeOptions));
+            var options = ChangeOptions((NodeOptions)registered.ImplementationInstance!);
+            services.AddSingleton(options);
+            services.AddReplica(options);
+        }
+
+        if (id == LeaderId)
+        {
+            ConfigureLeaderServices?.Invoke(services);
+        }
+    }
 
     private KeyValuePair<string, string>[] GetSharedSettings() =>
         [new("NODES", NodesSetting), new("CLUSTER_SECRET", Secret), .. Settings];

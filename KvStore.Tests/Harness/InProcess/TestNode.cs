@@ -33,6 +33,26 @@ public sealed class TestNode : InProcessHost
         return new TestNode(id, app);
     }
 
+    /// <summary>
+    /// Makes the next fsync of the log take longer. Meanwhile its entries are logged but not visible, and the
+    /// replication loop takes no commands.
+    /// </summary>
+    /// <param name="delay">The additional time. It must stay well below the watchdog's timeout.</param>
+    /// <returns>A task that completes when the delay begins.</returns>
+    public Task DelayNextFsync(TimeSpan delay)
+    {
+        var logWriter = Services.GetRequiredService<Replica>().LogWriter;
+        var begun = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        logWriter.OnFsync += _ =>
+        {
+            if (begun.TrySetResult())
+            {
+                Thread.Sleep(delay);
+            }
+        };
+        return begun.Task;
+    }
+
     /// <summary>Raises <c>ApplicationStopping</c>, as SIGTERM does, but leaves the node listening.</summary>
     public void BeginShutdown() => Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
 }

@@ -150,7 +150,7 @@ internal sealed class CommandExecutor(
     {
         if (failure is CorruptionException or ExecutionAbortedException)
         {
-            return failure is CorruptionException ? StoreHealth.DamagedDataMessage : failure.Message;
+            return (failure as ExecutionAbortedException)?.Description ?? StoreHealth.DamagedDataMessage;
         }
 
         log.CommandFailed(failure);

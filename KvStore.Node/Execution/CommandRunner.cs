@@ -25,7 +25,9 @@ internal sealed class CommandRunner(ClusterTime clock, INodeThreads threads, Tim
     {
         txn.Budget.IsCacheOnly = mode.IsCacheOnly;
         txn.Budget.MaxSteps = mode.MaxSteps;
-        txn.Budget.Checkpoint = mode.IsOnDedicatedThread ? CreateCheckpoint(txn) : null;
+        txn.Budget.Checkpoint = mode.IsOnDedicatedThread ? CreateCheckpoint(txn)
+            : mode == ExecutionMode.Loop ? CreateLoopCheckpoint()
+            : null;
         try
         {
             handler.Execute(txn);
@@ -39,7 +41,8 @@ internal sealed class CommandRunner(ClusterTime clock, INodeThreads threads, Tim
         }
         catch (ExecutionInterruptedException e)
         {
-            return new RunResult(e.Reason);
+            // Nothing interleaves on the loop, so another run there would meet the same conflict.
+            return new RunResult(mode == ExecutionMode.Loop ? Interruption.OverBudget : e.Reason);
         }
         catch (Exception e) when (mode != ExecutionMode.Loop || e is not StorageException or CorruptionException)
         {
@@ -104,6 +107,19 @@ internal sealed class CommandRunner(ClusterTime clock, INodeThreads threads, Tim
         }
 
         next?.Invoke();
+    }
+
+    // Steps do not tell how long the disk takes.
+    private Action CreateLoopCheckpoint()
+    {
+        var deadline = clock.Elapsed + ExecutionPolicy.MaxLoopTime;
+        return () =>
+        {
+            if (clock.Elapsed >= deadline)
+            {
+                throw new ExecutionInterruptedException(Interruption.OverBudget);
+            }
+        };
     }
 
     private Action CreateCheckpoint(Transaction txn)

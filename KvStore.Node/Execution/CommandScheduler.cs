@@ -64,9 +64,10 @@ internal sealed class CommandScheduler(
     /// <param name="allowSettingsChange">Whether the command can be a settings change.</param>
     public PendingCommand? Dequeue(bool allowBlocked, bool allowSettingsChange)
     {
-        while (Exclusive is null && _afterExclusive.TryDequeue(out var action))
+        if (Exclusive is null && _afterExclusive.TryDequeue(out var action))
         {
             action();
+            return null; // The caller checks its deadline before the next one.
         }
 
         if (ReceiveFromWorkers() is { } exclusive)

@@ -25,6 +25,9 @@ internal static class ExecutionPolicy
     // A second run can need more steps than the first, and sending it away would invite another conflict.
     private const int MaxLoopSteps = 10 * MaxSharedThreadSteps;
 
+    /// <summary>How long a run in the mode <see cref="Loop"/> may take, including its waits for the disk.</summary>
+    public static readonly TimeSpan MaxLoopTime = TimeSpan.FromMilliseconds(100);
+
     extension(ExecutionMode mode)
     {
         public bool IsOnLoop => mode is LoopCached or Loop;

@@ -13,7 +13,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
 {
     // Continuations run synchronously on purpose: they only write the reply, which is cheaper than a thread switch.
     private readonly TaskCompletionSource<WriteResult> _completion = new();
-    private Action? _sideEffects;
+    private ISideEffects? _sideEffects;
 
     /// <summary>The <see cref="ICommandHandler"/>, whose writes become one entry. Null for a settings change.</summary>
     public Action<Transaction>? Execute { get; init; }
@@ -217,7 +217,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <summary>Completes <see cref="Completion"/>, which runs its continuation on the calling thread.</summary>
     public void PublishResult()
     {
-        _sideEffects?.Invoke();
+        _sideEffects?.Apply();
         _completion.SetResult(Result!);
     }
 

@@ -213,13 +213,10 @@ internal static class Glob
         var i = isNegated ? 2 : 1;
         for (; i < pattern.Length && pattern[i] != ']'; i++)
         {
-            if (pattern[i] == '\\' && i + 1 < pattern.Length)
-            {
-                i++;
-            }
-
+            var isEscaped = pattern[i] == '\\' && i + 1 < pattern.Length;
+            i += isEscaped ? 1 : 0;
             var first = pattern[i];
-            if (i + 2 < pattern.Length && pattern[i + 1] == '-')
+            if (!isEscaped && i + 2 < pattern.Length && pattern[i + 1] == '-')
             {
                 i += 2;
             }

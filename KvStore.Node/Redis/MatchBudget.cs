@@ -17,6 +17,7 @@ internal sealed class MatchBudget
     private const long OperationsPerStep = 400;
 
     private readonly Transaction? _txn;
+    private readonly long _maxOperations;
     private long _remaining;
 
     /// <summary>Creates a budget that charges a transaction, and is never exhausted.</summary>
@@ -27,16 +28,23 @@ internal sealed class MatchBudget
     }
 
     /// <summary>Creates a budget with a limit.</summary>
-    public MatchBudget(long maxOperations) => _remaining = maxOperations;
+    public MatchBudget(long maxOperations)
+    {
+        _maxOperations = maxOperations;
+        _remaining = maxOperations;
+    }
+
+    /// <summary>The work done within a limit, in <see cref="ExecutionBudget.Steps"/>.</summary>
+    public long SpentSteps => (_maxOperations - _remaining) / OperationsPerStep;
 
     /// <summary>Whether the limit was exceeded. From then on, no pattern matches.</summary>
     public bool IsExhausted => _remaining < 0;
 
-    /// <summary>Creates a budget whose limit grows in proportion to the number of names to be matched.</summary>
+    /// <summary>Creates the budget of an ACL check, whose limit grows with the number of names to be matched.</summary>
     public static MatchBudget ForNames(int count) => new(BaseOperations + (count * OperationsPerName));
 
     /// <summary>Accounts for work, and returns whether it is within the limit.</summary>
-    /// <exception cref="OffloadRequiredException">The transaction has exceeded its thread's step budget.</exception>
+    /// <exception cref="ExecutionInterruptedException">The transaction has exceeded its thread's budget.</exception>
     public bool TryCharge(long operations)
     {
         _remaining -= operations;

@@ -35,7 +35,7 @@ internal sealed class UnrestrictedCaller : IRedisCaller
     {
     }
 
-    public bool IsPermitted(Command command, Arguments request) => true;
+    public bool IsPermitted(Command command, Arguments request, Transaction txn) => true;
 
     public void TrackKeys(Command command, Arguments request)
     {
@@ -43,7 +43,7 @@ internal sealed class UnrestrictedCaller : IRedisCaller
 
     public int CountAcknowledgements() => 0;
 
-    public int CountReceivers(Publication publication) => 0;
+    public int CountReceivers(Publication publication, Transaction txn) => 0;
 
     public string GetInfo(Transaction txn, IReadOnlySet<string> sections) =>
         sections.Contains("keyspace") ? string.Join(" ", InfoReport.GetKeyspaceSection(txn)) : "";

@@ -140,7 +140,7 @@ public sealed class StateCacheTests
 
                 txn.Begin(nowMs: 1);
                 var keyCount = txn.Keyspace.Scan(txn.Keyspace.GetRange()).Count();
-                Assert.True(keyCount == txn.Keyspace.Count().Keys || !txn.Validate(nowMs: 1));
+                Assert.True(keyCount == txn.Keyspace.Count().Keys || !txn.IsConsistent);
             }
             catch (ExecutionInterruptedException)
             {

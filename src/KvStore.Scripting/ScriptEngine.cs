@@ -90,6 +90,7 @@ public sealed class ScriptEngine
         }
         catch (LuaRuntimeException e)
         {
+            context.Charge(0); // Settles the CPU time, as a reply does.
             reply = CreateErrorReply(e, script, functionName);
         }
 
@@ -115,10 +116,13 @@ public sealed class ScriptEngine
         };
         try
         {
-            return WithEngine(context, engine => engine.RegisterFunctions(library, context));
+            var functions = WithEngine(context, engine => engine.RegisterFunctions(library, context));
+            context.Charge(0);
+            return functions;
         }
         catch (LuaRuntimeException e)
         {
+            context.Charge(0);
             throw new CommandException($"ERR Error registering functions: {BaseLibrary.GetErrorValue(e)}");
         }
     }

@@ -18,6 +18,7 @@ internal static class ErrorHandling
     {
         CorruptionException => ApiProblem.Unavailable(StoreHealth.DamagedDataMessage),
         StorageException => ApiProblem.Unavailable(exception.Message),
+        ExecutionAbortedException aborted => ApiProblem.Unavailable(aborted.Description),
         _ => null,
     };
 

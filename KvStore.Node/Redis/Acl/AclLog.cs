@@ -23,7 +23,8 @@ internal sealed class AclLog(ClusterTime clock)
     /// <param name="context">One of the <see cref="AclContext"/> constants.</param>
     /// <param name="subject">The name of the command, key or channel.</param>
     /// <param name="clientInfo">The client, in the format of <c>CLIENT LIST</c>.</param>
-    public void Add(string reason, string context, string subject, string userName, string clientInfo)
+    /// <param name="count">How often it has occurred.</param>
+    public void Add(string reason, string context, string subject, string userName, string clientInfo, int count = 1)
     {
         var nowMs = clock.NowMs;
 
@@ -34,7 +35,7 @@ internal sealed class AclLog(ClusterTime clock)
             var entry = _entries.FirstOrDefault(old => old.Key == key && nowMs - old.UpdatedAtMs < GroupingWindowMs)
                 ?? new LogEntry(_nextId++, key, CreatedAtMs: nowMs);
             _entries.Remove(entry);
-            _entries.AddFirst(entry with { Count = entry.Count + 1, ClientInfo = clientInfo, UpdatedAtMs = nowMs });
+            _entries.AddFirst(entry with { Count = entry.Count + count, ClientInfo = clientInfo, UpdatedAtMs = nowMs });
             if (_entries.Count > MaxEntries)
             {
                 _entries.RemoveLast();

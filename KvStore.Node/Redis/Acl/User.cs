@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using KvStore.Resp;
+using KvStore.Storage;
 
 namespace KvStore.Node.Redis;
 
@@ -136,15 +137,18 @@ internal sealed class User(string name, ByteString id)
     }
 
     /// <summary>Returns why the user may not execute a request, or null if the request is allowed.</summary>
-    /// <remarks>A key or a channel is denied if matching the request's names exhausts their budget.</remarks>
-    public AclDenial? Check(Command command, Arguments request)
+    /// <param name="txn">
+    /// The transaction that is charged for matching the request's names. Without one, a key or a channel is denied if
+    /// the matching exceeds its limit.
+    /// </param>
+    public AclDenial? Check(Command command, Arguments request, Transaction? txn = null)
     {
         if (!IsRestricted)
         {
             return null;
         }
 
-        var budget = MatchBudget.ForNames(request.Count);
+        var budget = txn is null ? MatchBudget.ForNames(request.Count) : new MatchBudget(txn);
         var denials = _selectors.Select(selector => selector.Check(command, request, budget)).ToList();
         return denials.Contains(null) ? null : denials.MaxBy(static denial => denial!.Reason);
     }

@@ -115,7 +115,7 @@ internal sealed class AclSession(RedisConnection connection)
         {
             CommandException.ThrowIf(!command.Has(CommandFlags.NoAuth), "NOAUTH Authentication required.");
         }
-        else if (user.Check(command, request) is { } denial)
+        else if (user.Check(command, request, txn) is { } denial)
         {
             LogDenial(denial.ReasonName, context, Command.Truncate(denial.Subject), user.Name, txn);
             var prefix = context == AclContext.Lua ? "ERR ACL failure in script:" : "NOPERM";
@@ -125,17 +125,14 @@ internal sealed class AclSession(RedisConnection connection)
 
     private void LogDenial(string reason, string context, string subject, string userName, Transaction? txn)
     {
-        var clientInfo = ClientInfo.Format(connection);
         if (txn is null)
         {
-            Log();
-        }
-        else
-        {
-            txn.SideEffects += Log;
+            _users.Log.Add(reason, context, subject, userName, ClientInfo.Format(connection));
+            return;
         }
 
-        void Log() => _users.Log.Add(reason, context, subject, userName, clientInfo);
+        txn.SideEffects ??= new PendingDenials(_users.Log, userName, ClientInfo.Format(connection));
+        ((PendingDenials)txn.SideEffects).Add(reason, context, subject);
     }
 
     // Returns null if the user has been deleted, or now requires a password that the client has never presented.

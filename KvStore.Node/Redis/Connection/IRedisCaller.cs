@@ -40,15 +40,15 @@ internal interface IRedisCaller : ICommandCaller, IScriptCaller
     void Authorize(Command command, Arguments request, string context, Transaction? txn = null);
 
     /// <summary>Returns whether the client may execute a request, without logging a denial.</summary>
-    bool IsPermitted(Command command, Arguments request);
+    bool IsPermitted(Command command, Arguments request, Transaction txn);
 
-    bool IScriptCaller.MayExecute(Arguments request)
+    bool IScriptCaller.MayExecute(Arguments request, Transaction txn)
     {
         var command = Commands.Find(request[0].Span)
             ?? throw new CommandException("ERR Invalid command passed to redis.acl_check_cmd()");
         CommandException.ThrowIf(
             !command.AcceptsArgumentCount(request.Count), "ERR Wrong number of args for redis.acl_check_cmd()");
-        return IsPermitted(command, request);
+        return IsPermitted(command, request, txn);
     }
 
     /// <summary>Registers the keys that a command is about to read, if the client caches them.</summary>
@@ -59,5 +59,5 @@ internal interface IRedisCaller : ICommandCaller, IScriptCaller
     int CountAcknowledgements();
 
     /// <summary>Counts the subscriptions on this node that a message would reach now.</summary>
-    int CountReceivers(Publication publication);
+    int CountReceivers(Publication publication, Transaction txn);
 }

@@ -166,10 +166,11 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     void IRedisCaller.Authorize(Command command, Arguments request, string context, Transaction? txn) =>
         Session.Authorize(command, request, context, txn);
 
-    bool IRedisCaller.IsPermitted(Command command, Arguments request) =>
-        Session.User is { } user && user.Check(command, request) is null;
+    bool IRedisCaller.IsPermitted(Command command, Arguments request, Transaction txn) =>
+        Session.User is { } user && user.Check(command, request, txn) is null;
 
-    int IRedisCaller.CountReceivers(Publication publication) => Server.PubSub.CountReceivers(publication);
+    int IRedisCaller.CountReceivers(Publication publication, Transaction txn) =>
+        Server.PubSub.CountReceivers(publication, txn);
 
     string ICommandCaller.GetInfo(Transaction txn, IReadOnlySet<string> sections) =>
         Server.Info.Format(txn, sections, this);

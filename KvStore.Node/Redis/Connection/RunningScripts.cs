@@ -25,10 +25,9 @@ internal sealed class RunningScripts
             _running.Add(script);
         }
 
-        Reply reply;
         try
         {
-            reply = run();
+            return run();
         }
         finally
         {
@@ -37,10 +36,10 @@ internal sealed class RunningScripts
             {
                 _running.Remove(script);
             }
-        }
 
-        script.ThrowIfKilled(); // The killer has been told that it has succeeded.
-        return reply;
+            // The killer has been told that it has succeeded, so the script must neither commit nor start over.
+            script.ThrowIfKilled();
+        }
     }
 
     /// <summary>Kills all running scripts, or all running functions.</summary>

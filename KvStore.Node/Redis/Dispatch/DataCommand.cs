@@ -59,9 +59,16 @@ internal class DataCommand : ExecutableCommand
         catch (Exception e) when (e is CommandException or WrongTypeException)
         {
             var error = e is CommandException failed ? failed.Reply : Reply.Error(CommandException.WrongType);
-            return txn.Budget.WriteCount == writeCount && !txn.HasUnsavedCollections
-                ? error
-                : throw new ExecutionAbortedException(e is CommandException ? e.Message : CommandException.WrongType);
+
+            // Beyond a limit, keys read as missing. The caller then replaces the reply, and discards the writes.
+            if ((txn.Budget.WriteCount == writeCount && !txn.HasUnsavedCollections) || txn.Budget.IsTooLarge)
+            {
+                return error;
+            }
+
+            // A concurrent write may have changed a key between the handler's check of it and its use.
+            txn.ThrowIfInconsistent();
+            throw new ExecutionAbortedException(e is CommandException ? e.Message : CommandException.WrongType);
         }
     };
 

@@ -128,8 +128,15 @@ internal sealed class MultiTransaction(MultiState multi)
         try
         {
             // The user's permissions can have changed since the command was queued.
-            IRedisCaller.Require(txn).Authorize(command, request, AclContext.Multi, txn);
-            return command.ExecuteNested(txn, request);
+            var caller = IRedisCaller.Require(txn);
+            caller.Authorize(command, request, AclContext.Multi, txn);
+            var reply = command.ExecuteNested(txn, request);
+            if (reply is { Kind: ReplyKind.ReceiverCount, Publications: [var publication] })
+            {
+                caller.CountReceivers(publication, txn); // This charges the delivery, which fills in the count.
+            }
+
+            return reply;
         }
         catch (CommandException e)
         {

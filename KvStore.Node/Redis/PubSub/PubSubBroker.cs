@@ -17,6 +17,9 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     // Every message is matched against the patterns of all clients, so their worst cases together are limited.
     private const long MaxPatternOperations = MatchBudget.BaseOperations;
 
+    // The messages of one transaction are delivered in one go, on a socket thread. This is about half a second.
+    private const long MaxDeliverySteps = 500_000;
+
     // The first element of a pushed message, indexed by ChannelKind.
     private static readonly Reply[] MessageTypes = ["message", "pmessage", "smessage", ""];
     private static readonly TimeSpan CountTimeout = TimeSpan.FromSeconds(1);
@@ -126,7 +129,9 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     }
 
     /// <summary>Returns what <see cref="DeliverLocally"/> would return now, without delivering anything.</summary>
-    public int CountReceivers(Publication publication)
+    /// <param name="txn">The transaction that will publish the message. It is charged for the delivery too.</param>
+    /// <exception cref="ExecutionAbortedException">Its messages together would take too long to deliver.</exception>
+    public int CountReceivers(Publication publication, Transaction txn)
     {
         var channel = publication.Channel;
         if (publication.Kind == PublicationKind.Sharded)
@@ -135,8 +140,15 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         }
 
         var budget = CreateMessageBudget();
-        return Find(ChannelKind.Plain, channel.Span, out _).Length + _subscribers[(int)ChannelKind.Pattern]
+        var count = Find(ChannelKind.Plain, channel.Span, out _).Length + _subscribers[(int)ChannelKind.Pattern]
             .Sum(pattern => Glob.IsMatch(pattern.Key.Span, channel.Span, budget) ? pattern.Value.Length : 0);
+        txn.Budget.Steps += budget.SpentSteps;
+        txn.Budget.DeliverySteps += budget.SpentSteps;
+        return txn.Budget.DeliverySteps <= MaxDeliverySteps
+            ? count
+            : throw new ExecutionAbortedException(
+                "ERR Matching the messages against the subscribed patterns takes too long. Nothing was changed. "
+                + "Publish fewer messages in one script or transaction.");
     }
 
     /// <summary>Delivers a message to the subscribers on this node only.</summary>

@@ -84,17 +84,22 @@ internal sealed class TrackingTable
     {
         await foreach (var entry in _visibleEntries.Reader.ReadAllAsync(stopping))
         {
-            lock (_lock)
+            if (entry is null || entry.AffectsUnlistedKeys || _hasDroppedEntries)
             {
-                if (entry is null || entry.AffectsUnlistedKeys || _hasDroppedEntries)
+                lock (_lock)
                 {
                     _hasDroppedEntries = false;
                     InvalidateAll();
-                    continue;
                 }
 
-                // As in Redis, tracking knows keys by name only, whatever their database.
-                foreach (var write in entry.GetKeyMutations())
+                continue;
+            }
+
+            // As in Redis, tracking knows keys by name only, whatever their database. Socket threads wait for the lock,
+            // so it is not held for a whole entry.
+            foreach (var write in entry.GetKeyMutations())
+            {
+                lock (_lock)
                 {
                     Invalidate(UnsafeByteOperations.UnsafeWrap(StoredKey.Decode(write.Key.Memory)), entry.Writer);
                 }

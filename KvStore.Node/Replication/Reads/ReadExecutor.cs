@@ -39,7 +39,7 @@ internal sealed class ReadExecutor(
 
         if (result.Interruption is null && IsValid(txn, ticket.SettledMs))
         {
-            txn.SideEffects?.Invoke();
+            txn.SideEffects?.Apply();
             return null;
         }
 
@@ -271,7 +271,7 @@ internal sealed class ReadExecutor(
 
         public void Finish(ReadOutcome outcome, in ReadTicket ticket, Transaction txn)
         {
-            txn.SideEffects?.Invoke();
+            txn.SideEffects?.Apply();
             OnFinished(new FinishedRead(outcome, ticket, txn));
         }
     }

@@ -35,7 +35,8 @@ internal sealed class Proposer(
     private readonly LargeWrites _largeWrites = new(options, raft, commands, scheduler, appender, clock);
     private readonly Queue<PendingCommand> _awaitingPreviousLease = new();
     private WriteResult.Rejected? _stopResult;
-    private long _lastClockReadUs; // The latest result of TIME in a command that has been sequenced.
+    private long _lastClockReadUs; // The latest result of TIME in a command that has been logged.
+    private long _previousLeaseEndMs; // In cluster time. It is kept after the lease has ended.
 
     /// <summary>Whether <see cref="ProposePending"/> has a command or a fragment to process.</summary>
     public bool HasPending =>
@@ -69,6 +70,11 @@ internal sealed class Proposer(
         if (HasStrandedClients)
         {
             commands.UnblockAll();
+        }
+
+        if (raft.PreviousLeaseExpiresAt is { } leaseEnd)
+        {
+            _previousLeaseEndMs = clock.ToClusterTimeMs(leaseEnd);
         }
 
         while (CanResumeAfterPreviousLease)
@@ -285,8 +291,9 @@ internal sealed class Proposer(
         var nowMs = clock.NowMs;
         if (command.Mode == ExecutionMode.Exclusive)
         {
+            // This leader's reads have waited for the run, but the previous leader's have not.
             command.EndExclusive(isTimedOut: false);
-            nowMs = txn.StartTimeMs;
+            nowMs = Math.Clamp(_previousLeaseEndMs, txn.StartTimeMs, Math.Max(nowMs, txn.StartTimeMs));
         }
 
         // TIME increases in the order of the log, so that scripts can derive unique, ordered IDs from it.
@@ -307,8 +314,8 @@ internal sealed class Proposer(
 
         if (txn.Clock.LastReadUs > 0 && !command.Mode.IsPinned)
         {
-            _lastClockReadUs = txn.Clock.LastReadUs;
-            clock.AdvancePast(_lastClockReadUs);
+            _lastClockReadUs = txn.Entry is null ? _lastClockReadUs : txn.Clock.LastReadUs;
+            clock.AdvancePast(txn.Clock.LastReadUs);
         }
 
         if (txn.Entry is not null)

@@ -25,7 +25,7 @@ public sealed class PatternLimitTests(LeaderlessNodes nodes) : IClassFixture<Lea
     {
         using var subscriber = await RedisClient.ConnectAsync(nodes.Ports[0]);
         using var client = await RedisClient.ConnectAsync(nodes.Ports[0]);
-        for (var i = 0; i < 100; i++)
+        for (var i = 0; i < 400; i++)
         {
             await subscriber.ExecuteAsync($"SUBSCRIBE {new string('a', 1_000)}{i}");
         }
@@ -72,6 +72,21 @@ public sealed class PatternLimitTests(LeaderlessNodes nodes) : IClassFixture<Lea
         AclDenial? Check(int keyCount) => user.Check(
             BuiltInCommands.Table.Find("mget"u8)!,
             Arguments.Create(["mget"u8.ToArray(), .. Enumerable.Repeat(key, keyCount)]));
+    }
+
+    [Fact]
+    public void A_transaction_is_charged_for_checking_its_keys()
+    {
+        using var store = new CommandHarness();
+        var txn = store.BeginTransaction();
+        var user = new User("ana", Google.Protobuf.ByteString.Empty);
+        user.Apply("+get", BuiltInCommands.Table);
+        user.Apply($"~{LongPattern}", BuiltInCommands.Table);
+        var request = Arguments.Create(["get"u8.ToArray(), Encoding.ASCII.GetBytes(new string('a', 1_000))]);
+
+        Assert.NotNull(user.Check(BuiltInCommands.Table.Find("get"u8)!, request, txn));
+
+        Assert.InRange(txn.Budget.Steps, 100, long.MaxValue);
     }
 
     [Fact]

@@ -61,6 +61,7 @@ public sealed class ScriptKillTests(TwoNodeCluster cluster) : IClassFixture<TwoN
         using var client = await Leader.ConnectRedisAsync();
 
         Assert.StartsWith("-NOTBUSY", await client.ExecuteAsync(kill), StringComparison.Ordinal);
+        Assert.StartsWith("-ERR", await client.ExecuteAsync($"{kill} now"), StringComparison.Ordinal);
 
         Assert.Equal(":1", await client.ExecuteAsync("EVAL \"for i = 1, 2e6 do end return 1\" 0"));
     }

@@ -11,6 +11,8 @@ public sealed class GlobTests
     [InlineData("h[^e]llo", "hello", false)]
     [InlineData(@"a\*b", "a*b", true)]
     [InlineData(@"a\*b", "axb", false)]
+    [InlineData(@"[\a-z]", "m", false)]
+    [InlineData(@"[\a-z]", "-", true)]
     [InlineData("*[1-3]?", "ab31", true)]
     public void Patterns_support_wildcards_classes_and_escapes(string pattern, string text, bool isMatch) =>
         Assert.Equal(isMatch, IsMatch(pattern, text));

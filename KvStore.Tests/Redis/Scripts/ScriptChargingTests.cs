@@ -136,7 +136,7 @@ public sealed class ScriptChargingTests
         var txn = store.BeginTransaction();
         txn.Budget.MaxSteps = 5_000;
         var source = Encoding.ASCII.GetBytes($"return 1 -- {new string('x', 20_000)}");
-        Assert.Throws<OffloadRequiredException>(() => Script.GetOrCompile(source, txn));
+        Assert.Throws<ExecutionInterruptedException>(() => Script.GetOrCompile(source, txn));
     }
 
     [Fact]

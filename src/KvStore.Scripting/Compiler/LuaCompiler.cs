@@ -21,7 +21,7 @@ internal static class LuaCompiler
     private static readonly TimeSpan CompileTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>Charges a compilation in advance, and keeps that of a long source off shared threads.</summary>
-    /// <exception cref="OffloadRequiredException">The compilation needs a dedicated thread.</exception>
+    /// <exception cref="ExecutionInterruptedException">The compilation needs a dedicated thread.</exception>
     public static void Charge(Transaction txn, int sourceBytes)
     {
         txn.Budget.RequireDedicatedThreadIfLarge((long)sourceBytes * (Limits.LargeBytes / MaxShortSourceBytes));

@@ -86,7 +86,7 @@ internal static class RedisLibrary
         call.Context.Charge(0);
         try
         {
-            return call.Return(call.Context.Caller?.MayExecute(request) == true);
+            return call.Return(call.Context.Caller?.MayExecute(request, call.Context.Transaction) == true);
         }
         catch (CommandException e)
         {

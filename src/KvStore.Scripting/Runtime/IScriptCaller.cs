@@ -1,4 +1,5 @@
 using KvStore.Resp;
+using KvStore.Storage;
 
 namespace KvStore.Scripting;
 
@@ -7,5 +8,5 @@ public interface IScriptCaller
 {
     /// <summary>Returns whether the client's user has permission for a request.</summary>
     /// <exception cref="CommandException">The command is unknown, or the number of arguments is wrong.</exception>
-    bool MayExecute(Arguments request);
+    bool MayExecute(Arguments request, Transaction txn);
 }

@@ -29,7 +29,7 @@ internal static class ReplyConverter
     public static LuaValue ToLua(ScriptContext context, Reply reply)
     {
         context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
-        context.DeclareString(reply.Kind is ReplyKind.Array or ReplyKind.Set or ReplyKind.Map ? 0 : reply.Text.Length);
+        context.DeclareString(reply.Text.Length);
         var isResp3 = context.IsResp3;
         var text = Encoding.Latin1.GetString(reply.Text.Span);
         return reply.Kind switch

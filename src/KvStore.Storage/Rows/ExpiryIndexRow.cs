@@ -18,11 +18,18 @@ internal static class ExpiryIndexRow
 
     /// <summary>Extracts the stored key that a row lists from the row's name.</summary>
     public static ReadOnlyMemory<byte> GetKey(ReadOnlyMemory<byte> name) =>
-        name[((StoredKey.GetNamespace(name.Span) == 0 ? 0 : StoredKey.MaxPrefixBytes) + sizeof(long))..];
+        SkipNamespace(name)[sizeof(long)..];
+
+    /// <summary>Extracts the time from a row's name.</summary>
+    public static long GetExpiry(ReadOnlyMemory<byte> name) =>
+        BinaryPrimitives.ReadInt64BigEndian(SkipNamespace(name).Span);
 
     /// <summary>Returns the range of a namespace's names whose time is at or before <paramref name="nowMs"/>.</summary>
     public static KeyRange GetDueRange(int ns, long nowMs) =>
         new(StoredKey.GetNamespacePrefix(ns), CreateName(ns, nowMs + 1, storedKey: default));
+
+    private static ReadOnlyMemory<byte> SkipNamespace(ReadOnlyMemory<byte> name) =>
+        name[(StoredKey.GetNamespace(name.Span) == 0 ? 0 : StoredKey.MaxPrefixBytes)..];
 
     // Times are positive, so the names of namespace 0 cannot be mistaken for those with a prefix.
     private static byte[] CreateName(int ns, long expiresAtMs, ReadOnlySpan<byte> storedKey) =>

@@ -106,6 +106,9 @@ public sealed class PinnedState : IDisposable
         return rows.Count;
     }
 
+    /// <summary>Frees the rows that <see cref="Load"/> can bring back, unless they have just been used.</summary>
+    internal RowTree Evict(in RowTree tree) => new EvictEdit(from: [], long.MaxValue, _appliedIndex).Run(tree);
+
     private static LogPosition GetPosition(Entry entry) => new(entry.Term, entry.Index);
 
     private bool IsUnchanged(int hash) =>

@@ -8,7 +8,7 @@ namespace KvStore.Storage;
 public static class ActiveExpiration
 {
     // These limit the size of the log entry, which delays every write behind it.
-    private const int MaxFieldsPerEntry = 4_000;
+    private const int MaxFieldsPerEntry = 2_000; // With their keys, they fit the budget of a shared thread.
     private const int MaxBytesPerEntry = 1 << 20;
 
     /// <summary>

@@ -31,8 +31,8 @@ public struct ExecutionBudget()
     public bool IsCacheOnly { get; set; }
 
     /// <summary>
-    /// Called every few dozen <see cref="Steps"/>, and throws <see cref="ExecutionAbortedException"/> to end the
-    /// command. Null on a shared thread, where <see cref="MaxSteps"/> ends the run soon enough.
+    /// Called every few dozen <see cref="Steps"/>, and throws to end the run. Null where
+    /// <see cref="MaxSteps"/> ends it soon enough.
     /// </summary>
     public Action? Checkpoint { get; set; }
 
@@ -60,6 +60,9 @@ public struct ExecutionBudget()
             field = value;
         }
     }
+
+    /// <summary>The <see cref="Steps"/> that it will take to deliver the transaction's pub/sub messages.</summary>
+    public long DeliverySteps { get; set; }
 
     /// <summary>The number of rows looked up or scanned so far. Finding a rank counts as one lookup.</summary>
     internal long RowsRead { get; private set; }

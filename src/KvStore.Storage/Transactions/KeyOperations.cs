@@ -24,6 +24,9 @@ public static class KeyOperations
     // A hash whose fields have all expired is deleted at once, however large it is, but its event must stay small.
     private const int MaxExpiredFieldBytes = 1 << 20;
 
+    // No command runs for this long, so it may as well depend on an expiry that is further away.
+    private const int DistantExpiryMs = 60_000;
+
     /// <summary>Returns whether an expiry in cluster time has passed. 0 stands for no TTL and never has.</summary>
     public static bool IsPast(this Transaction txn, long expiresAtMs) =>
         expiresAtMs != 0 && expiresAtMs <= txn.StartTimeMs;
@@ -224,30 +227,45 @@ public static class KeyOperations
     {
         var encoded = hash.Value!.Value.Span;
         var nextExpiryMs = CollectionMetadata.ReadNextFieldExpiryMs(encoded);
-        if (!txn.IsPast(nextExpiryMs))
+        if (nextExpiryMs == 0 || nextExpiryMs > txn.StartTimeMs + DistantExpiryMs)
         {
             return txn.Clock.HasExpired(nextExpiryMs);
         }
 
         var metadata = CollectionMetadata.Parser.ParseFrom(encoded);
-        var expiryIndex = txn.OpenRows(metadata.ExpiryIndexId, hash.Position.Index);
-        if (txn.CountExpiredFields(expiryIndex, nextExpiryMs) < metadata.Count)
-        {
-            return false;
-        }
-
-        txn.Clock.DependOnPastExpiries();
-        return true;
+        return txn.HaveAllExpired(txn.OpenRows(metadata.ExpiryIndexId, hash.Position.Index), metadata.Count);
     }
 
-    /// <summary>Counts the expired fields of a hash, and notes when that count will change.</summary>
-    /// <param name="earliestMs">The earliest expiry in the index.</param>
-    internal static long CountExpiredFields(this Transaction txn, OrderedRows expiryIndex, long earliestMs)
+    /// <summary>
+    /// Returns whether all fields of a hash have expired. The result depends on the last of their expiries alone, so
+    /// the others can pass without a conflict.
+    /// </summary>
+    internal static bool HaveAllExpired(this Transaction txn, OrderedRows expiryIndex, long fieldCount)
     {
-        var expired = FieldExpiryRow.GetExpiredRange(earliestMs, txn.StartTimeMs);
-        foreach (var next in expiryIndex.Scan(new KeyRange(expired.End), limit: 1))
+        var last = expiryIndex.Scan(KeyRange.All, isReverse: true, limit: 1);
+        var lastMs = last.MoveNext() ? FieldExpiryRow.GetExpiry(last.Current.Key) : 0;
+        var hasFieldWithoutTtl = txn.IsPast(lastMs) && expiryIndex.Count(KeyRange.All) < fieldCount;
+        return !hasFieldWithoutTtl && txn.Clock.HasExpired(lastMs);
+    }
+
+    /// <summary>Counts the rows of an expiry index that have expired, and notes for how long the count holds.</summary>
+    /// <param name="expired">Their range.</param>
+    /// <param name="end">The upper bound of the later rows, or null if there is none.</param>
+    internal static long CountExpired(
+        this Transaction txn,
+        OrderedRows expiryIndex,
+        KeyRange expired,
+        byte[]? end,
+        Func<ReadOnlyMemory<byte>, long> getExpiryMs)
+    {
+        foreach (var next in expiryIndex.Scan(new KeyRange(expired.End, end), limit: 1))
         {
-            txn.Clock.HasExpired(FieldExpiryRow.GetExpiry(next.Key));
+            txn.Clock.HasExpired(getExpiryMs(next.Key));
+        }
+
+        foreach (var latest in expiryIndex.Scan(expired, isReverse: true, limit: 1))
+        {
+            txn.Clock.HasExpired(getExpiryMs(latest.Key));
         }
 
         return expiryIndex.Count(expired);

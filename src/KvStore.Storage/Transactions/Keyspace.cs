@@ -83,15 +83,10 @@ public sealed class Keyspace
             return counts;
         }
 
-        _txn.Clock.HasExpired(_txn.StartTimeMs + 1); // Any millisecond can bring the next expiry.
+        var end = ExpiryIndexRow.GetDueRange(_txn.Namespace, long.MaxValue - 1).End;
+        var expired = _txn.CountExpired(_expiryIndex, GetDueRange(), end, ExpiryIndexRow.GetExpiry);
         if (counts.HashesWithFieldExpiry == 0)
         {
-            var expired = _expiryIndex.Count(GetDueRange());
-            if (expired > 0)
-            {
-                _txn.Clock.DependOnPastExpiries();
-            }
-
             var expirySumMs = counts.ExpirySumMs - ((Int128)expired * _txn.StartTimeMs);
             return new KeyCounts(counts.Keys - expired, counts.KeysWithExpiry - expired, 0, expirySumMs);
         }

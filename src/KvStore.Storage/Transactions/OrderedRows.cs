@@ -269,7 +269,7 @@ public sealed class OrderedRows
         if (_unmergedWrites.Count > 0)
         {
             _txn.Budget.Steps += _unmergedWrites.Count;
-            _tree = _tree.Write(_unmergedWrites, version: 0);
+            _tree = _tree.Write(_unmergedWrites, version: long.MaxValue); // They are never on disk.
             _treeBeforeLoads = _tree;
             _unmergedWrites.Clear();
         }
@@ -278,7 +278,7 @@ public sealed class OrderedRows
     private void Load(in KeyRange range, bool isReverse)
     {
         // Only a load that follows many others lets go, so the leaf that the caller is waiting for cannot be lost.
-        var retained = _tree.Bytes - _treeBeforeLoads.Bytes > MaxRetainedBytes ? _treeBeforeLoads : _tree;
+        var retained = _tree.Bytes - _treeBeforeLoads.Bytes > MaxRetainedBytes ? ReleaseLoadedRows() : _tree;
         var request = LoadRequest.Create(_tree, range, isReverse, _loadBytes);
         _loadBytes = Math.Min(2 * _loadBytes, MaxLoadBytes);
         var rowCount = _isPinned
@@ -292,5 +292,16 @@ public sealed class OrderedRows
 
         _txn.Budget.Steps += rowCount.Value;
         _tree = retained;
+    }
+
+    private RowTree ReleaseLoadedRows()
+    {
+        // Without the cache, only the counts of evicted leaves keep the next rank from loading all rows again.
+        if (_isPinned)
+        {
+            _treeBeforeLoads = _txn.Pinned!.Evict(_tree);
+        }
+
+        return _treeBeforeLoads;
     }
 }

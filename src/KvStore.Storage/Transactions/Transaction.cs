@@ -92,10 +92,10 @@ public sealed class Transaction(KeySource source)
     public bool HasUnsavedCollections => _modifiedCollections is { Count: > 0 };
 
     /// <summary>
-    /// What the handler wants done outside the transaction, such as logging a denial. The caller invokes it once, and
+    /// What the handler wants done outside the transaction, such as logging a denial. The caller applies it once, and
     /// only for the last run of the handler.
     /// </summary>
-    public Action? SideEffects { get; set; }
+    public ISideEffects? SideEffects { get; set; }
 
     /// <summary>
     /// The client on whose behalf the command runs, for ACL checks in scripts and for <c>INFO</c>. Null if the
@@ -175,6 +175,16 @@ public sealed class Transaction(KeySource source)
         // Without the tolerance, a short TTL could run out before the write even reaches the log.
         var isStale = _clock.IsInResult && Math.Abs(nowMs - StartTimeMs) > toleranceMs;
         return !isStale && nowMs < _clock.NextExpiryMs && !HasCacheMiss && _reads.Validate() && IsCatalogCurrent;
+    }
+
+    /// <summary>Interrupts the handler unless the transaction <see cref="IsConsistent"/>.</summary>
+    /// <exception cref="ExecutionInterruptedException">The handler has to run again.</exception>
+    public void ThrowIfInconsistent()
+    {
+        if (!IsConsistent)
+        {
+            throw new ExecutionInterruptedException(HasCacheMiss ? Interruption.NeedsDisk : Interruption.Conflict);
+        }
     }
 
     /// <summary>Selects the database to which later reads and writes refer.</summary>

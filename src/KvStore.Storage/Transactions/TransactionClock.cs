@@ -51,7 +51,4 @@ public struct TransactionClock(long startUs)
         LatestExpiryMs = Math.Max(LatestExpiryMs, expiresAtMs);
         return expiresAtMs > 0;
     }
-
-    /// <summary>Notes that the result depends on expiries that have passed, without knowing their times.</summary>
-    internal void DependOnPastExpiries() => LatestExpiryMs = StartMs;
 }

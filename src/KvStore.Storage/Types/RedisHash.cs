@@ -123,7 +123,9 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
         Collection.RemoveRow(name);
         Collection.TrackField(name);
         Metadata.Count--;
-        if (Collection.Count > 0 && Count == 0)
+        if (Collection.Count > 0
+            && Metadata.NextFieldExpiryMs != 0
+            && Transaction.HaveAllExpired(ExpiryIndex, Collection.Count))
         {
             // Only expired fields remain. The key is deleted now, as it would be had they been deleted already.
             Transaction.DeleteRows(ExpiryIndex, isLarge: Collection.Count > KeyOperations.MaxPointDeletes);
@@ -239,7 +241,7 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
             return 0;
         }
 
-        Transaction.Clock.DependOnPastExpiries();
-        return Transaction.CountExpiredFields(ExpiryIndex, Metadata.NextFieldExpiryMs);
+        var expired = FieldExpiryRow.GetExpiredRange(Metadata.NextFieldExpiryMs, Transaction.StartTimeMs);
+        return Transaction.CountExpired(ExpiryIndex, expired, end: null, FieldExpiryRow.GetExpiry);
     }
 }

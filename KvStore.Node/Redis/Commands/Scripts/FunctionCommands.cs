@@ -20,7 +20,7 @@ internal static class FunctionCommands
             new("delete", arity: 3, AclCategories.Write, "DELETE <library>", Delete),
             new("dump", arity: 2, AclCategories.None, "DUMP", Dump) { IsReadOnly = true },
             new("flush", arity: -2, AclCategories.Write, "FLUSH [ASYNC|SYNC]", Flush) { MaxArity = 3 },
-            new("kill", arity: 2, AclCategories.None, usage: null, ScriptCommands.Kill) { IsReadOnly = true },
+            new("kill", arity: 2, AclCategories.None, "KILL", ScriptCommands.Kill) { IsReadOnly = true },
             new("list", arity: -2, AclCategories.None, "LIST [LIBRARYNAME <pattern>] [WITHCODE]", List)
             {
                 IsReadOnly = true,

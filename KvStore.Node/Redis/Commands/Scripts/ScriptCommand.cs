@@ -43,7 +43,7 @@ internal sealed class ScriptCommand : DataCommand
     public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
     {
         // This must not queue behind the script that it is meant to end.
-        if (FindSubcommand(request) is { Name: "kill" })
+        if (FindSubcommand(request) is { Name: "kill" } && request.Count == 2)
         {
             var isKilled = connection.Server.RunningScripts.Kill(isFunction: Name == "function");
             connection.Replies.Add(isKilled ? Reply.Ok : ScriptCommands.NotBusy);

@@ -63,7 +63,7 @@ internal static class ScriptCommands
         caller.TrackKeys(command, request);
         var reply = command.ExecuteNested(txn, request);
         return reply is { Kind: ReplyKind.ReceiverCount, Publications: [var publication] }
-            ? reply with { Number = caller.CountReceivers(publication) }
+            ? reply with { Number = caller.CountReceivers(publication, txn) }
             : reply;
     }
 
@@ -71,7 +71,7 @@ internal static class ScriptCommands
     /// <inheritdoc cref="ScriptEngine.Run"/>
     public static Reply Run(
         Script script, Transaction txn, Arguments request, int keyCount, bool isReadOnly, string? functionName) =>
-        txn.Budget.Checkpoint is null
+        txn.Budget.MaxSteps < long.MaxValue || txn.Budget.Checkpoint is null
             ? ScriptEngine.Run(script, ExecuteFromScript, txn, request, keyCount, isReadOnly, functionName)
             : RunKillable(script, txn, request, keyCount, isReadOnly, functionName);
 

@@ -127,7 +127,7 @@ internal static class PubSubCommands
     private static AsyncHandler ListChannels(ChannelKind kind) => Sync((connection, request) =>
     {
         var names = connection.Server.PubSub.GetActiveNames(kind);
-        var budget = MatchBudget.ForNames(names.Count);
+        var budget = new MatchBudget(4 * MatchBudget.BaseOperations);
         var matches = names
             .Where(name => request.Count == 2 || Glob.IsMatch(request[2].Span, name.Span, budget))
             .Select(name => (Reply)name.Memory)

@@ -6,8 +6,9 @@ namespace KvStore.Node.Redis;
 /// <summary>Builds the replies that several stream commands share.</summary>
 internal static class StreamReplies
 {
-    // A range may hold far fewer entries than its COUNT, so a large reply starts at this size and grows.
     private const int ItemsPerStep = 32;
+
+    // A range may hold far fewer entries than its COUNT, so a large reply starts at this size and grows.
     private const int MaxInitialEntries = 64;
 
     // The length of a generated ID, such as "1700000000000-10".

@@ -35,6 +35,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     // An ingestion can advance the sequence number without the WAL, and would then hide the loss of earlier writes from
     // that check. A synced write after it closes the gap.
+    private volatile bool _isDisposed;
     private bool _mustSyncNextWrite;
 
     static RocksDbEngine()
@@ -183,6 +184,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     public void Dispose()
     {
+        _isDisposed = true;
         _reclaimer?.Dispose();
         _database.Dispose();
         _syncedSequenceFile.Dispose();
@@ -250,6 +252,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
         public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key)
         {
+            ThrowIfDisposed();
             rocksdb_readoptions_set_snapshot(_options, _snapshot);
             engine._database.ThrowIfReadFailed(engine.GetCore(family, key, _options, out var value));
             return value;
@@ -261,14 +264,26 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
             ReadOnlySpan<byte> end,
             bool isReverse,
             bool cacheOnly,
-            Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit) =>
+            Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
+        {
+            ThrowIfDisposed();
             engine.ScanCore(_snapshot, family, start, end, isReverse, cacheOnly, visit);
+        }
 
         public void Dispose()
         {
             rocksdb_readoptions_destroy(_options);
             rocksdb_release_snapshot(engine._database.Handle, _snapshot);
             lease.Dispose();
+        }
+
+        // The reader's lease keeps the database open, and whoever has disposed the engine is waiting for it to close.
+        private void ThrowIfDisposed()
+        {
+            if (engine._isDisposed)
+            {
+                throw new StorageException("The store has been closed.");
+            }
         }
     }
 }

@@ -1,0 +1,82 @@
+using KvStore.Node.Redis;
+using KvStore.Resp;
+using KvStore.Storage;
+
+namespace KvStore.Tests.Redis;
+
+/// <summary>Tests on what the result of one run depends: which expiries, and whether its handler has failed.</summary>
+public sealed class TransactionOutcomeTests : IDisposable
+{
+    private readonly CommandHarness _store = new();
+    private readonly long _startMs;
+
+    public TransactionOutcomeTests()
+    {
+        _startMs = _store.NowMs;
+        _store.Run("HSETEX", "h", "PX", "10", "FIELDS", "1", "gone", "v");
+        _store.Run("HSETEX", "h", "PX", "30", "FIELDS", "1", "soon", "v");
+        _store.Run("HSETEX", "h", "PX", "50", "FIELDS", "1", "last", "v");
+        _store.Database = 1;
+        _store.Run("SET", "gone", "v", "PX", "10");
+        _store.Run("SET", "soon", "v", "PX", "40");
+        _store.Database = 2;
+        _store.Run("SET", "elsewhere", "v", "PX", "25");
+        _store.NowMs += 20;
+    }
+
+    private static Arguments Request => Arguments.Create(["test"u8.ToArray()]);
+
+    [Theory]
+    [InlineData(0, "HGET h soon", 0, 30)]
+    [InlineData(0, "HGET h gone", 10, 50)]
+    [InlineData(0, "HLEN h", 10, 30)]
+    [InlineData(0, "HSET h other v", 0, 50)]
+    [InlineData(0, "HDEL h last", 0, 30)]
+    [InlineData(0, "EXISTS h", 0, 50)]
+    [InlineData(1, "DBSIZE", 10, 40)]
+    public void A_command_depends_only_on_the_expiries_that_decide_its_result(
+        int database, string command, int latestPassedMs, int nextMs)
+    {
+        _store.Database = database;
+
+        var txn = _store.Prepare(command.Split(' '));
+
+        Assert.Equal(latestPassedMs, Math.Max(txn.Clock.LatestExpiryMs - _startMs, 0));
+        Assert.True(txn.Validate(_startMs + nextMs - 1, toleranceMs: long.MaxValue));
+        Assert.False(txn.Validate(_startMs + nextMs, toleranceMs: long.MaxValue));
+    }
+
+    [Fact]
+    public void A_handler_that_fails_halfway_writes_nothing()
+    {
+        var txn = _store.BeginTransaction();
+
+        var reply = HandlerLimits.Run(FailHalfway(meanwhile: () => { }), txn, Request);
+        txn.CreateEntry();
+
+        Assert.Equal(ReplyKind.Error, reply.Kind);
+        Assert.Null(txn.Entry);
+    }
+
+    [Fact]
+    public void A_handler_that_fails_halfway_after_a_concurrent_write_runs_again()
+    {
+        var txn = _store.BeginTransaction();
+        var handler = FailHalfway(meanwhile: () => _store.Run("DEL", "elsewhere"));
+
+        var interruption = Assert.Throws<ExecutionInterruptedException>(
+            () => HandlerLimits.Run(handler, txn, Request));
+
+        Assert.Equal(Interruption.Conflict, interruption.Reason);
+    }
+
+    public void Dispose() => _store.Dispose();
+
+    private static DataHandler FailHalfway(Action meanwhile) => DataCommand.WithSaveAndErrorReplies((txn, _) =>
+    {
+        txn.Read("elsewhere"u8);
+        RedisSet.FindOrCreate(txn, "set"u8.ToArray()).Add("member"u8.ToArray());
+        meanwhile();
+        throw new CommandException("ERR halfway");
+    });
+}

@@ -1,0 +1,95 @@
+using KvStore.Storage;
+
+namespace KvStore.Tests.Storage;
+
+/// <summary>Reads a <see cref="PinnedState"/> of RocksDB after the store has moved on.</summary>
+public sealed class PinnedStateTests : IDisposable
+{
+    private const int MemberCount = 40_000;
+
+    private static readonly byte[] Key = "a set"u8.ToArray();
+
+    private readonly TemporaryFolder _folder = new();
+    private readonly NodeStore _store;
+    private readonly PinnedState _pinned;
+    private readonly Transaction _read;
+
+    public PinnedStateTests()
+    {
+        _store = NodeStore.Open(new RocksDbEngine(_folder.Path), "node", Random.Shared, cacheBytes: 20_000);
+        _store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
+        Apply(txn => AddMembers(txn, 0, MemberCount));
+        _pinned = _store.State.Visible.Pin();
+        _read = new Transaction(_store.State.Visible);
+        _read.BeginAt(nowUs: 1_000, _pinned);
+    }
+
+    [Fact]
+    public void Later_writes_and_the_deletion_of_all_keys_are_invisible()
+    {
+        Apply(txn => AddMembers(txn, MemberCount, 1));
+        Apply(txn => AddMembers(txn, MemberCount + 1, MemberCount));
+        Apply(txn => txn.DeleteAll());
+        Apply(txn => txn.Put("other"u8.ToArray(), Key));
+
+        Assert.Equal(MemberCount, RedisSet.Find(_read, Key)!.Enumerate().Count());
+        Assert.Null(_read.Read("other"u8).Value);
+        Assert.Single(_read.Keyspace.Scan(_read.Keyspace.GetRange()));
+    }
+
+    [Fact]
+    public void Ranks_are_counted_only_once()
+    {
+        Apply(txn => AddMembers(txn, MemberCount, 1));
+        var rows = StoredCollection.Open(_read, Key, _read.Read(Key)).Rows;
+        var random = new Random(1);
+
+        for (var i = 0; i < 50; i++)
+        {
+            var rank = random.Next(MemberCount);
+            Assert.Equal(CreateMember(rank), rows.Scan(KeyRange.All, skip: rank, limit: 1).Single().Key.ToArray());
+        }
+
+        Assert.InRange(_store.State.CacheUsage.RowsLoaded, 0, 3 * MemberCount);
+    }
+
+    [Fact]
+    public void Closing_the_store_ends_the_read()
+    {
+        Apply(txn => AddMembers(txn, MemberCount, 1));
+
+        _store.Dispose();
+
+        Assert.Throws<StorageException>(() => RedisSet.Find(_read, Key)!.Enumerate().Count());
+    }
+
+    public void Dispose()
+    {
+        _pinned.Dispose();
+        _store.Dispose();
+        _folder.Dispose();
+    }
+
+    private static byte[] CreateMember(int number) => Encoding.ASCII.GetBytes($"m{number:D99}");
+
+    private static void AddMembers(Transaction txn, int first, int count)
+    {
+        var set = RedisSet.FindOrCreate(txn, Key);
+        for (var number = first; number < first + count; number++)
+        {
+            set.Add(CreateMember(number));
+        }
+    }
+
+    private void Apply(Action<Transaction> write)
+    {
+        var txn = new Transaction(_store.State.LogTail);
+        txn.Begin(nowMs: 1);
+        write(txn);
+        txn.CreateEntry();
+        txn.Entry!.SetPosition(term: 1, _store.State.LastIndex + 1);
+        _store.State.Add(txn.Entry);
+        _store.State.MakeVisible(txn.Entry.Index);
+        _store.State.Apply(txn.Entry.Index, int.MaxValue);
+    }
+}

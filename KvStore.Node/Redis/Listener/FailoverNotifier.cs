@@ -16,9 +16,6 @@ internal sealed class FailoverNotifier(RedisServer server)
 
     private static readonly byte[] SentinelChannel = "+switch-master"u8.ToArray();
 
-    // The last commands of a deposed leader can still publish messages when they complete.
-    private static readonly TimeSpan SubscriberDetachDelay = TimeSpan.FromMilliseconds(100);
-
     private readonly string _nodeId = server.Options.NodeId;
     private string? _leaderId;
     private Uri? _announcedUrl; // It outlives the previous leader's membership.
@@ -42,7 +39,7 @@ internal sealed class FailoverNotifier(RedisServer server)
 
             if (leaderId != _nodeId)
             {
-                await DetachRelayedClientsAsync(stopping);
+                DetachRelayedClients();
             }
         }
     }
@@ -93,14 +90,11 @@ internal sealed class FailoverNotifier(RedisServer server)
         }
     }
 
-    private async Task DetachRelayedClientsAsync(CancellationToken stopping)
+    private void DetachRelayedClients()
     {
-        var relayed = server.Connections.Where(connection => connection.RequiresLeader).ToList();
-        relayed.FindAll(connection => !connection.HasSubscriptions).ForEach(connection => connection.RequestClose());
-        if (relayed.Count > 0)
+        foreach (var connection in server.Connections.Where(connection => connection.RequiresLeader))
         {
-            await Task.Delay(SubscriberDetachDelay, stopping);
-            relayed.ForEach(connection => connection.RequestClose());
+            connection.RequestClose();
         }
     }
 

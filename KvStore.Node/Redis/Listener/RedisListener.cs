@@ -24,6 +24,7 @@ internal sealed class RedisListener(
 
     // Each open tunnel, with the task that moves its data. Its streams are among the connections; it is not.
     private readonly ConcurrentDictionary<Tunnel, Task> _tunnels = [];
+    private readonly RelayHandover _handover = new(server);
     private Task _runTask = Task.CompletedTask;
     private int _lastClientId;
 
@@ -51,18 +52,22 @@ internal sealed class RedisListener(
         // The listener owns the memory pool of its connections, so it must outlive them.
         await using (listener)
         {
+            // The handover of subscribers needs the other nodes' responses, so pub/sub outlasts the connections.
+            using var closed = new CancellationTokenSource();
+            var pubSub = server.PubSub.RunAsync(closed.Token);
             var stopping = server.Stopping;
             var backgroundTasks = Task.WhenAll(
                 RedisBinding.AcceptAsync(listener, OnAccepted, logger, stopping),
                 new FailoverNotifier(server).RunAsync(stopping),
                 new MembershipNotifier(server).RunAsync(stopping),
                 CloseUnauthorizedClientsAsync(stopping),
-                server.PubSub.RunAsync(stopping),
                 KeyspaceNotifications.RunAsync(server.Loop, server.Store, server.PubSub, stopping),
                 server.Tracking.RunAsync(stopping));
             await backgroundTasks.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await listener.UnbindAsync();
             await CloseAllAsync();
+            await closed.CancelAsync();
+            await pubSub.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -135,7 +140,7 @@ internal sealed class RedisListener(
         {
             try
             {
-                var requests = new RequestLoop(connection, transport);
+                var requests = new RequestLoop(connection, transport, _handover);
                 await requests.RunAsync();
                 if (requests.BecomesTunnel && !server.Stopping.IsCancellationRequested)
                 {

@@ -8,19 +8,23 @@ namespace KvStore.Node.Redis;
 /// Attaches a proxy's client to this node: accepts the handshake, restores the client's state, reports that state to
 /// the <see cref="RelayedSession"/> after each request, and hands the client back.
 /// </summary>
-internal sealed class RelayAttachment(RedisConnection connection, RelayedSession session)
+internal sealed class RelayAttachment(RedisConnection connection, RelayedSession session, RelayHandover handover)
 {
     private static readonly ByteString InvalidationChannel = ByteString.CopyFromUtf8("__redis__:invalidate");
     private static readonly TimeSpan LingerTimeout = TimeSpan.FromSeconds(2);
 
+    // A proxy abandons a session on a previous leader after 1 s of silence.
+    private static readonly TimeSpan KeepAliveInterval = TimeSpan.FromMilliseconds(100);
+
     private SessionSettings _settings = CaptureSettings(connection);
 
     /// <summary>Whether this node cannot serve the client's next request.</summary>
-    public bool MustDetach => session.HasRestoreFailed || !connection.Server.Status.IsWritableLeader;
+    public bool MustDetach =>
+        session.HasRestoreFailed || connection.IsCloseRequested || !connection.Server.Status.IsWritableLeader;
 
     /// <summary>Handles a <see cref="RelayHandshake"/>.</summary>
     /// <returns>Null if the handshake is refused, in which case the connection closes after an error reply.</returns>
-    public static RelayAttachment? TryAccept(RedisConnection connection, Arguments request)
+    public static RelayAttachment? TryAccept(RedisConnection connection, Arguments request, RelayHandover handover)
     {
         var secret = connection.Server.Options.ClusterSecret;
         RelayHandshake handshake;
@@ -42,7 +46,7 @@ internal sealed class RelayAttachment(RedisConnection connection, RelayedSession
         var output = new RelayFrameWriter(connection.Replies.Output);
         var session = new RelayedSession(output, handshake, () => connection.Multi is not null);
         connection.RelayThrough(session, handshake.ClientId, secret is null ? null : handshake.ClientAddress);
-        return new RelayAttachment(connection, session);
+        return new RelayAttachment(connection, session, handover);
     }
 
     /// <summary>
@@ -80,6 +84,14 @@ internal sealed class RelayAttachment(RedisConnection connection, RelayedSession
     /// <param name="disconnectsClient">Whether the session is over, rather than moving to another node.</param>
     public async Task EndAsync(bool disconnectsClient)
     {
+        var isMovingSubscriber = !disconnectsClient && !session.IsRestoring && connection.HasSubscriptions;
+        var published = isMovingSubscriber ? handover.JoinAsync() : null;
+        session.HasFinishedCommands = true;
+        if (published is not null)
+        {
+            await SendMessagesUntilAsync(published);
+        }
+
         session.WriteCheckpoint(connection.Replies.DequeuedTotal);
         session.End(disconnectsClient);
         await connection.Output.SendWrittenAsync();
@@ -101,6 +113,23 @@ internal sealed class RelayAttachment(RedisConnection connection, RelayedSession
             : null,
         connection.WatchedKeys.Count > 0,
         connection.Replies.AreDisabled);
+
+    // The replies that are still queued belong to the next leader, so this writes nothing but messages.
+    private async Task SendMessagesUntilAsync(Task published)
+    {
+        var isLastRound = false;
+        while (!isLastRound)
+        {
+            await published.WaitAsync(KeepAliveInterval)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
+            isLastRound = published.IsCompleted;
+            connection.Output.WriteMessages();
+            session.WriteCheckpoint(connection.Replies.DequeuedTotal, isKeepAlive: true);
+            await connection.Output.SendWrittenAsync();
+        }
+
+        await published;
+    }
 
     private byte[]? CaptureChangedSettings()
     {

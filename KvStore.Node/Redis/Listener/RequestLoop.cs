@@ -13,7 +13,7 @@ namespace KvStore.Node.Redis;
 /// are sent in the same order. An idle connection waits in one place, the read from its input; a completed command, a
 /// pub/sub message, an invalidation or a close request wakes it by canceling that read.
 /// </remarks>
-internal sealed class RequestLoop(RedisConnection connection, ConnectionContext transport)
+internal sealed class RequestLoop(RedisConnection connection, ConnectionContext transport, RelayHandover handover)
 {
     // Limits the total input, because an unauthenticated client could otherwise pile up replies that it never reads.
     private const int MaxUnauthenticatedBytes = 64 << 10;
@@ -214,8 +214,8 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
     private void AcceptRelay(Arguments request)
     {
-        _relay = RelayAttachment.TryAccept(connection, request);
-        if (_relay is { MustDetach: true })
+        _relay = RelayAttachment.TryAccept(connection, request, handover);
+        if (_relay is not null && (_relay.MustDetach || handover.IsInProgress))
         {
             throw new LeadershipLostException();
         }

@@ -241,6 +241,15 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         return counts;
     }
 
+    /// <summary>Waits until the nodes that respond in time have delivered what was published here so far.</summary>
+    public Task FlushToPeersAsync()
+    {
+        // A node handles a count request after the messages that precede it.
+        var input = new ReadOnlySequence<byte>("*2\r\n$6\r\nPUBSUB\r\n$6\r\nNUMSUB\r\n"u8.ToArray());
+        _ = new RequestReader().TryRead(ref input, out var request);
+        return CountSubscribersAsync(request);
+    }
+
     private static long GetMaxOperations(ReadOnlySpan<byte> pattern) =>
         Glob.GetMaxOperations(pattern, Limits.MaxNameBytes);
 

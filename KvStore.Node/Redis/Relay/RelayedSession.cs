@@ -28,6 +28,13 @@ internal sealed class RelayedSession(RelayFrameWriter output, RelayHandshake han
     /// <summary>Whether the log has a write of the command whose reply is next. It must never be repeated.</summary>
     public bool HasUnansweredWrite { get; set; }
 
+    /// <summary>Whether the session will execute and publish nothing more here. Any thread may read it.</summary>
+    public bool HasFinishedCommands
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
     /// <summary>Notes that a reply is about to be written.</summary>
     /// <returns>False if the reply must be dropped, because the client has already received it.</returns>
     public bool OnReply(in Reply reply)
@@ -94,7 +101,8 @@ internal sealed class RelayedSession(RelayFrameWriter output, RelayHandshake han
 
     /// <summary>Tells the proxy which requests the output so far answers. Call only between two replies.</summary>
     /// <param name="dequeuedTotal">The number of queued replies that have been written.</param>
-    public void WriteCheckpoint(long dequeuedTotal)
+    /// <param name="isKeepAlive">Whether to write the checkpoint even if it says nothing new.</param>
+    public void WriteCheckpoint(long dequeuedTotal, bool isKeepAlive = false)
     {
         var hasAdvanced = false;
         while (_unanswered.TryPeek(out var request) && request.QueuedTotal <= dequeuedTotal)
@@ -107,7 +115,7 @@ internal sealed class RelayedSession(RelayFrameWriter output, RelayHandshake han
             }
         }
 
-        if (hasAdvanced || output.NeedsCheckpoint)
+        if (hasAdvanced || isKeepAlive || output.NeedsCheckpoint)
         {
             Span<byte> payload = stackalloc byte[RelayProtocol.CheckpointBytes];
             BinaryPrimitives.WriteInt64LittleEndian(payload, _answered.Position);

@@ -19,12 +19,10 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     private readonly PipeWriter _output = client.Transport.Output;
     private readonly SessionState _state = new();
 
-    private volatile Leader? _leader; // The latest one that has accepted the session.
+    private bool _hasBeenRelayed;
+    private bool _isKnownSubscriber; // To the endpoint's SubscriberGate.
     private volatile bool _isLeaderSilent;
     private volatile bool _isWaitingForClient;
-
-    /// <summary>Returns whether the client would miss a message that is published on a leader. Thread-safe.</summary>
-    public bool IsSubscriberAbsentFrom(Leader leader) => _state.HasSubscriptions && _leader != leader;
 
     /// <summary>Relays the client until it disconnects or cannot be moved to the next leader.</summary>
     /// <exception cref="IOException">The client has disconnected.</exception>
@@ -43,13 +41,21 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                     return;
                 }
 
-                if (_leader is not null)
+                UpdateSubscriberGate(connection.Leader);
+                if (!await WaitForSubscribersAsync(connection))
+                {
+                    UpdateSubscriberGate(leader: null);
+                    continue; // No request has been sent.
+                }
+
+                if (_hasBeenRelayed)
                 {
                     endpoint.Metrics.RecordRedisMove();
                 }
 
-                _leader = connection.Leader;
+                _hasBeenRelayed = true;
                 finalFrame = await RelayAsync(connection);
+                UpdateSubscriberGate(leader: null);
             }
 
             if (_input.IsDone || finalFrame is not (null or RelayFrame.Detached or RelayFrame.InDoubt))
@@ -77,11 +83,33 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     /// <summary>Waits until the client has read its replies or the send timeout passes.</summary>
     public async ValueTask DisposeAsync()
     {
+        endpoint.Subscribers.Remove(client);
         _state.Dispose();
         var closing = client.DisposeAsync().AsTask();
         await closing.WaitAsync(SendTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         client.Abort();
         await closing;
+    }
+
+    private void UpdateSubscriberGate(Leader? leader)
+    {
+        if (_state.HasSubscriptions)
+        {
+            endpoint.Subscribers.Set(client, leader);
+        }
+        else if (_isKnownSubscriber)
+        {
+            endpoint.Subscribers.Remove(client);
+        }
+
+        _isKnownSubscriber = _state.HasSubscriptions;
+    }
+
+    private async Task<bool> WaitForSubscribersAsync(LeaderConnection connection)
+    {
+        using var waiting =
+            CancellationTokenSource.CreateLinkedTokenSource(connection.Stream.ConnectionClosed, endpoint.Stopping);
+        return await endpoint.Subscribers.WaitAsync(connection.Leader, waiting.Token);
     }
 
     // Returns the node's final frame, or null if the connection failed.
@@ -91,7 +119,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         await using var stopping = endpoint.Stopping.Register(_input.Reader.CancelPendingRead);
         _input.Resume();
         var sending = SendRequestsAsync(connection);
-        var watching = LeaveRetiredLeaderAsync(connection, sending, finished.Token);
+        var watching = LeaveRetiredLeaderAsync(connection, finished.Token);
         try
         {
             return await ReceiveRepliesAsync(connection);
@@ -169,6 +197,10 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             var unread = received.Buffer;
             var finalFrame = _state.ReadFrames(ref unread, _output);
             connection.Stream.Input.AdvanceTo(unread.Start, unread.End);
+            if (_isKnownSubscriber != _state.HasSubscriptions)
+            {
+                UpdateSubscriberGate(connection.Leader);
+            }
 
             var sending = _output.FlushAsync();
             var result = sending.IsCompletedSuccessfully ? sending.Result : await WaitForClientAsync(sending);
@@ -195,20 +227,19 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
 
     // A leader that is partitioned from the proxy, or whose machine has failed, never closes the connection. Nor does
     // one that still leads, and was retired only because it could not be polled: it may keep sending a subscriber its
-    // messages, while the subscriber's next request waits for the move.
-    private async Task LeaveRetiredLeaderAsync(LeaderConnection connection, Task sending, CancellationToken finished)
+    // messages. Such a subscriber leaves one timeout after the silent sessions, which may be publishing until then.
+    private async Task LeaveRetiredLeaderAsync(LeaderConnection connection, CancellationToken finished)
     {
         const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing;
         using var retired = CancellationTokenSource.CreateLinkedTokenSource(connection.Leader.Retired, finished);
         await Task.Delay(Timeout.InfiniteTimeSpan, retired.Token).ConfigureAwait(Quietly);
         var timeout = connection.Leader.HasVanished ? TimeSpan.Zero : RetirementTimeout;
-        while (!finished.IsCancellationRequested)
+        for (var isOverdue = false; !finished.IsCancellationRequested; isOverdue = true)
         {
             _isLeaderSilent = true;
             await Task.Delay(timeout, finished).ConfigureAwait(Quietly);
             timeout = RetirementTimeout;
-            var isClientHeldUp = sending.IsCompleted && !_state.Requests.HasUnanswered;
-            if (!_isWaitingForClient && (_isLeaderSilent || isClientHeldUp))
+            if (!_isWaitingForClient && (_isLeaderSilent || (isOverdue && !_state.Requests.HasUnanswered)))
             {
                 connection.Stream.Abort();
             }

@@ -21,13 +21,10 @@ internal sealed class RedisEndpoint(
     private const int MaxClientIdPrefix = 1 << 20; // Keeps IDs below 2^53, which JavaScript and Lua represent exactly.
 
     private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan SubscriberTimeout = TimeSpan.FromSeconds(1.5);
-    private static readonly TimeSpan SubscriberPollInterval = TimeSpan.FromMilliseconds(5);
 
     // Each open session, with the task that serves it.
     private readonly ConcurrentDictionary<ClientSession, Task> _sessions = [];
     private readonly Lock _gate = new();
-    private (Leader? Leader, Task Task) _subscribersMoved;
     private (Leader? Leader, string Cause) _lastFailure;
     private Task _runTask = Task.CompletedTask;
 
@@ -43,6 +40,8 @@ internal sealed class RedisEndpoint(
     public ProxyMetrics Metrics => metrics;
 
     public AttachQueue AttachQueue { get; } = new();
+
+    public SubscriberGate Subscribers { get; } = new(time);
 
     /// <remarks>The nodes' certificates are validated against the system's CAs, unless others are configured.</remarks>
     public LeaderTunnels Tunnels { get; } = new(options.Certificates ?? new(null, null, null, time), logger);
@@ -63,33 +62,6 @@ internal sealed class RedisEndpoint(
     public Task StopAsync(CancellationToken cancellationToken) => _runTask;
 
     public void Dispose() => AttachQueue.Dispose();
-
-    /// <summary>
-    /// Waits, briefly, until this proxy's subscribers have moved to a new leader. The other clients move after them, so
-    /// that the messages which they have been waiting to publish are not lost.
-    /// </summary>
-    public Task WaitForSubscribersAsync(Leader leader)
-    {
-        lock (_gate)
-        {
-            if (_subscribersMoved.Leader != leader)
-            {
-                _subscribersMoved = (leader, PollAsync());
-            }
-
-            return _subscribersMoved.Task;
-        }
-
-        async Task PollAsync()
-        {
-            var startedAt = time.GetTimestamp();
-            while (time.GetElapsedTime(startedAt) < SubscriberTimeout
-                && _sessions.Any(session => session.Key.IsSubscriberAbsentFrom(leader)))
-            {
-                await Task.Delay(SubscriberPollInterval, time);
-            }
-        }
-    }
 
     /// <summary>Reports that a leader's Redis listener could not be reached. A repeated cause is logged once.</summary>
     public void ReportFailure(Leader leader, Exception failure)

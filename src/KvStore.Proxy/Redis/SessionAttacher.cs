@@ -87,7 +87,6 @@ internal sealed class SessionAttacher(
         {
             if (leader.RedisEndPoint is not null)
             {
-                await (state.HasSubscriptions ? Task.CompletedTask : endpoint.WaitForSubscribersAsync(leader));
                 using var turn = await endpoint.AttachQueue.WaitForTurnAsync(urgent, attempt.Token);
                 try
                 {

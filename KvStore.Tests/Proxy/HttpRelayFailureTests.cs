@@ -17,6 +17,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
     private TestProxy _proxy = null!;
     private RequestDelegate _handleFirst = _ => Task.CompletedTask;
     private volatile string _status = """{"id":"leader","role":"leader","term":1,"members":[]}""";
+    private RequestDelegate _handleLater = context => context.Request.Body.CopyToAsync(context.Response.Body);
     private int _requestCount;
 
     public async Task InitializeAsync()
@@ -97,6 +98,40 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
 
         Assert.Equal(HttpStatusCode.OK, (await _proxy.Client.GetKeyAsync("city")).Status);
         Assert.Equal(2, _requestCount);
+    }
+
+    [Theory]
+    [InlineData(0, 2, HttpStatusCode.BadGateway, 2)]
+    [InlineData(3, 1, HttpStatusCode.OK, 5)]
+    public async Task A_read_is_repeated_after_any_number_of_refusals_but_after_only_one_lost_leader(
+        int refusals, int losses, HttpStatusCode expected, int expectedRequests)
+    {
+        _handleFirst = _handleLater = HandleAsync;
+
+        var response = await _proxy.Client.GetKeyAsync("city");
+
+        Assert.Equal((expected, expectedRequests), (response.Status, _requestCount));
+
+        async Task HandleAsync(HttpContext context)
+        {
+            var attempt = _requestCount;
+            if (attempt > refusals + losses)
+            {
+                return;
+            }
+
+            _status = $$"""{"id":"leader","role":"leader","term":{{attempt + 1}},"members":[]}""";
+            if (attempt <= refusals)
+            {
+                await (new ApiProblem(405, "Method Not Allowed") { IsNotLeader = true }).ExecuteAsync(context);
+            }
+            else
+            {
+                await Eventually.IsTrueAsync(
+                    "the new term", () => Task.FromResult(_proxy.Tracker.Current?.Term == attempt + 1));
+                context.Abort();
+            }
+        }
     }
 
     [Fact]
@@ -200,9 +235,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
                 return context.Response.WriteAsync(_status);
             }
 
-            return Interlocked.Increment(ref _requestCount) == 1
-                ? _handleFirst(context)
-                : context.Request.Body.CopyToAsync(context.Response.Body);
+            return Interlocked.Increment(ref _requestCount) == 1 ? _handleFirst(context) : _handleLater(context);
         });
         await _node.StartAsync();
     }

@@ -1,4 +1,5 @@
 using System.Net.Security;
+using KvStore.Node.Redis;
 using KvStore.Node.Replication;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
@@ -163,6 +164,37 @@ public sealed class RedisFailoverTests
         await test.Proxy.WaitForMetricAsync("unknown_outcomes.*redis", 3);
         await test.Proxy.WaitForMetricAsync("redis_moves", 1);
         await test.Proxy.WaitForMetricAsync("redis_clients", 1);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_read_is_repeated_after_one_lost_leader_but_not_after_two(bool losesBoth)
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var subscriber = await test.ConnectAsync("SUBSCRIBE news");
+        var reader = await test.ConnectAsync();
+        await reader.SendAsync(RedisClient.Encode("XREAD BLOCK 0 STREAMS events 0"));
+        await test.WaitForBlockedClientAsync();
+        await test.CrashLeaderAsync();
+        await test.WaitForBlockedClientAsync("follower1");
+
+        if (losesBoth)
+        {
+            var second = test.Cluster["follower1"];
+            second.BeginShutdown(); // It refuses the proxy from now on.
+            foreach (var connection in second.Services.GetRequiredService<RedisServer>().Connections)
+            {
+                connection.Abort();
+            }
+        }
+
+        await test.TransferLeadershipAsync("follower2");
+        var writer = await test.ConnectAsync("XADD events 1 a b", "PUBLISH news hello");
+
+        Assert.Equal(losesBoth, await reader.ReadReplyAsync() is null);
+        Assert.Equal("*3 $7 message $4 news $5 hello", await subscriber.ReadReplyAsync());
+        Assert.Equal(":1", await writer.ExecuteAsync("XLEN events"));
     }
 
     [Fact]

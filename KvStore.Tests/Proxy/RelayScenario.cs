@@ -65,12 +65,11 @@ internal sealed class RelayScenario : IAsyncDisposable
         await TransferLeadershipAsync("follower1");
     }
 
-    /// <summary>Waits until the first leader has a client that is blocked.</summary>
-    public async Task WaitForBlockedClientAsync()
+    /// <summary>Waits until a node, by default the first leader, has a client that is blocked.</summary>
+    public async Task WaitForBlockedClientAsync(string nodeId = "leader")
     {
-        var direct = await ConnectToNodeAsync("leader");
         await Eventually.WaitForAsync(
-            () => direct.ExecuteAsync("INFO clients"),
+            async () => await (await ConnectToNodeAsync(nodeId)).ExecuteAsync("INFO clients"),
             info => info.Contains("blocked_clients:1", StringComparison.Ordinal),
             info => info,
             "a blocked client");

@@ -5,8 +5,9 @@ using KvStore.Transport;
 namespace KvStore.Proxy;
 
 /// <summary>
-/// Relays HTTP requests to the leader. A request moves on to the next leader only if it is a read, or if it provably
-/// was not executed: it was never sent, or a node answered with <see cref="ApiHeaders.NotLeader"/>.
+/// Relays HTTP requests to the leader. A request moves on to the next leader if it provably was not executed: it was
+/// never sent, or a node answered with <see cref="ApiHeaders.NotLeader"/>. A read also moves on from a leader that was
+/// lost with it in flight, but only once, because it may be what stopped that leader.
 /// </summary>
 /// <remarks>
 /// This is not a general reverse proxy. Those stream a request's body and normalize its target, whereas this class must
@@ -17,19 +18,27 @@ internal sealed class HttpRelay(
     LeaderTracker tracker,
     ProxyMetrics metrics,
     IHostApplicationLifetime lifetime,
-    TimeProvider time) : IDisposable
+    TimeProvider time,
+    ILogger<HttpRelay> logger) : IDisposable
 {
     /// <summary>How long a probe waits for a leader. Orchestrators give up after a few seconds.</summary>
     public static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(1);
 
     private const int CopyBufferBytes = 16 << 10;
 
-    // A leader that has been replaced still answers the writes that it had accepted, unless it is unreachable.
-    private static readonly TimeSpan RetiredWriteTimeout = TimeSpan.FromSeconds(2);
+    // A leader that has been replaced still answers or refuses the requests that it has, unless it is unreachable.
+    private static readonly TimeSpan RetirementTimeout = TimeSpan.FromSeconds(2);
 
     private readonly RequestBodyBudget _budget = new();
     private readonly Lock _gate = new();
     private volatile ConnectionPool? _pool;
+
+    private enum Attempt
+    {
+        Answered,
+        NotExecuted,
+        Lost, // The request was sent, and no response came.
+    }
 
     /// <summary>Creates the response to a health probe while the proxy knows of no leader.</summary>
     public static IResult Unhealthy()
@@ -48,15 +57,32 @@ internal sealed class HttpRelay(
         var timeout = isProbe ? ProbeTimeout : options.LeaderTimeout;
         var startedAt = time.GetTimestamp();
         var remaining = timeout;
+        Leader? lostLeader = null;
         while (remaining > TimeSpan.Zero
             && await tracker.WaitForLeaderAsync(remaining, context.RequestAborted) is { } leader)
         {
-            if (await TryRelayAsync(context, request, leader))
+            var attempt = await TryRelayAsync(context, request, leader);
+            if (attempt == Attempt.Answered)
             {
                 return;
             }
 
             tracker.ReportFailure(leader);
+            if (attempt == Attempt.Lost && !request.IsRead)
+            {
+                metrics.RecordHttpUnknownOutcome();
+                await UnknownOutcome(leader).ExecuteAsync(context);
+                return;
+            }
+
+            // A leader that is offered the request again has outlived the lost connection, and does not count twice.
+            if (attempt == Attempt.Lost && (lostLeader ??= leader) != leader)
+            {
+                logger.RequestNotRepeated("HTTP", $"{context.Connection.RemoteIpAddress}", leader.NodeId);
+                await NotRepeated().ExecuteAsync(context);
+                return;
+            }
+
             remaining = timeout - time.GetElapsedTime(startedAt);
         }
 
@@ -92,6 +118,11 @@ internal sealed class HttpRelay(
         return ApiProblem.Unavailable(detail) with { Outcome = ApiProblem.UnknownOutcome };
     }
 
+    // A 503 would invite the client to retry.
+    private static ApiProblem NotRepeated() => new(
+        StatusCodes.Status502BadGateway,
+        "Two leaders were lost with this request in flight, so it is not sent to a third. Nothing was written.");
+
     private ApiProblem NoLeader() => ApiProblem.WriteRejected(
         $"No leader was reachable for {options.LeaderTimeout.TotalSeconds:0.###} s. "
         + "Retry in a moment, and check GET /replication on a node if this persists.");
@@ -118,8 +149,7 @@ internal sealed class HttpRelay(
         }
     }
 
-    // Returns false if the client has not been answered, and the request can safely go to the next leader.
-    private async Task<bool> TryRelayAsync(HttpContext context, RelayedRequest request, Leader leader)
+    private async Task<Attempt> TryRelayAsync(HttpContext context, RelayedRequest request, Leader leader)
     {
         using var message = request.CreateMessage(leader.Address);
         HttpResponseMessage response;
@@ -127,33 +157,25 @@ internal sealed class HttpRelay(
         {
             using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
             await using var retirement = leader.Retired.Register(() => abandon.CancelAfter(
-                RelayedRequest.MayHaveWritten(message) && !leader.HasVanished ? RetiredWriteTimeout : default));
+                RelayedRequest.IsSent(message) && !leader.HasVanished ? RetirementTimeout : default));
             response = await GetClient(leader).SendAsync(message, abandon.Token);
         }
         catch (Exception e) when (IsConnectionFailure(e) && !context.RequestAborted.IsCancellationRequested)
         {
-            if (!RelayedRequest.MayHaveWritten(message))
-            {
-                return false;
-            }
-
-            tracker.ReportFailure(leader);
-            metrics.RecordHttpUnknownOutcome();
-            await UnknownOutcome(leader).ExecuteAsync(context);
-            return true;
+            return RelayedRequest.IsSent(message) ? Attempt.Lost : Attempt.NotExecuted;
         }
 
         using (response)
         {
             if (response.Headers.NonValidated.Contains(ApiHeaders.NotLeader))
             {
-                return false;
+                return Attempt.NotExecuted;
             }
 
             context.Response.StatusCode = (int)response.StatusCode;
             RelayedHeaders.CopyResponse(response, context.Response.Headers);
             await CopyBodyAsync(response.Content, context, leader);
-            return true;
+            return Attempt.Answered;
         }
     }
 

@@ -24,7 +24,7 @@ internal sealed class RelayedRequest : IDisposable
     /// <summary>The path and query, exactly as the client sent them.</summary>
     public string Target { get; }
 
-    private bool IsRead => HttpMethods.IsGet(_context.Request.Method) || HttpMethods.IsHead(_context.Request.Method);
+    public bool IsRead => HttpMethods.IsGet(_context.Request.Method) || HttpMethods.IsHead(_context.Request.Method);
 
     /// <summary>Receives the whole request.</summary>
     /// <exception cref="ApiException">404: the target is not a path. 413 or 503: the body does not fit.</exception>
@@ -52,8 +52,8 @@ internal sealed class RelayedRequest : IDisposable
         }
     }
 
-    /// <summary>Returns whether a message is a write of which the node may have received any part.</summary>
-    public static bool MayHaveWritten(HttpRequestMessage message) => message.Content is WriteContent { IsSent: true };
+    /// <summary>Returns whether the node may have received any part of a message.</summary>
+    public static bool IsSent(HttpRequestMessage message) => message.Content is TrackedContent { IsSent: true };
 
     /// <summary>Creates the message for one attempt.</summary>
     public HttpRequestMessage CreateMessage(Uri node)
@@ -61,9 +61,9 @@ internal sealed class RelayedRequest : IDisposable
         var url = new Uri($"{node.Scheme}://{node.Authority}{Target}", Verbatim);
         var message = new HttpRequestMessage(HttpMethod.Parse(_context.Request.Method), url)
         {
-            // Even an empty write has content: HttpClient silently resends a request that has none, such as a DELETE,
-            // if its connection breaks.
-            Content = IsRead ? null : new WriteContent(_body.WrittenMemory),
+            // Even a request without a body has content: HttpClient silently resends one that has none if its
+            // connection breaks.
+            Content = new TrackedContent(_body.WrittenMemory),
         };
         RelayedHeaders.CopyRequest(_context, message);
         return message;
@@ -116,9 +116,9 @@ internal sealed class RelayedRequest : IDisposable
     }
 
     /// <summary>
-    /// The body of a write. HttpClient asks for it once it has a connection, and before it sends the headers.
+    /// The body of a request. HttpClient asks for it once it has a connection, and before it sends the headers.
     /// </summary>
-    private sealed class WriteContent(ReadOnlyMemory<byte> body) : HttpContent
+    private sealed class TrackedContent(ReadOnlyMemory<byte> body) : HttpContent
     {
         private volatile bool _isSent;
 

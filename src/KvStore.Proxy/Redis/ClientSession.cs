@@ -10,6 +10,9 @@ namespace KvStore.Proxy;
 /// </summary>
 internal sealed class ClientSession(ConnectionContext client, long id, RedisEndpoint endpoint) : IAsyncDisposable
 {
+    private const string NotRepeatedError =
+        "ERR Two leaders were lost with this request in flight, so it is not sent to a third. Nothing was written.";
+
     private static readonly TimeSpan SendTimeout = TimeSpan.FromMinutes(1);
 
     // How long a retired leader may stay silent. One that is reachable finishes its commands and says so sooner.
@@ -18,6 +21,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     private readonly ClientInput _input = new(client.Transport.Input);
     private readonly PipeWriter _output = client.Transport.Output;
     private readonly SessionState _state = new();
+    private readonly RepeatLimit _repeats = new(endpoint.Commands);
 
     private bool _hasBeenRelayed;
     private bool _isKnownSubscriber; // To the endpoint's SubscriberGate.
@@ -32,6 +36,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         Leader? lostLeader = null;
         while (await new SessionAttacher(client, id, _input, _state, endpoint).AttachAsync() is { } connection)
         {
+            var attachedAt = endpoint.Time.GetTimestamp();
             RelayFrame? finalFrame;
             await using (connection)
             {
@@ -70,6 +75,14 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 || (finalFrame is null && !endpoint.Commands.CanRepeat(_state.Requests)))
             {
                 endpoint.Metrics.RecordRedisUnknownOutcome();
+                return;
+            }
+
+            _repeats.OnLeaderLeft(_state.Requests, endpoint.Time.GetElapsedTime(attachedAt));
+            if (finalFrame is null && !_repeats.TryRepeat(_state.Requests))
+            {
+                endpoint.Logger.RequestNotRepeated("Redis", $"{client.RemoteEndPoint}", connection.Leader.NodeId);
+                endpoint.Commands.Reject(_state.Requests.Unanswered, NotRepeatedError, _output);
                 return;
             }
 

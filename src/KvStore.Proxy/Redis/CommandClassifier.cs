@@ -18,12 +18,18 @@ public sealed record CommandClassifier(Func<Arguments, bool> IsRepeatable, Func<
         return AreRepeatable(log.Unanswered) && (!hasExec || AreRepeatable(log.Answered));
     }
 
-    /// <summary>Counts the complete requests before the first one that can block its client.</summary>
-    internal int CountUntilBlocking(ReadOnlyMemory<byte> bytes) =>
-        Parse(bytes).TakeWhile(request => !IsBlocking(request)).Count();
+    /// <summary>Answers each complete request with an error, up to the first one that can block its client.</summary>
+    /// <remarks>The workers of job queues exit on an error reply to that one, but reconnect without it.</remarks>
+    internal void Reject(ReadOnlyMemory<byte> requests, string error, IBufferWriter<byte> output)
+    {
+        foreach (var _ in Parse(requests).TakeWhile(request => !IsBlocking(request)))
+        {
+            Reply.Error(error).WriteTo(output, isResp3: false);
+        }
+    }
 
-    // Returns the complete requests, each of which is valid until the next one is read.
-    private static IEnumerable<Arguments> Parse(ReadOnlyMemory<byte> bytes)
+    /// <summary>Returns the complete requests, each of which is valid until the next one is read.</summary>
+    internal static IEnumerable<Arguments> Parse(ReadOnlyMemory<byte> bytes)
     {
         var reader = new RequestReader();
         var input = new ReadOnlySequence<byte>(bytes);

@@ -39,6 +39,10 @@ internal sealed class RedisEndpoint(
 
     public ProxyMetrics Metrics => metrics;
 
+    public TimeProvider Time => time;
+
+    public ILogger Logger => logger;
+
     public AttachQueue AttachQueue { get; } = new();
 
     public SubscriberGate Subscribers { get; } = new(time);

@@ -216,13 +216,8 @@ internal sealed class SessionAttacher(
             input.Reader.AdvanceTo(received.Buffer.End);
         }
 
-        // The workers of job queues exit on an error reply to their blocking command, but reconnect without one.
-        var count = endpoint.Commands.CountUntilBlocking(waiting);
-        var error = Reply.Error($"TRYAGAIN {DescribeUnavailability(hasTimedOut)} Nothing was written.");
-        for (var i = 0; i < count; i++)
-        {
-            error.WriteTo(_output, isResp3: false);
-        }
+        var error = $"TRYAGAIN {DescribeUnavailability(hasTimedOut)} Nothing was written.";
+        endpoint.Commands.Reject(waiting, error, _output);
     }
 
     private string DescribeUnavailability(bool hasTimedOut)

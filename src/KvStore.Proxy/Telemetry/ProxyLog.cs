@@ -11,4 +11,10 @@ internal static partial class ProxyLog
 
     [LoggerMessage(402, LogLevel.Warning, "Cannot connect to the Redis listener of {NodeId}: {Reason}")]
     public static partial void RedisListenerUnreachable(this ILogger logger, string nodeId, string reason);
+
+    [LoggerMessage(
+        403,
+        LogLevel.Warning,
+        "Not repeating the {Protocol} request of {Client}: {NodeId} is the second leader lost with it in flight")]
+    public static partial void RequestNotRepeated(this ILogger logger, string protocol, string client, string nodeId);
 }

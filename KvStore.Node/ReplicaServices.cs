@@ -2,6 +2,7 @@ using KvStore.Node.Configuration;
 using KvStore.Node.Integrity;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 using KvStore.Transport;
@@ -46,12 +47,14 @@ internal static class ReplicaServices
         AddPart(replica => replica.Quota);
         AddPart(replica => replica.Comparison);
 
+        services.AddSingleton(provider => CreateWatchdog(provider, options.NodeId));
         services.AddSingleton(provider => new LoopThread(
             options.NodeId,
             provider.GetRequiredService<Replica>(),
             provider.GetRequiredService<LoopSignal>(),
             provider.GetRequiredService<NodeThreads>(),
             provider.GetRequiredService<PeerNetwork>().CheckKeepAlives,
+            provider.GetRequiredService<Watchdog>().Loop,
             GetTime(provider)));
         services.AddSingleton<ReplicationLoop>();
         services.AddSingleton<LoopMaintenance>();
@@ -67,6 +70,7 @@ internal static class ReplicaServices
     public static void StartReplica(this IServiceProvider provider)
     {
         _ = provider.GetRequiredService<NodeStore>();
+        provider.GetRequiredService<Watchdog>().Start();
         provider.GetRequiredService<LoopThread>().Start();
         var maintenance = provider.GetRequiredService<LoopMaintenance>();
         maintenance.Start();
@@ -90,6 +94,18 @@ internal static class ReplicaServices
             return new Replica(
                 replicaOptions, store, health, network, threads, GetTime(provider), Random.Shared, logger, alarms);
         }
+    }
+
+    private static Watchdog CreateWatchdog(IServiceProvider provider, string nodeId)
+    {
+        var leadership = provider.GetRequiredService<Replica>().Policies.Leadership;
+        return new Watchdog(
+            nodeId,
+            provider.GetRequiredService<SocketThreads>(),
+            isStalled => leadership.AreClientsStalled = isStalled,
+            reason => ProcessExit.FailFast(nodeId, reason),
+            GetTime(provider),
+            provider.GetRequiredService<ILogger<Watchdog>>());
     }
 
     private static void ObserveMetrics(IServiceProvider provider, LoopMaintenance maintenance)

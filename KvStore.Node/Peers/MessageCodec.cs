@@ -259,7 +259,7 @@ internal static class MessageCodec
             Round = response.Round,
             WallClockMs = response.WallClockMs,
             HasActiveMajority = response.HasActiveMajority,
-            IsDiskSlow = response.Health.IsDiskSlow,
+            IsUnfitToLead = response.Health.IsUnfitToLead,
             IsDamaged = response.IsDamaged,
             IsStopping = response.IsStopping,
             LeaseRequestMs = response.LeaseRequestMs,
@@ -307,7 +307,7 @@ internal static class MessageCodec
             IsDamaged = fields.IsDamaged,
             IsStopping = fields.IsStopping,
             Health = new NodeHealth(
-                fields.IsDiskSlow, fields.HeadroomBytesPlusOne > 0 ? fields.HeadroomBytesPlusOne - 1 : null),
+                fields.IsUnfitToLead, fields.HeadroomBytesPlusOne > 0 ? fields.HeadroomBytesPlusOne - 1 : null),
             LeaseRequestMs = fields.LeaseRequestMs,
         };
 }

@@ -21,6 +21,12 @@ internal static partial class Log
     [LoggerMessage(201, LogLevel.Error, "Unhandled exception in a command; nothing was written")]
     public static partial void CommandFailed(this ILogger logger, Exception exception);
 
+    [LoggerMessage(210, LogLevel.Warning, "{Problem}")]
+    public static partial void ThreadStalled(this ILogger logger, string problem);
+
+    [LoggerMessage(211, LogLevel.Information, "{NodeId} is no longer stalled")]
+    public static partial void StallEnded(this ILogger logger, string nodeId);
+
     [LoggerMessage(300, LogLevel.Error, "Cannot connect to {PeerId}: {Reason}")]
     public static partial void PeerConnectionRefused(this ILogger logger, string peerId, string reason);
 

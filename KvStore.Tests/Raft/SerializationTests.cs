@@ -122,7 +122,7 @@ public sealed class SerializationTests
                 Round = 6,
                 WallClockMs = 100,
                 HasActiveMajority = true,
-                Health = new NodeHealth(IsDiskSlow: true),
+                Health = new NodeHealth(IsUnfitToLead: true),
                 LeaseRequestMs = 11,
             },
             ProtobufFrame(39, "100A180822010A2803300138014006486450015801600B")),

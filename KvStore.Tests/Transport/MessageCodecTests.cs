@@ -26,7 +26,7 @@ public sealed class MessageCodecTests
             Round = 4,
             WallClockMs = 6,
             HasActiveMajority = true,
-            Health = new NodeHealth(IsDiskSlow: true),
+            Health = new NodeHealth(IsUnfitToLead: true),
         },
         new AppendResponse(8, 5, null),
         new PreVote(new LogPosition(2, 9), 11),

@@ -4,11 +4,14 @@ namespace KvStore.Raft;
 /// What one node's driver tells another's. The protocol carries it between the leader and each follower, and never
 /// reads it: the decisions that depend on it are the driver's.
 /// </summary>
-/// <param name="IsDiskSlow">From a follower: whether its fsyncs are too slow for it to lead (Rule 13).</param>
+/// <param name="IsUnfitToLead">
+/// From a follower: whether its fsyncs are too slow for it to lead, or it cannot serve its clients (Rule 13).
+/// </param>
 /// <param name="HeadroomBytes">
 /// From a follower: the size of the entries after its match index that it has space for (Rule 19); null for no limit.
 /// </param>
 /// <param name="ArchivedIndex">
 /// From the leader: the index up to which the backups no longer need the log (Rule 12); 0 if that is unknown.
 /// </param>
-public readonly record struct NodeHealth(bool IsDiskSlow = false, long? HeadroomBytes = null, long ArchivedIndex = 0);
+public readonly record struct NodeHealth(
+    bool IsUnfitToLead = false, long? HeadroomBytes = null, long ArchivedIndex = 0);

@@ -101,6 +101,7 @@ internal static class ClusterEndpoints
 
     private static async Task<IResult> GetReplicationInfoAsync(
         ReplicationLoop loop,
+        NodeStatus nodeStatus,
         PeerDirectory peers,
         Alarms alarms,
         DirectorySize directorySize,
@@ -108,9 +109,9 @@ internal static class ClusterEndpoints
         BackupService backups)
     {
         // Measuring a follower's lag may read the log from disk, so the replication loop only prepares the readers.
-        var (status, lagReaders) = await loop.QueryAsync(static replica =>
+        var (status, lagReaders) = await loop.QueryAsync(replica =>
         {
-            var current = replica.StatusPublisher.Refresh();
+            var current = nodeStatus.AddStall(replica.StatusPublisher.Refresh());
             return (current, current.Peers.Select(replica.Views.CreateLagReader).ToList());
         });
 

@@ -6,14 +6,12 @@ namespace KvStore.Node.Replication;
 /// The node's status as clients and operators see it: what the replica has published, and the problems that the replica
 /// cannot know of itself. Thread-safe.
 /// </summary>
-internal sealed class NodeStatus(Replica replica, ReplicationLoop loop, LoopThread thread)
+internal sealed class NodeStatus(Replica replica, ReplicationLoop loop, Watchdog watchdog)
 {
     private volatile string? _replacement;
 
     /// <summary>The most recently published status, which can be some milliseconds old.</summary>
-    public ReplicaStatus Current => thread.Problem is { } problem
-        ? replica.Status with { IsExcluded = true, Problem = problem }
-        : replica.Status;
+    public ReplicaStatus Current => AddStall(replica.Status);
 
     /// <inheritdoc cref="Replica.Unavailability"/>
     public string? Unavailability =>
@@ -29,5 +27,10 @@ internal sealed class NodeStatus(Replica replica, ReplicationLoop loop, LoopThre
     public string? HaltReason => replica.Health.Failure is null ? null : replica.Status.Problem;
 
     /// <summary>Gets an up-to-date status from the loop, for a caller that must observe its own change.</summary>
-    public Task<ReplicaStatus> RefreshAsync() => loop.QueryAsync(static replica => replica.StatusPublisher.Refresh());
+    public async Task<ReplicaStatus> RefreshAsync() =>
+        AddStall(await loop.QueryAsync(static replica => replica.StatusPublisher.Refresh()));
+
+    /// <summary>Returns a status of the replica together with the problem that the watchdog reports, if any.</summary>
+    public ReplicaStatus AddStall(ReplicaStatus status) =>
+        watchdog.Problem is { } problem ? status with { IsExcluded = true, Problem = problem } : status;
 }

@@ -3,7 +3,7 @@ namespace KvStore.Node.Replication;
 /// <summary>
 /// Decides when the leader transfers leadership, and to whom (Rule 13): to the preferred leader when that node is
 /// ready, and to the most up-to-date follower when this node is shutting down, its disk is slow or full, its store is
-/// damaged, or it is being removed.
+/// damaged, it cannot serve its clients, or it is being removed.
 /// </summary>
 internal sealed class LeadershipPolicy(string nodeId, RaftNode raftNode, DiskQuota quota, SlowDiskDetector disk)
 {
@@ -20,6 +20,16 @@ internal sealed class LeadershipPolicy(string nodeId, RaftNode raftNode, DiskQuo
     private (Progress Follower, TimeSpan Since)? _readyToLead; // The preferred leader, while it could take over.
     private List<string>? _failedShutdownTargets; // Null unless this leader is shutting down.
     private bool _isRetryDue;
+
+    /// <summary>Whether a thread that serves clients makes no progress. Any thread may set it.</summary>
+    public bool AreClientsStalled
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
+    /// <summary>Whether this node gives up leadership, and asks the leader not to transfer leadership to it.</summary>
+    public bool IsUnfitToLead => disk.IsSlow || AreClientsStalled;
 
     /// <summary>Starts a transfer before a shutdown. If the target does not take over, others are tried.</summary>
     public void Resign()
@@ -40,7 +50,7 @@ internal sealed class LeadershipPolicy(string nodeId, RaftNode raftNode, DiskQuo
         }
 
         MaybeFailBack();
-        if (disk.IsSlow)
+        if (IsUnfitToLead)
         {
             TransferToBestFollower(mustKeepUp: false);
         }
@@ -131,7 +141,7 @@ internal sealed class LeadershipPolicy(string nodeId, RaftNode raftNode, DiskQuo
 
     private bool IsEligible(Progress follower) =>
         follower is { IsProbed: true, IsVoter: true, IsPaused: false, IsDamaged: false, Peer.Role.IsInNewConfig: true }
-        && follower.LastResponse is not ({ Health.IsDiskSlow: true } or { IsStopping: true })
+        && follower.LastResponse is not ({ Health.IsUnfitToLead: true } or { IsStopping: true })
         && _raft.IsActive(follower.Peer);
 
     private void TransferTo(Progress target)

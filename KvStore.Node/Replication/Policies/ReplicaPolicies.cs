@@ -32,7 +32,7 @@ internal sealed class ReplicaPolicies
     /// <summary>Runs after the inputs, so that the headroom refers to the match index that is reported.</summary>
     public void BeforeReady()
     {
-        _raft.Health = new NodeHealth(Disk.IsSlow, Quota.OwnHeadroomBytes, Retention.ArchivedIndex);
+        _raft.Health = new NodeHealth(Leadership.IsUnfitToLead, Quota.OwnHeadroomBytes, Retention.ArchivedIndex);
         Retention.CompactIfDue();
         Leadership.TransferIfDue();
     }

@@ -25,6 +25,9 @@ public sealed class SocketThreads : IDisposable
         }
     }
 
+    /// <summary>The poller of each thread.</summary>
+    public IReadOnlyList<Poller> Pollers => _pollers;
+
     /// <summary>Returns whether an input of this size is too large to parse on a socket thread.</summary>
     public static bool ExceedsInlineLimit(long bytes) => bytes > MaxInlineBytes;
 

@@ -323,7 +323,7 @@ internal sealed class Replica
     // leader. Messages that claim that something is on disk are sent only after the fsync (Durability).
     private void ProcessReady(in Ready ready)
     {
-        Clock.Offset = Raft.ClockOffset;
+        UpdateClock();
         ReportEvents(ready.Events);
         foreach (var change in ready.LogChanges)
         {
@@ -417,10 +417,12 @@ internal sealed class Replica
     private void CheckOnLoop([CallerMemberName] string member = "") => Invariant.Check(
         _iteratingThread == Thread.CurrentThread, $"{member} was called off the replication loop; use Post.");
 
+    private void UpdateClock() => Clock.SetOffset(Raft.ClockOffset, Raft.Role == Role.Leader ? Raft.Term : null);
+
     private void Tick()
     {
         RaftNode.Tick(Now, _time.GetUtcNow().ToUnixTimeMilliseconds());
-        Clock.Offset = Raft.ClockOffset;
+        UpdateClock();
         Quota.MeasureIfDue(Now);
     }
 

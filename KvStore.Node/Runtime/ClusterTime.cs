@@ -7,13 +7,14 @@ namespace KvStore.Node.Runtime;
 /// </summary>
 internal sealed class ClusterTime(TimeProvider time)
 {
-    // The leader corrects its clock in steps of a few milliseconds. A larger step back means that it has been reset.
+    // A follower's clock is corrected in steps of a few milliseconds. A larger step back means that it has been reset.
     private const long MaxHeldTicks = 100 * TimeSpan.TicksPerMillisecond;
 
     private readonly long _startedAt = time.GetTimestamp();
     private readonly double _ticksPerTimestamp = (double)TimeSpan.TicksPerSecond / time.TimestampFrequency;
     private long _offsetTicks;
     private long _minTimeTicks = long.MinValue;
+    private long? _leaderTerm;
 
     /// <summary>The monotonic time since this instance was created. The Raft core's timers use this scale.</summary>
     public TimeSpan Elapsed => new((long)((time.GetTimestamp() - _startedAt) * _ticksPerTimestamp));
@@ -25,24 +26,25 @@ internal sealed class ClusterTime(TimeProvider time)
     public long NowUs => ToClusterTimeUs(Elapsed);
 
     /// <inheritdoc cref="RaftStatus.ClockOffset"/>
-    /// <remarks>
-    /// Only the replication loop may set it. After a small correction the time stands still instead of going back,
-    /// which would revive a key that has just expired.
-    /// </remarks>
-    public TimeSpan Offset
-    {
-        get => new(Volatile.Read(ref _offsetTicks));
-        set
-        {
-            var stepBackTicks = _offsetTicks - value.Ticks;
-            if (stepBackTicks > 0)
-            {
-                var heldTicks = Math.Max(_minTimeTicks, Elapsed.Ticks + _offsetTicks);
-                Volatile.Write(ref _minTimeTicks, stepBackTicks <= MaxHeldTicks ? heldTicks : long.MinValue);
-            }
+    public TimeSpan Offset => new(Volatile.Read(ref _offsetTicks));
 
-            Volatile.Write(ref _offsetTicks, value.Ticks);
+    /// <summary>
+    /// Sets the <see cref="Offset"/>. After a correction the time stands still instead of going back, which would
+    /// revive a key that has just expired. Call it on the loop.
+    /// </summary>
+    /// <param name="leaderTerm">The term in which this node leads, if it does. Within it, nothing is a reset.</param>
+    public void SetOffset(TimeSpan offset, long? leaderTerm)
+    {
+        var stepBackTicks = _offsetTicks - offset.Ticks;
+        if (stepBackTicks > 0)
+        {
+            var isCorrection = stepBackTicks <= MaxHeldTicks || (leaderTerm is not null && leaderTerm == _leaderTerm);
+            var heldTicks = Math.Max(_minTimeTicks, Elapsed.Ticks + _offsetTicks);
+            Volatile.Write(ref _minTimeTicks, isCorrection ? heldTicks : long.MinValue);
         }
+
+        _leaderTerm = leaderTerm;
+        Volatile.Write(ref _offsetTicks, offset.Ticks);
     }
 
     /// <summary>Makes all later readings exceed a time that a client has been given. Call it on the loop.</summary>

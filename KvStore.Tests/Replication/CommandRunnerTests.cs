@@ -70,15 +70,29 @@ public sealed class CommandRunnerTests : IDisposable
     [Fact]
     public void The_cluster_time_stands_still_instead_of_following_a_small_correction_back()
     {
-        var clock = new ClusterTime(_time) { Offset = TimeSpan.FromSeconds(100) };
+        var clock = new ClusterTime(_time);
+        clock.SetOffset(TimeSpan.FromSeconds(100), leaderTerm: null);
 
-        clock.Offset -= TimeSpan.FromMilliseconds(3);
+        clock.SetOffset(TimeSpan.FromMilliseconds(99_997), leaderTerm: null);
         Assert.Equal(100_000, clock.NowMs);
 
         _time.RunUntil(TimeSpan.FromMilliseconds(10));
         Assert.Equal(100_007, clock.NowMs);
 
-        clock.Offset = TimeSpan.Zero;
+        clock.SetOffset(TimeSpan.Zero, leaderTerm: null);
         Assert.Equal(10, clock.NowMs);
+    }
+
+    [Fact]
+    public void The_cluster_time_of_one_leader_never_goes_back_however_large_a_correction_is()
+    {
+        var clock = new ClusterTime(_time);
+        clock.SetOffset(TimeSpan.FromSeconds(100), leaderTerm: 1);
+
+        clock.SetOffset(TimeSpan.FromSeconds(99), leaderTerm: 1);
+        Assert.Equal(100_000, clock.NowMs);
+
+        clock.SetOffset(TimeSpan.FromSeconds(50), leaderTerm: 2);
+        Assert.Equal(50_000, clock.NowMs);
     }
 }

@@ -69,7 +69,7 @@ public sealed class WatchdogTests : IDisposable
 
         using var watchdog = StartWatchdog(_sockets);
         using var work = new StuckWork(isBusy: false);
-        _sockets.Post(work);
+        _sockets.Pollers[0].Post(work); // It is reported first if another thread has had no CPU either.
         await work.WaitUntilStuckAsync();
 
         Tick(seconds: 20);

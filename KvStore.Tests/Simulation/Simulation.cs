@@ -250,9 +250,9 @@ internal static class Simulation
             return $"the store of {broken.Name} has not recovered ({broken.StoreProblem})";
         }
 
-        if (world.Machines.Find(machine => machine.PendingWriteCount > 0) is { } busy)
+        if (world.Machines.Find(machine => machine.PendingWriteCount + machine.PendingReadCount > 0) is { } busy)
         {
-            return $"{busy.Name} has {busy.PendingWriteCount} pending writes";
+            return $"{busy.Name} has {busy.PendingWriteCount} pending writes and {busy.PendingReadCount} pending reads";
         }
 
         var nodes = world.Members.ConvertAll(machine => machine.Replica!.Raft);

@@ -78,7 +78,7 @@ internal sealed class AclSession(RedisConnection connection)
         User = FindCurrentVersion(snapshot, User);
         if (User is null)
         {
-            connection.RequestClose();
+            connection.Kill();
         }
     }
 

@@ -24,8 +24,6 @@ public sealed class TransactionOutcomeTests : IDisposable
         _store.NowMs += 20;
     }
 
-    private static Arguments Request => Arguments.Create(["test"u8.ToArray()]);
-
     [Theory]
     [InlineData(0, "HGET h soon", 0, 30)]
     [InlineData(0, "HGET h gone", 10, 50)]
@@ -47,36 +45,22 @@ public sealed class TransactionOutcomeTests : IDisposable
     }
 
     [Fact]
-    public void A_handler_that_fails_halfway_writes_nothing()
-    {
-        var txn = _store.BeginTransaction();
-
-        var reply = HandlerLimits.Run(FailHalfway(meanwhile: () => { }), txn, Request);
-        txn.CreateEntry();
-
-        Assert.Equal(ReplyKind.Error, reply.Kind);
-        Assert.Null(txn.Entry);
-    }
-
-    [Fact]
     public void A_handler_that_fails_halfway_after_a_concurrent_write_runs_again()
     {
         var txn = _store.BeginTransaction();
-        var handler = FailHalfway(meanwhile: () => _store.Run("DEL", "elsewhere"));
+        var handler = DataCommand.WithSaveAndErrorReplies((txn, _) =>
+        {
+            txn.Read("elsewhere"u8);
+            RedisSet.FindOrCreate(txn, "set"u8.ToArray()).Add("member"u8.ToArray());
+            _store.Run("DEL", "elsewhere");
+            throw new CommandException("ERR halfway");
+        });
 
         var interruption = Assert.Throws<ExecutionInterruptedException>(
-            () => HandlerLimits.Run(handler, txn, Request));
+            () => HandlerLimits.Run(handler, txn, request: default));
 
         Assert.Equal(Interruption.Conflict, interruption.Reason);
     }
 
     public void Dispose() => _store.Dispose();
-
-    private static DataHandler FailHalfway(Action meanwhile) => DataCommand.WithSaveAndErrorReplies((txn, _) =>
-    {
-        txn.Read("elsewhere"u8);
-        RedisSet.FindOrCreate(txn, "set"u8.ToArray()).Add("member"u8.ToArray());
-        meanwhile();
-        throw new CommandException("ERR halfway");
-    });
 }

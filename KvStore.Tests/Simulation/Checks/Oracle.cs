@@ -345,7 +345,8 @@ internal sealed partial class Oracle(World world)
             _inheritedLagMs = Math.Max(_inheritedLagMs, GetLagOfBestFollowerClockMs());
         }
 
-        var isWrong = errorMs > maxErrorMs + world.Machines.Max(other => other.TimeAheadOnDisk.TotalMilliseconds)
+        var maxAhead = world.Machines.Max(other => other.TimeAheadOnDisk) + machine.RemainingSyncTime;
+        var isWrong = errorMs > maxErrorMs + maxAhead.TotalMilliseconds
             || (machine.IsLeader && errorMs < -maxErrorMs - _inheritedLagMs);
         if (isWrong && machine.Replica.Raft.State.Clock.IsSynchronized && _restoredIndex == 0)
         {

@@ -17,6 +17,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     private static readonly TimeSpan RedialInterval = TimeSpan.FromMilliseconds(100);
 
     private readonly List<(PendingCommand Command, Action<WriteResult> OnResult)> _pendingWrites = [];
+    private readonly HashSet<object> _pendingReads = [];
     private readonly MachineTime _time = new(world.Time);
     private TimeSpan _busyUntil; // The loop is blocked by an fsync or a process pause until this time.
     private TimeSpan _iterationSyncTime; // The duration of each fsync of the current iteration; zero outside one.
@@ -95,11 +96,17 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     /// </summary>
     public TimeSpan TimeAheadOnDisk { get; private set; }
 
+    /// <summary>How far the latest iteration's fsyncs, and so its readings of the clock, reach ahead.</summary>
+    public TimeSpan RemainingSyncTime => TimeSpans.Max(TimeSpan.Zero, _syncEndsAt - world.Time.Now);
+
     /// <summary>Called once, at the end of the next fsync of the loop, before its entries become visible.</summary>
     public Action? DuringNextSync { get; set; }
 
     /// <summary>The number of writes whose result has not been reported yet.</summary>
     public int PendingWriteCount => _pendingWrites.Count;
+
+    /// <summary>The number of reads that the process has started and not finished.</summary>
+    public int PendingReadCount => _pendingReads.Count;
 
     public bool IsLeader => Replica?.Raft.Role == Role.Leader;
 
@@ -121,7 +128,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         }
 
         Incarnation++;
-        TimeAheadOnDisk = TimeSpans.Max(TimeAheadOnDisk, _syncEndsAt - world.Time.Now);
+        TimeAheadOnDisk = TimeSpans.Max(TimeAheadOnDisk, RemainingSyncTime);
         WakeTimer.Cancel();
         _busyUntil = world.Time.Now;
         _syncEndsAt = world.Time.Now;
@@ -171,6 +178,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         _supervisor = null;
         EndIteration();
         _pendingWrites.Clear();
+        _pendingReads.Clear();
         DuringNextSync = null;
         Disk.Crash(world.Random);
         world.Network.Disconnect(this);
@@ -254,13 +262,16 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     /// </param>
     public void Read(Action<Transaction> handler, ReadConsistency consistency, Action<long?> onResult)
     {
+        var id = new object();
         if (Replica is { Unavailability: null } replica)
         {
+            _pendingReads.Add(id);
             replica.ReadExecutor.Start(handler, consistency, after: default, ExecutionMode.Inline, Confirm, OnFailed);
         }
 
         void Confirm(FinishedRead read)
         {
+            _pendingReads.Remove(id);
             var (outcome, ticket, txn) = read;
             if (outcome != ReadOutcome.Ready)
             {
@@ -280,6 +291,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
 
         void OnFailed(Exception e) => world.Time.Schedule(TimeSpan.Zero, () =>
         {
+            _pendingReads.Remove(id);
             if (e is not CorruptionException)
             {
                 world.Oracle.Fail($"Availability: a read on {Name} has failed: {e}");

@@ -49,6 +49,12 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 UpdateSubscriberGate(connection.Leader);
                 if (!await WaitForSubscribersAsync(connection))
                 {
+                    // The client may have sent its requests again on another connection, so they must not run late.
+                    if (client.ConnectionClosed.IsCancellationRequested)
+                    {
+                        return;
+                    }
+
                     UpdateSubscriberGate(leader: null);
                     continue; // No request has been sent.
                 }
@@ -120,8 +126,8 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
 
     private async Task<bool> WaitForSubscribersAsync(LeaderConnection connection)
     {
-        using var waiting =
-            CancellationTokenSource.CreateLinkedTokenSource(connection.Stream.ConnectionClosed, endpoint.Stopping);
+        using var waiting = CancellationTokenSource.CreateLinkedTokenSource(
+            connection.Stream.ConnectionClosed, client.ConnectionClosed, endpoint.Stopping);
         return await endpoint.Subscribers.WaitAsync(connection.Leader, waiting.Token);
     }
 
@@ -252,7 +258,8 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             _isLeaderSilent = true;
             await Task.Delay(timeout, finished).ConfigureAwait(Quietly);
             timeout = RetirementTimeout;
-            if (!_isWaitingForClient && (_isLeaderSilent || (isOverdue && !_state.Requests.HasUnanswered)))
+            var hasNothingToAwait = _state.HasSubscriptions || !_state.Requests.HasUnanswered;
+            if (!_isWaitingForClient && (_isLeaderSilent || (isOverdue && hasNothingToAwait)))
             {
                 connection.Stream.Abort();
             }

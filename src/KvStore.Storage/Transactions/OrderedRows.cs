@@ -7,7 +7,7 @@ namespace KvStore.Storage;
 /// </summary>
 /// <remarks>
 /// Lookups, counts and ranks take O(log n) steps once the leaves involved have been loaded. Any read may throw
-/// <see cref="ExecutionInterruptedException"/>. Writes read nothing, and the snapshot is not opened before the first read.
+/// <see cref="ExecutionInterruptedException"/>. Writes read nothing, and only the first read opens the snapshot.
 /// </remarks>
 public sealed class OrderedRows
 {

@@ -18,7 +18,8 @@ public sealed class PinnedStateTests : IDisposable
     {
         _store = NodeStore.Open(new RocksDbEngine(_folder.Path), "node", Random.Shared, cacheBytes: 20_000);
         _store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
-        Apply(txn => AddMembers(txn, 0, MemberCount));
+        Apply(txn => AddMembers(txn, 0, MemberCount - 1));
+        Append(txn => AddMembers(txn, MemberCount - 1, 1));
         _pinned = _store.State.Visible.Pin();
         _read = new Transaction(_store.State.Visible);
         _read.BeginAt(nowUs: 1_000, _pinned);
@@ -47,10 +48,12 @@ public sealed class PinnedStateTests : IDisposable
         for (var i = 0; i < 50; i++)
         {
             var rank = random.Next(MemberCount);
-            Assert.Equal(CreateMember(rank), rows.Scan(KeyRange.All, skip: rank, limit: 1).Single().Key.ToArray());
+            var row = rows.Scan(KeyRange.All, skip: rank, limit: 1).Single();
+            Assert.True(row.Key.Span.EndsWith(CreateMember(rank)), $"Rank {rank}");
         }
 
-        Assert.InRange(_store.State.CacheUsage.RowsLoaded, 0, 3 * MemberCount);
+        // More than one pass, because the rows are not retained, but not one pass for each rank.
+        Assert.InRange(_store.State.CacheUsage.RowsLoaded, MemberCount + 1, 3 * MemberCount);
     }
 
     [Fact]
@@ -83,6 +86,15 @@ public sealed class PinnedStateTests : IDisposable
 
     private void Apply(Action<Transaction> write)
     {
+        Append(write);
+        while (_store.State.AppliedIndex < _store.State.LastIndex)
+        {
+            _store.State.Apply(_store.State.LastIndex, int.MaxValue);
+        }
+    }
+
+    private void Append(Action<Transaction> write)
+    {
         var txn = new Transaction(_store.State.LogTail);
         txn.Begin(nowMs: 1);
         write(txn);
@@ -90,6 +102,5 @@ public sealed class PinnedStateTests : IDisposable
         txn.Entry!.SetPosition(term: 1, _store.State.LastIndex + 1);
         _store.State.Add(txn.Entry);
         _store.State.MakeVisible(txn.Entry.Index);
-        _store.State.Apply(txn.Entry.Index, int.MaxValue);
     }
 }

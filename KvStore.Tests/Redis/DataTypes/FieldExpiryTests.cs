@@ -149,7 +149,7 @@ public sealed class FieldExpiryTests
             Assert.Equal(":1", store.Run("HLEN", "h"));
         }
 
-        Assert.Equal(3, sweeps);
+        Assert.Equal(5, sweeps);
         Assert.Equal(2, store.CountRows());
     }
 

@@ -168,6 +168,7 @@ public enum InjectedBug
     [Mutation("""
         row.ExpiresAtMs == 0 || [[(BUG && !txn.IsPast(row.ExpiresAtMs)) || ]]!txn.Clock.HasExpired(row.ExpiresAtMs);
         """)]
+    [Mutation("return !hasFieldWithoutTtl && [[(!BUG || txn.IsPast(lastMs)) && ]]txn.Clock.HasExpired(lastMs);")]
     [Mutation("return [[!BUG && ]]txn.Clock.HasExpired(nextExpiryMs);")]
     [Mutation("""
         [[if (BUG && !Transaction.IsPast(Metadata.NextFieldExpiryMs)) return 0;

@@ -233,18 +233,19 @@ public static class KeyOperations
         }
 
         var metadata = CollectionMetadata.Parser.ParseFrom(encoded);
-        return txn.HaveAllExpired(txn.OpenRows(metadata.ExpiryIndexId, hash.Position.Index), metadata.Count);
+        return txn.HaveAllExpired(txn.OpenRows(metadata.ExpiryIndexId, hash.Position.Index), metadata);
     }
 
     /// <summary>
     /// Returns whether all fields of a hash have expired. The result depends on the last of their expiries alone, so
     /// the others can pass without a conflict.
     /// </summary>
-    internal static bool HaveAllExpired(this Transaction txn, OrderedRows expiryIndex, long fieldCount)
+    internal static bool HaveAllExpired(this Transaction txn, OrderedRows expiryIndex, CollectionMetadata metadata)
     {
-        var last = expiryIndex.Scan(KeyRange.All, isReverse: true, limit: 1);
+        var all = new KeyRange(FieldExpiryRow.CreateName(metadata.NextFieldExpiryMs)); // Without the tombstones.
+        var last = expiryIndex.Scan(all, isReverse: true, limit: 1);
         var lastMs = last.MoveNext() ? FieldExpiryRow.GetExpiry(last.Current.Key) : 0;
-        var hasFieldWithoutTtl = txn.IsPast(lastMs) && expiryIndex.Count(KeyRange.All) < fieldCount;
+        var hasFieldWithoutTtl = txn.IsPast(lastMs) && expiryIndex.Count(all) < metadata.Count;
         return !hasFieldWithoutTtl && txn.Clock.HasExpired(lastMs);
     }
 

@@ -19,6 +19,9 @@ public sealed class OrderedRows
     // After this much, the snapshot lets go of what it has loaded, so that a scan does not hold the whole collection.
     private const int MaxRetainedBytes = 1 << 20;
 
+    // What a pinned tree may keep for the sake of its counts: evicted leaves, and those that have unapplied writes.
+    private const int MaxUnevictedBytes = 16 << 20;
+
     private const int PinnedEntriesPerStep = 32;
 
     private readonly Transaction _txn;
@@ -29,6 +32,7 @@ public sealed class OrderedRows
     private bool _isPinned; // Whether _tree comes from the pinned state, because the cache has moved on.
     private RowTree _tree;
     private RowTree _treeBeforeLoads;
+    private long _unevictedBytes; // What _tree had beyond _treeBeforeLoads when it last let go.
     private int _loadBytes = FirstLoadBytes;
 
     /// <param name="version">The log index as of which the rows are read; see <see cref="TreeId"/>.</param>
@@ -252,6 +256,7 @@ public sealed class OrderedRows
     {
         _tree = tree;
         _treeBeforeLoads = tree;
+        _unevictedBytes = 0;
         _unmergedWrites = null;
         _isOpen = true;
     }
@@ -271,6 +276,7 @@ public sealed class OrderedRows
             _txn.Budget.Steps += _unmergedWrites.Count;
             _tree = _tree.Write(_unmergedWrites, version: long.MaxValue); // They are never on disk.
             _treeBeforeLoads = _tree;
+            _unevictedBytes = 0;
             _unmergedWrites.Clear();
         }
     }
@@ -278,7 +284,8 @@ public sealed class OrderedRows
     private void Load(in KeyRange range, bool isReverse)
     {
         // Only a load that follows many others lets go, so the leaf that the caller is waiting for cannot be lost.
-        var retained = _tree.Bytes - _treeBeforeLoads.Bytes > MaxRetainedBytes ? ReleaseLoadedRows() : _tree;
+        var loadedBytes = _tree.Bytes - _treeBeforeLoads.Bytes - _unevictedBytes;
+        var retained = loadedBytes > MaxRetainedBytes ? ReleaseLoadedRows() : _tree;
         var request = LoadRequest.Create(_tree, range, isReverse, _loadBytes);
         _loadBytes = Math.Min(2 * _loadBytes, MaxLoadBytes);
         var rowCount = _isPinned
@@ -297,11 +304,9 @@ public sealed class OrderedRows
     private RowTree ReleaseLoadedRows()
     {
         // Without the cache, only the counts of evicted leaves keep the next rank from loading all rows again.
-        if (_isPinned)
-        {
-            _treeBeforeLoads = _txn.Pinned!.Evict(_tree);
-        }
-
-        return _treeBeforeLoads;
+        var tree = _isPinned ? _txn.Pinned!.Evict(_tree) : _treeBeforeLoads;
+        tree = tree.Bytes - _treeBeforeLoads.Bytes <= MaxUnevictedBytes ? tree : _treeBeforeLoads;
+        _unevictedBytes = tree.Bytes - _treeBeforeLoads.Bytes;
+        return tree;
     }
 }

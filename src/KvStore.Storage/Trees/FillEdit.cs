@@ -44,7 +44,8 @@ internal sealed class FillEdit(KeyRange range, List<Row> diskRows) : TreeEdit
 
         Merge(leaf, firstWrite, endWrite, firstDiskRow);
         var start = hasUnloadedHead ? from.ToArray() : tree.Start;
-        Builder.Build(Output, start, Residency.Complete, leaf.Version, isReferenced: false);
+        var version = endWrite > firstWrite ? leaf.Version : 0; // Rows from the disk alone can be evicted at once.
+        Builder.Build(Output, start, Residency.Complete, version, isReferenced: false);
         if (hasUnloadedTail)
         {
             AddUnloaded(loadedEnd!, leaf, endWrite, leaf.Count);

@@ -123,9 +123,7 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
         Collection.RemoveRow(name);
         Collection.TrackField(name);
         Metadata.Count--;
-        if (Collection.Count > 0
-            && Metadata.NextFieldExpiryMs != 0
-            && Transaction.HaveAllExpired(ExpiryIndex, Collection.Count))
+        if (Metadata.NextFieldExpiryMs != 0 && Transaction.HaveAllExpired(ExpiryIndex, Metadata))
         {
             // Only expired fields remain. The key is deleted now, as it would be had they been deleted already.
             Transaction.DeleteRows(ExpiryIndex, isLarge: Collection.Count > KeyOperations.MaxPointDeletes);

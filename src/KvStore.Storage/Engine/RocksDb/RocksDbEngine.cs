@@ -35,8 +35,9 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     // An ingestion can advance the sequence number without the WAL, and would then hide the loss of earlier writes from
     // that check. A synced write after it closes the gap.
-    private volatile bool _isDisposed;
     private bool _mustSyncNextWrite;
+
+    private volatile bool _isDisposed;
 
     static RocksDbEngine()
     {

@@ -22,6 +22,7 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
 
     private readonly nint[] _families = new nint[FamilyNames.Length];
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private bool _hasStoppedCompactions;
 
     static RocksDbDatabase() => rocksdb_writeoptions_set_sync(SyncedWriteOptions, 1);
 
@@ -95,6 +96,7 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
         if (exception is CorruptionException corruption)
         {
             OnCorruption?.Invoke(corruption);
+            StopCompactions();
         }
 
         throw exception;
@@ -250,6 +252,23 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
             checksum);
 
         static string ToText(byte* text) => Utf8StringMarshaller.ConvertToManaged(text)!;
+    }
+
+    // RocksDB refuses all writes once a compaction has met corrupt data, and even the release of a snapshot can start
+    // one. If this fails or comes too late, the node halts and reopens the database without compactions.
+    private void StopCompactions()
+    {
+        if (Interlocked.Exchange(ref _hasStoppedCompactions, true))
+        {
+            return;
+        }
+
+        rocksdb_disable_manual_compaction(handle);
+        foreach (var family in _families)
+        {
+            rocksdb_set_options_cf(handle, family, count: 1, ["disable_auto_compactions"], ["true"], out var error);
+            _ = ConsumeError(error);
+        }
     }
 
     /// <summary>Keeps the database open until it is disposed.</summary>

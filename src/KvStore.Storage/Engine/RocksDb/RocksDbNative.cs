@@ -61,6 +61,10 @@ internal static unsafe partial class RocksDbNative
     [LibraryImport(Library)]
     public static partial void rocksdb_disable_manual_compaction(nint db);
 
+    [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
+    public static partial void rocksdb_set_options_cf(
+        nint db, nint family, int count, [In] string[] names, [In] string[] values, out nint error);
+
     [LibraryImport(Library)]
     public static partial void rocksdb_cancel_all_background_work(nint db, byte wait);
 

@@ -49,6 +49,21 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    public void A_node_that_knows_only_an_abandoned_bootstrap_learns_that_it_is_no_member()
+    {
+        var options = new RaftOptions { NodeId = "b", Nodes = ["a", "b", "c"] };
+        var hardState = new HardState { ClusterId = "abandoned" };
+        var node = new RaftNode(options, "new", hardState, new LogBounds(1, 0, 0, 0, []), new Random(1));
+        node.Tick(TimeSpan.Zero, wallClockMs: 0);
+        node.SetConnected("c", isConnected: true);
+        Assert.Equal(MemberStatus.Active, node.Status.MemberStatus);
+
+        node.Receive("c", term: 1, new NotMember(new LogPosition(1, 7)));
+
+        Assert.Equal(MemberStatus.Joining, node.Status.MemberStatus);
+    }
+
+    [Fact]
     public void A_node_that_joined_with_an_empty_log_keeps_every_configuration_entry()
     {
         var options = new RaftOptions { NodeId = "b", Nodes = [] };

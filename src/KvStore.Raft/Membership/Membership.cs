@@ -73,7 +73,8 @@ internal sealed class Membership(RaftState state)
             return peer.IsMember || IsRelevantFromNonMember(peer, message);
         }
 
-        if (message is NotMember && state.ClusterId.Length == 0)
+        // This node may have the ID of an attempt to bootstrap that its sender has since replaced.
+        if (message is NotMember && !state.BelongsToCluster)
         {
             return true;
         }

@@ -3,9 +3,10 @@ namespace KvStore.Node.Replication;
 /// <summary>
 /// Decides when the leader transfers leadership, and to whom (Rule 13): to the preferred leader when that node is
 /// ready, and to the most up-to-date follower when this node is shutting down, its disk is slow or full, its store is
-/// damaged, it cannot serve its clients, or it is being removed.
+/// damaged, it cannot serve its clients or commit their writes in time, or it is being removed.
 /// </summary>
-internal sealed class LeadershipPolicy(string nodeId, RaftNode raftNode, DiskQuota quota, SlowDiskDetector disk)
+internal sealed class LeadershipPolicy(
+    string nodeId, RaftNode raftNode, DiskQuota quota, SlowDiskDetector disk, LateCommitDetector commits)
 {
     private const int MaxShutdownAttempts = 3;
 
@@ -50,7 +51,7 @@ internal sealed class LeadershipPolicy(string nodeId, RaftNode raftNode, DiskQuo
         }
 
         MaybeFailBack();
-        if (IsUnfitToLead)
+        if (commits.AreCommitsLate() || IsUnfitToLead)
         {
             TransferToBestFollower(mustKeepUp: false);
         }
@@ -81,6 +82,7 @@ internal sealed class LeadershipPolicy(string nodeId, RaftNode raftNode, DiskQuo
                 break;
             case RaftEvent.BecameLeader:
                 _failedShutdownTargets = null;
+                commits.Reset();
                 OnLeadershipClaimed(nodeId);
                 _backoff.OnLeaderElected();
                 break;

@@ -18,7 +18,8 @@ internal sealed class ReplicaPolicies
         _raft = raft;
         Retention = new LogRetention(options.Limits, store, raft);
         Quota = new DiskQuota(options, store, raft.Status, Retention, alarms);
-        Leadership = new LeadershipPolicy(options.NodeId, raft, Quota, Disk);
+        var commits = new LateCommitDetector(raft.Status, options.WriteTimeout);
+        Leadership = new LeadershipPolicy(options.NodeId, raft, Quota, Disk, commits);
     }
 
     public SlowDiskDetector Disk { get; } = new();

@@ -17,6 +17,24 @@ public sealed class GrayFailureTests
     }
 
     [Fact]
+    public void A_leader_that_needs_a_follower_on_a_poor_link_hands_over_to_one_that_does_not()
+    {
+        var cluster = new Scenario(configure: options => options with { WriteTimeout = TimeSpan.FromSeconds(5) });
+        cluster.ChangeSettings(settings => settings with { PreferredLeader = "" });
+        cluster.Wait(2);
+
+        // The leader has a majority only with follower2 and follower3, which hear its heartbeats but get no entries.
+        cluster.World.Network.Filter = (from, to, message) => from != "leader"
+            || to == "follower1"
+            || (to is "follower2" or "follower3" && message is not AppendEntries { Count: > 0 });
+        cluster.Write("leader");
+        cluster.Wait(10);
+
+        cluster.AssertWritesResume();
+        Assert.NotEqual("leader", cluster.Leader);
+    }
+
+    [Fact]
     public void A_preferred_leader_in_a_fast_crash_loop_lets_another_node_lead()
     {
         var cluster = new Scenario();

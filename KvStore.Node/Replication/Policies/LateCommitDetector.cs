@@ -1,0 +1,49 @@
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// Decides whether the leader's majority is too poor to commit writes before they time out, while another leader might
+/// have a better one (Rule 13). That happens when it reaches only some voters, and needs one with a bad disk or link.
+/// </summary>
+internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
+{
+    private const int MaxLateSamples = 2; // In a row. Each lasts for the timeout.
+
+    // A short write timeout must not turn every hiccup into a transfer.
+    private readonly TimeSpan _timeout = TimeSpan.FromSeconds(Math.Max(writeTimeout.TotalSeconds, 3));
+    private (long Index, TimeSpan Deadline)? _sample;
+    private int _lateCount;
+
+    /// <summary>Forgets the commits so far. Call it when a term as leader begins.</summary>
+    public void Reset()
+    {
+        _sample = null;
+        _lateCount = 0;
+    }
+
+    /// <summary>Call it at each heartbeat. After it has returned true, it starts over.</summary>
+    public bool AreCommitsLate()
+    {
+        if (_sample is var (index, deadline))
+        {
+            var isCommitted = raft.CommitIndex >= index;
+            if (!isCommitted && raft.Now < deadline)
+            {
+                return false;
+            }
+
+            _lateCount = isCommitted ? 0 : _lateCount + 1;
+        }
+
+        _sample = raft.LastIndex > raft.CommitIndex ? (raft.LastIndex, raft.Now + _timeout) : null;
+        if (_lateCount < MaxLateSamples)
+        {
+            return false;
+        }
+
+        // Another leader would have to start a snapshot again, and could not resume a paused follower either.
+        Reset();
+        return raft.Followers.Any(follower => follower.Peer.Role.IsInNewConfig && !raft.IsActive(follower.Peer))
+            && !raft.Followers.Any(follower =>
+                follower.IsPaused || (follower.Peer.SnapshotIndex > 0 && raft.IsActive(follower.Peer)));
+    }
+}

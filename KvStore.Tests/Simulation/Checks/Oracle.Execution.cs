@@ -5,8 +5,8 @@ namespace KvStore.Tests.Simulation;
 // Checks what concerns several commands, or several keys of one: their order, their atomicity and their times.
 internal sealed partial class Oracle
 {
-    private readonly HashSet<(string Key, long ExpiryMs, long Term)> _renewed = [];
-    private readonly HashSet<(string Key, long ExpiryMs, long Term)> _foundExpired = [];
+    private readonly HashSet<(string Key, LockExpiry Expiry, long Term)> _renewed = [];
+    private readonly HashSet<(string Key, LockExpiry Expiry, long Term)> _foundExpired = [];
     private readonly List<(LogPosition Position, long TimeUs)> _clockReads = [];
 
     /// <summary>
@@ -76,27 +76,27 @@ internal sealed partial class Oracle
     });
 
     /// <summary>Records that a committed write has extended the life of a key or field beyond an expiry.</summary>
-    public void OnRenewed(string key, long expiryMs, long term)
+    public void OnRenewed(string key, LockExpiry expiry, long term)
     {
         world.Count($"{key} renewed");
-        _renewed.Add((key, expiryMs, AssumesEqualClocks ? 0 : term));
-        CheckNotRevived(key, expiryMs, term);
+        _renewed.Add((key, expiry, AssumesEqualClocks ? 0 : term));
+        CheckNotRevived(key, expiry, term);
     }
 
     /// <summary>Records that a linearizable read has found a key or field to have reached an expiry.</summary>
-    public void OnFoundExpired(string key, long expiryMs, long term)
+    public void OnFoundExpired(string key, LockExpiry expiry, long term)
     {
         world.Count($"{key} found expired");
-        _foundExpired.Add((key, expiryMs, AssumesEqualClocks ? 0 : term));
-        CheckNotRevived(key, expiryMs, term);
+        _foundExpired.Add((key, expiry, AssumesEqualClocks ? 0 : term));
+        CheckNotRevived(key, expiry, term);
     }
 
-    private void CheckNotRevived(string key, long expiryMs, long term)
+    private void CheckNotRevived(string key, LockExpiry expiry, long term)
     {
-        var expiry = (key, expiryMs, AssumesEqualClocks ? 0 : term);
-        if (_renewed.Contains(expiry) && _foundExpired.Contains(expiry))
+        var life = (key, expiry, AssumesEqualClocks ? 0 : term);
+        if (_renewed.Contains(life) && _foundExpired.Contains(life))
         {
-            Fail($"Linearizability: one client has found {key} expired at {expiryMs}, and another has renewed it.");
+            Fail($"Linearizability: one client has found {key} expired at {expiry.Ms}, and another has renewed it.");
         }
     }
 

@@ -38,7 +38,7 @@ internal sealed record SimulatedCommand(
     public long ClockUs { get; private set; }
 
     /// <summary>The expiry that the last execution found in the future and replaced, or 0 if there is none.</summary>
-    public long RenewedExpiryMs { get; private set; }
+    public LockExpiry RenewedExpiry { get; private set; }
 
     /// <summary>What the last execution wrote, by key. A null value is a deletion.</summary>
     public Dictionary<string, string?> Changes { get; private set; } = [];
@@ -94,7 +94,7 @@ internal sealed record SimulatedCommand(
         Changes = [];
         ExecutedAtMs = txn.NowMs;
         ClockUs = Id % 5 == 0 ? txn.Clock.ReadUs() : 0;
-        RenewedExpiryMs = 0;
+        RenewedExpiry = default;
         if (IsExpensive)
         {
             txn.Budget.Steps += ExecutionPolicy.MaxSharedThreadSteps + 1;
@@ -183,7 +183,7 @@ internal sealed record SimulatedCommand(
     }
 
     private void OnRenewed(Transaction txn, long oldExpiryMs) =>
-        RenewedExpiryMs = oldExpiryMs == GetExpiresAtMs(txn) ? 0 : oldExpiryMs;
+        RenewedExpiry = new LockExpiry(txn.Namespace, oldExpiryMs == GetExpiresAtMs(txn) ? 0 : oldExpiryMs);
 
     private void RenewField(Transaction txn, RedisHash hash)
     {

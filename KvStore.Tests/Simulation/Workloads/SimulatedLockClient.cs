@@ -41,9 +41,9 @@ internal sealed class SimulatedLockClient(World world, bool isField)
         machine.Propose(command.ToPendingCommand(), result =>
         {
             world.Oracle.OnWriteResult(machine, command, knowledge, result);
-            if (result is WriteResult.Success success && command.RenewedExpiryMs > 0)
+            if (result is WriteResult.Success success && command.RenewedExpiry.Ms > 0)
             {
-                world.Oracle.OnRenewed(_key, command.RenewedExpiryMs, success.Term);
+                world.Oracle.OnRenewed(_key, command.RenewedExpiry, success.Term);
             }
         });
     }
@@ -52,17 +52,19 @@ internal sealed class SimulatedLockClient(World world, bool isField)
     public void Read(Machine machine)
     {
         var passedExpiryMs = 0L;
+        var ns = 0;
         machine.Read(Execute, ReadConsistency.Lease, leaderTerm =>
         {
             if (leaderTerm is { } term && passedExpiryMs > 0)
             {
-                world.Oracle.OnFoundExpired(_key, passedExpiryMs, term);
+                world.Oracle.OnFoundExpired(_key, new LockExpiry(ns, passedExpiryMs), term);
             }
         });
 
         void Execute(Transaction txn)
         {
             var key = KeyName.ToBytes(_key);
+            ns = txn.Namespace;
             if (!isField)
             {
                 passedExpiryMs = txn.Read(key).Value is null ? txn.ReadRow(key).ExpiresAtMs : 0;

@@ -37,9 +37,12 @@ internal sealed class MachineTime(VirtualTime time) : TimeProvider
 
     private TimeSpan CurrentGain => new((long)((time.Now.Ticks - _driftChangedAt.Ticks) * Drift));
 
+    // A slow clock is slow during an fsync too. Otherwise it would step back when the iteration has ended.
+    private long SyncDelayTicks => (long)(SyncDelay.Ticks * (1 + Math.Min(Drift, 0)));
+
     /// <inheritdoc />
     public override long GetTimestamp() =>
-        time.GetTimestamp() + _earlierGain.Ticks + CurrentGain.Ticks + SyncDelay.Ticks;
+        time.GetTimestamp() + _earlierGain.Ticks + CurrentGain.Ticks + SyncDelayTicks;
 
     /// <inheritdoc />
     public override DateTimeOffset GetUtcNow() => time.GetUtcNow() + WallClockSkew + SyncDelay;

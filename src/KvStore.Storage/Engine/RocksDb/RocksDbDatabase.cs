@@ -255,7 +255,8 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
     }
 
     // RocksDB refuses all writes once a compaction has met corrupt data, and even the release of a snapshot can start
-    // one. If this fails or comes too late, the node halts and reopens the database without compactions.
+    // one. If this fails or comes too late, the node halts and reopens the database without compactions. The
+    // log is left alone, because it would grow without bound.
     private void StopCompactions()
     {
         if (Interlocked.Exchange(ref _hasStoppedCompactions, true))
@@ -264,7 +265,7 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
         }
 
         rocksdb_disable_manual_compaction(handle);
-        foreach (var family in _families)
+        foreach (var family in (nint[])[GetFamily(ColumnFamily.StateA), GetFamily(ColumnFamily.StateB)])
         {
             rocksdb_set_options_cf(handle, family, count: 1, ["disable_auto_compactions"], ["true"], out var error);
             _ = ConsumeError(error);

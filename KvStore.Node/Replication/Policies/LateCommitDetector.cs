@@ -8,10 +8,26 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
 {
     private const int MaxLateSamples = 2; // In a row. Each lasts for the timeout.
 
+    private static readonly TimeSpan AvoidancePeriod = TimeSpan.FromMinutes(10);
+
     // A short write timeout must not turn every hiccup into a transfer.
     private readonly TimeSpan _timeout = TimeSpan.FromSeconds(Math.Max(writeTimeout.TotalSeconds, 3));
+
+    private TimeSpan _avoidLeadershipUntil;
     private (long Index, TimeSpan Deadline)? _sample;
     private int _lateCount;
+
+    /// <summary>Whether this node has recently led with late commits, and has not reached all voters since.</summary>
+    public bool ShouldAvoidLeadership => raft.Now < _avoidLeadershipUntil;
+
+    /// <summary>Ends <see cref="ShouldAvoidLeadership"/> if its cause has gone. Call it in each step.</summary>
+    public void Update()
+    {
+        if (ShouldAvoidLeadership && !MissesVoter())
+        {
+            _avoidLeadershipUntil = TimeSpan.Zero;
+        }
+    }
 
     /// <summary>Forgets the commits so far. Call it when a term as leader begins.</summary>
     public void Reset()
@@ -42,8 +58,16 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
 
         // Another leader would have to start a snapshot again, and could not resume a paused follower either.
         Reset();
-        return raft.Followers.Any(follower => follower.Peer.Role.IsInNewConfig && !raft.IsActive(follower.Peer))
-            && !raft.Followers.Any(follower =>
-                follower.IsPaused || (follower.Peer.SnapshotIndex > 0 && raft.IsActive(follower.Peer)));
+        var isCatchingUp = raft.Followers.Any(
+            follower => follower.IsPaused || (follower.Peer.SnapshotIndex > 0 && raft.IsActive(follower.Peer)));
+        if (isCatchingUp || !MissesVoter())
+        {
+            return false;
+        }
+
+        _avoidLeadershipUntil = raft.Now + AvoidancePeriod;
+        return true;
     }
+
+    private bool MissesVoter() => raft.Peers.Any(peer => peer.Role.IsInNewConfig && !raft.IsActive(peer));
 }

@@ -12,14 +12,15 @@ namespace KvStore.Node.Replication;
 internal sealed class ReplicaPolicies
 {
     private readonly RaftNode _raft;
+    private readonly LateCommitDetector _commits;
 
     public ReplicaPolicies(ReplicaOptions options, NodeStore store, RaftNode raft, Alarms alarms)
     {
         _raft = raft;
         Retention = new LogRetention(options.Limits, store, raft);
         Quota = new DiskQuota(options, store, raft.Status, Retention, alarms);
-        var commits = new LateCommitDetector(raft.Status, options.WriteTimeout);
-        Leadership = new LeadershipPolicy(options.NodeId, raft, Quota, Disk, commits);
+        _commits = new LateCommitDetector(raft.Status, options.WriteTimeout);
+        Leadership = new LeadershipPolicy(options.NodeId, raft, Quota, Disk, _commits);
     }
 
     public SlowDiskDetector Disk { get; } = new();
@@ -33,7 +34,9 @@ internal sealed class ReplicaPolicies
     /// <summary>Runs after the inputs, so that the headroom refers to the match index that is reported.</summary>
     public void BeforeReady()
     {
-        _raft.Health = new NodeHealth(Leadership.IsUnfitToLead, Quota.OwnHeadroomBytes, Retention.ArchivedIndex);
+        _commits.Update();
+        var isUnfit = Leadership.IsUnfitToLead || _commits.ShouldAvoidLeadership;
+        _raft.Health = new NodeHealth(isUnfit, Quota.OwnHeadroomBytes, Retention.ArchivedIndex);
         Retention.CompactIfDue();
         Leadership.TransferIfDue();
     }

@@ -20,8 +20,6 @@ public sealed class GrayFailureTests
     public void A_leader_that_needs_a_follower_on_a_poor_link_hands_over_to_one_that_does_not()
     {
         var cluster = new Scenario(configure: options => options with { WriteTimeout = TimeSpan.FromSeconds(5) });
-        cluster.ChangeSettings(settings => settings with { PreferredLeader = "" });
-        cluster.Wait(2);
 
         // The leader has a majority only with follower2 and follower3, which hear its heartbeats but get no entries.
         cluster.World.Network.Filter = (from, to, message) => from != "leader"
@@ -31,7 +29,12 @@ public sealed class GrayFailureTests
         cluster.Wait(10);
 
         cluster.AssertWritesResume();
+        cluster.Wait(60);
         Assert.NotEqual("leader", cluster.Leader);
+        Assert.Equal(1, cluster.World.Counts.Get(nameof(RaftEvent.LeadershipTransferStarted)));
+
+        cluster.Heal();
+        cluster.WaitUntil(() => cluster.World.Leader?.Name == "leader");
     }
 
     [Fact]

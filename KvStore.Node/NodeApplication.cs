@@ -85,6 +85,7 @@ internal static class NodeApplication
     {
         services.AddSingleton(options);
         services.AddSingleton(BootTimeProvider.Instance);
+        services.AddMemoryBudget(options.ClientMemoryBytes);
         services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
         if (!options.UsesRuntimeSockets)
         {

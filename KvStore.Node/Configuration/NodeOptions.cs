@@ -43,6 +43,9 @@ internal sealed record NodeOptions : ReplicaOptions
     /// <summary><c>CACHE_SIZE_MB</c>, in bytes: the memory in which the node keeps its working set.</summary>
     public long CacheBytes { get; init; } = NodeStore.DefaultCacheBytes;
 
+    /// <summary><c>CLIENT_MEMORY_MB</c>, in bytes: the limit of the <see cref="MemoryBudget"/>.</summary>
+    public long ClientMemoryBytes { get; init; }
+
     /// <summary><c>CLUSTER_SECRET</c>, or the content of <c>CLUSTER_SECRET_FILE</c>; null if neither is set.</summary>
     public string? ClusterSecret { get; init; }
 
@@ -126,6 +129,7 @@ internal sealed record NodeOptions : ReplicaOptions
             DataDirectory = Path.GetFullPath(settings.GetString("DATA_DIR") ?? Path.Combine("data", nodeId)),
             CacheBytes = BytesPerMb
                 * GetInteger("CACHE_SIZE_MB", MinCacheMb, MaxCacheMb, defaultCacheMb, "the size of the cache in MiB"),
+            ClientMemoryBytes = settings.GetClientMemoryBytes(heapShare: 0.25),
             QuotaBytes = GetBytes("QUOTA_MB", min: 1, "the limit on the stored data in MiB"),
             MinFreeDiskBytes = GetBytes("MIN_FREE_DISK_MB", min: 0, "the disk space that stays free, in MiB"),
             ScrubInterval = TimeSpan.FromSeconds(GetInteger(

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace KvStore.Tests.Transport;
 
@@ -17,8 +18,9 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
 
     public async Task InitializeAsync()
     {
-        await using var listener =
-            await new SocketTransport(_threads, MaxUnsentBytes, this).BindAsync(new IPEndPoint(IPAddress.Loopback, 0));
+        var budget = new MemoryBudget(long.MaxValue, TimeProvider.System, NullLogger<MemoryBudget>.Instance);
+        var transport = new SocketTransport(_threads, MaxUnsentBytes, this, budget);
+        await using var listener = await transport.BindAsync(new IPEndPoint(IPAddress.Loopback, 0));
         var accepted = listener.AcceptAsync();
         await _client.ConnectAsync(listener.EndPoint);
         _connection = (await accepted)!;

@@ -132,7 +132,7 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
 
         _opener!.Drain();
 
-        Assert.Throws<IOException>(_opener.Open);
+        Assert.Throws<IOException>(() => _opener.Open());
         await far.Output.WriteAsync(new byte[1]);
         await far.DisposeAsync();
         Assert.Single(await ReadToEndAsync(near));

@@ -22,6 +22,7 @@ public static class ProxyApplication
         builder.Services.AddSingleton(commands);
         builder.Services.AddSingleton(TimeProvider.System);
         builder.Services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
+        builder.Services.AddMemoryBudget(options.ClientMemoryBytes);
         builder.Services.AddSingleton<ProxyMetrics>();
         builder.Services.AddSingleton<LeaderTracker>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<LeaderTracker>());

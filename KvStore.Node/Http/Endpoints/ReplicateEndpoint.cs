@@ -56,6 +56,7 @@ internal static class ReplicateEndpoint
             }
 
             await upgrade.UpgradeAsync();
+            context.Features.Get<MemoryAccount>()?.Dispose(); // RaftLimits bounds what a peer's connection holds.
 
             // The replication loop polls peer sockets itself, which saves a thread switch per message.
             context.Features.MoveToPoller(peers.Poller!);

@@ -5,6 +5,7 @@ using KvStore.Node.Replication;
 using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
@@ -27,6 +28,7 @@ internal sealed record RedisServer(
     PubSubBroker PubSub,
     ServerStatistics Statistics,
     IInfoReport Info,
+    MemoryBudget Memory,
     IHostApplicationLifetime Lifetime) : IDisposable
 {
     /// <inheritdoc cref="NodeStatus.Current"/>

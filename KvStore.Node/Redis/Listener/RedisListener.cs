@@ -37,8 +37,12 @@ internal sealed class RedisListener(
             return;
         }
 
-        var socketBytes = options.Certificates?.LocalCertificate is null ? MaxUnsentBytes : TlsConnection.SocketBytes;
-        var listener = await binding.BindAsync(port, options.UsesRuntimeSockets, socketBytes, cancellationToken);
+        var listener = await binding.BindAsync(
+            port,
+            options.UsesRuntimeSockets,
+            MaxUnsentBytes,
+            () => options.Certificates?.LocalCertificate,
+            cancellationToken);
         logger.ListeningForRedis($"{listener.EndPoint}");
         server.Addresses.RedisPort = ((IPEndPoint)listener.EndPoint).Port;
         _runTask = RunAsync(listener);
@@ -57,7 +61,7 @@ internal sealed class RedisListener(
             var pubSub = server.PubSub.RunAsync(closed.Token);
             var stopping = server.Stopping;
             var backgroundTasks = Task.WhenAll(
-                RedisBinding.AcceptAsync(listener, OnAccepted, logger, stopping),
+                RedisBinding.AcceptAsync(listener, StartServing, logger, stopping),
                 new FailoverNotifier(server).RunAsync(stopping),
                 new MembershipNotifier(server).RunAsync(stopping),
                 CloseUnauthorizedClientsAsync(stopping),
@@ -98,21 +102,12 @@ internal sealed class RedisListener(
         await Task.WhenAll(server.ServingTasks.Values);
     }
 
-    private void OnAccepted(ConnectionContext transport)
-    {
-        if (options.Certificates?.LocalCertificate is { } certificate)
-        {
-            transport = new TlsConnection(transport, certificate, MaxUnsentBytes);
-        }
-
-        StartServing(transport);
-    }
-
     private void OnStreamOpened(TunnelStream stream)
     {
         if (server.Stopping.IsCancellationRequested)
         {
             stream.Abort();
+            stream.GetAccount().Dispose();
         }
         else
         {
@@ -163,7 +158,7 @@ internal sealed class RedisListener(
 
     private async Task ServeTunnelAsync(RedisConnection connection, ConnectionContext transport)
     {
-        var tunnel = new Tunnel(TunnelLink.FromAccepted(transport), MaxUnsentBytes, OnStreamOpened);
+        var tunnel = new Tunnel(TunnelLink.FromAccepted(transport), MaxUnsentBytes, OnStreamOpened, server.Memory);
         server.ServingTasks.TryRemove(connection, out _);
         try
         {

@@ -22,6 +22,9 @@ internal sealed record ProxyOptions
     /// <summary><c>LEADER_TIMEOUT_MS</c>: how long a request waits for a leader before it is rejected.</summary>
     public TimeSpan LeaderTimeout { get; init; }
 
+    /// <summary><c>CLIENT_MEMORY_MB</c>, in bytes: the limit of the <see cref="MemoryBudget"/>.</summary>
+    public long ClientMemoryBytes { get; init; }
+
     /// <summary><c>CLUSTER_SECRET</c>, or the content of <c>CLUSTER_SECRET_FILE</c>; null if neither is set.</summary>
     public string? ClusterSecret { get; init; }
 
@@ -52,6 +55,7 @@ internal sealed record ProxyOptions
                 MaxLeaderTimeoutMs,
                 DefaultLeaderTimeoutMs,
                 "how long a request waits for a leader")),
+            ClientMemoryBytes = settings.GetClientMemoryBytes(heapShare: 0.5),
             ClusterSecret = settings.GetClusterSecret(),
             Certificates = Certificates.FromEnvironment(settings, TimeProvider.System),
             UsesRuntimeSockets = settings.GetUsesRuntimeSockets(),

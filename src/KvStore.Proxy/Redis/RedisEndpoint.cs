@@ -55,8 +55,12 @@ internal sealed class RedisEndpoint(
     /// <exception cref="IOException">The port cannot be bound.</exception>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        var listener =
-            await binding.BindAsync(options.RedisPort, options.UsesRuntimeSockets, MaxUnsentBytes, cancellationToken);
+        var listener = await binding.BindAsync(
+            options.RedisPort,
+            options.UsesRuntimeSockets,
+            MaxUnsentBytes,
+            () => options.Certificates?.LocalCertificate,
+            cancellationToken);
         logger.ListeningForRedis($"{listener.EndPoint}");
         logger.ClientLimit(ClientLimits.MaxClients, ClientLimits.MaxOpenFiles);
         _runTask = RunAsync(listener);
@@ -101,14 +105,8 @@ internal sealed class RedisEndpoint(
         }
     }
 
-    private void OnAccepted(ConnectionContext transport)
+    private void OnAccepted(ConnectionContext client)
     {
-        var client = transport;
-        if (options.Certificates?.LocalCertificate is { } certificate)
-        {
-            client = new TlsConnection(transport, certificate, MaxUnsentBytes);
-        }
-
         // Serving can finish synchronously and remove the entry, so a placeholder goes in first.
         var session = new ClientSession(client, ++_lastClientId, this);
         _sessions[session] = Task.CompletedTask;

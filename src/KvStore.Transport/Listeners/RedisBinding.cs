@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Security;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
@@ -10,6 +11,7 @@ namespace KvStore.Transport;
 public sealed class RedisBinding(
     SocketThreads socketThreads,
     IMemoryPoolFactory<byte> memoryPools,
+    MemoryBudget budget,
     IConfiguration configuration,
     ILoggerFactory loggerFactory)
 {
@@ -48,21 +50,41 @@ public sealed class RedisBinding(
 
     /// <summary>Starts listening on the interfaces that the HTTP listener uses.</summary>
     /// <param name="maxUnsentBytes">The number of unsent bytes on a connection above which a send waits.</param>
+    /// <param name="getCertificate">Returns the current TLS certificate; null if the port does not use TLS.</param>
+    /// <returns>A listener whose connections each have a <see cref="MemoryAccount"/>.</returns>
     /// <exception cref="IOException">The port cannot be bound.</exception>
     public async Task<IConnectionListener> BindAsync(
-        int port, bool usesRuntimeSockets, int maxUnsentBytes, CancellationToken cancellationToken)
+        int port,
+        bool usesRuntimeSockets,
+        int maxUnsentBytes,
+        Func<SslStreamCertificateContext?> getCertificate,
+        CancellationToken cancellationToken)
     {
-        var socketOptions = new SocketTransportOptions { MaxWriteBufferSize = maxUnsentBytes };
+        const int InnerBytes = LayeredConnection.InnerBufferBytes;
+        var isLayered = usesRuntimeSockets || getCertificate() is not null;
+        var socketOptions =
+            new SocketTransportOptions { MaxReadBufferSize = InnerBytes, MaxWriteBufferSize = InnerBytes };
         IConnectionListenerFactory transport = usesRuntimeSockets
             ? new SocketTransportFactory(new OptionsWrapper<SocketTransportOptions>(socketOptions), loggerFactory)
-            : new SocketTransport(socketThreads, maxUnsentBytes, memoryPools);
+            : new SocketTransport(socketThreads, isLayered ? InnerBytes : maxUnsentBytes, memoryPools, budget);
         try
         {
-            return await transport.BindAsync(new IPEndPoint(GetBindAddress(), port), cancellationToken);
+            var listener = await transport.BindAsync(new IPEndPoint(GetBindAddress(), port), cancellationToken);
+            return isLayered ? new LayeredListener(listener, AddLayer) : listener;
         }
         catch (Exception e) when (e is AddressInUseException or SocketException)
         {
             throw new IOException($"Cannot listen on REDIS_PORT {port}. {e.Message}", e);
+        }
+
+        ConnectionContext AddLayer(ConnectionContext inner)
+        {
+            if (usesRuntimeSockets)
+            {
+                budget.Open(inner);
+            }
+
+            return new LayeredConnection(inner, getCertificate(), maxUnsentBytes);
         }
     }
 
@@ -86,5 +108,19 @@ public sealed class RedisBinding(
         }
 
         return Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any;
+    }
+
+    private sealed class LayeredListener(IConnectionListener inner, Func<ConnectionContext, ConnectionContext> addLayer)
+        : IConnectionListener
+    {
+        public EndPoint EndPoint => inner.EndPoint;
+
+        public async ValueTask<ConnectionContext?> AcceptAsync(CancellationToken cancellationToken = default) =>
+            await inner.AcceptAsync(cancellationToken) is { } connection ? addLayer(connection) : null;
+
+        public ValueTask UnbindAsync(CancellationToken cancellationToken = default) =>
+            inner.UnbindAsync(cancellationToken);
+
+        public ValueTask DisposeAsync() => inner.DisposeAsync();
     }
 }

@@ -33,6 +33,10 @@ public static class ServerApplication
         }
     }
 
+    /// <summary>Registers the process's <see cref="MemoryBudget"/>.</summary>
+    public static void AddMemoryBudget(this IServiceCollection services, long limitBytes) => services.AddSingleton(
+        provider => ActivatorUtilities.CreateInstance<MemoryBudget>(provider, limitBytes, TimeProvider.System));
+
     /// <summary>
     /// Logs the server's addresses once it has started, and reports the expiry and the failed reloads of its TLS
     /// certificate.

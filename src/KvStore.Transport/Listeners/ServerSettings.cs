@@ -31,6 +31,22 @@ public static class ServerSettings
         return sockets == "runtime" || !OperatingSystem.IsLinux();
     }
 
+    /// <summary>Reads <c>CLIENT_MEMORY_MB</c>, and returns the limit of the <see cref="MemoryBudget"/>.</summary>
+    /// <param name="heapShare">
+    /// The default, up to 1 GiB, as a fraction of what the managed heap may use. That is three quarters of a
+    /// container's limit, or else the machine's memory.
+    /// </param>
+    public static long GetClientMemoryBytes(this SettingsReader settings, double heapShare)
+    {
+        const int MinMb = 1;
+        const int MaxDefaultMb = 1 << 10;
+        const int MaxMb = 1 << 20;
+        var heapMb = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes >> 20;
+        var defaultMb = (int)Math.Clamp(heapMb * heapShare, MinMb, MaxDefaultMb);
+        var mb = settings.GetInteger(MemoryBudget.Setting, MinMb, MaxMb, defaultMb, "the memory for clients in MiB");
+        return (long)mb << 20;
+    }
+
     /// <summary>Records an error if <c>ASPNETCORE_URLS</c> is not a list of HTTP addresses.</summary>
     public static void ValidateUrls(this SettingsReader settings)
     {

@@ -3,9 +3,21 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace KvStore.Transport;
 
-/// <summary>Gives access to the thread that serves an accepted connection.</summary>
+/// <summary>Gives access to the thread that serves an accepted connection, and to its memory.</summary>
 public static class ConnectionExtensions
 {
+    /// <summary>Opens an account for a connection, which is aborted if it is evicted. The caller disposes it.</summary>
+    public static MemoryAccount Open(this MemoryBudget budget, ConnectionContext connection)
+    {
+        var account = budget.Open(() => $"the client at {connection.RemoteEndPoint}", connection.Abort);
+        connection.Features.Set(account);
+        return account;
+    }
+
+    /// <summary>Returns the account of a client's connection.</summary>
+    public static MemoryAccount GetAccount(this ConnectionContext connection) =>
+        connection.Features.GetRequiredFeature<MemoryAccount>();
+
     /// <summary>Returns the poller that reads a connection, or null if it uses the runtime's sockets.</summary>
     public static Poller? GetPoller(this ConnectionContext connection) =>
         connection.Features.Get<SocketConnection>()?.Poller;
@@ -16,8 +28,8 @@ public static class ConnectionExtensions
         connection.Get<SocketConnection>()?.MoveTo(poller);
 
     /// <summary>
-    /// Queues work for the thread that reads a connection, which runs it after its ready sockets. With TLS or the
-    /// runtime's sockets, the work goes to the thread pool. Thread-safe.
+    /// Queues work for the thread that reads a connection, which runs it after its ready sockets. With the runtime's
+    /// sockets, the work goes to the thread pool. Thread-safe.
     /// </summary>
     public static void Post(this ConnectionContext connection, IThreadPoolWorkItem work)
     {

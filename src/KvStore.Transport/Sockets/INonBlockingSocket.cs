@@ -1,8 +1,8 @@
 namespace KvStore.Transport;
 
 /// <summary>
-/// What a <see cref="SocketReader"/> and a <see cref="SocketWriter"/> operate on: a socket of the kernel, or a stream
-/// of a tunnel. It notifies them when an operation that would have blocked can succeed.
+/// What a <see cref="SocketReader"/> and a <see cref="SocketWriter"/> operate on: a socket of the kernel, a stream
+/// of a tunnel, or TLS. It notifies them when an operation that would have blocked can succeed.
 /// </summary>
 internal interface INonBlockingSocket
 {

@@ -15,6 +15,7 @@ internal sealed class SocketConnection
     private static long _lastId;
 
     private readonly Socket _socket;
+    private readonly MemoryAccount? _account;
     private readonly SocketReader _input;
     private readonly SocketWriter _output;
     private readonly CancellationTokenSource _closed = new();
@@ -26,7 +27,8 @@ internal sealed class SocketConnection
     /// A socket on which no asynchronous operation has run. Otherwise the runtime would keep polling it as well.
     /// </param>
     /// <param name="maxUnsentBytes">The number of unsent bytes above which a send waits.</param>
-    public SocketConnection(Socket socket, Poller poller, int maxUnsentBytes)
+    /// <param name="budget">Gives the connection an account; null if the other side is not a client.</param>
+    public SocketConnection(Socket socket, Poller poller, int maxUnsentBytes, MemoryBudget? budget = null)
     {
         _socket = socket;
         _poller = poller;
@@ -38,8 +40,13 @@ internal sealed class SocketConnection
         LocalEndPoint = socket.LocalEndPoint;
         RemoteEndPoint = socket.RemoteEndPoint;
         ConnectionClosed = _closed.Token;
-        _input = new SocketReader(this);
-        _output = new SocketWriter(this, maxUnsentBytes);
+        lock (_closed) // The budget may abort the connection at once.
+        {
+            _account = budget?.Open(this);
+            _input = new SocketReader(this, _account);
+            _output = new SocketWriter(this, maxUnsentBytes, _account);
+        }
+
         Transport = this;
         Application = this;
         Features.Set(this);
@@ -131,6 +138,7 @@ internal sealed class SocketConnection
             Shutdown();
             _input.Close();
             _output.Abort();
+            _account?.Dispose();
             _socket.Dispose(); // From here on, the kernel can reuse the descriptor.
         }
 

@@ -10,12 +10,15 @@ namespace KvStore.Transport;
 /// It receives only while a read is pending, and calls <c>recv</c> once per read so that the poller's other sockets are
 /// not starved. The pooled buffer is held only while it contains data, so an idle connection has none.
 /// </remarks>
-internal sealed class SocketReader(INonBlockingSocket socket) : PipeReader, IValueTaskSource<ReadResult>
+/// <param name="account">Is charged for data that stays unconsumed; null if the other side is not a client.</param>
+internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? account)
+    : PipeReader, IValueTaskSource<ReadResult>
 {
     private const int BufferBytes = 16 << 10;
 
     private readonly Lock _gate = new();
     private ManualResetValueTaskSourceCore<ReadResult> _pendingRead;
+    private MemoryCharge _charge = new(account, MemoryUse.Input);
     private byte[]? _buffer;
     private int _start; // The unconsumed data is _buffer[_start.._end].
     private int _end;
@@ -112,6 +115,8 @@ internal sealed class SocketReader(INonBlockingSocket socket) : PipeReader, IVal
         {
             ReturnBuffer();
         }
+
+        UpdateCharge();
     }
 
     public override void CancelPendingRead()
@@ -151,6 +156,7 @@ internal sealed class SocketReader(INonBlockingSocket socket) : PipeReader, IVal
         {
             _isCompleted = true;
             ReturnBuffer();
+            UpdateCharge();
             if (_isReadPending)
             {
                 socket.ScheduleRead();
@@ -197,6 +203,7 @@ internal sealed class SocketReader(INonBlockingSocket socket) : PipeReader, IVal
         if (count > 0)
         {
             _end += count;
+            account?.TransferredBytes += count;
             _hasUnexaminedData = true;
 
             // If the buffer was not filled, the socket is drained and new data raises a new event. A hang-up does not.
@@ -239,8 +246,11 @@ internal sealed class SocketReader(INonBlockingSocket socket) : PipeReader, IVal
             ReturnBuffer();
             _buffer = larger;
             _end = unread;
+            UpdateCharge();
         }
     }
+
+    private void UpdateCharge() => _charge.Set(_buffer?.Length ?? 0);
 
     private void ReturnBuffer()
     {

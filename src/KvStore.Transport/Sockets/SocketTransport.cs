@@ -13,7 +13,9 @@ namespace KvStore.Transport;
 /// <param name="threads">The threads that poll the accepted sockets.</param>
 /// <param name="maxUnsentBytes">The number of unsent bytes on a connection above which a send waits.</param>
 /// <param name="pools">Creates the memory pool that Kestrel uses for responses.</param>
-public sealed class SocketTransport(SocketThreads threads, int maxUnsentBytes, IMemoryPoolFactory<byte> pools)
+/// <param name="budget">Gives each connection a <see cref="MemoryAccount"/>, which is among its features.</param>
+public sealed class SocketTransport(
+    SocketThreads threads, int maxUnsentBytes, IMemoryPoolFactory<byte> pools, MemoryBudget budget)
     : IConnectionListenerFactory, IConnectionListenerFactorySelector, IMemoryPoolFeature
 {
     private const int ListenBacklog = 512;
@@ -43,7 +45,7 @@ public sealed class SocketTransport(SocketThreads threads, int maxUnsentBytes, I
 
     private SocketConnection CreateConnection(Socket client)
     {
-        var connection = new SocketConnection(client, threads.NextPoller(), maxUnsentBytes);
+        var connection = new SocketConnection(client, threads.NextPoller(), maxUnsentBytes, budget);
         connection.Features.Set<IMemoryPoolFeature>(this);
         return connection;
     }

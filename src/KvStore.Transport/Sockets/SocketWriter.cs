@@ -11,7 +11,8 @@ namespace KvStore.Transport;
 /// <param name="maxUnsentBytes">
 /// The number of queued bytes above which a send waits. It resumes when the queue has drained to half of that.
 /// </param>
-internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes)
+/// <param name="account">Is charged for the queue; null if the other side is not a client.</param>
+internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes, MemoryAccount? account)
     : PipeWriter, IValueTaskSource<FlushResult>, ISharingWriter
 {
     private const int BufferBytes = 4 << 10;
@@ -28,6 +29,8 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
 
     // Protected by _gate, like _unsent.
     private ManualResetValueTaskSourceCore<FlushResult> _pendingSend;
+    private MemoryCharge _charge = new(account, MemoryUse.Output);
+    private long _heldBytes; // The memory of the queue, which can be far more than the data in it.
     private long _unsentBytes;
     private long _sentBytes;
     private int _firstSegmentOffset;
@@ -61,8 +64,9 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
         lock (_gate)
         {
             EnqueueBuffer();
-            _unsent.Enqueue(new Segment(bytes, PooledArray: null));
-            _unsentBytes += bytes.Length;
+            var shared = account is null ? null : SharedBuffer.Find(bytes);
+            shared?.Retain(account!, MemoryUse.Output);
+            Enqueue(new Segment(bytes, PooledArray: null, shared));
             _newBytes += bytes.Length;
         }
     }
@@ -212,9 +216,26 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
         if (_buffer is { } buffer)
         {
             _buffer = null;
-            _unsentBytes += _written;
-            _unsent.Enqueue(new Segment(buffer.AsMemory(0, _written), buffer));
+            Enqueue(new Segment(buffer.AsMemory(0, _written), buffer, Shared: null));
             _written = 0;
+        }
+    }
+
+    private void Enqueue(in Segment segment)
+    {
+        _unsent.Enqueue(segment);
+        _unsentBytes += segment.Bytes.Length;
+        _heldBytes += segment.HeldBytes;
+    }
+
+    private void ReleaseFirst()
+    {
+        var segment = _unsent.Dequeue();
+        _heldBytes -= segment.HeldBytes;
+        segment.Shared?.Release(account!, MemoryUse.Output);
+        if (segment.PooledArray is { } array)
+        {
+            ArrayPool<byte>.Shared.Return(array);
         }
     }
 
@@ -225,12 +246,13 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
             var remaining = first.Bytes.Span[_firstSegmentOffset..];
             var count = remaining.IsEmpty ? 0 : socket.Send(remaining);
             _sentBytes += Math.Max(count, 0);
+            account?.TransferredBytes += Math.Max(count, 0);
             if (count < 0)
             {
                 var error = -count;
                 if (error == Linux.WouldBlock)
                 {
-                    return;
+                    break;
                 }
 
                 if (error != Linux.Interrupted)
@@ -240,7 +262,7 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
             }
             else if (count == remaining.Length)
             {
-                _unsent.Dequeue().Release();
+                ReleaseFirst();
                 _firstSegmentOffset = 0;
                 _unsentBytes -= count;
             }
@@ -251,7 +273,8 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
             }
         }
 
-        if (_isComplete)
+        _charge.Set(_heldBytes);
+        if (_isComplete && _unsent.Count == 0)
         {
             _drained.TrySetResult();
         }
@@ -261,22 +284,17 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
     {
         _isBroken = true;
         _unsentBytes = 0;
-        while (_unsent.TryDequeue(out var segment))
+        while (_unsent.Count > 0)
         {
-            segment.Release();
+            ReleaseFirst();
         }
 
+        _charge.Set(0);
         _drained.TrySetResult();
     }
 
-    private readonly record struct Segment(ReadOnlyMemory<byte> Bytes, byte[]? PooledArray)
+    private readonly record struct Segment(ReadOnlyMemory<byte> Bytes, byte[]? PooledArray, SharedBuffer? Shared)
     {
-        public void Release()
-        {
-            if (PooledArray is not null)
-            {
-                ArrayPool<byte>.Shared.Return(PooledArray);
-            }
-        }
+        public int HeldBytes => Shared is null ? PooledArray?.Length ?? Bytes.Length : 0;
     }
 }

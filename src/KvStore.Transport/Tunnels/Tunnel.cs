@@ -12,7 +12,9 @@ namespace KvStore.Transport;
 /// </remarks>
 /// <param name="maxUnsentBytes">The number of unsent bytes on a stream above which a send waits.</param>
 /// <param name="accept">Starts serving a stream that the other side has opened. Null if this side opens them.</param>
-public sealed class Tunnel(TunnelLink link, int maxUnsentBytes, Action<TunnelStream>? accept = null)
+/// <param name="budget">Gives an account to each stream that the other side opens.</param>
+public sealed class Tunnel(
+    TunnelLink link, int maxUnsentBytes, Action<TunnelStream>? accept = null, MemoryBudget? budget = null)
     : IThreadPoolWorkItem
 {
     /// <summary>The inline command that turns a Redis connection into a tunnel, after the reply.</summary>
@@ -54,8 +56,9 @@ public sealed class Tunnel(TunnelLink link, int maxUnsentBytes, Action<TunnelStr
     public Task RunAsync() => Task.WhenAll(CloseAfterAsync(SendAsync()), CloseAfterAsync(ReceiveAsync()));
 
     /// <summary>Opens a stream. It can be written at once.</summary>
+    /// <param name="account">Is charged for the stream's buffers, until the stream is disposed.</param>
     /// <exception cref="IOException">The tunnel is closed or draining.</exception>
-    public TunnelStream Open()
+    public TunnelStream Open(MemoryAccount? account = null)
     {
         lock (Gate)
         {
@@ -71,7 +74,7 @@ public sealed class Tunnel(TunnelLink link, int maxUnsentBytes, Action<TunnelStr
             while (_streams.ContainsKey(_lastStreamId));
 
             Write(TunnelFrame.Open, _lastStreamId);
-            return Add(_lastStreamId);
+            return Add(_lastStreamId, account);
         }
     }
 
@@ -261,7 +264,7 @@ public sealed class Tunnel(TunnelLink link, int maxUnsentBytes, Action<TunnelStr
         switch (kind)
         {
             case TunnelFrame.Open when accept is not null && Find(streamId) is null:
-                accept(Add(streamId));
+                accept(Add(streamId, account: null));
                 break;
             case TunnelFrame.Data when count is > 0 and <= TunnelStream.WindowBytes:
                 _dataStreamId = streamId;
@@ -283,11 +286,11 @@ public sealed class Tunnel(TunnelLink link, int maxUnsentBytes, Action<TunnelStr
 
     private TunnelStream? Find(int streamId) => _streams.TryGetValue(streamId, out var stream) ? stream : null;
 
-    private TunnelStream Add(int streamId)
+    private TunnelStream Add(int streamId, MemoryAccount? account)
     {
         lock (Gate)
         {
-            return _streams[streamId] = new TunnelStream(this, streamId, maxUnsentBytes);
+            return _streams[streamId] = new TunnelStream(this, streamId, maxUnsentBytes, account, budget);
         }
     }
 }

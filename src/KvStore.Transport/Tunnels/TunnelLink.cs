@@ -1,7 +1,5 @@
 using System.Net;
-using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
-using Microsoft.AspNetCore.Connections.Features;
 
 namespace KvStore.Transport;
 
@@ -27,15 +25,14 @@ public sealed class TunnelLink(Stream input, Stream output, Action abort)
 
     /// <summary>Uses a connection that a listener has accepted.</summary>
     /// <remarks>
-    /// Such a connection would buffer far more output than a tunnel should, and no client would be charged for it. So
-    /// the link watches its progress or, where the runtime reports none, writes straight to its socket.
+    /// Such a connection would buffer far more output than a tunnel should, so the link watches its progress. It leaves
+    /// the memory budget, because closing it would disconnect the clients on all of its streams.
     /// </remarks>
     public static TunnelLink FromAccepted(ConnectionContext connection)
     {
-        var output = connection.Features.Get<IConnectionSocketFeature>() is { Socket: var socket }
-            ? new NetworkStream(socket)
-            : connection.Transport.Output.AsStream();
-        return new TunnelLink(connection.Transport.Input.AsStream(), output, connection.Abort)
+        connection.Features.Get<MemoryAccount>()?.Dispose();
+        var pipe = connection.Transport;
+        return new TunnelLink(pipe.Input.AsStream(), pipe.Output.AsStream(), connection.Abort)
         {
             Poller = connection.GetPoller(),
             LocalEndPoint = connection.LocalEndPoint,

@@ -16,11 +16,13 @@ public sealed class TunnelStream
     internal const int WindowBytes = 256 << 10;
 
     private readonly Tunnel _tunnel;
+    private readonly MemoryAccount? _ownAccount;
     private readonly SocketReader _input;
     private readonly SocketWriter _output;
     private readonly CancellationTokenSource _hungUp = new();
 
     // Protected by the tunnel's gate.
+    private MemoryCharge _charge;
     private byte[] _received = [];
     private int _start; // The unread data is _received[_start.._end].
     private int _end;
@@ -30,11 +32,16 @@ public sealed class TunnelStream
     private volatile bool _isDisposing; // No more data is read.
     private volatile bool _isHungUp; // No more data arrives.
 
-    internal TunnelStream(Tunnel tunnel, int id, int maxUnsentBytes)
+    /// <param name="account">The account of the client for which this side has opened the stream.</param>
+    /// <param name="budget">Gives the stream an account of its own, if it has no other.</param>
+    internal TunnelStream(Tunnel tunnel, int id, int maxUnsentBytes, MemoryAccount? account, MemoryBudget? budget)
     {
         _tunnel = tunnel;
-        _input = new SocketReader(this);
-        _output = new SocketWriter(this, maxUnsentBytes);
+        _ownAccount = account is null ? budget?.Open(this) : null;
+        account ??= _ownAccount;
+        _input = new SocketReader(this, account);
+        _output = new SocketWriter(this, maxUnsentBytes, account);
+        _charge = new MemoryCharge(account, MemoryUse.Input);
         Id = id;
         LocalEndPoint = tunnel.Link.LocalEndPoint;
         RemoteEndPoint = tunnel.Link.RemoteEndPoint;
@@ -145,19 +152,26 @@ public sealed class TunnelStream
         await _output.Drained;
         Abort();
         _input.Close();
+        lock (_tunnel.Gate)
+        {
+            _start = _end;
+            ReplaceBuffer([]);
+        }
+
+        _ownAccount?.Dispose();
         await base.DisposeAsync();
     }
 
     /// <exception cref="InvalidDataException">The other side had no credit for the data.</exception>
     internal void OnData(ReadOnlySpan<byte> data)
     {
-        if (_isDisposing)
-        {
-            return;
-        }
-
         lock (_tunnel.Gate)
         {
+            if (_isDisposing)
+            {
+                return;
+            }
+
             var unreadBytes = _end - _start + data.Length;
             if (unreadBytes + _uncreditedBytes > WindowBytes)
             {
@@ -263,6 +277,7 @@ public sealed class TunnelStream
         _received.AsSpan(_start.._end).CopyTo(buffer);
         ArrayPool<byte>.Shared.Return(_received);
         _received = buffer;
+        _charge.Set(buffer.Length);
         _end -= _start;
         _start = 0;
     }

@@ -1,0 +1,84 @@
+namespace KvStore.Transport;
+
+/// <summary>
+/// What one client holds of the <see cref="MemoryBudget"/>. Each buffer or collection is entered through a
+/// <see cref="MemoryCharge"/>. Thread-safe.
+/// </summary>
+public sealed class MemoryAccount : IDisposable
+{
+    private static readonly MemoryUse[] Uses = Enum.GetValues<MemoryUse>();
+
+    private readonly long[] _bytesByUse = new long[Uses.Length];
+
+    internal MemoryAccount(MemoryBudget budget, Func<string> describe, Action disconnect)
+    {
+        Budget = budget;
+        Describe = describe;
+        Disconnect = disconnect;
+    }
+
+    /// <summary>The budget that this account is part of.</summary>
+    public MemoryBudget Budget { get; }
+
+    /// <summary>Returns how the log names the holder. Called on any thread.</summary>
+    public Func<string> Describe { get; set; }
+
+    /// <summary>All that the client holds.</summary>
+    public long Bytes { get; private set; }
+
+    internal Action Disconnect { get; set; }
+
+    // The budget changes the members below, under its lock.
+
+    /// <summary>The part of <see cref="Bytes"/> that is in a <see cref="SharedBuffer"/>.</summary>
+    internal long SharedBytes { get; set; }
+
+    /// <summary>Whether the budget has disconnected the client, which may not have released its memory yet.</summary>
+    internal bool IsEvicted { get; set; }
+
+    internal bool IsDisposed { get; set; }
+
+    /// <summary>All that the client has sent and read. Its transport adds to it without a lock.</summary>
+    internal long TransferredBytes { get; set; }
+
+    /// <summary>Returns what the client holds for one use.</summary>
+    public long GetBytes(MemoryUse use) => Volatile.Read(ref _bytesByUse[(int)use]);
+
+    /// <summary>
+    /// Waits until there is room for a large buffer, and charges it. Pass the bytes on to
+    /// <see cref="MemoryCharge.OnReserved"/>. An account can have one wait at a time.
+    /// </summary>
+    /// <returns>False if there was no room within a minute or never can be, or if the wait was canceled.</returns>
+    public Task<bool> TryReserveAsync(MemoryUse use, long bytes, CancellationToken cancellationToken) =>
+        Budget.TryReserveAsync(this, use, bytes, cancellationToken);
+
+    /// <summary>
+    /// Applies backpressure before more output is produced. While memory is scarce, this waits until the client has
+    /// read half of its unread output, unless that is small. An account can have one wait at a time.
+    /// </summary>
+    public Task WaitForOutputAsync() => Budget.IsScarce ? Budget.WaitForOutputAsync(this) : Task.CompletedTask;
+
+    /// <summary>
+    /// Returns all memory to the budget, and ignores later charges. Call it when the connection has closed, or has
+    /// turned out to be a peer's or a proxy's, which must never be disconnected for the sake of a client.
+    /// </summary>
+    public void Dispose() => Budget.Close(this);
+
+    internal void Add(MemoryUse use, long bytes) => Budget.Add(this, use, bytes);
+
+    internal bool TryAdd(MemoryUse use, long bytes) => Budget.TryAdd(this, use, bytes);
+
+    internal void Move(MemoryUse from, MemoryUse to, long bytes) => Budget.Move(this, from, to, bytes);
+
+    internal void AddShared(MemoryUse use, long bytes, bool affectsTotal) =>
+        Budget.AddShared(this, use, bytes, affectsTotal);
+
+    internal void Record(MemoryUse use, long bytes)
+    {
+        _bytesByUse[(int)use] += bytes;
+        Bytes += bytes;
+    }
+
+    /// <summary>Returns the use for which the client holds the most.</summary>
+    internal MemoryUse GetLargestUse() => Uses.MaxBy(GetBytes);
+}

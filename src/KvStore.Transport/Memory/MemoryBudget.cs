@@ -1,0 +1,354 @@
+using System.Diagnostics.Metrics;
+
+namespace KvStore.Transport;
+
+/// <summary>
+/// Bounds the memory that a node or a proxy holds for all of its clients together (the Bounded Resources invariant).
+/// Thread-safe.
+/// </summary>
+/// <remarks>
+/// Each client has a <see cref="MemoryAccount"/>. Up to half of the limit, nobody waits. Beyond that, memory is scarce:
+/// large buffers are granted in turns, and a client that leaves its output unread is not given more. At the limit, the
+/// largest holder is disconnected, as with <c>maxmemory-clients</c> in Redis.
+/// </remarks>
+public sealed class MemoryBudget
+{
+    /// <summary>The setting that overrides <see cref="LimitBytes"/>, in MiB.</summary>
+    public const string Setting = "CLIENT_MEMORY_MB";
+
+    /// <summary>What a connection is charged for the objects that serve it.</summary>
+    public const int ConnectionBytes = 8 << 10;
+
+    private const int SmallOutputBytes = 64 << 10;
+
+    private static readonly TimeSpan ReserveTimeout = TimeSpan.FromMinutes(1);
+
+    private readonly TimeProvider _time;
+    private readonly ILogger _logger;
+    private readonly Lock _gate = new();
+    private readonly HashSet<MemoryAccount> _accounts = [];
+    private readonly List<Reservation> _reservations = []; // Those that wait, in order of arrival.
+    private readonly List<MemoryAccount> _receivers = []; // Those with a reserved request, in order of reservation.
+    private readonly Dictionary<MemoryAccount, OutputWait> _outputWaits = [];
+    private readonly StallDetector _stalls;
+    private long _usedBytes;
+    private long _evictedBytes; // The part of _usedBytes that disconnected clients are about to release.
+
+    /// <summary>Creates a budget without accounts.</summary>
+    /// <param name="meters">Receives the budget's metrics; null for none.</param>
+    public MemoryBudget(long limitBytes, TimeProvider time, ILogger<MemoryBudget> logger, IMeterFactory? meters = null)
+    {
+        LimitBytes = limitBytes;
+        _time = time;
+        _logger = logger;
+        _stalls = new StallDetector(time);
+        var meter = meters?.Create("KvStore.Clients");
+        meter?.CreateObservableGauge(
+            "kvstore.client_memory.used", () => UsedBytes, "By", "Memory that the process holds for its clients.");
+        meter?.CreateObservableGauge(
+            "kvstore.client_memory.limit", () => LimitBytes, "By", "Memory that the process may hold for its clients.");
+        meter?.CreateObservableCounter(
+            "kvstore.client_memory.evictions", () => EvictionCount, description: "Clients disconnected for memory.");
+    }
+
+    /// <summary>The most that all clients together can hold.</summary>
+    public long LimitBytes { get; }
+
+    /// <summary>What all clients hold now.</summary>
+    public long UsedBytes => Volatile.Read(ref _usedBytes);
+
+    /// <summary>How many clients have been disconnected for their memory.</summary>
+    public long EvictionCount { get; private set; }
+
+    /// <summary>Whether more than half of the limit is in use, so that clients which hold much should wait.</summary>
+    public bool IsScarce => UsedBytes > LimitBytes / 2;
+
+    /// <summary>The most that one client can reserve. The rest of the limit is kept for small requests.</summary>
+    public long MaxReservedBytes => LimitBytes - (LimitBytes / 16);
+
+    /// <summary>The number of idle connections that take half of the limit.</summary>
+    public int MaxConnections => (int)Math.Min(LimitBytes / 2 / ConnectionBytes, int.MaxValue);
+
+    /// <summary>Opens the account of a new client, which the caller must dispose.</summary>
+    /// <param name="describe">See <see cref="MemoryAccount.Describe"/>.</param>
+    /// <param name="disconnect">
+    /// Makes the holder release its memory and dispose the account. Called at most once, on the thread pool.
+    /// </param>
+    public MemoryAccount Open(Func<string> describe, Action disconnect)
+    {
+        var account = new MemoryAccount(this, describe, disconnect);
+        lock (_gate)
+        {
+            _accounts.Add(account);
+        }
+
+        Add(account, MemoryUse.Connection, ConnectionBytes);
+        return account;
+    }
+
+    /// <summary>Explains to a client why there was no room for something.</summary>
+    /// <param name="subject">What needed the memory, such as "The request".</param>
+    public string DescribeShortage(string subject, long bytes) =>
+        $"{subject} needs {bytes} bytes, but all clients together can hold {LimitBytes} ({Setting}), "
+        + $"and {UsedBytes} are in use.";
+
+    internal void Add(MemoryAccount account, MemoryUse use, long bytes)
+    {
+        lock (_gate)
+        {
+            Record(account, use, bytes);
+            Rebalance(account);
+        }
+    }
+
+    internal bool TryAdd(MemoryAccount account, MemoryUse use, long bytes)
+    {
+        lock (_gate)
+        {
+            if (bytes > 0 && _usedBytes - _evictedBytes + bytes > LimitBytes)
+            {
+                var larger = _accounts.Where(other => !other.IsEvicted && other.Bytes > account.Bytes + bytes);
+                if (_usedBytes - _evictedBytes + bytes - larger.Sum(other => other.Bytes) > LimitBytes)
+                {
+                    return false;
+                }
+            }
+
+            Record(account, use, bytes);
+            Rebalance(account);
+            return true;
+        }
+    }
+
+    internal void Move(MemoryAccount account, MemoryUse from, MemoryUse to, long bytes)
+    {
+        lock (_gate)
+        {
+            Record(account, from, -bytes);
+            Record(account, to, bytes);
+            Rebalance(account);
+        }
+    }
+
+    internal void AddShared(MemoryAccount account, MemoryUse use, long bytes, bool affectsTotal)
+    {
+        lock (_gate)
+        {
+            _usedBytes += affectsTotal ? bytes : 0;
+            if (!account.IsDisposed)
+            {
+                account.Record(use, bytes);
+                account.SharedBytes += bytes;
+                _evictedBytes += account.IsEvicted ? bytes : 0;
+            }
+
+            Rebalance(account);
+        }
+    }
+
+    internal void Close(MemoryAccount account)
+    {
+        lock (_gate)
+        {
+            if (!_accounts.Remove(account))
+            {
+                return;
+            }
+
+            account.IsDisposed = true;
+            _usedBytes -= account.Bytes - account.SharedBytes;
+            _evictedBytes -= account.IsEvicted ? account.Bytes : 0;
+            Rebalance(account);
+        }
+    }
+
+    internal Task WaitForOutputAsync(MemoryAccount account)
+    {
+        lock (_gate)
+        {
+            var wait = new OutputWait(Math.Max(account.GetBytes(MemoryUse.Output) / 2, SmallOutputBytes));
+            _outputWaits[account] = wait;
+            Rebalance(account);
+            return wait.Ended.Task;
+        }
+    }
+
+    internal async Task<bool> TryReserveAsync(
+        MemoryAccount account, MemoryUse use, long bytes, CancellationToken cancellationToken)
+    {
+        if (account.GetBytes(use) + bytes > MaxReservedBytes)
+        {
+            return false;
+        }
+
+        var reservation = new Reservation(account, use, bytes);
+        lock (_gate)
+        {
+            _reservations.Add(reservation);
+            Rebalance(account);
+        }
+
+        var startedAt = _time.GetTimestamp();
+        var result = reservation.Result.Task;
+        while (!result.IsCompleted
+            && !cancellationToken.IsCancellationRequested
+            && _time.GetElapsedTime(startedAt) < ReserveTimeout)
+        {
+            EvictStalledHolders();
+            await ((Task)result).WaitAsync(StallDetector.Interval, _time, cancellationToken)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        lock (_gate)
+        {
+            _reservations.Remove(reservation);
+            Rebalance(account);
+            return result is { IsCompleted: true, Result: true };
+        }
+    }
+
+    private void Record(MemoryAccount account, MemoryUse use, long bytes)
+    {
+        if (!account.IsDisposed)
+        {
+            account.Record(use, bytes);
+            _usedBytes += bytes;
+            _evictedBytes += account.IsEvicted ? bytes : 0;
+        }
+    }
+
+    // Restores the rules after a change of one account.
+    private void Rebalance(MemoryAccount changed)
+    {
+        while (_usedBytes - _evictedBytes > LimitBytes && FindLargestHolder() is { } largest)
+        {
+            Evict(largest, "it is the largest holder");
+        }
+
+        if (_receivers.Count > 0 && (changed.IsDisposed || changed.GetBytes(MemoryUse.Request) == 0))
+        {
+            _receivers.Remove(changed);
+        }
+
+        if (_reservations.Count > 0)
+        {
+            GrantReservations();
+        }
+
+        if (_outputWaits.Count > 0)
+        {
+            EndOutputWaits(changed);
+        }
+    }
+
+    private MemoryAccount? FindLargestHolder() =>
+        _accounts.Where(static account => !account.IsEvicted).MaxBy(static account => account.Bytes);
+
+    private void GrantReservations()
+    {
+        for (var i = 0; i < _reservations.Count; i++)
+        {
+            var reservation = _reservations[i];
+            var account = reservation.Account;
+            var isGone = account.IsDisposed || account.IsEvicted;
+            if (!isGone && GetMissingBytes(reservation, isFirst: i == 0) > 0)
+            {
+                continue;
+            }
+
+            if (!isGone)
+            {
+                Record(account, reservation.Use, reservation.Bytes);
+                if (reservation.Use == MemoryUse.Request && !_receivers.Contains(account))
+                {
+                    _receivers.Add(account);
+                }
+            }
+
+            _reservations.RemoveAt(i--);
+            reservation.Result.SetResult(!isGone);
+        }
+    }
+
+    // The size of a request becomes known one argument at a time, so a client can need more while it holds some. Only
+    // the one that has held its reservation the longest gets memory that is scarce, which rules out a deadlock.
+    private long GetMissingBytes(Reservation reservation, bool isFirst)
+    {
+        var isOldest = _receivers.Count > 0 ? _receivers[0] == reservation.Account : isFirst;
+        if (!isOldest && !isFirst && !_receivers.Contains(reservation.Account))
+        {
+            return long.MaxValue; // It is not this one's turn.
+        }
+
+        return _usedBytes + reservation.Bytes - (isOldest ? MaxReservedBytes : LimitBytes / 2);
+    }
+
+    private void EndOutputWaits(MemoryAccount changed)
+    {
+        if (!IsScarce)
+        {
+            foreach (var other in _outputWaits.Values)
+            {
+                other.Ended.SetResult();
+            }
+
+            _outputWaits.Clear();
+        }
+        else if (_outputWaits.TryGetValue(changed, out var wait)
+            && (changed.IsDisposed || changed.GetBytes(MemoryUse.Output) <= wait.TargetBytes))
+        {
+            _outputWaits.Remove(changed);
+            wait.Ended.SetResult();
+        }
+    }
+
+    // A client that neither sends nor reads would otherwise keep a reservation waiting for ever.
+    private void EvictStalledHolders()
+    {
+        lock (_gate)
+        {
+            if (_reservations.Count == 0 || !_stalls.IsDue)
+            {
+                return;
+            }
+
+            var waiting = _reservations.Select(static reservation => reservation.Account).ToHashSet();
+            var holders = _accounts.Where(account => !account.IsEvicted && !waiting.Contains(account));
+            var missingBytes = _reservations.Select((reservation, i) => GetMissingBytes(reservation, i == 0)).Min();
+            foreach (var holder in _stalls.Check(holders, _reservations[0].Bytes))
+            {
+                if (missingBytes > _evictedBytes)
+                {
+                    Evict(holder, "it makes no progress while another client waits");
+                }
+            }
+        }
+    }
+
+    private void Evict(MemoryAccount account, string reason)
+    {
+        account.IsEvicted = true;
+        _evictedBytes += account.Bytes;
+        EvictionCount++;
+        var (bytes, use) = (account.Bytes, account.GetLargestUse());
+
+        // The caller may hold the lock of the very connection.
+        ThreadPool.UnsafeQueueUserWorkItem(
+            _ =>
+            {
+                _logger.ClientEvicted(account.Describe(), bytes, use, LimitBytes, reason);
+                account.Disconnect();
+            },
+            state: null);
+    }
+
+    private sealed record Reservation(MemoryAccount Account, MemoryUse Use, long Bytes)
+    {
+        public TaskCompletionSource<bool> Result { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    }
+
+    private sealed record OutputWait(long TargetBytes)
+    {
+        public TaskCompletionSource Ended { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    }
+}

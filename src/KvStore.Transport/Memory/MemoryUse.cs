@@ -1,0 +1,26 @@
+namespace KvStore.Transport;
+
+/// <summary>What a process holds memory for, on behalf of a client.</summary>
+public enum MemoryUse
+{
+    /// <summary>The objects that every connection has.</summary>
+    Connection,
+
+    /// <summary>Bytes that have been received and not yet parsed.</summary>
+    Input,
+
+    /// <summary>A request or transaction that is still arriving, or is blocked at the client's wish.</summary>
+    Request,
+
+    /// <summary>The requests that the process is working on, with their scripts and their replies.</summary>
+    Commands,
+
+    /// <summary>Pub/sub messages and invalidations that are not in the output yet.</summary>
+    Messages,
+
+    /// <summary>What the client has yet to read.</summary>
+    Output,
+
+    /// <summary>What lasts from one request to the next, such as subscriptions and watched or tracked keys.</summary>
+    State,
+}

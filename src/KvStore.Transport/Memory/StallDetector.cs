@@ -1,0 +1,48 @@
+namespace KvStore.Transport;
+
+/// <summary>Finds the clients that hold much memory and hardly send or read. Not thread-safe.</summary>
+/// <remarks>It counts checks rather than time, so a pause of this process does not count against a client.</remarks>
+internal sealed class StallDetector(TimeProvider time)
+{
+    /// <summary>What a holder must transfer within <see cref="MaxIdleChecks"/>.</summary>
+    public const int MinProgressBytes = 256 << 10;
+
+    public const int MaxIdleChecks = 12;
+
+    /// <summary>The time between two checks.</summary>
+    public static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(250);
+
+    private Dictionary<MemoryAccount, Progress> _progress = [];
+    private long _checkedAt = time.GetTimestamp();
+
+    public bool IsDue => time.GetElapsedTime(_checkedAt) >= Interval;
+
+    /// <summary>Returns the holders that have stalled, largest first.</summary>
+    /// <param name="wantedBytes">What another client is waiting for.</param>
+    public List<MemoryAccount> Check(IEnumerable<MemoryAccount> holders, long wantedBytes)
+    {
+        _checkedAt = time.GetTimestamp();
+        _progress = holders.Where(holder => HoldsMuch(holder, wantedBytes)).ToDictionary(holder => holder, Advance);
+        var stalled = _progress.Where(pair => pair.Value.IdleChecks >= MaxIdleChecks).Select(pair => pair.Key);
+        return [.. stalled.OrderByDescending(holder => holder.Bytes)];
+    }
+
+    // How long commands take is not up to the client. And a subscriber may well be idle, so its state counts only if
+    // that alone is what the other client needs.
+    private static bool HoldsMuch(MemoryAccount holder, long wantedBytes)
+    {
+        var stateBytes = holder.GetBytes(MemoryUse.State);
+        var transferBytes = holder.Bytes - holder.GetBytes(MemoryUse.Commands) - stateBytes;
+        return transferBytes >= MinProgressBytes || stateBytes >= wantedBytes;
+    }
+
+    private Progress Advance(MemoryAccount holder)
+    {
+        var bytes = holder.TransferredBytes;
+        return _progress.TryGetValue(holder, out var last) && bytes - last.TransferredBytes < MinProgressBytes
+            ? last with { IdleChecks = last.IdleChecks + 1 }
+            : new Progress(bytes, IdleChecks: 0);
+    }
+
+    private readonly record struct Progress(long TransferredBytes, int IdleChecks);
+}

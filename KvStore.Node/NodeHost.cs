@@ -1,7 +1,5 @@
 using System.Runtime.InteropServices;
 using KvStore.Node.Integrity;
-using KvStore.Node.Runtime;
-using KvStore.Storage;
 
 namespace KvStore.Node;
 
@@ -37,8 +35,6 @@ internal static class NodeHost
         {
             await using var node = NodeApplication.Build(args, KeepSupervisor);
             supervisor = node.Services.GetRequiredService<StoreSupervisor>();
-            using var compactor =
-                new HeapCompactor(node.Services.GetRequiredService<NodeStore>().State.CacheUsage.BudgetBytes);
             await node.StartAsync(CancellationToken.None);
             mustReopen = await WaitForReopenAsync(supervisor, node.Lifetime.ApplicationStopping, stopping);
             await node.StopAsync(CancellationToken.None);

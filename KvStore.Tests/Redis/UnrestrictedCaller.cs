@@ -1,6 +1,7 @@
 using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Transport;
 using Command = KvStore.Node.Redis.Command;
 
 namespace KvStore.Tests.Redis;
@@ -17,6 +18,8 @@ internal sealed class UnrestrictedCaller : IRedisCaller
     public bool CanFlush => true;
 
     public LocalScriptCache LocalScripts => new(); // Tests share this caller, and must not share scripts.
+
+    public MemoryAccount? Account => null;
 
     public RunningScripts RunningScripts { get; } = new();
 

@@ -16,6 +16,9 @@ public readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int Len
     /// <summary>The length of <see cref="Raw"/>.</summary>
     public int ByteCount => bytes.Length;
 
+    /// <summary>An estimate of the memory that a <see cref="Copy"/> occupies.</summary>
+    public int MemoryBytes => bytes.Length + (count * 2 * sizeof(int));
+
     /// <summary>The underlying buffer. For a request from a client, this is the request as it was received.</summary>
     public ReadOnlyMemory<byte> Raw => bytes;
 

@@ -167,6 +167,24 @@ public readonly record struct Reply(
         return bytes;
     }
 
+    /// <summary>Estimates the memory that the reply keeps alive, in time linear in its number of items.</summary>
+    public long EstimateMemoryBytes()
+    {
+        const int ItemBytes = 48;
+        long bytes = Text.Length;
+        foreach (ref readonly var item in _items.AsSpan())
+        {
+            bytes += ItemBytes + item.EstimateMemoryBytes();
+        }
+
+        for (var i = 0; i < Publications?.Count; i++)
+        {
+            bytes += ItemBytes + Publications[i].SizeInBytes;
+        }
+
+        return bytes;
+    }
+
     /// <summary>
     /// Copies the text that lies in a buffer, such as a key that the reply quotes from its request, so that the reply
     /// can outlive the buffer.

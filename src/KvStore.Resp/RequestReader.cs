@@ -51,6 +51,9 @@ public sealed class RequestReader(RequestLimits? limits = null)
     /// </summary>
     public string? Rejection { get; set; }
 
+    /// <summary>The memory that holds the positions of the arguments.</summary>
+    public int RangeBytes => _ranges.Length * 2 * sizeof(int);
+
     /// <summary>Whether there are <see cref="MissingBytes"/> or a <see cref="Rejection"/>.</summary>
     public bool IsSuspended => MissingBytes > 0 || Rejection is not null;
 

@@ -1,3 +1,5 @@
+using KvStore.Transport;
+
 namespace KvStore.Node.Redis;
 
 /// <summary>Formats a connection as a line of <c>CLIENT LIST</c>.</summary>
@@ -11,13 +13,19 @@ internal static class ClientInfo
         var time = connection.Server.Time;
         var ageSeconds = time.GetElapsedTime(connection.ConnectedAt).TotalSeconds;
         var idleSeconds = time.GetElapsedTime(connection.Calls.StartedAt).TotalSeconds;
+        var account = connection.Account;
+        var outputBytes = account.GetBytes(MemoryUse.Output) + account.GetBytes(MemoryUse.Messages);
+        var multiBytes = connection.Multi?.HeldBytes ?? 0;
+        var requestBytes = Math.Max(account.GetBytes(MemoryUse.Request) - multiBytes, 0);
         return $"id={connection.Id} addr={connection.RemoteAddress} laddr={connection.LocalAddress} fd=-1 "
             + $"name={connection.Name} age={ageSeconds:0} idle={idleSeconds:0} flags={FormatFlags(connection)} "
             + $"db={connection.Database} sub={connection.CountSubscriptions(ChannelKind.Plain)} "
             + $"psub={connection.CountSubscriptions(ChannelKind.Pattern)} "
             + $"ssub={connection.CountSubscriptions(ChannelKind.Sharded)} "
             + $"multi={connection.Multi?.Count ?? -1} "
-            + "qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 obl=0 oll=0 omem=0 tot-mem=0 events=r "
+            + $"qbuf={account.GetBytes(MemoryUse.Input) + requestBytes} qbuf-free=0 "
+            + $"argv-mem={account.GetBytes(MemoryUse.Commands)} multi-mem={multiBytes} obl=0 oll=0 "
+            + $"omem={outputBytes} tot-mem={account.Bytes} events=r "
             + $"cmd={connection.Calls.Current?.Name ?? "NULL"} "
             + $"user={connection.Session.User?.Name ?? User.DefaultName} "
             + $"redir=-1 resp={(connection.Replies.IsResp3 ? 3 : 2)} "

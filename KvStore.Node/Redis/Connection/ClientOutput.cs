@@ -1,16 +1,14 @@
 using KvStore.Node.Replication;
 using KvStore.Resp;
-using KvStore.Storage;
 using KvStore.Transport;
-using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Redis;
 
 /// <summary>
-/// Sends one client's replies, pub/sub messages and invalidations, and knows how much of them the client has yet to
-/// read. Unless documented otherwise, only the client's request loop and the handlers that it runs may use it.
+/// Sends one client's replies, pub/sub messages and invalidations. Only the client's request loop and the handlers
+/// that it runs may use it.
 /// </summary>
-internal sealed class ClientOutput(RedisConnection connection, ConnectionContext transport)
+internal sealed class ClientOutput(RedisConnection connection)
 {
     /// <summary>How long a client can leave its output unread before it is disconnected.</summary>
     public static readonly TimeSpan SendTimeout = TimeSpan.FromMinutes(1);
@@ -19,26 +17,19 @@ internal sealed class ClientOutput(RedisConnection connection, ConnectionContext
 
     private readonly ReplyQueue _replies = connection.Replies;
     private readonly ServerStatistics _statistics = connection.Server.Statistics;
-    private long _submittedBytes; // All that has been handed to the transport.
-    private ReadProgress? _readProgress;
+    private MemoryCharge _writing = new(connection.Account, MemoryUse.Writing);
 
     /// <summary>Whether so much has been written that it must be sent before the next request executes.</summary>
-    public bool IsLarge => _replies.Output.UnflushedBytes > SendThresholdBytes;
+    public bool IsLarge => _replies.Output.UnflushedBytes > SendThresholdBytes || _writing.Bytes != 0;
 
-    /// <summary>The size of a large reply that has been admitted, and is not in the output yet. Thread-safe.</summary>
-    public long AdmittedReplyBytes
+    /// <summary>Keeps the room of a reply that is about to be written, until the transport has charged for it.</summary>
+    public void OnWriting(long replyBytes)
     {
-        get => Volatile.Read(ref field);
-        set => Volatile.Write(ref field, value);
+        if (replyBytes > SendThresholdBytes)
+        {
+            _writing.Set(_writing.Bytes + replyBytes);
+        }
     }
-
-    /// <summary>The size of the replies that the node holds for this client. Thread-safe.</summary>
-    /// <remarks>It is zero with the runtime's sockets, which do not report what they have sent.</remarks>
-    public long UnsentBytes => transport is ISendProgress progress
-        ? Volatile.Read(ref _submittedBytes) - progress.SentBytes + UnwrittenBytes
-        : 0;
-
-    private long UnwrittenBytes => Math.Max(AdmittedReplyBytes, _replies.LargeReplyBytes);
 
     /// <summary>Writes the buffered pub/sub messages. Call only between two replies.</summary>
     public void WriteMessages() => connection.Subscriber?.WriteTo(_replies.Output, _replies.IsResp3);
@@ -84,49 +75,29 @@ internal sealed class ClientOutput(RedisConnection connection, ConnectionContext
         return SendWrittenAsync();
     }
 
-    /// <summary>Sends what has been written. Waits only while the transport has too much unsent output.</summary>
+    /// <summary>Sends what has been written. Waits only while the client has too much unread output.</summary>
     public async ValueTask SendWrittenAsync()
     {
         var bytes = _replies.Output.UnflushedBytes;
         if (bytes == 0)
         {
+            _writing.Set(0); // CLIENT REPLY may have suppressed the reply.
             return;
         }
 
         _statistics.Add(Counter.BytesOut, bytes);
-        Volatile.Write(ref _submittedBytes, _submittedBytes + bytes);
-        if (bytes > Limits.LargeBytes || !_replies.HasPending)
-        {
-            AdmittedReplyBytes = 0;
-        }
-
         var sending = _replies.Output.FlushAsync();
+        _writing.Set(0);
         var result = sending.IsCompletedSuccessfully ? sending.Result : await sending.AsTask().WaitAsync(SendTimeout);
         if (result.IsCompleted)
         {
             throw new IOException("The client has disconnected.");
         }
-    }
 
-    /// <summary>
-    /// Returns whether the client has left a large amount of output unread for too long. The time counts from the first
-    /// call that sees the current progress. Thread-safe.
-    /// </summary>
-    public bool HasStoppedReading()
-    {
-        if (transport is not ISendProgress { SentBytes: var sentBytes }
-            || Volatile.Read(ref _submittedBytes) - sentBytes <= Limits.LargeBytes)
+        if (connection.Account.WaitForOutputAsync() is { IsCompleted: false } reading)
         {
-            return false;
+            await reading.WaitAsync(SendTimeout);
         }
-
-        if (_readProgress is not { } progress || sentBytes - progress.SentBytes >= LargeRequestBudget.MinProgressBytes)
-        {
-            _readProgress = new ReadProgress(sentBytes, connection.Server.Time.GetTimestamp());
-            return false;
-        }
-
-        return connection.Server.Time.GetElapsedTime(progress.SeenAt) > LargeRequestBudget.StallTimeout;
     }
 
     private async ValueTask WriteReadyRepliesAsync()
@@ -173,6 +144,4 @@ internal sealed class ClientOutput(RedisConnection connection, ConnectionContext
             }
         }
     }
-
-    private sealed record ReadProgress(long SentBytes, long SeenAt);
 }

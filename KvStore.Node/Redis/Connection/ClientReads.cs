@@ -2,6 +2,7 @@ using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
@@ -30,6 +31,11 @@ internal sealed class ClientReads(RedisConnection connection)
             return ContinueAsync(handler, request, nextMode);
         }
 
+        if (HandlerLimits.GetReadBytes(txn) > Limits.LargeBytes && _server.Memory.IsScarce && txn.SideEffects is null)
+        {
+            return ContinueAsync(handler, request, ExecutionMode.ThreadPool); // There it can wait for memory.
+        }
+
         connection.Calls.RecordLookups(txn.Lookups);
         if (txn.HasRead && Confirm(ticket, txn.ReadPosition) is { } confirmation)
         {
@@ -50,14 +56,39 @@ internal sealed class ClientReads(RedisConnection connection)
     public async Task<Reply> ReadAsync(
         DataHandler handler, Arguments request, ExecutionMode mode = ExecutionMode.Inline, bool allowsStale = false)
     {
-        Reply reply = default;
-        var (_, ticket, txn) = await _server.Reads.ReadAsync(
-            txn => reply = connection.RunHandler(handler, txn, request, connection.Database),
-            allowsStale ? ReadConsistency.Local : ReadConsistency.Lease,
-            mode: mode);
-        _server.Statistics.RecordLookups(txn!.Lookups);
-        var confirmation = allowsStale || !txn.HasRead ? null : Confirm(ticket, txn.ReadPosition);
-        return confirmation is null ? reply : await new UnconfirmedRead(this, reply, confirmation).GetReplyAsync();
+        var account = connection.Account;
+        var charge = new MemoryCharge(account, MemoryUse.Commands);
+        try
+        {
+            var run = await RunAsync(handler, request, mode, allowsStale);
+            var bytes = run.Reply.EstimateMemoryBytes();
+            if (bytes > Limits.LargeBytes && run.CanRepeat)
+            {
+                // A reply that has to wait for room is dropped meanwhile, and then read again.
+                var reserving = account.TryReserveAsync(MemoryUse.Commands, bytes, _server.Stopping);
+                run = reserving.IsCompleted ? run : null;
+                if (!await reserving)
+                {
+                    return Reply.Error(ClientMemory.DescribeShortage(_server.Memory, "The reply", bytes));
+                }
+
+                charge.OnReserved(bytes);
+                run ??= await RunAsync(handler, request, mode, allowsStale);
+                bytes = run.Reply.EstimateMemoryBytes();
+            }
+
+            charge.Set(bytes);
+            _server.Statistics.RecordLookups(run.Lookups);
+            var confirmation = allowsStale || run.Position is not { } position ? null : Confirm(run.Ticket, position);
+            return confirmation is null
+                ? run.Reply
+                : await new UnconfirmedRead(this, run.Reply, confirmation).GetReplyAsync();
+        }
+        finally
+        {
+            connection.Output.OnWriting(charge.Bytes);
+            charge.Set(0);
+        }
     }
 
     /// <summary>
@@ -92,6 +123,16 @@ internal sealed class ClientReads(RedisConnection connection)
                 + "elected. Try again, or read a possibly stale value from a follower.");
     }
 
+    private async Task<Run> RunAsync(DataHandler handler, Arguments request, ExecutionMode mode, bool allowsStale)
+    {
+        Reply reply = default;
+        var (_, ticket, txn) = await _server.Reads.ReadAsync(
+            txn => reply = connection.RunHandler(handler, txn, request, connection.Database),
+            allowsStale ? ReadConsistency.Local : ReadConsistency.Lease,
+            mode: mode);
+        return new Run(reply, ticket, txn!.HasRead ? txn.ReadPosition : null, txn.Lookups, txn.SideEffects is null);
+    }
+
     private ValueTask ContinueAsync(DataHandler handler, Arguments request, ExecutionMode mode) =>
         connection.ExecuteInOrderAsync((_, request) => ReadAsync(handler, request, mode), request);
 
@@ -107,6 +148,11 @@ internal sealed class ClientReads(RedisConnection connection)
 
         return ticket.IsConfirmed(position) ? null : ticket.ConfirmAsync(position);
     }
+
+    /// <param name="Position">The state that the handler has read; null if it has read nothing.</param>
+    /// <param name="CanRepeat">Whether the run has had no side effect.</param>
+    private sealed record Run(
+        Reply Reply, ReadTicket Ticket, LogPosition? Position, (int Hits, int Misses) Lookups, bool CanRepeat);
 
     private struct InlineRead(RedisConnection connection, DataHandler handler, Arguments request) : ICommandHandler
     {

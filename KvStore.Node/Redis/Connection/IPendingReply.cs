@@ -11,6 +11,9 @@ internal interface IPendingReply
     /// <summary>The memory that the reply counts for in the connection's <see cref="ReplyQueue"/>.</summary>
     long Bytes { get; }
 
+    /// <summary>The memory for which the reply queue charges the client. It includes no guess at a reply.</summary>
+    long HeldBytes { get; }
+
     /// <summary>
     /// After <see cref="Completion"/>: the reply that was computed, without writing anything, while this node was the
     /// leader of a term, and that could not be confirmed before the term ended. Null if there is no such reply.

@@ -1,6 +1,7 @@
 using KvStore.Resp;
 using KvStore.Scripting;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
@@ -21,6 +22,9 @@ internal interface IRedisCaller : ICommandCaller, IScriptCaller
 
     /// <summary>The scripts that only this node knows.</summary>
     LocalScriptCache LocalScripts { get; }
+
+    /// <summary>What the client holds of the node's memory; null if it is not limited.</summary>
+    MemoryAccount? Account { get; }
 
     /// <summary>The node's running scripts.</summary>
     RunningScripts RunningScripts { get; }

@@ -8,6 +8,7 @@ internal sealed class MultiState
 {
     private const int MaxCommands = 10_000;
     private const int LongRunningThreshold = 1_000;
+    private const int CommandOverheadBytes = 128;
     private const string TooLarge = "ERR the transaction is too large";
 
     private readonly List<(Command Command, Arguments Request)> _queued = [];
@@ -23,11 +24,25 @@ internal sealed class MultiState
     /// <summary>The size of the requests so far.</summary>
     public long ReceivedBytes { get; private set; }
 
+    /// <summary>An estimate of the memory that the queued commands occupy.</summary>
+    public long HeldBytes { get; private set; }
+
+    /// <summary>Why <c>EXEC</c> must abort although every command was answered with <c>QUEUED</c>, or null.</summary>
+    public string? Error { get; private set; }
+
     /// <summary>Whether a command was rejected instead of queued, in which case <c>EXEC</c> must abort.</summary>
     public bool HasErrors => _receivedCount > Count;
 
     /// <summary>Records a request that was rejected before it could be parsed.</summary>
     public void OnRejected() => _receivedCount++;
+
+    /// <summary>Drops the queued commands, and makes <c>EXEC</c> fail with an error.</summary>
+    public void Abort(string error)
+    {
+        Error = error;
+        HeldBytes = 0;
+        _queued.Clear();
+    }
 
     /// <summary>Records a request. It counts as rejected unless <see cref="Add"/> follows.</summary>
     public void OnReceived(Arguments request)
@@ -47,6 +62,7 @@ internal sealed class MultiState
         if (_receivedCount == Count + 1)
         {
             _queued.Add((command, request.Copy()));
+            HeldBytes += request.MemoryBytes + CommandOverheadBytes;
         }
     }
 }

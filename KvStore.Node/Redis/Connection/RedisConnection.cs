@@ -33,11 +33,14 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         Id = id;
         ConnectedAt = server.Time.GetTimestamp();
         KnowsNodeIsLeader = server.Status.IsLeader;
-        Replies = new ReplyQueue(pipe.Output, server.PubSub, server.Statistics, pipe.Input.CancelPendingRead);
-        Output = new ClientOutput(this, transport);
+        Account = transport.GetAccount();
+        Replies = new ReplyQueue(pipe.Output, Account, server.PubSub, server.Statistics, pipe.Input.CancelPendingRead);
+        Output = new ClientOutput(this);
         Reads = new ClientReads(this);
         Calls = new CallRecorder(this);
-        RequestMemory = new RequestMemory(this);
+        Memory = new ClientMemory(this);
+        Account.Describe = () => $"the Redis client id={Id} addr={RemoteAddress} name={Name} "
+            + $"user={(HasSession ? Session.User?.Name : null)}";
     }
 
     public RedisServer Server { get; }
@@ -50,7 +53,10 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
 
     public CallRecorder Calls { get; }
 
-    public RequestMemory RequestMemory { get; }
+    public ClientMemory Memory { get; }
+
+    /// <inheritdoc/>
+    public MemoryAccount Account { get; }
 
     /// <summary>The ID that <c>CLIENT ID</c> returns.</summary>
     public long Id { get; private set; }
@@ -110,7 +116,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
 
     /// <summary>The invalidations to send to this client, for itself or for clients that redirect to it.</summary>
     public InvalidationQueue Invalidations =>
-        field ?? Interlocked.CompareExchange(ref field, new InvalidationQueue(Id, Wake), null) ?? field;
+        field ?? Interlocked.CompareExchange(ref field, new InvalidationQueue(Id, Account, Wake), null) ?? field;
 
     /// <summary>
     /// For <c>WAIT</c>: the log index of the client's last write, and how many followers had acknowledged that write
@@ -208,8 +214,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     {
         txn.Caller = this;
         txn.Select(database);
-        var reply = HandlerLimits.Run(handler, txn, request);
-        return HandlerLimits.GetReadBytes(txn) > Limits.LargeBytes ? Server.ReplyBudget.Admit(this, txn, reply) : reply;
+        return HandlerLimits.Run(handler, txn, request);
     }
 
     /// <summary>
@@ -227,7 +232,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         !RequiresLeader && Server.Status is { IsLeader: false, LeaderId: { } leaderId } ? leaderId : null;
 
     /// <summary>Returns the client's pub/sub state, creating it on first use.</summary>
-    public Subscriber GetOrCreateSubscriber() => Subscriber ??= new Subscriber(ScheduleWake, Abort)
+    public Subscriber GetOrCreateSubscriber() => Subscriber ??= new Subscriber(Account, ScheduleWake)
     {
         Changed = Relay is null ? null : Relay.OnSubscriptionChanged,
     };
@@ -240,6 +245,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         if (Subscriber is { } subscriber)
         {
             Server.PubSub.UnsubscribeAll(subscriber);
+            subscriber.DiscardMessages();
             Subscriber = null;
         }
     }
@@ -321,22 +327,12 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
             await Output.SendAsync();
             if (Calls.Current?.Has(CommandFlags.Blocking) == true)
             {
-                OnIdle();
+                Memory.OnBlocked(request);
                 await PushUntilAsync(reply);
             }
         }
 
         Replies.Add(await reply);
-    }
-
-    /// <summary>Notes that there is nothing to do until the client sends more, or its blocking command ends.</summary>
-    public void OnIdle()
-    {
-        RequestMemory.OnIdle();
-        if (!Replies.HasPending)
-        {
-            Output.AdmittedReplyBytes = 0; // CLIENT REPLY may have suppressed the reply.
-        }
     }
 
     /// <summary>Turns the connection into that of a proxy's client.</summary>
@@ -357,7 +353,6 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// </summary>
     public async ValueTask DisposeAsync()
     {
-        RequestMemory.Release();
         Invalidations.Close();
         Subscriber?.Changed = null;
         UnsubscribeAll();

@@ -52,18 +52,12 @@ internal sealed record RedisServer(
     /// </summary>
     public ThreadLocal<Transaction> InlineReads { get; } = new(Reads.CreateTransaction);
 
-    /// <summary>The memory for large requests. Unread large replies can take as much again.</summary>
-    public LargeRequestBudget RequestBudget { get; } =
-        new(Math.Max(Limits.MaxRequestBytes, Options.CacheBytes / 2), TimeProvider.System);
-
-    public LargeReplyBudget ReplyBudget { get; } = new();
-
     /// <summary>A token that is canceled when the node begins to shut down.</summary>
     public CancellationToken Stopping => Lifetime.ApplicationStopping;
 
     public bool IsStopping => Stopping.IsCancellationRequested;
 
-    public TrackingTable Tracking { get; } = new(Store);
+    public TrackingTable Tracking { get; } = new(Store, Memory);
 
     /// <summary>Each open connection, with the task that serves it. Only the listener modifies it.</summary>
     public ConcurrentDictionary<RedisConnection, Task> ServingTasks { get; } = [];

@@ -1,6 +1,7 @@
 using System.IO.Pipelines;
 using KvStore.Node.Execution;
 using KvStore.Resp;
+using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
@@ -11,17 +12,18 @@ namespace KvStore.Node.Redis;
 /// <param name="broker">Publishes the messages attached to a reply, just before the reply is written.</param>
 /// <param name="wakeConnection">Makes the connection write the replies that are ready. Called on any thread.</param>
 internal sealed class ReplyQueue(
-    PipeWriter output, PubSubBroker broker, ServerStatistics statistics, Action wakeConnection)
+    PipeWriter output, MemoryAccount account, PubSubBroker broker, ServerStatistics statistics, Action wakeConnection)
 {
     /// <summary>
     /// The size assumed for the reply to an in-flight read, which can be far larger than the request.
     /// </summary>
     public const int EstimatedReadBytes = 64 << 10;
 
-    /// <summary>The size of the pending requests and replies above which the queue <see cref="IsFull"/>.</summary>
+    /// <summary>The size of the pending requests and replies at which the queue <see cref="IsFull"/>.</summary>
     public const int MaxPendingBytes = 4 << 20;
 
     private const int MaxPendingCount = 1_000;
+    private const int PendingOverheadBytes = 512; // An estimate of the objects of a command in flight.
     private const int SuppressForever = int.MaxValue;
 
     private readonly Queue<PendingReply> _pending = new();
@@ -29,7 +31,9 @@ internal sealed class ReplyQueue(
     private Task? _awaitedCompletion;
     private SubmittedCommand? _lastSubmitted;
     private long _pendingBytes;
-    private long _largeReplyBytes;
+    private long _heldBytes;
+    private MemoryCharge _charge = new(account, MemoryUse.Commands);
+    private long _executedReplyBytes; // The replies that in-flight commands hold. Any thread changes it.
     private int _submittedCount;
     private int _suppressedCommands; // How many commands get no reply, counting the current one (CLIENT REPLY).
 
@@ -53,11 +57,9 @@ internal sealed class ReplyQueue(
     /// </summary>
     public bool IsFull => _pending.Count > 0
         && (_pending.Count >= MaxPendingCount
-            || _pendingBytes + LargeReplyBytes > MaxPendingBytes
+            || _pendingBytes + Volatile.Read(ref _executedReplyBytes) >= MaxPendingBytes
+            || account.MustWait(_heldBytes + Volatile.Read(ref _executedReplyBytes))
             || _lastSubmitted?.IsLongRunning == true);
-
-    /// <summary>The size of the large replies that in-flight commands hold. Thread-safe.</summary>
-    public long LargeReplyBytes => Volatile.Read(ref _largeReplyBytes);
 
     /// <summary>Whether the oldest pending reply can be written.</summary>
     public bool HasReady => _pending.Count > 0 && OldestCompletion.IsCompleted;
@@ -85,8 +87,8 @@ internal sealed class ReplyQueue(
         Output = relay.Output;
     }
 
-    /// <summary>Changes <see cref="LargeReplyBytes"/>. Thread-safe.</summary>
-    public void AddLargeReplyBytes(long bytes) => Interlocked.Add(ref _largeReplyBytes, bytes);
+    /// <summary>Notes a change in the size of the reply that an in-flight command holds. Thread-safe.</summary>
+    public void AddExecutedReplyBytes(long bytes) => Interlocked.Add(ref _executedReplyBytes, bytes);
 
     /// <summary>Resumes replying, for <c>CLIENT REPLY ON</c>.</summary>
     public void EnableReplies() => _suppressedCommands = 0;
@@ -119,7 +121,7 @@ internal sealed class ReplyQueue(
         }
         else
         {
-            Enqueue(new PendingReply(Command: null, reply, isSuppressed, reply.Text.Length));
+            Enqueue(new PendingReply(Command: null, reply, isSuppressed, reply.EstimateMemoryBytes()));
         }
     }
 
@@ -141,8 +143,11 @@ internal sealed class ReplyQueue(
     /// <exception cref="LeadershipLostException">Neither that command nor a later one has been answered.</exception>
     public async ValueTask WriteOldestAsync()
     {
-        var (command, reply, isSuppressed, bytes) = _pending.Dequeue();
+        var oldest = _pending.Dequeue();
+        var (command, reply, isSuppressed, bytes) = oldest;
         _pendingBytes -= bytes;
+        _heldBytes -= oldest.HeldBytes;
+        UpdateCharge();
         _submittedCount -= command is SubmittedCommand ? 1 : 0;
         if (command == _lastSubmitted)
         {
@@ -208,8 +213,16 @@ internal sealed class ReplyQueue(
         _pending.Enqueue(pending);
         QueuedTotal++;
         _pendingBytes += pending.Bytes;
+        _heldBytes += pending.HeldBytes;
+        UpdateCharge();
     }
 
+    // Coarse steps keep a pipeline of short commands from taking the budget's lock for each.
+    private void UpdateCharge() => _charge.Set(_heldBytes - (_heldBytes % MemoryBudget.ConnectionBytes));
+
     // Holds either an in-flight command or a reply that is ready.
-    private readonly record struct PendingReply(IPendingReply? Command, Reply Reply, bool IsSuppressed, long Bytes);
+    private readonly record struct PendingReply(IPendingReply? Command, Reply Reply, bool IsSuppressed, long Bytes)
+    {
+        public long HeldBytes => PendingOverheadBytes + (Command?.HeldBytes ?? Bytes);
+    }
 }

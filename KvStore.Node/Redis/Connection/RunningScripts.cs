@@ -1,5 +1,6 @@
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
@@ -13,13 +14,13 @@ internal sealed class RunningScripts
     private readonly Lock _lock = new();
     private readonly List<RunningScript> _running = [];
 
-    /// <summary>Runs a script so that it can be killed.</summary>
-    /// <exception cref="ExecutionAbortedException">The script was killed.</exception>
+    /// <summary>Runs a script so that it can be killed, and charges its client for what it allocates.</summary>
+    /// <exception cref="ExecutionAbortedException">The script was killed, or there is no memory for it.</exception>
     public Reply Run(Transaction txn, bool isFunction, Func<Reply> run)
     {
-        var script = new RunningScript(isFunction);
+        var script = new RunningScript(isFunction, IRedisCaller.Require(txn).Account);
         var checkpoint = txn.Budget.Checkpoint;
-        txn.Budget.Checkpoint += script.ThrowIfKilled;
+        txn.Budget.Checkpoint += script.Check;
         lock (_lock)
         {
             _running.Add(script);
@@ -32,6 +33,7 @@ internal sealed class RunningScripts
         finally
         {
             txn.Budget.Checkpoint = checkpoint;
+            script.ReleaseMemory();
             lock (_lock)
             {
                 _running.Remove(script);
@@ -54,11 +56,28 @@ internal sealed class RunningScripts
         }
     }
 
-    private sealed class RunningScript(bool isFunction)
+    private sealed class RunningScript(bool isFunction, MemoryAccount? account)
     {
         public volatile bool IsKilled;
 
+        private readonly long _allocatedBytesAtStart = GC.GetAllocatedBytesForCurrentThread();
+        private MemoryCharge _charge = new(account, MemoryUse.Commands);
+
         public bool IsFunction => isFunction;
+
+        // Runs on the script's thread.
+        public void Check()
+        {
+            ThrowIfKilled();
+            var bytes = GC.GetAllocatedBytesForCurrentThread() - _allocatedBytesAtStart;
+            if (!_charge.TrySet(bytes))
+            {
+                throw new ExecutionAbortedException(
+                    ClientMemory.DescribeShortage(account!.Budget, "The script", bytes));
+            }
+        }
+
+        public void ReleaseMemory() => _charge.Set(0);
 
         public void ThrowIfKilled()
         {

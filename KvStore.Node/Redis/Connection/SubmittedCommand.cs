@@ -4,6 +4,7 @@ using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
@@ -22,7 +23,7 @@ internal sealed class SubmittedCommand : IPendingReply
     private readonly PendingCommand _pending;
     private Reply _reply; // From the most recent execution.
     private (int Hits, int Misses) _lookups;
-    private long _largeReplyBytes;
+    private MemoryCharge _replyCharge;
     private Reply? _unblockReply;
     private volatile bool _isUnblocked;
 
@@ -50,6 +51,8 @@ internal sealed class SubmittedCommand : IPendingReply
         _request = request;
         _database = connection.Database;
         _isWrite = isWrite;
+        _replyCharge = new MemoryCharge(connection.Account, MemoryUse.Commands);
+        RequestMemoryBytes = request.MemoryBytes;
         _span = isWrite ? NodeTracing.StartRequest(name) : null;
         _pending = new PendingCommand(key.ToArray(), connection.Server.Time.GetTimestamp())
         {
@@ -70,6 +73,12 @@ internal sealed class SubmittedCommand : IPendingReply
     public Task Completion => _pending.Completion;
 
     public long Bytes => _pending.RequestBytes;
+
+    /// <summary>The memory that the request occupies.</summary>
+    public long RequestMemoryBytes { private get; init; }
+
+    /// <remarks>A large request stays with <see cref="ClientMemory"/>, which has reserved its memory.</remarks>
+    public long HeldBytes => RequestMemoryBytes > Limits.LargeBytes ? 0 : RequestMemoryBytes;
 
     /// <summary>Whether the command executes on a dedicated thread, where later commands could overtake it.</summary>
     public bool IsLongRunning => _pending.Mode.IsOnDedicatedThread;
@@ -127,7 +136,8 @@ internal sealed class SubmittedCommand : IPendingReply
     public async ValueTask<Reply> GetReplyAsync()
     {
         var result = await _pending.Completion;
-        SetLargeReplyBytes(0);
+        _connection.Output.OnWriting(_replyCharge.Bytes);
+        TryChargeReply(0);
         if (_isWrite)
         {
             RecordWrite(result);
@@ -170,21 +180,31 @@ internal sealed class SubmittedCommand : IPendingReply
     private void Execute(Transaction txn)
     {
         _reply = default;
-        SetLargeReplyBytes(0);
+        TryChargeReply(0);
         _reply = _connection.RunHandler(_handler, txn, _request, _database);
-        SetLargeReplyBytes(HandlerLimits.GetReadBytes(txn) > Limits.LargeBytes ? _reply.CountTextBytes() : 0);
+
+        // The command has its place in the order of writes, so it cannot wait for memory.
+        if (_reply.EstimateMemoryBytes() is var bytes && !TryChargeReply(bytes))
+        {
+            txn.Rollback();
+            _reply = Reply.Error(ClientMemory.DescribeShortage(_connection.Server.Memory, "The reply", bytes));
+        }
+
         _lookups = txn.Lookups;
         _pending.HasEmptyResult = _reply.Kind is ReplyKind.Null or ReplyKind.NullArray;
         _pending.HasShortReply = _isWrite && _reply.Kind is ReplyKind.Status or ReplyKind.Integer or ReplyKind.Null;
     }
 
-    private void SetLargeReplyBytes(long bytes)
+    private bool TryChargeReply(long bytes)
     {
-        if (bytes != _largeReplyBytes)
+        var previousBytes = _replyCharge.Bytes;
+        var isCharged = _replyCharge.TrySet(bytes);
+        if (_replyCharge.Bytes != previousBytes)
         {
-            _connection.Replies.AddLargeReplyBytes(bytes - _largeReplyBytes);
-            _largeReplyBytes = bytes;
+            _connection.Replies.AddExecutedReplyBytes(_replyCharge.Bytes - previousBytes);
         }
+
+        return isCharged;
     }
 
     // A failover leaves an unknown outcome as a lost connection, not as an error reply: that is how Redis fails, and

@@ -14,7 +14,9 @@ internal sealed class UnconfirmedRead(
 {
     public Task Completion => confirmation;
 
-    public long Bytes { get; } = reply.CountTextBytes();
+    public long Bytes { get; } = reply.EstimateMemoryBytes();
+
+    public long HeldBytes => Bytes;
 
     public (long Term, Reply Reply)? Unconfirmed => leaderTerm is { } term ? (term, reply) : null;
 

@@ -24,9 +24,10 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     private readonly ReplyQueue _replies = connection.Replies;
     private readonly ClientOutput _output = connection.Output;
     private readonly CallRecorder _calls = connection.Calls;
-    private readonly RequestMemory _memory = connection.RequestMemory;
+    private readonly ClientMemory _memory = connection.Memory;
 
     private RelayAttachment? _relay; // Null if the client is connected directly.
+    private long _consumedBytes;
     private long _requestEnd; // The offset in the input at which the latest request ended.
     private long _unauthenticatedBytes;
     private long _threadPoolRequestCount;
@@ -64,9 +65,8 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         {
             await _output.SendReadyAsync();
             _replies.WakeWhenReady();
-            connection.OnIdle();
+            _memory.UpdateSession(_requestReader.RangeBytes);
             var received = await _input.ReadAsync();
-            _memory.OnBusy();
             var unread = received.Buffer;
             isInputComplete = received.IsCompleted;
             isLastRead = isInputComplete || connection.IsCloseRequested;
@@ -88,7 +88,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             for (var count = 0; !connection.IsClosing && TryReadRequest(ref unread, out var request); count++)
             {
                 var requestStart = _requestEnd;
-                _requestEnd = _memory.ConsumedBytes + received.Buffer.Length - unread.Length;
+                _requestEnd = _consumedBytes + received.Buffer.Length - unread.Length;
                 if (requestStart == 0 && RelayHandshake.IsHandshake(request))
                 {
                     AcceptRelay(request);
@@ -131,7 +131,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
                 FinishRequest(request);
                 _relay?.OnRequest(_requestEnd - requestStart);
-                if (_memory.IsHeld || _memory.UnreservedMultiBytes > Limits.LargeBytes)
+                if (_memory.MustSettle)
                 {
                     await _memory.SettleAsync();
                 }
@@ -151,7 +151,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
             _calls.ReportBatch();
             _server.Statistics.Add(Counter.BytesIn, received.Buffer.Length - unread.Length);
-            _memory.ConsumedBytes += received.Buffer.Length - unread.Length;
+            _consumedBytes += received.Buffer.Length - unread.Length;
             var isSuspended = _requestReader.IsSuspended;
             _input.AdvanceTo(unread.Start, isSuspended ? unread.Start : unread.End);
             if (isSuspended)
@@ -186,17 +186,17 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             connection.Multi?.OnRejected();
             _replies.Add(Reply.Error(rejection));
             _replies.EndCommand();
-            _relay?.OnRequest(_memory.ConsumedBytes - _requestEnd);
-            _requestEnd = _memory.ConsumedBytes;
+            _relay?.OnRequest(_consumedBytes - _requestEnd);
+            _requestEnd = _consumedBytes;
             await _memory.SettleAsync();
         }
-        else if (await _memory.TryReserveAsync(_requestReader.MissingBytes))
+        else if (await _memory.TryReserveAsync("The request", _requestReader.MissingBytes) is { } error)
         {
-            _requestReader.GrantMemory();
+            _requestReader.Reject(error);
         }
         else
         {
-            _requestReader.Reject(_server.RequestBudget.DescribeShortage("requests", _requestReader.MissingBytes));
+            _requestReader.GrantMemory();
         }
     }
 
@@ -268,6 +268,10 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 _calls.Current = found;
                 return ValueTask.CompletedTask;
             }
+        }
+        else
+        {
+            _memory.OnExecuting();
         }
 
         var command = ExecutableCommand.Resolve(_server.Commands, request);

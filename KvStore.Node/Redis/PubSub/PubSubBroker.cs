@@ -3,6 +3,7 @@ using System.Threading.Channels;
 using KvStore.Node.Peers;
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
@@ -13,6 +14,7 @@ namespace KvStore.Node.Redis;
 internal sealed class PubSubBroker(PubSubRelay relay)
 {
     private const int MaxMessageFramingBytes = 96;
+    private const int MinSharedBytes = 1 << 10; // A shorter message is charged to each of its subscribers.
 
     // Every message is matched against the patterns of all clients, so their worst cases together are limited.
     private const long MaxPatternOperations = MatchBudget.BaseOperations;
@@ -277,9 +279,11 @@ internal sealed class PubSubBroker(PubSubRelay relay)
 
         var message = new ArrayBufferWriter<byte>(maxBytes);
         Reply.Push(items).WriteTo(message, isResp3: true);
+        var bytes = MemoryMarshal.AsMemory(message.WrittenMemory);
+        bytes = subscribers.Length > 1 && bytes.Length >= MinSharedBytes ? new SharedBuffer(bytes).Memory : bytes;
         foreach (var subscriber in subscribers)
         {
-            subscriber.Enqueue(kind, name, message.WrittenMemory);
+            subscriber.Enqueue(kind, name, bytes);
         }
 
         return subscribers.Length;

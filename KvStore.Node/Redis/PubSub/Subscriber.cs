@@ -1,21 +1,24 @@
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
 /// <summary>
 /// One client's subscriptions and undelivered messages. Messages are buffered until the connection writes them between
-/// two replies, so a publisher never waits for a subscriber. A client that falls too far behind is disconnected
-/// (the Bounded Resources invariant).
+/// two replies, so a publisher never waits for a subscriber. Both are charged to the client, so one that falls
+/// far behind is evicted when memory runs out.
 /// </summary>
 /// <param name="scheduleWrite">
 /// Makes the connection write the buffered messages later. Called on the publisher's thread, so it must not block.
 /// </param>
-/// <param name="abortConnection">Disconnects the client. Called on the thread pool.</param>
-internal sealed class Subscriber(Action scheduleWrite, Action abortConnection)
+internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
 {
-    private const int MaxBufferedBytes = 32 << 20;
+    private const int MaxCopiedBytes = 64 << 10;
+
+    // Estimates of the objects that surround a message or a name, here and in the broker.
     private const int MessageOverheadBytes = 32;
+    private const int NameOverheadBytes = 256;
 
     private static readonly List<ReadOnlyMemory<byte>> NoMessages = [];
 
@@ -26,8 +29,10 @@ internal sealed class Subscriber(Action scheduleWrite, Action abortConnection)
         [.. Enum.GetValues<ChannelKind>().Select(_ => new HashSet<ByteString>(KeyComparer.Instance))];
 
     private List<ReadOnlyMemory<byte>> _buffered = [];
-    private long _bufferedBytes;
-    private bool _hasLargeMessage; // One large message does not count toward _bufferedBytes.
+    private long _bufferedBytes; // Without the shared buffers.
+    private long _nameBytes;
+    private MemoryCharge _bufferedCharge = new(account, MemoryUse.Messages);
+    private MemoryCharge _nameCharge = new(account, MemoryUse.State);
 
     /// <summary>Called with each subscription that is added (true) or removed (false).</summary>
     public Action<ChannelKind, ByteString, bool>? Changed { get; set; }
@@ -56,7 +61,10 @@ internal sealed class Subscriber(Action scheduleWrite, Action abortConnection)
         Changed?.Invoke(kind, name, true);
         lock (_lock)
         {
-            return _names[(int)kind].Add(name);
+            var isAdded = _names[(int)kind].Add(name);
+            _nameBytes += isAdded ? name.Length + NameOverheadBytes : 0;
+            _nameCharge.Set(_nameBytes);
+            return isAdded;
         }
     }
 
@@ -66,40 +74,35 @@ internal sealed class Subscriber(Action scheduleWrite, Action abortConnection)
         Changed?.Invoke(kind, name, false);
         lock (_lock)
         {
-            return _names[(int)kind].Remove(name);
+            var isRemoved = _names[(int)kind].Remove(name);
+            _nameBytes -= isRemoved ? name.Length + NameOverheadBytes : 0;
+            _nameCharge.Set(_nameBytes);
+            return isRemoved;
         }
     }
 
     /// <summary>Buffers a message, which is serialized as RESP3. Thread-safe.</summary>
     public void Enqueue(ChannelKind kind, ByteString name, ReadOnlyMemory<byte> message)
     {
-        bool isOverLimit;
         lock (_lock)
         {
-            if (_bufferedBytes > MaxBufferedBytes || !_names[(int)kind].Contains(name))
+            if (account.IsEvicted || !_names[(int)kind].Contains(name))
             {
                 return; // The client is being disconnected, or has just unsubscribed.
             }
 
             _buffered.Add(message);
-            var isExempt = message.Length > Limits.LargeBytes && !_hasLargeMessage;
-            _hasLargeMessage |= isExempt;
-            _bufferedBytes += isExempt ? 0 : message.Length + MessageOverheadBytes;
-            isOverLimit = _bufferedBytes > MaxBufferedBytes;
-            if (_buffered.Count > 1 && !isOverLimit)
+            var shared = SharedBuffer.Find(message);
+            shared?.Retain(account, MemoryUse.Messages);
+            _bufferedBytes += MessageOverheadBytes + (shared is null ? message.Length : 0);
+            _bufferedCharge.Set(_bufferedBytes);
+            if (_buffered.Count > 1)
             {
                 return; // The first buffered message has already woken the connection.
             }
         }
 
-        if (isOverLimit)
-        {
-            ThreadPool.UnsafeQueueUserWorkItem(static abort => abort(), abortConnection, preferLocal: false);
-        }
-        else
-        {
-            scheduleWrite();
-        }
+        scheduleWrite();
     }
 
     /// <summary>Writes all buffered messages. Only the client's connection may call this.</summary>
@@ -108,7 +111,7 @@ internal sealed class Subscriber(Action scheduleWrite, Action abortConnection)
         // A push differs from a RESP2 array only in its first byte. A MONITOR line is a simple string in both versions.
         foreach (var message in DequeueAll())
         {
-            var copiedBytes = message.Length > Limits.LargeBytes ? 1 : message.Length;
+            var copiedBytes = message.Length > MaxCopiedBytes ? 1 : message.Length;
             var buffer = output.GetSpan(copiedBytes);
             message.Span[..copiedBytes].CopyTo(buffer);
             if (!isResp3 && buffer[0] == '>')
@@ -121,8 +124,16 @@ internal sealed class Subscriber(Action scheduleWrite, Action abortConnection)
             {
                 ReplyWriter.WriteLarge(output, message[copiedBytes..]);
             }
+
+            Release(message);
         }
     }
+
+    /// <summary>Drops the buffered messages. Call it after the last subscription has been removed.</summary>
+    public void DiscardMessages() => DequeueAll().ForEach(Release);
+
+    private void Release(ReadOnlyMemory<byte> message) =>
+        SharedBuffer.Find(message)?.Release(account, MemoryUse.Messages);
 
     // Never returns the live list, even when it is empty, because publishers keep appending to it.
     private List<ReadOnlyMemory<byte>> DequeueAll()
@@ -137,7 +148,7 @@ internal sealed class Subscriber(Action scheduleWrite, Action abortConnection)
             var messages = _buffered;
             _buffered = [];
             _bufferedBytes = 0;
-            _hasLargeMessage = false;
+            _bufferedCharge.Set(0);
             return messages;
         }
     }

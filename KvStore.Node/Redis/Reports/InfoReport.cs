@@ -22,6 +22,7 @@ internal sealed class InfoReport(
     Alarms alarms,
     AdvertisedAddresses addresses,
     PubSubBroker pubSub,
+    MemoryBudget memory,
     ServerStatistics statistics,
     ClusterTime clock,
     TimeProvider time) : IInfoReport
@@ -90,7 +91,7 @@ internal sealed class InfoReport(
             + $"subexpiry={counts.HashesWithFieldExpiry}";
     }
 
-    private static IEnumerable<string> GetMemorySection()
+    private IEnumerable<string> GetMemorySection()
     {
         using var process = Process.GetCurrentProcess();
         return
@@ -102,6 +103,8 @@ internal sealed class InfoReport(
             "maxmemory:0",
             "maxmemory_human:0B",
             "maxmemory_policy:noeviction",
+            $"maxmemory_clients:{memory.LimitBytes}",
+            $"mem_clients_normal:{memory.UsedBytes}",
             "mem_fragmentation_ratio:1.00",
         ];
     }
@@ -218,6 +221,7 @@ internal sealed class InfoReport(
             $"rejected_connections:{statistics[Counter.RejectedConnections]}",
             $"expired_keys:{store.State.ExpiredKeyCount}",
             "evicted_keys:0",
+            $"evicted_clients:{memory.EvictionCount}",
             $"keyspace_hits:{statistics[Counter.KeyspaceHits]}",
             $"keyspace_misses:{statistics[Counter.KeyspaceMisses]}",
             $"pubsub_channels:{pubSub.GetActiveNames(ChannelKind.Plain).Count}",

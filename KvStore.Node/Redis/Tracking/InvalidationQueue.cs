@@ -1,17 +1,21 @@
 using KvStore.Resp;
+using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
 /// <summary>The invalidated keys that one connection has yet to send to its client. Thread-safe.</summary>
 /// <param name="clientId">The ID of the client that receives the invalidations.</param>
 /// <param name="wakeConnection">Makes the connection drain the queue. Called on the thread pool.</param>
-internal sealed class InvalidationQueue(long clientId, Action wakeConnection)
+internal sealed class InvalidationQueue(long clientId, MemoryAccount account, Action wakeConnection)
 {
     // Bounds the queue. On overflow, one invalidation of the whole cache replaces the queued keys.
-    private const int MaxKeys = 10_000;
+    private const int MaxBytes = 1 << 20;
+    private const int KeyOverheadBytes = 64;
 
     private readonly Lock _lock = new();
     private List<ByteString> _keys = [];
+    private long _bytes;
+    private MemoryCharge _charge = new(account, MemoryUse.Messages);
     private bool _invalidatesAll;
     private volatile bool _isClosed;
 
@@ -28,10 +32,12 @@ internal sealed class InvalidationQueue(long clientId, Action wakeConnection)
         lock (_lock)
         {
             var isAlreadyWoken = HasPending;
-            _invalidatesAll |= key is null || _keys.Count == MaxKeys;
+            _invalidatesAll |= key is null || _bytes > MaxBytes;
             if (!_invalidatesAll)
             {
                 _keys.Add(key!);
+                _bytes += key!.Length + KeyOverheadBytes;
+                _charge.Set(_bytes);
             }
 
             if (isAlreadyWoken)
@@ -54,6 +60,8 @@ internal sealed class InvalidationQueue(long clientId, Action wakeConnection)
         {
             var payloads = _invalidatesAll ? [Reply.Null] : _keys.ConvertAll(key => (Reply)new Reply[] { key.Memory });
             _keys = [];
+            _bytes = 0;
+            _charge.Set(0);
             _invalidatesAll = false;
             return payloads;
         }

@@ -1,5 +1,6 @@
 using System.Threading.Channels;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
@@ -7,12 +8,16 @@ namespace KvStore.Node.Redis;
 /// Records which of this node's clients cache which keys. A key is registered before it is read, and invalidated after
 /// a change to it becomes visible, so a client always learns that a cached value is stale. Thread-safe.
 /// </summary>
+/// <remarks>
+/// The table has an account of its own in the memory budget. When it is evicted, or has taken a quarter of the budget,
+/// all caches are invalidated, and no client is disconnected.
+/// </remarks>
 internal sealed class TrackingTable
 {
     private const int MaxQueuedEntries = 10_000;
-    private const long MaxBytes = 64 << 20;
     private const int RegistrationOverheadBytes = 200; // An estimate, per client and key.
 
+    private readonly MemoryBudget _budget;
     private readonly Lock _lock = new();
     private readonly HashSet<TrackingClient> _clients = [];
     private readonly HashSet<TrackingClient> _broadcastClients = [];
@@ -23,8 +28,14 @@ internal sealed class TrackingTable
     private volatile int _clientCount;
     private volatile bool _hasDroppedEntries;
     private long _bytes;
+    private MemoryAccount? _account; // Null while the table is empty.
+    private MemoryCharge _charge;
 
-    public TrackingTable(NodeStore store) => store.State.OnVisible = EnqueueVisibleEntry;
+    public TrackingTable(NodeStore store, MemoryBudget budget)
+    {
+        _budget = budget;
+        store.State.OnVisible = EnqueueVisibleEntry;
+    }
 
     /// <summary>Starts tracking for a client, or picks up its new options.</summary>
     public void Add(TrackingClient client)
@@ -48,6 +59,10 @@ internal sealed class TrackingTable
             _clients.Remove(client);
             _broadcastClients.Remove(client);
             _clientCount = _clients.Count;
+            if (_clients.Count == 0)
+            {
+                InvalidateAll(); // Changes are no longer observed, so nothing else would empty the table.
+            }
         }
 
         client.Stop();
@@ -60,9 +75,15 @@ internal sealed class TrackingTable
     {
         lock (_lock)
         {
-            if (_bytes > MaxBytes)
+            if (_bytes > _budget.LimitBytes / 4)
             {
                 InvalidateAll();
+            }
+
+            if (_account is null)
+            {
+                _account = _budget.Open(static () => "the table of tracked keys", OnEvicted);
+                _charge = new MemoryCharge(_account, MemoryUse.State);
             }
 
             var lookup = _clientsByKey.GetAlternateLookup<ReadOnlySpan<byte>>();
@@ -75,6 +96,7 @@ internal sealed class TrackingTable
             if (readers.Add(client))
             {
                 _bytes += key.Length + RegistrationOverheadBytes;
+                _charge.Set(_bytes);
             }
         }
     }
@@ -99,9 +121,11 @@ internal sealed class TrackingTable
             // so it is not held for a whole entry.
             foreach (var write in entry.GetKeyMutations())
             {
+                // A copy, because a key that waits for a slow client must not keep the whole entry alive.
+                var key = ByteString.CopyFrom(StoredKey.Decode(write.Key.Memory).Span);
                 lock (_lock)
                 {
-                    Invalidate(UnsafeByteOperations.UnsafeWrap(StoredKey.Decode(write.Key.Memory)), entry.Writer);
+                    Invalidate(key, entry.Writer);
                 }
             }
         }
@@ -124,6 +148,7 @@ internal sealed class TrackingTable
         if (_clientsByKey.Remove(key, out var readers))
         {
             _bytes -= readers.Count * (key.Length + RegistrationOverheadBytes);
+            _charge.Set(_bytes);
         }
 
         var broadcastClients = _broadcastClients.Where(
@@ -137,10 +162,21 @@ internal sealed class TrackingTable
         }
     }
 
+    private void OnEvicted()
+    {
+        lock (_lock)
+        {
+            InvalidateAll();
+        }
+    }
+
     private void InvalidateAll()
     {
         _clientsByKey.Clear();
+        _clientsByKey.TrimExcess();
         _bytes = 0;
+        _account?.Dispose();
+        _account = null;
         foreach (var client in _clients)
         {
             client.Invalidate(null);

@@ -135,25 +135,4 @@ public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<Leaderles
             Assert.Equal(reply, await publisher.ExecuteAsync($"PUBSUB {command}"));
         }
     }
-
-    [Fact]
-    public async Task A_subscriber_that_does_not_read_is_disconnected_without_delaying_others()
-    {
-        const int MaxMessages = 300; // 1 MiB each; at most a third of them fit in the buffers.
-        using var publisher = await RedisClient.ConnectAsync(nodes.Ports[0]);
-        using var stalled = await RedisClient.ConnectAsync(nodes.Ports[0]);
-        using var reader = await RedisClient.ConnectAsync(nodes.Ports[0]);
-        await stalled.ExecuteAsync("SUBSCRIBE flood");
-        await reader.ExecuteAsync("SUBSCRIBE flood");
-        var text = new string('x', 1 << 20);
-
-        for (var i = 0; await publisher.ExecuteAsync("PUBSUB NUMSUB flood") == "*2 $5 flood :2"; i++)
-        {
-            Assert.InRange(i, 0, MaxMessages);
-            Assert.Matches("^:[12]$", await publisher.ExecuteAsync($"PUBLISH flood {text}"));
-            Assert.Equal($"*3 $7 message $5 flood ${text.Length} {text}", await reader.ReadReplyAsync());
-        }
-
-        Assert.Equal("*2 $5 flood :1", await publisher.ExecuteAsync("PUBSUB NUMSUB flood"));
-    }
 }

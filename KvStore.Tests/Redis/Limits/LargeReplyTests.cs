@@ -3,6 +3,7 @@ using System.Runtime.CompilerServices;
 using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Transport;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Redis;
@@ -27,7 +28,7 @@ public sealed class LargeReplyTests
 
         var connection = await SendWithoutReadingAsync(cluster, client, "GET zeros");
 
-        Assert.InRange(connection.Output.UnsentBytes, ValueBytes / 2, 2 * ValueBytes);
+        Assert.InRange(connection.Account.GetBytes(MemoryUse.Output), ValueBytes / 2, 2 * ValueBytes);
         Assert.StartsWith($"${ValueBytes} ", await client.ReadReplyAsync(), StringComparison.Ordinal);
     }
 
@@ -40,7 +41,7 @@ public sealed class LargeReplyTests
         var connection = await SendWithoutReadingAsync(cluster, client, "CLIENT REPLY OFF", "GET zeros");
 
         await Eventually.IsTrueAsync(
-            "the budget to be free", () => Task.FromResult(connection.Output.UnsentBytes == 0));
+            "the budget to be free", () => Task.FromResult(connection.Account.Bytes == MemoryBudget.ConnectionBytes));
     }
 
     [Fact]

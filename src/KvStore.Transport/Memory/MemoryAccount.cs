@@ -26,6 +26,9 @@ public sealed class MemoryAccount : IDisposable
     /// <summary>All that the client holds.</summary>
     public long Bytes { get; private set; }
 
+    /// <summary>Whether the budget has disconnected the client, which may not have released its memory yet.</summary>
+    public bool IsEvicted { get; internal set; }
+
     internal Action Disconnect { get; set; }
 
     // The budget changes the members below, under its lock.
@@ -33,8 +36,8 @@ public sealed class MemoryAccount : IDisposable
     /// <summary>The part of <see cref="Bytes"/> that is in a <see cref="SharedBuffer"/>.</summary>
     internal long SharedBytes { get; set; }
 
-    /// <summary>Whether the budget has disconnected the client, which may not have released its memory yet.</summary>
-    internal bool IsEvicted { get; set; }
+    /// <summary>The part of <see cref="Bytes"/> that is about to be released.</summary>
+    internal long ReleasingBytes => IsEvicted ? Bytes : GetBytes(MemoryUse.Writing);
 
     internal bool IsDisposed { get; set; }
 
@@ -54,9 +57,13 @@ public sealed class MemoryAccount : IDisposable
 
     /// <summary>
     /// Applies backpressure before more output is produced. While memory is scarce, this waits until the client has
-    /// read half of its unread output, unless that is small. An account can have one wait at a time.
+    /// read half of its unread output, unless that is small.
     /// </summary>
-    public Task WaitForOutputAsync() => Budget.IsScarce ? Budget.WaitForOutputAsync(this) : Task.CompletedTask;
+    public Task WaitForOutputAsync() =>
+        MustWait(GetBytes(MemoryUse.Output)) ? Budget.WaitForOutputAsync(this) : Task.CompletedTask;
+
+    /// <summary>Returns whether a client that has so much in flight should be given no more for now.</summary>
+    public bool MustWait(long inFlightBytes) => inFlightBytes > MemoryBudget.SmallBytes && Budget.IsScarce;
 
     /// <summary>
     /// Returns all memory to the budget, and ignores later charges. Call it when the connection has closed, or has

@@ -19,7 +19,8 @@ public sealed class MemoryBudget
     /// <summary>What a connection is charged for the objects that serve it.</summary>
     public const int ConnectionBytes = 8 << 10;
 
-    private const int SmallOutputBytes = 64 << 10;
+    /// <summary>What a client may have in flight even while memory is scarce.</summary>
+    internal const int SmallBytes = 64 << 10;
 
     private static readonly TimeSpan ReserveTimeout = TimeSpan.FromMinutes(1);
 
@@ -32,7 +33,7 @@ public sealed class MemoryBudget
     private readonly Dictionary<MemoryAccount, OutputWait> _outputWaits = [];
     private readonly StallDetector _stalls;
     private long _usedBytes;
-    private long _evictedBytes; // The part of _usedBytes that disconnected clients are about to release.
+    private long _releasingBytes; // The part of _usedBytes that is about to be released.
 
     /// <summary>Creates a budget without accounts.</summary>
     /// <param name="meters">Receives the budget's metrics; null for none.</param>
@@ -105,10 +106,10 @@ public sealed class MemoryBudget
     {
         lock (_gate)
         {
-            if (bytes > 0 && _usedBytes - _evictedBytes + bytes > LimitBytes)
+            if (bytes > 0 && _usedBytes - _releasingBytes + bytes > LimitBytes)
             {
                 var larger = _accounts.Where(other => !other.IsEvicted && other.Bytes > account.Bytes + bytes);
-                if (_usedBytes - _evictedBytes + bytes - larger.Sum(other => other.Bytes) > LimitBytes)
+                if (_usedBytes - _releasingBytes + bytes - larger.Sum(other => other.Bytes) > LimitBytes)
                 {
                     return false;
                 }
@@ -139,7 +140,7 @@ public sealed class MemoryBudget
             {
                 account.Record(use, bytes);
                 account.SharedBytes += bytes;
-                _evictedBytes += account.IsEvicted ? bytes : 0;
+                _releasingBytes += account.IsEvicted ? bytes : 0;
             }
 
             Rebalance(account);
@@ -157,7 +158,7 @@ public sealed class MemoryBudget
 
             account.IsDisposed = true;
             _usedBytes -= account.Bytes - account.SharedBytes;
-            _evictedBytes -= account.IsEvicted ? account.Bytes : 0;
+            _releasingBytes -= account.ReleasingBytes;
             Rebalance(account);
         }
     }
@@ -166,8 +167,12 @@ public sealed class MemoryBudget
     {
         lock (_gate)
         {
-            var wait = new OutputWait(Math.Max(account.GetBytes(MemoryUse.Output) / 2, SmallOutputBytes));
-            _outputWaits[account] = wait;
+            if (!_outputWaits.TryGetValue(account, out var wait))
+            {
+                wait = new OutputWait(Math.Max(account.GetBytes(MemoryUse.Output) / 2, SmallBytes));
+                _outputWaits[account] = wait;
+            }
+
             Rebalance(account);
             return wait.Ended.Task;
         }
@@ -213,14 +218,14 @@ public sealed class MemoryBudget
         {
             account.Record(use, bytes);
             _usedBytes += bytes;
-            _evictedBytes += account.IsEvicted ? bytes : 0;
+            _releasingBytes += account.IsEvicted || use == MemoryUse.Writing ? bytes : 0;
         }
     }
 
     // Restores the rules after a change of one account.
     private void Rebalance(MemoryAccount changed)
     {
-        while (_usedBytes - _evictedBytes > LimitBytes && FindLargestHolder() is { } largest)
+        while (_usedBytes - _releasingBytes > LimitBytes && FindLargestHolder() is { } largest)
         {
             Evict(largest, "it is the largest holder");
         }
@@ -303,7 +308,7 @@ public sealed class MemoryBudget
     }
 
     // A client that neither sends nor reads would otherwise keep a reservation waiting for ever.
-    private void EvictStalledHolders()
+    internal void EvictStalledHolders()
     {
         lock (_gate)
         {
@@ -312,12 +317,16 @@ public sealed class MemoryBudget
                 return;
             }
 
-            var waiting = _reservations.Select(static reservation => reservation.Account).ToHashSet();
+            // A client that waits for memory is not read from, but it can still read.
+            var waiting = _reservations
+                .Select(static reservation => reservation.Account)
+                .Where(static account => account.GetBytes(MemoryUse.Output) < StallDetector.MinProgressBytes)
+                .ToHashSet();
             var holders = _accounts.Where(account => !account.IsEvicted && !waiting.Contains(account));
             var missingBytes = _reservations.Select((reservation, i) => GetMissingBytes(reservation, i == 0)).Min();
             foreach (var holder in _stalls.Check(holders, _reservations[0].Bytes))
             {
-                if (missingBytes > _evictedBytes)
+                if (missingBytes > _releasingBytes)
                 {
                     Evict(holder, "it makes no progress while another client waits");
                 }
@@ -327,8 +336,8 @@ public sealed class MemoryBudget
 
     private void Evict(MemoryAccount account, string reason)
     {
+        _releasingBytes += account.Bytes - account.ReleasingBytes;
         account.IsEvicted = true;
-        _evictedBytes += account.Bytes;
         EvictionCount++;
         var (bytes, use) = (account.Bytes, account.GetLargestUse());
 

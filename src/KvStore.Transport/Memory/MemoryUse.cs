@@ -18,6 +18,12 @@ public enum MemoryUse
     /// <summary>Pub/sub messages and invalidations that are not in the output yet.</summary>
     Messages,
 
+    /// <summary>
+    /// Replies that are being moved to the <see cref="Output"/>, and so count twice for a moment. They keep their room
+    /// from being granted to another client, but never cause an eviction.
+    /// </summary>
+    Writing,
+
     /// <summary>What the client has yet to read.</summary>
     Output,
 

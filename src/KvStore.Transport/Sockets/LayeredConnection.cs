@@ -153,7 +153,11 @@ internal sealed class LayeredConnection
 
         await _inner.DisposeAsync();
         await _receiving;
-        (_stream as SslStream)?.Dispose();
+        if (_stream is SslStream)
+        {
+            await _stream.DisposeAsync().AsTask().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
         _input.Close();
         _account.Dispose();
         await base.DisposeAsync();

@@ -74,8 +74,14 @@ internal static class TransactionCommands
             var watchedKeys = connection.WatchedKeys;
             connection.Multi = null;
             connection.WatchedKeys = [];
-            CommandException.ThrowIf(queued.HasErrors, "EXECABORT Transaction discarded because of previous errors.");
+            if (queued.HasErrors)
+            {
+                const string Aborted = "EXECABORT Transaction discarded because of";
+                throw new CommandException(
+                    queued.Error is { } error ? $"{Aborted}: {error}" : $"{Aborted} previous errors.");
+            }
 
+            connection.Memory.OnExecuting();
             var multi = new MultiTransaction(queued);
             multi.TrackKeys(connection);
             var bytes = multi.EstimateBytes();
@@ -98,7 +104,10 @@ internal static class TransactionCommands
             }
 
             SubmittedCommand CreateSubmission() => new(
-                connection, Name, multi.IsWrite, multi.GetFirstKey(), Execute, default, bytes, queued.IsExpensive);
+                connection, Name, multi.IsWrite, multi.GetFirstKey(), Execute, default, bytes, queued.IsExpensive)
+            {
+                RequestMemoryBytes = queued.HeldBytes,
+            };
 
             async Task<Reply> RunAloneAsync(RedisConnection connection, Arguments request)
             {

@@ -1,0 +1,109 @@
+using KvStore.Resp;
+using KvStore.Storage;
+using KvStore.Transport;
+
+namespace KvStore.Node.Redis;
+
+/// <summary>
+/// Charges one client's large requests, its open transaction and its session to its <see cref="MemoryAccount"/>. The
+/// transport, the reply queue and the subscriber charge their own buffers. Only the request loop may use it.
+/// </summary>
+internal sealed class ClientMemory(RedisConnection connection)
+{
+    private const int TransactionStepBytes = 256 << 10; // What a large transaction reserves ahead.
+
+    // Estimates of the objects that surround a name or a key.
+    private const int NameOverheadBytes = 128;
+    private const int BlockingKeyBytes = 256;
+
+    private readonly MemoryAccount _account = connection.Account;
+    private MemoryCharge _request = new(connection.Account, MemoryUse.Request);
+    private MemoryCharge _session = new(connection.Account, MemoryUse.State);
+
+    /// <summary>Whether <see cref="SettleAsync"/> must run after the current request.</summary>
+    public bool MustSettle => _request.Bytes != 0 || connection.Multi is not null;
+
+    /// <summary>Returns the error for a command that has found no room.</summary>
+    /// <param name="subject">What needed the memory, such as "The request".</param>
+    public static string DescribeShortage(MemoryBudget budget, string subject, long bytes) =>
+        $"{(bytes > budget.MaxReservedBytes ? "OOM" : "TRYAGAIN")} {budget.DescribeShortage(subject, bytes)} "
+        + "Nothing was written.";
+
+    /// <summary>Charges what the client's requests have added to its session. Call before waiting for more.</summary>
+    /// <param name="parserBytes">What the parser holds for a request that has not fully arrived.</param>
+    public void UpdateSession(long parserBytes)
+    {
+        var textLength = connection.Name.Length + connection.LibraryName.Length + connection.LibraryVersion.Length;
+        var bytes = parserBytes + (textLength * sizeof(char));
+        if (connection.WatchedKeys.Count > 0)
+        {
+            bytes += connection.WatchedKeys.Sum(static watched => watched.Key.Key.Length + NameOverheadBytes);
+        }
+
+        if (connection.Tracking?.Prefixes is { } prefixes)
+        {
+            bytes += prefixes.Sum(static prefix => prefix.Length + NameOverheadBytes);
+        }
+
+        _session.Set(bytes);
+    }
+
+    /// <summary>Notes that the request or transaction has fully arrived, so that its memory is up to the node.</summary>
+    public void OnExecuting()
+    {
+        if (_request.Bytes != 0)
+        {
+            _request.ChangeUse(MemoryUse.Commands);
+        }
+    }
+
+    /// <summary>Notes that a request blocks for as long as the client wishes.</summary>
+    public void OnBlocked(Arguments request)
+    {
+        _request.ChangeUse(MemoryUse.Request);
+        _request.Set(Math.Max(_request.Bytes, (2L * request.ByteCount) + ((long)request.Count * BlockingKeyBytes)));
+    }
+
+    /// <summary>Sends the replies that are ready, and then waits for more memory.</summary>
+    /// <returns>Null on success; otherwise the error for the client.</returns>
+    public async Task<string?> TryReserveAsync(string subject, long bytes)
+    {
+        await connection.Output.SendReadyAsync();
+        if (!await _account.TryReserveAsync(MemoryUse.Request, bytes, connection.Server.Stopping))
+        {
+            return DescribeShortage(_account.Budget, subject, _request.Bytes + bytes);
+        }
+
+        _request.OnReserved(bytes);
+        return null;
+    }
+
+    /// <summary>
+    /// Returns the memory of a request once it has its reply, or charges for a command that <c>MULTI</c> has queued. A
+    /// transaction of many small commands waits for memory like one large request.
+    /// </summary>
+    public async ValueTask SettleAsync()
+    {
+        if (connection.Multi is not { } multi)
+        {
+            if (_request.Bytes >= Limits.LargeBytes)
+            {
+                await connection.Output.DrainAsync(drainAll: true);
+            }
+
+            _request.Set(0);
+        }
+        else if (multi.HeldBytes <= Limits.LargeBytes)
+        {
+            _request.Set(multi.HeldBytes);
+        }
+        else if (multi.HeldBytes - _request.Bytes is > 0 and var missingBytes
+            && await TryReserveAsync("The transaction", missingBytes + TransactionStepBytes) is { } error)
+        {
+            multi.Abort(error);
+            _request.Set(0);
+        }
+
+        _request.ChangeUse(MemoryUse.Request);
+    }
+}

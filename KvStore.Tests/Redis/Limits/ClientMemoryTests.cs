@@ -1,0 +1,275 @@
+using KvStore.Node.Redis;
+using KvStore.Transport;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+
+namespace KvStore.Tests.Redis;
+
+/// <summary>Tests that whatever a Redis client makes a node hold counts toward the one memory budget.</summary>
+public sealed class ClientMemoryTests : IAsyncLifetime
+{
+    private const int Mb = 1 << 20;
+    private const int LimitMb = 32;
+
+    private readonly ClusterLog _log = new();
+    private readonly List<RedisClient> _clients = [];
+    private TestCluster _cluster = null!;
+
+    private MemoryBudget Budget => _cluster.Leader.Services.GetRequiredService<MemoryBudget>();
+
+    public Task InitializeAsync() => Task.CompletedTask;
+
+    // Nothing stays charged once the clients have gone, except for the connection that has fetched the metrics.
+    public async Task DisposeAsync()
+    {
+        var budget = Budget;
+        _clients.ForEach(client => client.Dispose());
+        try
+        {
+            await Eventually.IsTrueAsync(
+                "the budget to be free", () => Task.FromResult(budget.UsedBytes is >= 0 and <= MemoryBudget.ConnectionBytes));
+        }
+        finally
+        {
+            await _cluster.DisposeAsync();
+        }
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("runtime")]
+    public async Task Unfinished_requests_are_evicted_and_others_are_served(string sockets)
+    {
+        var honest = await StartAsync(sockets);
+        var request = RedisClient.Encode($"SET key {new string('x', 1_900_000)}");
+
+        for (var i = 0; i < LimitMb; i++)
+        {
+            await SendUnlessClosedAsync(await ConnectAsync(), request.AsMemory(..^10));
+        }
+
+        await AssertEvictionAsync(honest, MemoryUse.Input);
+    }
+
+    [Fact]
+    public async Task An_unfinished_large_request_is_evicted_when_another_waits_for_its_memory()
+    {
+        var honest = await StartAsync();
+        var request = RedisClient.Encode($"SET key {new string('x', 20 * Mb)}");
+        await (await ConnectAsync()).SendAsync(request.AsMemory(..100));
+        await Eventually.IsTrueAsync("the reservation", () => Task.FromResult(Budget.IsScarce));
+
+        await honest.SendAsync(request);
+
+        Assert.Equal("+OK", await honest.ReadReplyAsync());
+        await AssertEvictionAsync(honest, MemoryUse.Request);
+    }
+
+    [Theory]
+    [InlineData("", 400_000)]
+    [InlineData("runtime", 400_000)]
+    [InlineData("", 5 * Mb)]
+    public async Task Clients_that_pipeline_reads_and_read_late_are_slowed_down_and_get_every_reply(
+        string sockets, int valueBytes)
+    {
+        var honest = await StartAsync(sockets);
+        var value = new string('x', valueBytes);
+        await honest.ExecuteAsync($"SET key {value}");
+        var count = LimitMb * Mb / valueBytes;
+        var readers = await Task.WhenAll(Enumerable.Range(0, 4).Select(_ => ConnectAsync()));
+
+        await Task.WhenAll(readers.Select(reader => reader.SendPipelineAsync([.. Enumerable.Repeat("GET key", count)])));
+        await Eventually.IsTrueAsync("memory to be scarce", () => Task.FromResult(Budget.IsScarce));
+
+        Assert.Equal("+OK", await honest.ExecuteAsync("SET other value"));
+        await Task.WhenAll(readers.Select(async reader =>
+        {
+            for (var i = 0; i < count; i++)
+            {
+                Assert.StartsWith($"${valueBytes} x", await reader.ReadReplyAsync(), StringComparison.Ordinal);
+            }
+        }));
+        Assert.Equal(0, Budget.EvictionCount);
+    }
+
+    [Theory]
+    [InlineData("SET key @")]
+    [InlineData("MSET a @ b @ c @")]
+    [InlineData("MULTI;SET a @;SET b @;SET c @;EXEC")]
+    public async Task Large_writes_that_do_not_fit_together_take_turns(string commands)
+    {
+        await StartAsync();
+        var requests = commands.Replace("@", new string('x', 3 * Mb), StringComparison.Ordinal).Split(';');
+
+        var replies = await Task.WhenAll(
+            Enumerable.Range(0, 12).Select(async _ => await (await ConnectAsync()).ExecutePipelineAsync(requests)));
+
+        Assert.All(replies, reply => Assert.EndsWith("+OK", reply[^1], StringComparison.Ordinal));
+    }
+
+    [Theory]
+    [InlineData("SUBSCRIBE", 1_000, 1_000, MemoryUse.State)]
+    [InlineData("WATCH", 20, 60_000, MemoryUse.State)]
+    [InlineData("BLPOP", 10_000, 1, MemoryUse.Request)]
+    public async Task What_stays_after_a_request_counts(string command, int count, int nameLength, MemoryUse use)
+    {
+        var honest = await StartAsync();
+        var names = Enumerable.Range(0, count).Select(i => $"{i}".PadRight(nameLength, 'x'));
+        var request = RedisClient.Encode($"{command} {string.Join(' ', names)} 0");
+
+        for (var i = 0; i < 2 * LimitMb && Budget.EvictionCount == 0; i++)
+        {
+            var client = await ConnectAsync();
+            await SendUnlessClosedAsync(client, request);
+            if (command != "BLPOP")
+            {
+                await Record.ExceptionAsync(() => client.ReadRepliesAsync(command == "SUBSCRIBE" ? count + 1 : 1));
+            }
+        }
+
+        await AssertEvictionAsync(honest, use: null);
+        var connections = _cluster.Leader.Services.GetRequiredService<RedisServer>().Connections;
+        Assert.Contains(connections, connection => connection.Account.GetBytes(use) > Mb);
+    }
+
+    [Fact]
+    public async Task Open_transactions_count_and_are_shown_by_client_list()
+    {
+        var honest = await StartAsync();
+        string[] commands = ["MULTI", .. Enumerable.Repeat($"SET key {new string('x', 100_000)}", 15)];
+        await (await ConnectAsync()).ExecutePipelineAsync(commands);
+        Assert.Matches(@"multi-mem=15\d{5} .* tot-mem=1[56]\d{5} ", await honest.ExecuteAsync("CLIENT LIST"));
+
+        for (var i = 0; i < LimitMb; i++)
+        {
+            await SendUnlessClosedAsync(await ConnectAsync(), commands.SelectMany(RedisClient.Encode).ToArray());
+        }
+
+        await AssertEvictionAsync(honest, MemoryUse.Request);
+    }
+
+    [Fact]
+    public async Task A_subscriber_that_does_not_read_is_disconnected_without_delaying_others()
+    {
+        var publisher = await StartAsync();
+        var stalled = await ConnectAsync();
+        var reader = await ConnectAsync();
+        await stalled.ExecuteAsync("SUBSCRIBE flood");
+        await reader.ExecuteAsync("SUBSCRIBE flood");
+        var text = new string('x', Mb);
+
+        for (var i = 0; await publisher.ExecuteAsync("PUBSUB NUMSUB flood") == "*2 $5 flood :2"; i++)
+        {
+            Assert.InRange(i, 0, 4 * LimitMb);
+            Assert.Matches("^:[12]$", await publisher.ExecuteAsync($"PUBLISH flood {text}"));
+            Assert.Equal($"*3 $7 message $5 flood ${text.Length} {text}", await reader.ReadReplyAsync());
+        }
+
+        Assert.Equal("*2 $5 flood :1", await publisher.ExecuteAsync("PUBSUB NUMSUB flood"));
+    }
+
+    [Fact]
+    public async Task A_message_counts_once_however_many_subscribers_it_has()
+    {
+        var publisher = await StartAsync();
+        var subscribers = await Task.WhenAll(Enumerable.Range(0, 10).Select(_ => ConnectAsync()));
+        await Task.WhenAll(subscribers.Select(subscriber => subscriber.ExecuteAsync("SUBSCRIBE news")));
+
+        Assert.Equal(":10", await publisher.ExecuteAsync($"PUBLISH news {new string('x', 8 * Mb)}"));
+
+        foreach (var subscriber in subscribers)
+        {
+            Assert.InRange((await subscriber.ReadReplyAsync())!.Length, 8 * Mb, 9 * Mb);
+        }
+    }
+
+    [Theory]
+    [InlineData("SET key @", "-OOM The request needs")]
+    [InlineData("MULTI;SET key x;SET a #;SET b #;SET c #;SET d #;EXEC", "-EXECABORT")]
+    [InlineData("SETRANGE big 40000000 x;MULTI;SET key x;GETDEL big;EXEC", "-OOM The reply needs")]
+    [InlineData("SETRANGE big 40000000 x;GET big", "-OOM The reply needs")]
+    [InlineData(
+        "EVAL \"redis.call('SET', 'key', 1) local t = {} for i = 1, 400 do t[i] = string.rep('x', 1e5) end\" 0",
+        "The script needs")]
+    public async Task A_command_that_needs_more_than_the_budget_fails_and_changes_nothing(string commands, string error)
+    {
+        var client = await StartAsync();
+        var requests = commands
+            .Replace("@", new string('x', LimitMb * Mb), StringComparison.Ordinal)
+            .Replace("#", new string('x', LimitMb * Mb / 4), StringComparison.Ordinal);
+
+        var replies = await client.ExecutePipelineAsync(requests.Split(';'));
+
+        Assert.Contains(error, replies[^1], StringComparison.Ordinal);
+        Assert.Contains(replies, reply => reply.Contains("CLIENT_MEMORY_MB", StringComparison.Ordinal));
+        Assert.Equal(":0", await client.ExecuteAsync("EXISTS key"));
+    }
+
+    [Fact]
+    public async Task Tracked_keys_are_invalidated_when_they_take_too_much()
+    {
+        var client = await StartAsync();
+        await client.ExecutePipelineAsync("HELLO 3", "CLIENT TRACKING ON");
+        var reply = "_";
+
+        for (var i = 0; reply == "_"; i++)
+        {
+            Assert.InRange(Budget.UsedBytes, 0, LimitMb * Mb / 2);
+            reply = await client.ExecuteAsync($"GET {i}{new string('x', 60_000)}");
+        }
+
+        Assert.Equal(">2 $10 invalidate _", reply);
+        Assert.Equal(0, Budget.EvictionCount);
+    }
+
+    private static async Task SendUnlessClosedAsync(RedisClient client, ReadOnlyMemory<byte> bytes)
+    {
+        try
+        {
+            await client.SendAsync(bytes);
+        }
+        catch (IOException)
+        {
+            // The client has been evicted.
+        }
+    }
+
+    private async Task<RedisClient> StartAsync(string sockets = "")
+    {
+        _cluster = await TestCluster.StartAsync(new TestCluster
+        {
+            Size = 1,
+            Settings =
+            {
+                ["CLIENT_MEMORY_MB"] = $"{LimitMb}",
+                ["SOCKETS"] = sockets,
+                ["Logging:LogLevel:KvStore.Transport"] = "Warning",
+            },
+            ConfigureLeaderServices = services => services.AddLogging(log => log.ClearProviders().AddProvider(_log)),
+        });
+        return await ConnectAsync();
+    }
+
+    private async Task<RedisClient> ConnectAsync()
+    {
+        var client = await RedisClient.ConnectAsync(_cluster.GetRedisPort("leader"));
+        lock (_clients)
+        {
+            _clients.Add(client);
+        }
+
+        return client;
+    }
+
+    private async Task AssertEvictionAsync(RedisClient honest, MemoryUse? use)
+    {
+        await Eventually.IsTrueAsync("a logged eviction", () => Task.FromResult(_log.Find($"mostly for {use}").Any()));
+        await Eventually.IsTrueAsync("the limit to hold", () => Task.FromResult(Budget.UsedBytes <= LimitMb * Mb));
+        Assert.Equal("+OK", await honest.ExecuteAsync("SET other value"));
+        var info = await honest.ExecuteAsync("INFO");
+        Assert.Matches($@"maxmemory_clients:{LimitMb * Mb}\r\nmem_clients_normal:[1-9]", info);
+        Assert.Matches("evicted_clients:[1-9]", info);
+        var metrics = (await _cluster.Client.FetchAsync("/metrics")).Text;
+        Assert.Matches(@"kvstore_client_memory_evictions_total\S* [1-9]", metrics);
+    }
+}

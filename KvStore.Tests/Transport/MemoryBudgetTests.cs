@@ -1,0 +1,153 @@
+using KvStore.Transport;
+using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Time.Testing;
+
+namespace KvStore.Tests.Transport;
+
+/// <summary>Tests how clients share the memory of a process.</summary>
+public sealed class MemoryBudgetTests
+{
+    private const int Mb = 1 << 20;
+
+    private readonly FakeTimeProvider _time = new();
+    private readonly MemoryBudget _budget;
+
+    public MemoryBudgetTests() => _budget = new(100 * Mb, _time, NullLogger<MemoryBudget>.Instance);
+
+    [Fact]
+    public async Task The_largest_holder_is_disconnected_whoever_exceeds_the_limit()
+    {
+        var disconnected = new TaskCompletionSource();
+        var large = _budget.Open(() => "large", disconnected.SetResult);
+        var medium = Open();
+        var small = Open();
+        large.Add(MemoryUse.Output, 60 * Mb);
+        medium.Add(MemoryUse.State, 39 * Mb);
+
+        small.Add(MemoryUse.Input, 2 * Mb);
+        small.Add(MemoryUse.Input, 2 * Mb); // The memory that is about to be released is enough.
+
+        await disconnected.Task;
+        Assert.Equal((true, false, false), (large.IsEvicted, medium.IsEvicted, small.IsEvicted));
+        Array.ForEach([large, medium, small], account => account.Dispose());
+        small.Add(MemoryUse.Input, -4 * Mb);
+        Assert.Equal((0, 1), (_budget.UsedBytes, _budget.EvictionCount));
+    }
+
+    [Fact]
+    public void An_optional_charge_evicts_only_a_larger_holder()
+    {
+        var holder = Open();
+        holder.Add(MemoryUse.Output, 60 * Mb);
+        var charge = new MemoryCharge(Open(), MemoryUse.Commands);
+
+        Assert.False(charge.TrySet(70 * Mb));
+        Assert.Equal(0, _budget.EvictionCount);
+        Assert.True(charge.TrySet(50 * Mb));
+        Assert.True(holder.IsEvicted);
+    }
+
+    [Fact]
+    public void A_shared_buffer_counts_once_until_its_last_holder_releases_it()
+    {
+        MemoryAccount[] holders = [Open(), Open(), Open()];
+        var buffer = new SharedBuffer(new byte[40 * Mb]);
+        var idleBytes = _budget.UsedBytes;
+
+        Array.ForEach(holders, holder => buffer.Retain(holder, MemoryUse.Output));
+
+        Assert.Equal(idleBytes + (40 * Mb), _budget.UsedBytes);
+        Assert.All(holders, holder => Assert.Equal(40 * Mb, holder.GetBytes(MemoryUse.Output)));
+        Array.ForEach(holders, holder => holder.Dispose());
+        Assert.Equal(40 * Mb, _budget.UsedBytes);
+        Array.ForEach(holders, holder => buffer.Release(holder, MemoryUse.Output));
+        Assert.Equal((0, 0), (_budget.UsedBytes, _budget.EvictionCount));
+    }
+
+    [Fact]
+    public async Task Clients_wait_for_memory_in_order_of_arrival()
+    {
+        var holder = Open();
+        Assert.True(await ReserveAsync(holder, 30));
+        var large = Open();
+        var small = Open();
+        Task<bool>[] waits = [ReserveAsync(large, 30), ReserveAsync(small, 5)];
+        Assert.Equal((0, 0), (large.GetBytes(MemoryUse.Request), small.GetBytes(MemoryUse.Request)));
+
+        holder.Dispose();
+
+        Assert.DoesNotContain(false, await Task.WhenAll(waits));
+    }
+
+    [Fact]
+    public async Task Two_clients_that_both_need_more_do_not_deadlock()
+    {
+        var older = Open();
+        var newer = Open();
+        await ReserveAsync(older, 20);
+        await ReserveAsync(newer, 20);
+        var newerGrows = ReserveAsync(newer, 40);
+
+        Assert.True(await ReserveAsync(older, 40));
+        Assert.Equal(20 * Mb, newer.GetBytes(MemoryUse.Request));
+        older.Add(MemoryUse.Request, -60 * Mb);
+        Assert.True(await newerGrows);
+    }
+
+    [Fact]
+    public async Task A_reservation_that_can_never_fit_fails_at_once() => Assert.False(await ReserveAsync(Open(), 99));
+
+    [Theory]
+    [InlineData(MemoryUse.Request, 0, true)]
+    [InlineData(MemoryUse.Request, 1_000, true)]
+    [InlineData(MemoryUse.Output, 1_000, true)]
+    [InlineData(MemoryUse.State, 0, true)]
+    [InlineData(MemoryUse.Request, StallDetector.MinProgressBytes / 4, false)]
+    [InlineData(MemoryUse.Commands, 0, false)]
+    public async Task A_client_that_is_too_slow_is_disconnected_once_another_waits(
+        MemoryUse use, int bytesPerCheck, bool isExpected)
+    {
+        var holder = Open();
+        var subscriber = Open();
+        holder.Add(use, 80 * Mb);
+        subscriber.Add(MemoryUse.State, Mb);
+        var wait = ReserveAsync(Open(), 20);
+
+        for (var check = 0; check < 2 * StallDetector.MaxIdleChecks; check++)
+        {
+            holder.TransferredBytes += bytesPerCheck;
+            _time.Advance(StallDetector.Interval);
+            _budget.EvictStalledHolders();
+        }
+
+        Assert.Equal((isExpected, false), (holder.IsEvicted, subscriber.IsEvicted));
+        holder.Dispose();
+        Assert.True(await wait);
+    }
+
+    [Fact]
+    public void Unread_output_holds_up_a_client_only_while_memory_is_scarce()
+    {
+        var reader = Open();
+        var other = Open();
+        reader.Add(MemoryUse.Output, 20 * Mb);
+        Assert.True(reader.WaitForOutputAsync().IsCompleted);
+        other.Add(MemoryUse.State, 60 * Mb);
+
+        var untilRead = reader.WaitForOutputAsync();
+        reader.Add(MemoryUse.Output, -9 * Mb);
+        Assert.False(untilRead.IsCompleted);
+        reader.Add(MemoryUse.Output, -Mb);
+        Assert.True(untilRead.IsCompleted);
+
+        var untilFreed = reader.WaitForOutputAsync();
+        Assert.False(untilFreed.IsCompleted);
+        other.Dispose();
+        Assert.True(untilFreed.IsCompleted);
+    }
+
+    private static Task<bool> ReserveAsync(MemoryAccount account, long mb) =>
+        account.TryReserveAsync(MemoryUse.Request, mb * Mb, CancellationToken.None);
+
+    private MemoryAccount Open() => _budget.Open(() => "a client", () => { });
+}

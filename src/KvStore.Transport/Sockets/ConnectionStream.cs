@@ -39,7 +39,10 @@ internal sealed class ConnectionStream(ConnectionContext connection) : Stream
 
     public override Task FlushAsync(CancellationToken cancellationToken) => _output.FlushAsync(cancellationToken);
 
-    public override void Flush() => throw new NotSupportedException();
+    // Every write is sent at once. SslStream calls this when it is disposed.
+    public override void Flush()
+    {
+    }
 
     public override int Read(byte[] buffer, int offset, int count) => throw new NotSupportedException();
 

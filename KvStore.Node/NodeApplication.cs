@@ -22,8 +22,6 @@ namespace KvStore.Node;
 /// <summary>The composition root of a node. Every node is built alike; Raft determines its role at run time.</summary>
 internal static class NodeApplication
 {
-    private const int MaxUnsentHttpBytes = 64 << 10;
-
     /// <summary>
     /// Builds a node from environment variables and <paramref name="args"/>, such as <c>--NODE_ID=leader</c>.
     /// </summary>
@@ -60,6 +58,7 @@ internal static class NodeApplication
         }
 
         app.ReportListeners(options.Certificates);
+        app.UseHttpMemory();
         app.UseProblemDetails();
         app.UseRequestRewriting();
         app.UseStoreAvailability();
@@ -87,12 +86,7 @@ internal static class NodeApplication
         services.AddSingleton(BootTimeProvider.Instance);
         services.AddMemoryBudget(options.ClientMemoryBytes);
         services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
-        if (!options.UsesRuntimeSockets)
-        {
-            services.AddSingleton<IConnectionListenerFactory>(
-                provider => ActivatorUtilities.CreateInstance<SocketTransport>(provider, MaxUnsentHttpBytes));
-        }
-
+        services.AddHttpTransport(options.UsesRuntimeSockets);
         services.AddReplica(options);
         services.AddSingleton<BackupService>();
         services.AddHostedService(provider => provider.GetRequiredService<BackupService>()); // It stops last.
@@ -122,7 +116,6 @@ internal static class NodeApplication
         services.AddSingleton(CreateScrubber);
         services.AddHostedService(provider => provider.GetRequiredService<FileScrubber>());
         services.AddSingleton<StateStreamer>();
-        services.AddSingleton<LargeReadSlots>();
         services.AddSingleton<WriteEndpoints>();
         services.AddSingleton<WatchEndpoint>();
         services.ConfigureHttpJsonOptions(json =>

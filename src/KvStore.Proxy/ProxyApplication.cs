@@ -23,6 +23,7 @@ public static class ProxyApplication
         builder.Services.AddSingleton(TimeProvider.System);
         builder.Services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
         builder.Services.AddMemoryBudget(options.ClientMemoryBytes);
+        builder.Services.AddHttpTransport(options.UsesRuntimeSockets);
         builder.Services.AddSingleton<ProxyMetrics>();
         builder.Services.AddSingleton<LeaderTracker>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<LeaderTracker>());
@@ -31,6 +32,7 @@ public static class ProxyApplication
 
         var app = builder.Build();
         app.ReportListeners(options.Certificates);
+        app.UseHttpMemory();
         app.UseHttpRelay();
         return app;
     }

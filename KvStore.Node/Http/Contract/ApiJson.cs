@@ -33,11 +33,6 @@ internal static class ApiJson
         return options;
     }
 
-    /// <summary>Writes one value of a streamed response.</summary>
-    /// <typeparam name="T">A type that is registered in <see cref="ApiJsonContext"/>.</typeparam>
-    public static void Write<T>(Utf8JsonWriter json, T value) =>
-        JsonSerializer.Serialize(json, value, (JsonTypeInfo<T>)Options.GetTypeInfo(typeof(T)));
-
     /// <summary>Serializes a response body or the data of a server-sent event to UTF-8.</summary>
     /// <typeparam name="T">A type that is registered in <see cref="ApiJsonContext"/>.</typeparam>
     public static byte[] Serialize<T>(T value) =>

@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using System.Text.Unicode;
 using KvStore.Storage;
 using KvStore.Transport;
 
@@ -8,9 +9,22 @@ namespace KvStore.Node.Http;
 /// Renders Redis collections as JSON. A hash becomes an object of fields, a sorted set an object of members and their
 /// scores, and a list, set or stream an array. A value that is not valid UTF-8 becomes <c>{"base64":"…"}</c>.
 /// </summary>
-internal static class CollectionJson
+internal sealed class CollectionJson
 {
     private const long MaxCollectionBytes = Limits.MaxRequestBytes;
+    private const int ElementOverheadBytes = 128; // A node, its strings' headers, and its slot in the parent.
+    private const int ChargeStepBytes = 16 << 10;
+
+    // A name cannot be written in segments, so a long one needs room to be escaped in one piece.
+    private const int LongNameBytes = 64 << 10;
+    private const int LongNameCopies = 32;
+
+    private readonly HttpMemory _memory;
+    private long _neededBytes;
+    private long _heldBytes;
+    private bool _hasRoom = true;
+
+    private CollectionJson(HttpMemory memory) => _memory = memory;
 
     /// <summary>Returns the snake_case name that the HTTP API uses for a data type.</summary>
     public static string GetTypeName(DataType type) => type switch
@@ -21,71 +35,42 @@ internal static class CollectionJson
     };
 
     /// <summary>Reads a key and, if it holds a collection, renders all of its elements.</summary>
-    /// <param name="allowLarge">Whether the value may exceed <see cref="Limits.LargeBytes"/>.</param>
-    /// <returns>
-    /// The read result, and the elements, which are null for a string or a missing key. Null if the value is large and
-    /// that is not allowed.
-    /// </returns>
+    /// <param name="memory">Is charged for the value.</param>
     /// <exception cref="ApiException">422: the collection is too large for one response.</exception>
-    public static (ReadResult Result, JsonNode? Elements)? Read(Transaction txn, byte[] key, bool allowLarge)
+    public static RenderedKey Read(Transaction txn, byte[] key, HttpMemory memory)
     {
         var result = txn.Read(key);
         if (result.IsString)
         {
-            var isLarge = result.Type == DataType.ChunkedString
-                && StoredString.Open(txn, key, result).Length > Limits.LargeBytes;
-            return isLarge && !allowLarge
-                ? null
-                : (result with { Value = txn.GetString(result), Type = DataType.String }, null);
+            long length = result.Type == DataType.ChunkedString
+                ? StoredString.Open(txn, key, result).Length
+                : result.Value.GetValueOrDefault().Length;
+            return memory.TryHoldResponse(length)
+                ? new(result with { Value = txn.GetString(result), Type = DataType.String }, Elements: null, length)
+                : new(Result: null, Elements: null, length);
         }
 
-        txn.Budget.RemainingReadBytes = allowLarge ? MaxCollectionBytes : Limits.LargeBytes;
-        var elements = result.Value is null ? null : RenderElements(txn, key, result.Type);
-        if (txn.Budget.IsTooLarge && allowLarge)
+        txn.Budget.RemainingReadBytes = MaxCollectionBytes;
+        var json = new CollectionJson(memory);
+        var elements = result.Value is null ? null : json.RenderElements(txn, key, result.Type);
+        if (txn.Budget.IsTooLarge)
         {
             throw new ApiException(ApiProblem.Unprocessable(
                 $"The {GetTypeName(result.Type)} is larger than {MaxCollectionBytes} bytes. "
                 + "Read it incrementally with a Redis client."));
         }
 
-        return txn.Budget.IsTooLarge ? null : (result, elements);
+        return json._hasRoom
+            ? new(result, elements, json._neededBytes)
+            : new(Result: null, Elements: null, json._neededBytes);
     }
 
-    private static JsonNode? RenderElements(Transaction txn, byte[] key, DataType type) => type switch
-    {
-        DataType.Hash => RenderHash(txn, key),
-        DataType.Set => new JsonArray([.. RedisSet.Find(txn, key)!.Enumerate().Select(RenderBytes)]),
-        DataType.List => new JsonArray([.. CollectionElements.Enumerate(txn, key).Select(RenderBytes)]),
-        DataType.SortedSet => RenderSortedSet(txn, key),
-        DataType.Stream => RenderStream(txn, key),
-        _ => null,
-    };
+    // Text becomes UTF-16, and other bytes become base64 in UTF-16.
+    private static long MeasureValue(ReadOnlyMemory<byte> value) =>
+        ElementOverheadBytes + ((Utf8.IsValid(value.Span) ? 2L : 3L) * value.Length);
 
-    private static JsonObject RenderHash(Transaction txn, byte[] key)
-    {
-        var fields = RedisHash.Find(txn, key)!.Fields();
-        return CreateObject(fields.Select(field => (field.Key, RenderBytes(field.Value))));
-    }
-
-    private static JsonObject RenderSortedSet(Transaction txn, byte[] key)
-    {
-        var members = RedisSortedSet.Find(txn, key)!.ScanByRank();
-        return CreateObject(members.Select(member => (member.Member, RenderScore(member.Score))));
-    }
-
-    private static JsonArray RenderStream(Transaction txn, byte[] key)
-    {
-        var entries = new List<JsonNode>();
-        foreach (var entry in RedisStream.Find(txn, key)!.Entries())
-        {
-            var fields = entry.Entry!.FieldsAndValues
-                .Chunk(2)
-                .Select(pair => (pair[0].Memory, RenderBytes(pair[1].Memory)));
-            entries.Add(new JsonObject { ["id"] = $"{entry.Id}", ["fields"] = CreateObject(fields) });
-        }
-
-        return new JsonArray([.. entries]);
-    }
+    private static long MeasureName(ReadOnlyMemory<byte> name) =>
+        (long)(name.Length > LongNameBytes ? LongNameCopies : 2) * name.Length;
 
     private static JsonObject CreateObject(IEnumerable<(ReadOnlyMemory<byte> Name, JsonNode Value)> properties)
     {
@@ -106,4 +91,62 @@ internal static class CollectionJson
         var (text, base64) = ApiJson.ToTextOrBase64(bytes.Span);
         return text is not null ? text : new JsonObject { ["base64"] = base64 };
     }
+
+    private JsonNode? RenderElements(Transaction txn, byte[] key, DataType type) => type switch
+    {
+        DataType.Hash => RenderFields(RedisHash.Find(txn, key)!.Fields().Select(field => (field.Key, field.Value))),
+        DataType.Set => RenderValues(RedisSet.Find(txn, key)!.Enumerate()),
+        DataType.List => RenderValues(CollectionElements.Enumerate(txn, key)),
+        DataType.SortedSet => RenderSortedSet(txn, key),
+        DataType.Stream => RenderStream(txn, key),
+        _ => null,
+    };
+
+    private JsonArray RenderValues(IEnumerable<ReadOnlyMemory<byte>> values) =>
+        new([.. values.Where(value => TryCharge(MeasureValue(value))).Select(RenderBytes)]);
+
+    private JsonObject RenderFields(IEnumerable<(ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte> Value)> fields) =>
+        CreateObject(fields
+            .Where(field => TryCharge(MeasureName(field.Name) + MeasureValue(field.Value)))
+            .Select(field => (field.Name, RenderBytes(field.Value))));
+
+    private JsonObject RenderSortedSet(Transaction txn, byte[] key) =>
+        CreateObject(RedisSortedSet.Find(txn, key)!.ScanByRank()
+            .Where(member => TryCharge(MeasureName(member.Member) + ElementOverheadBytes))
+            .Select(member => (member.Member, RenderScore(member.Score))));
+
+    private JsonArray RenderStream(Transaction txn, byte[] key)
+    {
+        var entries = new List<JsonNode>();
+        foreach (var entry in RedisStream.Find(txn, key)!.Entries())
+        {
+            var fields =
+                RenderFields(entry.Entry!.FieldsAndValues.Chunk(2).Select(pair => (pair[0].Memory, pair[1].Memory)));
+            if (TryCharge(4 * ElementOverheadBytes))
+            {
+                entries.Add(new JsonObject { ["id"] = $"{entry.Id}", ["fields"] = fields });
+            }
+        }
+
+        return new JsonArray([.. entries]);
+    }
+
+    // Once there is no room, the remaining elements are only measured.
+    private bool TryCharge(long bytes)
+    {
+        _neededBytes += bytes;
+        if (_hasRoom && _neededBytes - _heldBytes > ChargeStepBytes)
+        {
+            _hasRoom = _memory.TryHoldResponse(_neededBytes);
+            _heldBytes = _neededBytes;
+        }
+
+        return _hasRoom;
+    }
+
+    /// <summary>A key's value, as far as there was room for it.</summary>
+    /// <param name="Result">Null if the request must reserve <paramref name="Bytes"/>, and read again.</param>
+    /// <param name="Elements">Null for a string or a missing key.</param>
+    /// <param name="Bytes">The memory that the value takes.</param>
+    public readonly record struct RenderedKey(ReadResult? Result, JsonNode? Elements, long Bytes);
 }

@@ -1,3 +1,5 @@
+using System.Text.Json.Nodes;
+
 namespace KvStore.Node.Http;
 
 /// <summary>
@@ -12,15 +14,22 @@ internal static class JsonResponse
 
     /// <summary>Creates an endpoint result for a key, which is streamed if its value is large.</summary>
     public static IResult Create(KeyInfo key) =>
-        key.LargeValue.IsEmpty ? Create<KeyInfo>(key) : new StreamedResult(key);
+        key.LargeValue.IsEmpty ? Create<KeyInfo>(key) : new StreamedResult(key, elements: null);
 
-    private sealed class StreamedResult(KeyInfo key) : IResult
+    /// <summary>Creates an endpoint result that streams the elements of a large collection as a key's value.</summary>
+    public static IResult Stream(KeyInfo key, JsonNode elements) =>
+        new StreamedResult(key with { Value = "" }, elements);
+
+    private sealed class StreamedResult(KeyInfo key, JsonNode? elements) : IResult
     {
         public Task ExecuteAsync(HttpContext httpContext)
         {
             httpContext.Response.ContentType = ApiJson.ContentType;
             var time = httpContext.RequestServices.GetRequiredService<TimeProvider>();
-            return LargeValueJson.WriteKeyInfoAsync(httpContext, ApiJson.Serialize(key), key.LargeValue, time).AsTask();
+            var json = ApiJson.Serialize(key);
+            return elements is null
+                ? LargeValueJson.WriteKeyInfoAsync(httpContext, json, key.LargeValue, time).AsTask()
+                : LargeValueJson.WriteKeyInfoAsync(httpContext, json, elements, time).AsTask();
         }
     }
 

@@ -1,13 +1,13 @@
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using System.Text.Unicode;
 using KvStore.Storage;
-using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// Streams a string of more than <see cref="Limits.LargeBytes"/>, which only a Redis client can have written, as JSON.
-/// Serializing it in one piece would take up to ten times its size in memory.
+/// Streams a string of more than <see cref="Limits.LargeBytes"/>, or a collection of such a size, as JSON. Only a Redis
+/// client can have written it. Serializing it in one piece would take up to ten times its size in memory.
 /// </summary>
 internal static class LargeValueJson
 {
@@ -16,29 +16,22 @@ internal static class LargeValueJson
     /// <summary>Writes a serialized <see cref="KeyInfo"/>, with its large value, if any, filled in.</summary>
     /// <param name="json">The object, optionally within other text.</param>
     /// <param name="largeValue">The <see cref="KeyInfo.LargeValue"/>.</param>
-    public static async ValueTask WriteKeyInfoAsync(
+    public static ValueTask WriteKeyInfoAsync(
         HttpContext context, byte[] json, ReadOnlyMemory<byte> largeValue, TimeProvider time)
     {
-        var body = context.Response.BodyWriter;
         if (largeValue.IsEmpty)
         {
-            body.Write(json);
-            return;
+            context.Response.BodyWriter.Write(json);
+            return ValueTask.CompletedTask;
         }
 
-        // A key cannot contain this text, because its quotes would be escaped.
-        var placeholder = json.AsSpan().IndexOf("\"value\":\"\""u8);
-        var isText = placeholder >= 0;
-        placeholder = isText ? placeholder : json.AsSpan().IndexOf("\"value_base64\":\"\""u8);
-        var valueStart = Array.IndexOf(json, (byte)':', placeholder) + 1;
-        body.Write(json.AsSpan(..valueStart));
-        await using (var writer = new Utf8JsonWriter(body, new JsonWriterOptions { Encoder = ApiJson.Encoder }))
-        {
-            await WriteValueAsync(context, writer, largeValue, isText, time);
-        }
-
-        body.Write(json.AsSpan((valueStart + "\"\"".Length)..));
+        return FillInAsync(
+            context, json, (writer, isText) => WriteValueAsync(context, writer, largeValue, isText, time));
     }
+
+    /// <summary>Writes a serialized <see cref="KeyInfo"/>, with a collection in place of its empty value.</summary>
+    public static ValueTask WriteKeyInfoAsync(HttpContext context, byte[] json, JsonNode elements, TimeProvider time) =>
+        FillInAsync(context, json, (writer, _) => WriteNodeAsync(context, writer, elements, time));
 
     /// <summary>Writes a JSON string in segments, and sends each to the client.</summary>
     /// <param name="isText">Whether to write the value as it is, which needs <see cref="Utf8"/>, or as base64.</param>
@@ -58,12 +51,75 @@ internal static class LargeValueJson
                 json.WriteBase64StringSegment(segment.Span, isFinalSegment: value.IsEmpty);
             }
 
-            await json.FlushAsync(context.RequestAborted);
-            await StreamingResponse.SendOrAbortAsync(context, time);
-            if (Poller.Current is not null)
-            {
-                await Task.Yield(); // A send can complete on a socket thread, whose other clients would wait.
-            }
+            await SendAsync(context, json, time);
         }
+    }
+
+    private static async ValueTask FillInAsync(
+        HttpContext context, byte[] json, Func<Utf8JsonWriter, bool, ValueTask> writeValue)
+    {
+        // A key cannot contain this text, because its quotes would be escaped.
+        var placeholder = json.AsSpan().IndexOf("\"value\":\"\""u8);
+        var isText = placeholder >= 0;
+        placeholder = isText ? placeholder : json.AsSpan().IndexOf("\"value_base64\":\"\""u8);
+        var valueStart = Array.IndexOf(json, (byte)':', placeholder) + 1;
+        var body = context.Response.BodyWriter;
+        body.Write(json.AsSpan(..valueStart));
+        await using (var writer = new Utf8JsonWriter(body, new JsonWriterOptions { Encoder = ApiJson.Encoder }))
+        {
+            await writeValue(writer, isText);
+        }
+
+        body.Write(json.AsSpan((valueStart + "\"\"".Length)..));
+    }
+
+    private static async ValueTask WriteNodeAsync(
+        HttpContext context, Utf8JsonWriter json, JsonNode node, TimeProvider time)
+    {
+        switch (node)
+        {
+            case JsonObject properties:
+                json.WriteStartObject();
+                foreach (var (name, value) in properties)
+                {
+                    json.WritePropertyName(name);
+                    await WriteNodeAsync(context, json, value!, time);
+                }
+
+                json.WriteEndObject();
+                break;
+            case JsonArray items:
+                json.WriteStartArray();
+                foreach (var item in items)
+                {
+                    await WriteNodeAsync(context, json, item!, time);
+                }
+
+                json.WriteEndArray();
+                break;
+            case JsonValue value when value.TryGetValue<string>(out var text) && text.Length > SegmentBytes:
+                for (var start = 0; start < text.Length; start += SegmentBytes)
+                {
+                    var length = Math.Min(SegmentBytes, text.Length - start);
+                    json.WriteStringValueSegment(text.AsSpan(start, length), start + length == text.Length);
+                    await SendAsync(context, json, time);
+                }
+
+                break;
+            default:
+                node.WriteTo(json);
+                break;
+        }
+
+        if (json.BytesPending + context.Response.BodyWriter.UnflushedBytes > StreamingResponse.SendThresholdBytes)
+        {
+            await SendAsync(context, json, time);
+        }
+    }
+
+    private static async Task SendAsync(HttpContext context, Utf8JsonWriter json, TimeProvider time)
+    {
+        await json.FlushAsync(context.RequestAborted);
+        await StreamingResponse.SendOrAbortAsync(context, time);
     }
 }

@@ -1,3 +1,5 @@
+using KvStore.Transport;
+
 namespace KvStore.Node.Http;
 
 /// <summary>Sends the parts of long-running responses, which must not wait indefinitely for a stalled client.</summary>
@@ -21,6 +23,11 @@ internal static class StreamingResponse
         {
             context.Abort();
             await sending; // Aborting the connection completes the task.
+        }
+
+        if (Poller.Current is not null)
+        {
+            await Task.Yield(); // A send can complete on a socket thread, whose other clients would wait.
         }
     }
 }

@@ -1,6 +1,5 @@
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
-using System.Text.Json.Nodes;
 using KvStore.Client;
 using KvStore.Node.Replication;
 using KvStore.Storage;
@@ -17,6 +16,10 @@ internal static class ReadEndpoints
 
     // Only keys that are too long to be text can fill a page before it has its number of keys.
     private const int MaxPageBytes = MaxPageSize * Limits.MaxTextKeyBytes;
+    private const int PageKeyOverheadBytes = 32;
+
+    // The rendered elements of a collection take twice its size.
+    private const int MaxBufferedCollectionBytes = 2 * Limits.LargeBytes;
 
     public static void MapReadEndpoints(this IEndpointRouteBuilder app)
     {
@@ -70,17 +73,17 @@ internal static class ReadEndpoints
             : session is null ? ReadConsistency.Local
             : ReadConsistency.Session;
         var sessionPosition = session ?? default;
-        var allowLarge = false;
-        (ReadResult Result, JsonNode? Elements)? read = null;
+        var memory = HttpMemory.Of(context);
+        CollectionJson.RenderedKey read = default;
         var outcome = (await reads.ReadAsync(Read, consistency, sessionPosition)).Outcome;
-        if (outcome == ReadOutcome.Ready && read is null)
+        while (outcome == ReadOutcome.Ready && read.Result is null)
         {
-            await context.RequestServices.GetRequiredService<LargeReadSlots>().AcquireAsync(context);
-            allowLarge = true;
+            // The margin lets a value grow a little while the request waits.
+            await memory.ReserveResponseAsync(read.Bytes + (read.Bytes / 64), context.RequestAborted);
             outcome = (await reads.ReadAsync(Read, consistency, sessionPosition)).Outcome;
         }
 
-        var (result, elements) = read.GetValueOrDefault();
+        var result = read.Result.GetValueOrDefault();
         SessionToken.ThrowIfReadFailed(outcome, sessionPosition, context);
 
         // The data type is known only now, and a collection needs the permission of its own read command as well.
@@ -96,7 +99,11 @@ internal static class ReadEndpoints
         headers.ETag = Precondition.FormatETag(result.Position);
         if (precondition is null || precondition.IsSatisfiedBy(result))
         {
-            return JsonResponse.Create(KeyInfo.Create(key, result, elements, token));
+            memory.OnSendingResponse();
+            var info = KeyInfo.Create(key, result, read.Elements, token);
+            return read is { Elements: { } elements, Bytes: > MaxBufferedCollectionBytes }
+                ? JsonResponse.Stream(info, elements)
+                : JsonResponse.Create(info);
         }
 
         return precondition.IsNotModified(result)
@@ -106,9 +113,11 @@ internal static class ReadEndpoints
         void Read(Transaction txn)
         {
             txn.Select(database);
-            read = CollectionJson.Read(txn, key, allowLarge) is var (row, rendered)
-                ? (Precondition.WithVersion(txn, row), rendered)
-                : null;
+            read = CollectionJson.Read(txn, key, memory);
+            if (read.Result is { } row)
+            {
+                read = read with { Result = Precondition.WithVersion(txn, row) };
+            }
         }
     }
 
@@ -149,6 +158,7 @@ internal static class ReadEndpoints
         var after = KeyEncoding.ParseCursor(context.Request.Query["after"].ToString());
 
         // The cache can answer a local read. Only a view gives the consistent prefix of the log that a session needs.
+        var memory = HttpMemory.Of(context);
         KeysInfo? page = null;
         if (session is null)
         {
@@ -175,7 +185,13 @@ internal static class ReadEndpoints
             page = TakePage(txn.Keyspace.Scan(range).Select(item => item.Key));
         }
 
-        KeysInfo TakePage(IEnumerable<ReadOnlyMemory<byte>> keys) => CreatePage(keys.Where(caller.CanRead), pageSize);
+        KeysInfo TakePage(IEnumerable<ReadOnlyMemory<byte>> keys)
+        {
+            var taken = CreatePage(keys.Where(caller.CanRead), pageSize);
+            var allKeys = taken.Keys.Concat(taken.KeysBase64 ?? []);
+            memory.HoldResponse(allKeys.Sum(key => PageKeyOverheadBytes + (sizeof(char) * key.Length)));
+            return taken;
+        }
     }
 
     // The page still lacks its token.

@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Unicode;
 using KvStore.Node.Replication;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 
@@ -34,15 +35,13 @@ internal sealed class StateWriter(
         var hasBinaryValues = false;
         var hasCollections = false;
         json.WriteStartObject("store"u8);
-        await WriteRowsAsync(Scan(isText: true, withStrings: true), WriteTextValueAsync);
+        await WriteValuesAsync(isText: true, WriteTextValueAsync);
         json.WriteEndObject();
 
         if (hasBinaryValues)
         {
-            var rows = Scan(isText: true, withStrings: true)
-                .Where(row => row.Type == DataType.String && !Utf8.IsValid(row.Value.Span));
             json.WriteStartObject("store_base64"u8);
-            await WriteRowsAsync(rows, row => WriteStringAsync(row, isText: false));
+            await WriteValuesAsync(isText: true, WriteBinaryValueAsync);
             json.WriteEndObject();
         }
 
@@ -66,9 +65,8 @@ internal sealed class StateWriter(
 
         if (_hasSeenBinaryKey)
         {
-            var rows = Scan(isText: false, withStrings: true);
             json.WriteStartArray("binary_keys"u8);
-            await WriteRowsAsync(rows, row => ApiJson.Write(json, DescribeBinaryKey(row)));
+            await WriteValuesAsync(isText: false, WriteBinaryKeyAsync);
             json.WriteEndArray();
         }
 
@@ -87,16 +85,40 @@ internal sealed class StateWriter(
             }
             else
             {
-                return WriteStringAsync(row, isText: true);
+                return WriteStringAsync(row.Key.Span, row, isText: true);
             }
 
             return ValueTask.CompletedTask;
         }
     }
 
-    private ValueTask WriteStringAsync(StateRow row, bool isText)
+    private ValueTask WriteBinaryValueAsync(StateRow row) =>
+        row.Type == DataType.String && !Utf8.IsValid(row.Value.Span)
+            ? WriteStringAsync(row.Key.Span, row, isText: false)
+            : ValueTask.CompletedTask;
+
+    /// <summary>Writes a <see cref="BinaryKeyInfo"/>, whose value may be too large to serialize in one piece.</summary>
+    private async ValueTask WriteBinaryKeyAsync(StateRow row)
     {
-        json.WritePropertyName(row.Key.Span);
+        json.WriteStartObject();
+        json.WriteBase64String("key_base64"u8, row.Key.Span);
+        if (row.Type == DataType.String)
+        {
+            var isText = Utf8.IsValid(row.Value.Span);
+            await WriteStringAsync(isText ? "value"u8 : "value_base64"u8, row, isText);
+        }
+        else
+        {
+            json.WriteString("type"u8, CollectionJson.GetTypeName(row.Type));
+        }
+
+        json.WriteNumber("version"u8, GetVersion(row));
+        json.WriteEndObject();
+    }
+
+    private ValueTask WriteStringAsync(ReadOnlySpan<byte> name, StateRow row, bool isText)
+    {
+        json.WritePropertyName(name);
         if (row.Value.Length > Limits.LargeBytes)
         {
             return LargeValueJson.WriteValueAsync(context, json, row.Value, isText, time);
@@ -112,6 +134,27 @@ internal sealed class StateWriter(
         }
 
         return ValueTask.CompletedTask;
+    }
+
+    // Passes each row on with the whole value of a string.
+    private Task WriteValuesAsync(bool isText, Func<StateRow, ValueTask> writeRow) => WriteRowsAsync(
+        Scan(isText, withStrings: true),
+        row => row.Type == DataType.ChunkedString ? WriteChunkedStringAsync(row, writeRow) : writeRow(row));
+
+    private async ValueTask WriteChunkedStringAsync(StateRow row, Func<StateRow, ValueTask> writeRow)
+    {
+        var memory = HttpMemory.Of(context);
+        var bytes = StateView.GetChunkedStringBytes(row);
+        if (!memory.TryHoldResponse(bytes))
+        {
+            await SendAsync(); // A failure then ends the connection, and is not appended to a part of the response.
+            await memory.ReserveResponseAsync(bytes, context.RequestAborted);
+        }
+
+        var whole = view.WithWholeString(row);
+        memory.OnSendingResponse();
+        await writeRow(whole);
+        memory.ReleaseResponse();
     }
 
     private Task WriteRowsAsync(IEnumerable<StateRow> rows, Action<StateRow> writeRow) =>
@@ -131,22 +174,19 @@ internal sealed class StateWriter(
             var bufferedBytes = json.BytesPending + context.Response.BodyWriter.UnflushedBytes;
             if (bufferedBytes > StreamingResponse.SendThresholdBytes)
             {
-                await json.FlushAsync(context.RequestAborted);
-                await StreamingResponse.SendOrAbortAsync(context, time);
+                await SendAsync();
             }
         }
     }
 
-    private BinaryKeyInfo DescribeBinaryKey(StateRow row)
+    private async Task SendAsync()
     {
-        var isString = row.Type == DataType.String;
-        var (text, base64) = isString ? ApiJson.ToTextOrBase64(row.Value.Span) : default;
-        var typeName = isString ? null : CollectionJson.GetTypeName(row.Type);
-        return new BinaryKeyInfo(Convert.ToBase64String(row.Key.Span), text, base64, typeName, GetVersion(row));
+        await json.FlushAsync(context.RequestAborted);
+        await StreamingResponse.SendOrAbortAsync(context, time);
     }
 
     /// <summary>Enumerates either the text keys or all others.</summary>
-    /// <param name="withStrings">Whether the rows must have the whole values of strings.</param>
+    /// <param name="withStrings">Whether the rows must have the values of strings that are not chunked.</param>
     private IEnumerable<StateRow> Scan(bool isText, bool withStrings = false)
     {
         foreach (var row in view.Rows(database, withStrings).Where(row => caller.CanRead(row.Key)))
@@ -155,7 +195,7 @@ internal sealed class StateWriter(
             _hasSeenBinaryKey |= !isTextKey;
             if (isTextKey == isText)
             {
-                yield return withStrings ? view.WithWholeString(row) : row;
+                yield return row;
             }
         }
     }

@@ -25,12 +25,12 @@ internal sealed class WatchEndpoint(
 
     // Guards the most recently started log read and the index at which it starts.
     private readonly Lock _sharedReadLock = new();
-    private Task<List<WatchedEntry<WatchEvent>>?>? _sharedRead;
+    private Task<Batch?>? _sharedRead;
     private long _sharedReadIndex;
 
     // Watchers reach a large write at different times, and a copy for each of them would exhaust the memory.
     private readonly SemaphoreSlim _largeWriteGate = new(1);
-    private readonly WeakReference<WatchedEntry<WatchEvent>?> _largeWrite = new(null);
+    private readonly WeakReference<Batch?> _largeWrite = new(null);
 
     private int _watcherCount;
 
@@ -66,6 +66,15 @@ internal sealed class WatchEndpoint(
         return new WatchEvent([.. header, .. ApiJson.Serialize(info), (byte)'\n'], info.LargeValue);
     }
 
+    // The events refer to the entries, which take as much as their lines again, or as their fragments.
+    private static Batch CreateBatch(List<Entry> entries)
+    {
+        var watched = entries.ConvertAll(entry => WatchedEntry.Create(entry, CreateEvent));
+        var lineBytes = watched.SelectMany(entry => entry.Changes).Sum(change => (long)change.Event.Lines.Length);
+        var fragmentBytes = entries is [{ IsWrite: true, Fragment: { } last }] ? last.TotalBytes : 0;
+        return new Batch(watched, new SharedCharge(lineBytes + Math.Max(lineBytes, fragmentBytes)));
+    }
+
     private static void WriteText(IBufferWriter<byte> body, string text) => Encoding.UTF8.GetBytes(text, body);
 
     private static ApiException ToApiException(ChangesLostException lost) => new(new ApiProblem(
@@ -73,8 +82,8 @@ internal sealed class WatchEndpoint(
         $"{lost.Message} Watch without 'from', read the keys you need, and skip changes up to the versions you read."));
 
     // A read that failed, or that timed out with no entries, has to be repeated. Any other result stays valid.
-    private static bool IsReusable(Task<List<WatchedEntry<WatchEvent>>?> read) =>
-        !read.IsCompleted || read is { IsCompletedSuccessfully: true, Result: null or { Count: > 0 } };
+    private static bool IsReusable(Task<Batch?> read) =>
+        !read.IsCompleted || read is { IsCompletedSuccessfully: true, Result: null or { Entries.Count: > 0 } };
 
     private async Task WatchAsync(HttpContext context, byte[] prefix, string? from)
     {
@@ -161,7 +170,7 @@ internal sealed class WatchEndpoint(
             var sentAt = time.GetTimestamp();
             do
             {
-                var entries = await GetSharedRead(cursor.NextIndex).WaitAsync(context.RequestAborted)
+                var batch = await GetSharedRead(cursor.NextIndex).WaitAsync(context.RequestAborted)
                     ?? throw ChangesLostException.Compacted(cursor.NextIndex);
                 if (MustEnd)
                 {
@@ -175,10 +184,19 @@ internal sealed class WatchEndpoint(
                     continue;
                 }
 
-                foreach (var entry in entries)
+                var account = HttpMemory.Of(context).Account;
+                batch.Charge.Retain(account, MemoryUse.Output);
+                try
                 {
-                    var events = cursor.Advance(entry, prefix, caller.CanRead);
-                    await WriteEventsAsync(context, entry.Position, events);
+                    foreach (var entry in batch.Entries)
+                    {
+                        var events = cursor.Advance(entry, prefix, caller.CanRead);
+                        await WriteEventsAsync(context, entry.Position, events);
+                    }
+                }
+                finally
+                {
+                    batch.Charge.Release(account, MemoryUse.Output);
                 }
             }
             while (body.UnflushedBytes == 0 && time.GetElapsedTime(sentAt) < KeepAliveInterval);
@@ -203,7 +221,7 @@ internal sealed class WatchEndpoint(
     }
 
     // Most watchers wait for the same index, so they share one log read and its serialized events.
-    private Task<List<WatchedEntry<WatchEvent>>?> GetSharedRead(long fromIndex)
+    private Task<Batch?> GetSharedRead(long fromIndex)
     {
         lock (_sharedReadLock)
         {
@@ -217,9 +235,9 @@ internal sealed class WatchEndpoint(
         }
     }
 
-    // Waits up to the keep-alive interval for entries that are committed and visible. Returns an empty list if there
+    // Waits up to the keep-alive interval for entries that are committed and visible. Returns an empty batch if there
     // are none, or null if the log has been compacted past the index.
-    private async Task<List<WatchedEntry<WatchEvent>>?> ReadEntriesAsync(long fromIndex)
+    private async Task<Batch?> ReadEntriesAsync(long fromIndex)
     {
         var readChanges = await loop.ReadWhenAsync(
             raft => raft.ApplicableIndex >= fromIndex || MustEnd,
@@ -231,41 +249,36 @@ internal sealed class WatchEndpoint(
             return null;
         }
 
-        var result = new List<WatchedEntry<WatchEvent>>(entries.Count);
-        foreach (var entry in entries)
-        {
-            var isLarge = entry is { IsWrite: true, Fragment: not null };
-            var events = isLarge ? await ReadLargeWriteAsync(entry) : WatchedEntry.Create(entry, CreateEvent);
-            if (events is null)
-            {
-                return null;
-            }
+        // A large write is a batch of its own, so that watchers share it wherever their reads have started.
+        return entries is [var first, ..] && IsLarge(first)
+            ? await ReadLargeWriteAsync(first)
+            : CreateBatch([.. entries.TakeWhile(entry => !IsLarge(entry))]);
 
-            result.Add(events);
-        }
-
-        return result;
+        static bool IsLarge(Entry entry) => entry is { IsWrite: true, Fragment: not null };
     }
 
     // Returns null if the fragments have been compacted.
-    private async Task<WatchedEntry<WatchEvent>?> ReadLargeWriteAsync(Entry entry)
+    private async Task<Batch?> ReadLargeWriteAsync(Entry entry)
     {
         await _largeWriteGate.WaitAsync();
         try
         {
-            if (!_largeWrite.TryGetTarget(out var events) || events.Position.Index != entry.Index)
+            if (!_largeWrite.TryGetTarget(out var batch) || batch.Entries[0].Position.Index != entry.Index)
             {
-                events = store.Log.TryReadFragments(entry) ? WatchedEntry.Create(entry, CreateEvent) : null;
-                _largeWrite.SetTarget(events);
+                batch = store.Log.TryReadFragments(entry) ? CreateBatch([entry]) : null;
+                _largeWrite.SetTarget(batch);
             }
 
-            return events;
+            return batch;
         }
         finally
         {
             _largeWriteGate.Release();
         }
     }
+
+    /// <summary>Consecutive log entries, which all watchers at their index share.</summary>
+    private sealed record Batch(List<WatchedEntry<WatchEvent>> Entries, SharedCharge Charge);
 
     /// <summary>The change of one key, serialized as the <c>event</c> and <c>data</c> lines of an event.</summary>
     private readonly record struct WatchEvent(byte[] Lines, ReadOnlyMemory<byte> LargeValue);

@@ -19,6 +19,12 @@ internal sealed class JsonBodyReader
     // JsonDocument's parsing time is quadratic in the nesting depth.
     private const int MaxDepth = 64;
 
+    // JsonDocument takes 12 bytes for a token, which can be a single byte. The largest batch has about 15,000.
+    private const int MaxTokens = 100_000;
+
+    // The body itself, the values that are decoded from it, and their log entry.
+    private const int BodyCopies = 3;
+
     private Dictionary<string, string[]>? _errors;
     private JsonElement _currentObject;
     private string _pathPrefix = ""; // The path of the current object, such as "writes[2]."; empty for the root.
@@ -27,11 +33,11 @@ internal sealed class JsonBodyReader
     private static ReadOnlySpan<byte> ByteOrderMark => "\uFEFF"u8;
 
     /// <summary>Buffers the request body, parses it as a JSON object, and reads its fields.</summary>
-    /// <param name="readFields">Builds the result, which must not reference the body's buffer.</param>
+    /// <param name="readFields">Builds the result, which must not reference the JSON document.</param>
     /// <param name="detail">
     /// The problem's <c>detail</c> if the body is invalid; null to join the messages of all field errors.
     /// </param>
-    /// <exception cref="ApiException">422 for an invalid body, or 413 for a value that is too large.</exception>
+    /// <exception cref="ApiException">422: the body is invalid. 413: it is too large. 503: it has no room.</exception>
     public static async ValueTask<T> ReadAsync<T>(
         HttpContext context, Func<JsonBodyReader, T> readFields, string? detail = null)
     {
@@ -43,14 +49,13 @@ internal sealed class JsonBodyReader
         }
         else
         {
-            var body = await BufferBodyAsync(context.Request);
+            var body = await HttpMemory.Of(context).ReadBodyAsync(context, BodyCopies);
             if (SocketThreads.ExceedsInlineLimit(body.Length))
             {
                 await Task.Yield(); // Parse a large body on the thread pool, not on a socket thread.
             }
 
             result = reader.Parse(body, readFields);
-            context.Request.BodyReader.AdvanceTo(body.End);
         }
 
         reader.ThrowIfInvalid(detail);
@@ -212,33 +217,21 @@ internal sealed class JsonBodyReader
             : null;
     }
 
-    // Waits until the whole body has arrived, without consuming it.
-    private static async ValueTask<ReadOnlySequence<byte>> BufferBodyAsync(HttpRequest request)
+    private static bool HasTooManyTokens(ReadOnlySpan<byte> body)
     {
-        var pipe = request.BodyReader;
-        var buffer = ReadOnlySequence<byte>.Empty;
-        try
+        if (body.Length <= MaxTokens)
         {
-            while (true)
-            {
-                var read = await pipe.ReadAsync(CancellationToken.None); // Closing the connection ends the read.
-                buffer = read.Buffer;
-                if (read.IsCompleted)
-                {
-                    return buffer;
-                }
+            return false;
+        }
 
-                pipe.AdvanceTo(buffer.Start, buffer.End);
-            }
-        }
-        catch (BadHttpRequestException e) when (
-            e.StatusCode == StatusCodes.Status400BadRequest && !buffer.IsEmpty && request.ContentLength is not null)
+        var reader = new Utf8JsonReader(body, new JsonReaderOptions { MaxDepth = MaxDepth });
+        var count = 0;
+        while (count <= MaxTokens && reader.Read())
         {
-            // The client disconnected in the middle of the body. Kestrel still considers the read to be in progress,
-            // and unless it is completed here, Kestrel logs an error when it tries to read the next request.
-            pipe.AdvanceTo(buffer.Start, buffer.End);
-            throw;
+            count++;
         }
+
+        return count > MaxTokens;
     }
 
     private static string Describe(JsonValueKind kind) => kind switch
@@ -251,15 +244,21 @@ internal sealed class JsonBodyReader
         _ => "null",
     };
 
-    private T? Parse<T>(ReadOnlySequence<byte> body, Func<JsonBodyReader, T> readFields)
+    private T? Parse<T>(ReadOnlyMemory<byte> body, Func<JsonBodyReader, T> readFields)
     {
-        if (body.FirstSpan.StartsWith(ByteOrderMark))
+        if (body.Span.StartsWith(ByteOrderMark))
         {
-            body = body.Slice(ByteOrderMark.Length);
+            body = body[ByteOrderMark.Length..];
         }
 
         try
         {
+            if (HasTooManyTokens(body.Span))
+            {
+                AddError(BodyPath, $"The body has more than {MaxTokens} names and values. Send fewer.");
+                return default;
+            }
+
             using var document = JsonDocument.Parse(body, new JsonDocumentOptions { MaxDepth = MaxDepth });
             return TryEnterObject(document.RootElement, BodyPath, "The body") ? readFields(this) : default;
         }

@@ -12,15 +12,13 @@ public class NodeEndpoint : IAsyncDisposable
     private static readonly JsonSerializerOptions Json =
         new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
 
-    private readonly SslClientAuthenticationOptions? _tls;
-
     /// <param name="tls">How clients verify the node if the scheme of its address is <c>https</c>.</param>
     public NodeEndpoint(string id, Uri address, int redisPort, SslClientAuthenticationOptions? tls = null)
     {
         Id = id;
         Address = address;
         RedisPort = redisPort;
-        _tls = address.Scheme == Uri.UriSchemeHttps ? tls : null;
+        Tls = address.Scheme == Uri.UriSchemeHttps ? tls : null;
 
         // Trace propagation is off, so a request carries only the trace context that the test gives it.
         var handler = new SocketsHttpHandler { UseProxy = false, ActivityHeadersPropagator = null, SslOptions = tls };
@@ -46,6 +44,9 @@ public class NodeEndpoint : IAsyncDisposable
 
     /// <summary>Whether the node should respond: the test has started it, and has not stopped or paused it.</summary>
     public bool IsRunning { get; internal set; } = true;
+
+    /// <summary>How clients verify the node; null if it does not use TLS.</summary>
+    internal SslClientAuthenticationOptions? Tls { get; }
 
     /// <summary>Returns the body of a successful <c>GET</c>, and retries until there is one.</summary>
     /// <remarks>A node closes its listeners for a moment when it reopens its store.</remarks>
@@ -104,7 +105,7 @@ public class NodeEndpoint : IAsyncDisposable
     public override string ToString() => Id;
 
     internal Task<RedisClient> ConnectRedisAsync() =>
-        RedisClient.ConnectAsync(RedisPort, _tls, IPAddress.TryParse(Address.Host, out var host) ? host : null);
+        RedisClient.ConnectAsync(RedisPort, Tls, IPAddress.TryParse(Address.Host, out var host) ? host : null);
 
     /// <summary>Writes a value over HTTP, and returns the response whether or not the write succeeded.</summary>
     /// <param name="ttlSeconds">The key's TTL; null for none.</param>

@@ -25,11 +25,11 @@ internal sealed class HttpRelay(
     public static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(1);
 
     private const int CopyBufferBytes = 16 << 10;
+    private const int RelayBytes = 2 * CopyBufferBytes; // That buffer, and the connection to the leader.
 
     // A leader that has been replaced still answers or refuses the requests that it has, unless it is unreachable.
     private static readonly TimeSpan RetirementTimeout = TimeSpan.FromSeconds(2);
 
-    private readonly RequestBodyBudget _budget = new();
     private readonly Lock _gate = new();
     private volatile ConnectionPool? _pool;
 
@@ -52,7 +52,8 @@ internal sealed class HttpRelay(
     /// <exception cref="ApiException">The request cannot be relayed, and was not sent.</exception>
     public async Task RelayAsync(HttpContext context)
     {
-        using var request = await RelayedRequest.ReadAsync(context, _budget);
+        var request = await RelayedRequest.ReadAsync(context);
+        HttpMemory.Of(context).HoldResponse(RelayBytes);
         var isProbe = request.Target == "/health";
         var timeout = isProbe ? ProbeTimeout : options.LeaderTimeout;
         var startedAt = time.GetTimestamp();

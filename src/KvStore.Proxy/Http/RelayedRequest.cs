@@ -1,23 +1,20 @@
 using System.Net;
 using KvStore.Transport;
-using Microsoft.AspNetCore.Http.Features;
 
 namespace KvStore.Proxy;
 
 /// <summary>A client's HTTP request, held in memory so that it can be offered to one leader after another.</summary>
-internal sealed class RelayedRequest : IDisposable
+internal sealed class RelayedRequest
 {
     // A key can be any text, so dot segments and escapes must stay as they are (see RequestTarget).
     private static readonly UriCreationOptions Verbatim = new() { DangerousDisablePathAndQueryCanonicalization = true };
 
     private readonly HttpContext _context;
-    private readonly RequestBodyBudget _budget;
-    private readonly ArrayBufferWriter<byte> _body = new();
+    private ReadOnlyMemory<byte> _body;
 
-    private RelayedRequest(HttpContext context, RequestBodyBudget budget)
+    private RelayedRequest(HttpContext context)
     {
         _context = context;
-        _budget = budget;
         Target = RequestTarget.GetPathAndQuery(context).ToString();
     }
 
@@ -28,28 +25,20 @@ internal sealed class RelayedRequest : IDisposable
 
     /// <summary>Receives the whole request.</summary>
     /// <exception cref="ApiException">404: the target is not a path. 413 or 503: the body does not fit.</exception>
-    public static async ValueTask<RelayedRequest> ReadAsync(HttpContext context, RequestBodyBudget budget)
+    public static async ValueTask<RelayedRequest> ReadAsync(HttpContext context)
     {
-        var request = new RelayedRequest(context, budget);
+        var request = new RelayedRequest(context);
         if (!request.Target.StartsWith('/') || HttpMethods.IsConnect(context.Request.Method))
         {
             throw new ApiException(ApiProblem.NotFound);
         }
 
-        try
+        if (!request.IsRead)
         {
-            if (!request.IsRead)
-            {
-                await request.ReadBodyAsync();
-            }
+            request._body = await HttpMemory.Of(context).ReadBodyAsync(context, copies: 1);
+        }
 
-            return request;
-        }
-        catch
-        {
-            request.Dispose();
-            throw;
-        }
+        return request;
     }
 
     /// <summary>Returns whether the node may have received any part of a message.</summary>
@@ -63,56 +52,10 @@ internal sealed class RelayedRequest : IDisposable
         {
             // Even a request without a body has content: HttpClient silently resends one that has none if its
             // connection breaks.
-            Content = new TrackedContent(_body.WrittenMemory),
+            Content = new TrackedContent(_body),
         };
         RelayedHeaders.CopyRequest(_context, message);
         return message;
-    }
-
-    public void Dispose() => _budget.Release(_body.WrittenCount);
-
-    private async Task ReadBodyAsync()
-    {
-        // Without a limit of its own, Kestrel drains a rejected body, so that a client that is still sending sees why.
-        _context.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize = null;
-        var declaredBytes = _context.Request.ContentLength;
-        var reader = _context.Request.BodyReader;
-        var isComplete = false;
-        while (!isComplete)
-        {
-            var result = await reader.ReadAsync(_context.RequestAborted);
-            try
-            {
-                if ((declaredBytes ?? _body.WrittenCount + result.Buffer.Length) > ApiLimits.MaxBodyBytes)
-                {
-                    throw new ApiException(ApiProblem.BodyTooLarge(declaredBytes));
-                }
-
-                Append(result.Buffer);
-                isComplete = result.IsCompleted;
-            }
-            finally
-            {
-                reader.AdvanceTo(result.Buffer.End);
-            }
-        }
-    }
-
-    private void Append(ReadOnlySequence<byte> bytes)
-    {
-        if (bytes.IsEmpty)
-        {
-            return;
-        }
-
-        if (!_budget.TryReserve(bytes.Length))
-        {
-            throw new ApiException(ApiProblem.WriteRejected(
-                $"The proxy already holds {RequestBodyBudget.MaxBytes >> 20} MiB of requests. Retry in a moment."));
-        }
-
-        bytes.CopyTo(_body.GetSpan((int)bytes.Length));
-        _body.Advance((int)bytes.Length);
     }
 
     /// <summary>

@@ -56,6 +56,10 @@ public sealed class StateView : IDisposable
     private HashSet<ByteString> DroppedCollectionIds =>
         field ??= _unapplied.SelectMany(entry => entry.DroppedCollectionIds).ToHashSet(KeyComparer.Instance);
 
+    /// <summary>Returns the length that <see cref="WithWholeString"/> gives the row of a chunked string.</summary>
+    public static long GetChunkedStringBytes(StateRow row) =>
+        CollectionMetadata.Parser.ParseFrom(row.Value.Span).StringBytes;
+
     /// <summary>
     /// Enumerates the live top-level rows of a database in the order of <see cref="StoredKey.GetRange"/>, with their
     /// keys as clients name them. A hash whose fields have all expired is left out.

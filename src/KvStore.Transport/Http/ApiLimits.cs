@@ -18,6 +18,9 @@ public static class ApiLimits
     /// </summary>
     public const int MaxTargetBytes = (4 * (64 << 10)) + (8 << 10);
 
+    /// <summary>The limit on all headers of a request.</summary>
+    public const int MaxHeaderBytes = MaxTargetBytes + (32 << 10);
+
     /// <summary>The most characters in the header <see cref="ApiHeaders.IdempotencyKey"/>.</summary>
     public const int MaxIdempotencyKeyLength = 255;
 }

@@ -109,18 +109,4 @@ public sealed class RedisBinding(
 
         return Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any;
     }
-
-    private sealed class LayeredListener(IConnectionListener inner, Func<ConnectionContext, ConnectionContext> addLayer)
-        : IConnectionListener
-    {
-        public EndPoint EndPoint => inner.EndPoint;
-
-        public async ValueTask<ConnectionContext?> AcceptAsync(CancellationToken cancellationToken = default) =>
-            await inner.AcceptAsync(cancellationToken) is { } connection ? addLayer(connection) : null;
-
-        public ValueTask UnbindAsync(CancellationToken cancellationToken = default) =>
-            inner.UnbindAsync(cancellationToken);
-
-        public ValueTask DisposeAsync() => inner.DisposeAsync();
-    }
 }

@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using KvStore.Client;
+using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Transport;
 
@@ -12,15 +13,17 @@ public static class ServerApplication
     /// <param name="defaultPort">The port of localhost on which to listen, unless an address is configured.</param>
     public static void UseApiServer(this WebApplicationBuilder builder, int defaultPort)
     {
+        // With HTTP/2, one connection could have a hundred requests, and their compressed headers would take memory
+        // before any code of ours could count it. Clients that offer HTTP/2 fall back.
+        builder.Configuration["Kestrel:EndpointDefaults:Protocols"] = "Http1";
         builder.WebHost.UseKestrelHttpsConfiguration();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
             kestrel.AddServerHeader = false;
 
-            // A client must be able to name the longest key. In HTTP/2, the target is one of the headers.
+            // A client must be able to name the longest key.
             kestrel.Limits.MaxRequestLineSize = ApiLimits.MaxTargetBytes;
-            kestrel.Limits.Http2.MaxRequestHeaderFieldSize = ApiLimits.MaxTargetBytes;
-            kestrel.Limits.MaxRequestHeadersTotalSize += ApiLimits.MaxTargetBytes;
+            kestrel.Limits.MaxRequestHeadersTotalSize = ApiLimits.MaxHeaderBytes;
 
             // By default Kestrel rejects a non-ASCII header byte without an explanation.
             kestrel.RequestHeaderEncodingSelector = static _ => Encoding.Latin1;
@@ -36,6 +39,14 @@ public static class ServerApplication
     /// <summary>Registers the process's <see cref="MemoryBudget"/>.</summary>
     public static void AddMemoryBudget(this IServiceCollection services, long limitBytes) => services.AddSingleton(
         provider => ActivatorUtilities.CreateInstance<MemoryBudget>(provider, limitBytes, TimeProvider.System));
+
+    /// <summary>Makes Kestrel use the transport whose connections count in the <see cref="MemoryBudget"/>.</summary>
+    public static void AddHttpTransport(this IServiceCollection services, bool usesRuntimeSockets) =>
+        services.AddSingleton<IConnectionListenerFactory>(
+            provider => ActivatorUtilities.CreateInstance<HttpTransport>(provider, usesRuntimeSockets));
+
+    /// <summary>Adds the middleware of <see cref="HttpMemory"/>, which must precede all that serves requests.</summary>
+    public static void UseHttpMemory(this IApplicationBuilder app) => app.Use(HttpMemory.ServeAsync);
 
     /// <summary>
     /// Logs the server's addresses once it has started, and reports the expiry and the failed reloads of its TLS

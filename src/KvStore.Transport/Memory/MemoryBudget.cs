@@ -87,6 +87,9 @@ public sealed class MemoryBudget
         return account;
     }
 
+    /// <summary>Returns whether memory would be scarce (<see cref="IsScarce"/>) if more of it were in use.</summary>
+    public bool WouldBeScarce(long moreBytes) => UsedBytes + moreBytes > LimitBytes / 2;
+
     /// <summary>Explains to a client why there was no room for something.</summary>
     /// <param name="subject">What needed the memory, such as "The request".</param>
     public string DescribeShortage(string subject, long bytes) =>

@@ -5,7 +5,7 @@ using Microsoft.AspNetCore.Connections;
 namespace KvStore.Transport;
 
 /// <summary>
-/// A Redis client's connection over TLS, over the runtime's sockets, or both. It stands in for the kernel's socket
+/// A client's connection over TLS, over the runtime's sockets, or both. It stands in for the kernel's socket
 /// beneath the usual reader and writer, so it has their buffering, backpressure and accounting of memory.
 /// </summary>
 /// <remarks>

@@ -31,6 +31,9 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
     private bool _isHungUp;
     private bool _isCompleted;
 
+    /// <summary>Is told how many bytes each call of <c>AdvanceTo</c> has consumed.</summary>
+    public Action<long>? OnConsumed { get; set; }
+
     // Whether a read can complete without receiving from the socket.
     private bool HasResult => _hasUnexaminedData || _isCanceled || _isCompleted;
 
@@ -108,7 +111,8 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
     public override void AdvanceTo(SequencePosition consumed, SequencePosition examined)
     {
         var first = _lastResultBuffer.GetOffset(_lastResultBuffer.Start);
-        _start += (int)(_lastResultBuffer.GetOffset(consumed) - first);
+        var consumedBytes = _lastResultBuffer.GetOffset(consumed) - first;
+        _start += (int)consumedBytes;
         _hasUnexaminedData = _lastResultBuffer.GetOffset(examined) - first < _lastResultBuffer.Length;
         _lastResultBuffer = default;
         if (_start == _end)
@@ -117,6 +121,7 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
         }
 
         UpdateCharge();
+        OnConsumed?.Invoke(consumedBytes);
     }
 
     public override void CancelPendingRead()

@@ -16,14 +16,11 @@ namespace KvStore.Transport;
 /// <param name="budget">Gives each connection a <see cref="MemoryAccount"/>, which is among its features.</param>
 public sealed class SocketTransport(
     SocketThreads threads, int maxUnsentBytes, IMemoryPoolFactory<byte> pools, MemoryBudget budget)
-    : IConnectionListenerFactory, IConnectionListenerFactorySelector, IMemoryPoolFeature
+    : IConnectionListenerFactory, IMemoryPoolFeature
 {
     private const int ListenBacklog = 512;
 
     MemoryPool<byte> IMemoryPoolFeature.MemoryPool { get; } = pools.Create(new MemoryPoolOptions { Owner = "kvstore" });
-
-    /// <summary>Returns whether an endpoint is a TCP address.</summary>
-    public bool CanBind(EndPoint endpoint) => endpoint is IPEndPoint;
 
     /// <summary>Starts listening. The accepted connections are spread over the socket threads.</summary>
     /// <exception cref="AddressInUseException">Another socket is already bound to the endpoint.</exception>

@@ -151,7 +151,7 @@ public sealed class RedisRelayTests
             Assert.EndsWith($" {padding}{i}", await client.ReadReplyAsync(), StringComparison.Ordinal);
         }
 
-        // One value that is larger than the proxy's request log.
+        // One value that is far larger than any buffer on its way.
         var value = new string('y', 17 << 20);
         Assert.Equal("+OK", await client.ExecuteAsync($"SET large {value}"));
         Assert.True(await client.ExecuteAsync("GET large") == $"${value.Length} {value}");

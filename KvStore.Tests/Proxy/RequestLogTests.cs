@@ -1,5 +1,8 @@
+using System.Buffers;
 using KvStore.Node;
 using KvStore.Proxy;
+using KvStore.Transport;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace KvStore.Tests.Proxy;
 
@@ -36,10 +39,23 @@ public sealed class RequestLogTests
     }
 
     [Fact]
-    public void A_request_above_the_limit_is_dropped_and_the_log_recovers_once_it_is_answered()
+    public void The_errors_for_a_long_pipeline_are_limited()
+    {
+        var requests = Encoding.ASCII.GetBytes(string.Concat(Enumerable.Repeat("PING\r\n", 20_000)));
+        var output = new ArrayBufferWriter<byte>();
+
+        ProxyCommands.Classifier.Reject(requests, "TRYAGAIN", output);
+
+        Assert.Equal(10_000, output.WrittenSpan.Count((byte)'\n'));
+    }
+
+    [Fact]
+    public void A_request_that_would_make_memory_scarce_is_dropped_and_the_log_recovers_once_it_is_answered()
     {
         const int Megabytes = 20;
-        using var log = new RequestLog();
+        var budget = new MemoryBudget(32 << 20, TimeProvider.System, NullLogger<MemoryBudget>.Instance);
+        using var account = budget.Open(() => "a client", () => { });
+        using var log = new RequestLog(account);
         var megabyte = new byte[1 << 20];
         for (var i = 0; i < Megabytes; i++)
         {
@@ -48,6 +64,7 @@ public sealed class RequestLogTests
 
         log.Append("PING\r\n"u8);
         Assert.False(log.IsComplete);
+        Assert.False(budget.IsScarce);
 
         log.Advance(Megabytes << 20, Megabytes << 20);
         Assert.True(log.IsComplete);

@@ -13,6 +13,9 @@ internal sealed record ProxyOptions
     private const int DefaultLeaderTimeoutMs = 10_000;
     private const int MaxLeaderTimeoutMs = 600_000;
 
+    // The rest of the heap is for garbage, pooled buffers, and the memory of evicted clients until they have closed.
+    private const double HeapShare = 1.0 / 3;
+
     /// <summary><c>NODES</c> and <c>JOIN</c>: where the proxy starts to look for the cluster's members.</summary>
     public required ClusterSeeds Seeds { get; init; }
 
@@ -55,7 +58,7 @@ internal sealed record ProxyOptions
                 MaxLeaderTimeoutMs,
                 DefaultLeaderTimeoutMs,
                 "how long a request waits for a leader")),
-            ClientMemoryBytes = settings.GetClientMemoryBytes(heapShare: 0.5),
+            ClientMemoryBytes = settings.GetClientMemoryBytes(heapShare: HeapShare),
             ClusterSecret = settings.GetClusterSecret(),
             Certificates = Certificates.FromEnvironment(settings, TimeProvider.System),
             UsesRuntimeSockets = settings.GetUsesRuntimeSockets(),

@@ -20,11 +20,13 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
 
     private readonly ClientInput _input = new(client.Transport.Input);
     private readonly PipeWriter _output = client.Transport.Output;
-    private readonly SessionState _state = new();
+    private readonly SessionState _state = new(client.GetAccount());
     private readonly RepeatLimit _repeats = new(endpoint.Commands);
 
     private bool _hasBeenRelayed;
     private bool _isKnownSubscriber; // To the endpoint's SubscriberGate.
+    private volatile TunnelStream? _relayedStream;
+    private volatile bool _isAborted;
     private volatile bool _isLeaderSilent;
     private volatile bool _isWaitingForClient;
 
@@ -33,6 +35,9 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     /// <exception cref="TimeoutException">The client does not read its replies.</exception>
     public async Task RunAsync()
     {
+        var account = client.GetAccount();
+        account.Describe = () => $"the Redis client {id} at {client.RemoteEndPoint}";
+        account.Disconnect = Abort;
         Leader? lostLeader = null;
         while (await new SessionAttacher(client, id, _input, _state, endpoint).AttachAsync() is { } connection)
         {
@@ -69,7 +74,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 UpdateSubscriberGate(leader: null);
             }
 
-            if (_input.IsDone || finalFrame is not (null or RelayFrame.Detached or RelayFrame.InDoubt))
+            if (_isAborted || _input.IsDone || finalFrame is not (null or RelayFrame.Detached or RelayFrame.InDoubt))
             {
                 return;
             }
@@ -97,7 +102,13 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     }
 
     /// <summary>Closes the connection immediately. Thread-safe.</summary>
-    public void Abort() => client.Abort();
+    public void Abort()
+    {
+        // A session whose leader neither reads nor replies, as for a blocked client, would not notice the client's end.
+        Interlocked.Exchange(ref _isAborted, true);
+        client.Abort();
+        _relayedStream?.Abort();
+    }
 
     /// <summary>Waits until the client has read its replies or the send timeout passes.</summary>
     public async ValueTask DisposeAsync()
@@ -136,6 +147,12 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     {
         using var finished = new CancellationTokenSource();
         await using var stopping = endpoint.Stopping.Register(_input.Reader.CancelPendingRead);
+        Interlocked.Exchange(ref _relayedStream, connection.Stream);
+        if (_isAborted)
+        {
+            return null;
+        }
+
         _input.Resume();
         var sending = SendRequestsAsync(connection);
         var watching = LeaveRetiredLeaderAsync(connection, finished.Token);

@@ -10,6 +10,9 @@ namespace KvStore.Proxy;
 /// <param name="IsBlocking">Returns whether a request can block its client, like <c>BRPOP</c>.</param>
 public sealed record CommandClassifier(Func<Arguments, bool> IsRepeatable, Func<Arguments, bool> IsBlocking)
 {
+    // An error can be many times the size of its request, and all of them are in memory at once.
+    private const int MaxRejections = 10_000;
+
     /// <summary>Returns whether the unanswered requests can be sent again, even if they have been executed.</summary>
     internal bool CanRepeat(RequestLog log)
     {
@@ -22,7 +25,7 @@ public sealed record CommandClassifier(Func<Arguments, bool> IsRepeatable, Func<
     /// <remarks>The workers of job queues exit on an error reply to that one, but reconnect without it.</remarks>
     internal void Reject(ReadOnlyMemory<byte> requests, string error, IBufferWriter<byte> output)
     {
-        foreach (var _ in Parse(requests).TakeWhile(request => !IsBlocking(request)))
+        foreach (var _ in Parse(requests).TakeWhile(request => !IsBlocking(request)).Take(MaxRejections))
         {
             Reply.Error(error).WriteTo(output, isResp3: false);
         }

@@ -1,3 +1,6 @@
+using System.Numerics;
+using KvStore.Transport;
+
 namespace KvStore.Proxy;
 
 /// <summary>
@@ -5,19 +8,19 @@ namespace KvStore.Proxy;
 /// <see cref="ReplayPosition"/> on. This class is thread-safe.
 /// </summary>
 /// <remarks>
-/// When the bytes exceed a limit, the log drops them, and the session cannot move until they are answered. Waiting for
-/// room instead would deadlock on a large request, and on a client that sends a whole pipeline before it reads.
+/// When a large log cannot grow because memory is scarce, it drops its bytes, and the session cannot move until they
+/// are answered. Waiting for room instead would deadlock on a large request, and on a client that sends a whole
+/// pipeline before it reads.
 /// </remarks>
-internal sealed class RequestLog : IDisposable
+/// <param name="account">Is charged for the log; null for no limit.</param>
+internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
 {
     private const int MinBufferBytes = 1 << 10;
-    private const int MaxUncountedBytes = 32 << 10;
-    private const int MaxBufferBytes = 16 << 20;
-    private const long MaxProcessBytes = 128 << 20;
-
-    private static long _processBytes; // The buffers of all logs that are larger than MaxUncountedBytes.
+    private const int SmallBufferBytes = 32 << 10; // A log of this size is never dropped.
+    private const int MaxPooledBytes = 256 << 10; // The pool would keep larger buffers, where no budget sees them.
 
     private readonly Lock _gate = new();
+    private MemoryCharge _charge = new(account, MemoryUse.Request);
     private byte[] _buffer = [];
     private int _offset;
     private int _count; // The log holds the last _count bytes before _endPosition.
@@ -83,33 +86,42 @@ internal sealed class RequestLog : IDisposable
         }
     }
 
-    private static long CountProcessBytes(int bufferBytes, int sign) =>
-        bufferBytes > MaxUncountedBytes ? Interlocked.Add(ref _processBytes, sign * bufferBytes) : 0;
-
     // The new buffer has at least a quarter to spare, so that a long pipeline is not copied on every append.
     private bool TryMakeRoom(int bytes)
     {
-        var requiredBytes = (long)_count + bytes + (_count / 4);
-        if (requiredBytes > MaxBufferBytes)
+        var requiredBytes = Math.Max(MinBufferBytes, (long)_count + bytes + (_count / 4));
+        var capacity = (long)BitOperations.RoundUpToPowerOf2((ulong)requiredBytes);
+        var isScarce = account?.Budget.WouldBeScarce(capacity - _buffer.Length) == true;
+        if (capacity > Array.MaxLength || (capacity > SmallBufferBytes && isScarce))
         {
             return false;
         }
 
-        var buffer = ArrayPool<byte>.Shared.Rent(Math.Max(MinBufferBytes, (int)requiredBytes));
-        var count = _count;
-        _buffer.AsSpan(_offset, count).CopyTo(buffer);
-        Clear();
-        _buffer = buffer;
-        _count = count;
-        return CountProcessBytes(buffer.Length, sign: 1) <= MaxProcessBytes;
+        var buffer = capacity <= MaxPooledBytes
+            ? ArrayPool<byte>.Shared.Rent((int)capacity)
+            : GC.AllocateUninitializedArray<byte>((int)capacity);
+        _buffer.AsSpan(_offset, _count).CopyTo(buffer);
+        ReplaceBuffer(buffer);
+        return true;
     }
 
     private void Clear()
     {
-        CountProcessBytes(_buffer.Length, sign: -1);
-        ArrayPool<byte>.Shared.Return(_buffer);
-        _buffer = [];
-        _offset = 0;
+        ReplaceBuffer([]);
         _count = 0;
+    }
+
+    private void ReplaceBuffer(byte[] buffer)
+    {
+        if (_buffer.Length <= MaxPooledBytes)
+        {
+            ArrayPool<byte>.Shared.Return(_buffer);
+        }
+
+        _buffer = buffer;
+        _offset = 0;
+
+        // The smallest buffer is part of MemoryBudget.ConnectionBytes, so a short request takes no lock of the budget.
+        _charge.Set(buffer.Length > MinBufferBytes ? buffer.Length : 0);
     }
 }

@@ -121,7 +121,7 @@ internal sealed class SessionAttacher(
         timeout.CancelAfter(AttachTimeout);
         var poller = client.GetPoller();
         var tunnel = await endpoint.Tunnels.GetAsync(leader, poller).WaitAsync(timeout.Token);
-        var connection = new LeaderConnection(leader, tunnel.Open());
+        var connection = new LeaderConnection(leader, tunnel.Open(client.GetAccount()));
         var isAttached = false;
         try
         {
@@ -209,10 +209,10 @@ internal sealed class SessionAttacher(
     // executed without it.
     private void RejectWaitingRequests(bool hasTimedOut)
     {
-        byte[] waiting = [.. state.Requests.Unanswered.Span];
+        var waiting = state.Requests.Unanswered;
         if (input.Reader.TryRead(out var received))
         {
-            waiting = [.. waiting, .. received.Buffer.ToArray()];
+            waiting = (byte[])[.. waiting.Span, .. received.Buffer.ToArray()];
             input.Reader.AdvanceTo(received.Buffer.End);
         }
 

@@ -6,8 +6,11 @@ namespace KvStore.Proxy;
 /// What a proxy needs to continue a client's session on another node. It is built from the leader's frames, and the
 /// commands in it are opaque to the proxy.
 /// </summary>
-internal sealed class SessionState : IDisposable
+/// <param name="account">Is charged for the state.</param>
+internal sealed class SessionState(MemoryAccount account) : IDisposable
 {
+    private const int SubscriptionOverheadBytes = 64; // An array's header, and its slot in the set.
+
     private static readonly EqualityComparer<byte[]> ByContent = EqualityComparer<byte[]>.Create(
         static (left, right) => left.AsSpan().SequenceEqual(right),
         static bytes =>
@@ -18,11 +21,13 @@ internal sealed class SessionState : IDisposable
         });
 
     private readonly HashSet<byte[]> _subscriptions = new(ByContent);
+    private MemoryCharge _charge = new(account, MemoryUse.State);
+    private long _subscriptionBytes;
     private byte[] _settings = [];
     private int _remainingDataBytes; // Of the data frame that has arrived in part.
     private bool _isAtCheckpoint = true;
 
-    public RequestLog Requests { get; } = new();
+    public RequestLog Requests { get; } = new(account);
 
     public bool HasSubscriptions => _subscriptions.Count > 0;
 
@@ -50,6 +55,7 @@ internal sealed class SessionState : IDisposable
             }
         }
 
+        _charge.Set(_settings.Length + _subscriptionBytes);
         input = reader.UnreadSequence;
         return finalFrame;
     }
@@ -74,7 +80,22 @@ internal sealed class SessionState : IDisposable
         output.Write(Requests.Answered.Span);
     }
 
-    public void Dispose() => Requests.Dispose();
+    public void Dispose()
+    {
+        Requests.Dispose();
+        _subscriptions.Clear();
+        _settings = [];
+        _charge.Set(0);
+    }
+
+    private void Unsubscribe(byte[] command)
+    {
+        _subscriptionBytes -= _subscriptions.Remove(command) ? command.Length + SubscriptionOverheadBytes : 0;
+        if (_subscriptions.Count < _subscriptions.Capacity / 8)
+        {
+            _subscriptions.TrimExcess(); // The slots are no longer charged.
+        }
+    }
 
     // Reads the header of a data frame, or the whole of any other frame.
     private bool TryReadFrame(ref SequenceReader<byte> reader, ref RelayFrame? finalFrame)
@@ -107,10 +128,11 @@ internal sealed class SessionState : IDisposable
                 _settings = ReadPayload(ref reader, length);
                 break;
             case RelayFrame.Subscribed:
-                _subscriptions.Add(ReadPayload(ref reader, length));
+                var isAdded = _subscriptions.Add(ReadPayload(ref reader, length));
+                _subscriptionBytes += isAdded ? length + SubscriptionOverheadBytes : 0;
                 break;
             case RelayFrame.Unsubscribed:
-                _subscriptions.Remove(ReadPayload(ref reader, length));
+                Unsubscribe(ReadPayload(ref reader, length));
                 break;
             default:
                 finalFrame = kind;

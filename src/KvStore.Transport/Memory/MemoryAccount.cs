@@ -29,7 +29,8 @@ public sealed class MemoryAccount : IDisposable
     /// <summary>Whether the budget has disconnected the client, which may not have released its memory yet.</summary>
     public bool IsEvicted { get; internal set; }
 
-    internal Action Disconnect { get; set; }
+    /// <summary>Makes the holder release its memory; see <see cref="MemoryBudget.Open"/>.</summary>
+    public Action Disconnect { get; set; }
 
     // The budget changes the members below, under its lock.
 

@@ -13,10 +13,12 @@ internal sealed class RedisClient : IDisposable
     /// <summary>What <see cref="ExecuteAsync"/> returns if the connection closes before the reply arrives.</summary>
     public const string Closed = "(closed)";
 
+    private static readonly TimeSpan Lifetime = TimeSpan.FromSeconds(90);
+
     private readonly TcpClient _client = new();
 
     // One deadline covers the client's whole lifetime, so a missing reply fails the test instead of hanging it.
-    private readonly CancellationTokenSource _deadline = new(TimeSpan.FromSeconds(90));
+    private readonly CancellationTokenSource _deadline = new(Lifetime);
     private SslStream? _tlsStream;
 
     private RedisClient()
@@ -64,6 +66,9 @@ internal sealed class RedisClient : IDisposable
         var bulkStrings = arguments.Select(argument => $"${Encoding.UTF8.GetByteCount(argument)}\r\n{argument}\r\n");
         return Encoding.UTF8.GetBytes($"*{arguments.Length}\r\n{string.Concat(bulkStrings)}");
     }
+
+    /// <summary>Starts the deadline over, for a client that a long test keeps.</summary>
+    public void RenewDeadline() => _deadline.CancelAfter(Lifetime);
 
     /// <summary>Sends a command line and returns the reply, or <see cref="Closed"/>.</summary>
     public async Task<string> ExecuteAsync(string command)

@@ -102,6 +102,29 @@ internal sealed class ProcessCluster : Cluster<ProcessNode>, IAsyncDisposable
         return Task.WhenAll(nodes.Select(node => node.WaitUntilAliveAsync()));
     }
 
+    /// <summary>Starts a local proxy without TLS, and waits until it is ready. The caller disposes it.</summary>
+    public async Task<ProcessNode> StartProxyAsync()
+    {
+        const string Id = "primary";
+        var address = new Uri($"http://127.0.0.1:{FreePort.Next()}");
+        var proxy = new ProcessNode(Id, address, tls: null, Path.Combine(_folder.Path, Id), Log)
+        {
+            Build = Build,
+            Arguments = ["proxy"],
+        };
+        try
+        {
+            proxy.Launch(commandPrefix: [], ToolVariables);
+            await proxy.GetJsonAsync("/ready");
+            return proxy;
+        }
+        catch
+        {
+            await proxy.DisposeAsync();
+            throw;
+        }
+    }
+
     /// <summary>Creates a node at a new address, which will start with <c>JOIN</c> in place of <c>NODES</c>.</summary>
     public ProcessNode CreateJoiningNode(string id, NodeEndpoint via)
     {

@@ -15,6 +15,9 @@ internal sealed class ProcessNode(
     /// <summary>The directory of the published node that the next start runs.</summary>
     public required string Build { get; set; }
 
+    /// <summary>The program's arguments, such as <c>proxy</c>.</summary>
+    public IReadOnlyList<string> Arguments { get; init; } = [];
+
     /// <summary>The URL through which the node joins when it starts; null to start with <c>NODES</c>.</summary>
     public string? JoinUrl { get; set; }
 
@@ -29,7 +32,7 @@ internal sealed class ProcessNode(
     public void Launch(IEnumerable<string> commandPrefix, IEnumerable<KeyValuePair<string, string>> variables)
     {
         Assert.True(_process is null, $"{Id} has already been started.");
-        string[] command = [.. commandPrefix, "dotnet", Path.Combine(Build, "KvStore.Node.dll")];
+        string[] command = [.. commandPrefix, "dotnet", Path.Combine(Build, "KvStore.Node.dll"), .. Arguments];
         var start = new ProcessStartInfo(command[0], command[1..])
         {
             RedirectStandardOutput = true,
@@ -123,6 +126,19 @@ internal sealed class ProcessNode(
         }
 
         _tracers.Clear();
+    }
+
+    /// <summary>Returns the most memory that the process has had resident; null if it has exited. Linux only.</summary>
+    public long? ReadPeakResidentBytes()
+    {
+        if (_process is not { HasExited: false })
+        {
+            return null;
+        }
+
+        var line = File.ReadLines($"/proc/{ProcessId}/status")
+            .Single(line => line.StartsWith("VmHWM:", StringComparison.Ordinal));
+        return long.Parse(line["VmHWM:".Length..^"kB".Length], CultureInfo.InvariantCulture) << 10;
     }
 
     /// <summary>Deletes the data directory of a node that is down.</summary>

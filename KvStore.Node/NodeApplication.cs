@@ -51,7 +51,7 @@ internal static class NodeApplication
         app.Services.StartReplica();
         app.Logger.StoreOpened(
             options.NodeId, app.Services.GetRequiredService<NodeStatus>().Current.StoreId, options.DataDirectory);
-        app.Logger.ClientLimit(ClientLimits.MaxClients, ClientLimits.MaxOpenFiles);
+        app.Logger.ClientLimit(app.Services.GetRequiredService<Admission>().MaxClients, ClientLimits.MaxOpenFiles);
         if (options.PeerToken is null)
         {
             app.Logger.NoClusterSecret();
@@ -59,6 +59,7 @@ internal static class NodeApplication
 
         app.ReportListeners(options.Certificates);
         app.UseHttpMemory();
+        app.UseAdmission(options.PeerToken);
         app.UseProblemDetails();
         app.UseRequestRewriting();
         app.UseStoreAvailability();
@@ -100,8 +101,8 @@ internal static class NodeApplication
         services.AddSingleton<PeerDialer>();
         services.AddHostedService<NodeLifecycle>();
         services.AddHostedService<JoinService>();
+        services.AddAdmission(options.LoginTimeout);
         services.AddSingleton<ClientConnections>();
-        services.AddOptions<KestrelServerOptions>().Configure<ClientConnections>(UseClientLimit);
         services.AddOptions<KestrelServerOptions>()
             .Configure(kestrel => kestrel.ConfigureHttpsDefaults(https => UseTls(https, options)));
         services.AddSingleton(BuiltInCommands.Table);
@@ -133,14 +134,6 @@ internal static class NodeApplication
     {
         var status = provider.GetRequiredService<NodeStatus>();
         return ActivatorUtilities.CreateInstance<FileScrubber>(provider, () => status.Current.CommitIndex);
-    }
-
-    private static void UseClientLimit(KestrelServerOptions kestrel, ClientConnections clients)
-    {
-        kestrel.ConfigureEndpointDefaults(endpoint => endpoint.Use(Middleware));
-
-        ConnectionDelegate Middleware(ConnectionDelegate next) =>
-            connection => clients.ServeHttpAsync(connection, next, PeerConnectionManager.Protocol);
     }
 
     // Peers present a client certificate, and ordinary clients do not. The TLS handshake accepts both.

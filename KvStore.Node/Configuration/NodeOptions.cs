@@ -46,6 +46,9 @@ internal sealed record NodeOptions : ReplicaOptions
     /// <summary><c>CLIENT_MEMORY_MB</c>, in bytes: the limit of the <see cref="MemoryBudget"/>.</summary>
     public long ClientMemoryBytes { get; init; }
 
+    /// <summary><c>LOGIN_TIMEOUT_MS</c>: how long a connection may take to authenticate.</summary>
+    public TimeSpan LoginTimeout { get; init; }
+
     /// <summary><c>CLUSTER_SECRET</c>, or the content of <c>CLUSTER_SECRET_FILE</c>; null if neither is set.</summary>
     public string? ClusterSecret { get; init; }
 
@@ -68,8 +71,7 @@ internal sealed record NodeOptions : ReplicaOptions
     /// The bearer token with which nodes authenticate to each other; null for none. Without a cluster secret it is the
     /// password, in Base64, because a client that poses as a peer could otherwise read all data without it.
     /// </summary>
-    public string? PeerToken =>
-        ClusterSecret ?? (RedisPassword is null ? null : Convert.ToBase64String(Encoding.UTF8.GetBytes(RedisPassword)));
+    public string? PeerToken => ServerSettings.CreatePeerToken(ClusterSecret, RedisPassword);
 
     /// <summary><c>ALLOW_FLUSH</c>: whether Redis clients are allowed to delete all keys at once.</summary>
     public bool AllowFlush { get; init; }
@@ -140,6 +142,7 @@ internal sealed record NodeOptions : ReplicaOptions
             Certificates = Certificates.FromEnvironment(settings, TimeProvider.System),
             RedisPort = GetPort("REDIS_PORT", min: 0, "the port for Redis clients, or 0 for any free port"),
             RedisPublicPort = GetPort("REDIS_PUBLIC_PORT", min: 1, "the port at which Redis clients reach this node"),
+            LoginTimeout = settings.GetLoginTimeout(),
             RedisPassword = settings.GetString("REDIS_PASSWORD"),
             UsesRuntimeSockets = settings.GetUsesRuntimeSockets(),
             AllowFlush = settings.GetString("ALLOW_FLUSH") == "true",

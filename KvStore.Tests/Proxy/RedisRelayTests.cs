@@ -102,7 +102,7 @@ public sealed class RedisRelayTests
         using var client = new TcpClient();
         await client.ConnectAsync(IPAddress.Loopback, cluster.GetRedisPort("leader"));
         var connection = client.GetStream();
-        await connection.WriteAsync("TUNNEL/1\r\n"u8.ToArray());
+        await connection.WriteAsync(RedisClient.Encode($"TUNNEL/1 {Convert.ToBase64String("password"u8)}"));
         await connection.ReadExactlyAsync(new byte["+OK\r\n".Length]);
         var tunnel = new Tunnel(new TunnelLink(connection, connection, client.Dispose), maxUnsentBytes: 1_000);
         var running = tunnel.RunAsync();

@@ -24,6 +24,7 @@ public static class ProxyApplication
         builder.Services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
         builder.Services.AddMemoryBudget(options.ClientMemoryBytes);
         builder.Services.AddHttpTransport(options.UsesRuntimeSockets);
+        builder.Services.AddAdmission(options.LoginTimeout);
         builder.Services.AddSingleton<ProxyMetrics>();
         builder.Services.AddSingleton<LeaderTracker>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<LeaderTracker>());
@@ -33,6 +34,7 @@ public static class ProxyApplication
         var app = builder.Build();
         app.ReportListeners(options.Certificates);
         app.UseHttpMemory();
+        app.UseAdmission(proxyToken: null);
         app.UseHttpRelay();
         return app;
     }

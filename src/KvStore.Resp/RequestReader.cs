@@ -18,6 +18,7 @@ public sealed class RequestReader(RequestLimits? limits = null)
 {
     private const int MaxBulkBytes = 512 << 20; // As in Redis, a longer string is taken for a protocol error.
     private const int MaxUnauthenticatedRequestBytes = 16 << 10;
+    private const int MaxUnauthenticatedArguments = 1_000;
     private const int MaxLineBytes = 64 << 10;
     private const int InitialRanges = 8;
     private const int MaxReusedRanges = 1_000;
@@ -316,7 +317,8 @@ public sealed class RequestReader(RequestLimits? limits = null)
 
         _ = reader.TryPeek(out var firstByte);
         var isComplete = reader.TryReadTo(out ReadOnlySpan<byte> line, (byte)'\n');
-        if ((isComplete ? line.Length : reader.Remaining) > MaxLineBytes)
+        var maxBytes = IsUnauthenticated ? MaxUnauthenticatedRequestBytes - _position : MaxLineBytes;
+        if ((isComplete ? line.Length : reader.Remaining) > maxBytes)
         {
             Error = GetLineTooLongError(firstByte);
         }
@@ -356,14 +358,18 @@ public sealed class RequestReader(RequestLimits? limits = null)
 
     private void ParseArrayHeader(ReadOnlySpan<byte> countText)
     {
-        if (!Arguments.TryParseInteger(countText, out var count)
-            || count > (IsUnauthenticated ? LargeRequest.MaxArguments : int.MaxValue))
+        if (!Arguments.TryParseInteger(countText, out var count) || count > int.MaxValue)
         {
             Error = "invalid multibulk length";
-            return;
         }
-
-        _remainingArguments = (int)Math.Max(0, count);
+        else if (IsUnauthenticated && count > MaxUnauthenticatedArguments)
+        {
+            Error = "unauthenticated multibulk length";
+        }
+        else
+        {
+            _remainingArguments = (int)Math.Max(0, count);
+        }
     }
 
     private void ParseBulkHeader(ReadOnlySpan<byte> line)

@@ -55,6 +55,7 @@ internal static class ReplicateEndpoint
                 metrics.MetricsDisabled = true;
             }
 
+            context.GetTicket().AdmitPeer();
             await upgrade.UpgradeAsync();
             context.Features.Get<MemoryAccount>()?.Dispose(); // RaftLimits bounds what a peer's connection holds.
 

@@ -20,8 +20,19 @@ internal sealed class Caller(HttpContext context, UserStore users, User? restric
     /// Identifies the sender of a request. The caller is unrestricted if there is neither a password nor an ACL
     /// user, or if the request presents the cluster secret.
     /// </summary>
-    /// <exception cref="ApiException">401: credentials are required, and are missing or wrong.</exception>
+    /// <exception cref="ApiException">
+    /// 401: credentials are required, and are missing or wrong. 503: the node has no room for another client.
+    /// </exception>
     public static Caller Authenticate(HttpContext context)
+    {
+        var caller = Identify(context);
+        HttpAdmission.Admit(context);
+        return caller;
+    }
+
+    /// <summary>Checks the credentials like <see cref="Authenticate"/>, regardless of the limit on clients.</summary>
+    /// <exception cref="ApiException">401: credentials are required, and are missing or wrong.</exception>
+    public static Caller Identify(HttpContext context)
     {
         var users = context.RequestServices.GetRequiredService<UserStore>();
         if (users.Current.AdmitsEveryone || ClusterSecret.IsPresented(context))
@@ -90,7 +101,10 @@ internal sealed class Caller(HttpContext context, UserStore users, User? restric
                 + "HttpClient ignores credentials in a URL, and curl needs --location-trusted to follow redirects.");
         }
 
-        if (users.Authenticate(name, password) is { } user)
+        // If any token passed for a restricted user, its permissions would show which token is the cluster secret,
+        // without a failed login.
+        var isToken = header.StartsWith("Bearer", StringComparison.OrdinalIgnoreCase);
+        if (users.Authenticate(name, password) is { } user && !(isToken && user.HasNoPassword && user.IsRestricted))
         {
             return user;
         }

@@ -27,7 +27,15 @@ internal static class ClusterSecret
     public static TBuilder RequireClusterSecret<TBuilder>(this TBuilder endpoints)
         where TBuilder : IEndpointConventionBuilder => endpoints
         .AddEndpointFilter((context, next) =>
-            IsOperator(context.HttpContext) ? next(context) : new ValueTask<object?>(Unauthorized))
+        {
+            if (!IsOperator(context.HttpContext))
+            {
+                return new ValueTask<object?>(Unauthorized);
+            }
+
+            HttpAdmission.Admit(context.HttpContext, isAdministration: true);
+            return next(context);
+        })
         .AddOpenApiOperationTransformer((operation, context, _) =>
         {
             var scheme = new OpenApiSecuritySchemeReference(SecuritySchemeName, context.Document);
@@ -52,7 +60,7 @@ internal static class ClusterSecret
     }
 
     private static bool IsOperator(HttpContext context) =>
-        GetSecret(context) is null ? !Caller.Authenticate(context).IsRestricted : IsPresented(context);
+        GetSecret(context) is null ? !Caller.Identify(context).IsRestricted : IsPresented(context);
 
     private static string? GetSecret(HttpContext context) =>
         context.RequestServices.GetRequiredService<NodeOptions>().ClusterSecret;

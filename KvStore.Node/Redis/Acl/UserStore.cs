@@ -75,10 +75,12 @@ internal sealed class UserStore(NodeStore store, ClusterTime clock, NodeOptions 
             return user;
         }
 
-        var isClusterSecret = options.ClusterSecret is { } secret
-            && CryptographicOperations.FixedTimeEquals(password, Encoding.UTF8.GetBytes(secret));
-        return isClusterSecret ? Operator : null;
+        return IsClusterSecret(password) ? Operator : null;
     }
+
+    /// <summary>Returns whether the cluster has a secret, and this is it.</summary>
+    public bool IsClusterSecret(ReadOnlySpan<byte> password) => options.ClusterSecret is { } secret
+        && CryptographicOperations.FixedTimeEquals(password, Encoding.UTF8.GetBytes(secret));
 
     /// <summary>Applies rules to a user, and creates the user if necessary.</summary>
     /// <exception cref="CommandException">The name or a rule is invalid, or a limit is exceeded.</exception>

@@ -40,15 +40,31 @@ internal sealed class AclSession(RedisConnection connection)
 
     /// <summary>Authenticates the client as a user.</summary>
     /// <param name="commandName">The command that carries the credentials, for the ACL log.</param>
-    /// <exception cref="CommandException">The credentials are wrong.</exception>
+    /// <exception cref="CommandException">The credentials are wrong, or there are too many clients.</exception>
     public void Authenticate(string userName, ReadOnlySpan<byte> password, string commandName)
     {
         if (_users.Authenticate(userName, password) is not { } user)
         {
             _users.Log.Add("auth", AclContext.TopLevel, commandName, userName, ClientInfo.Format(connection));
+            connection.Ticket.OnLoginFailed();
             throw new CommandException("WRONGPASS invalid username-password pair or user is disabled.");
         }
 
+        // A default user without a password accepts anything, but the secret must still identify the operator. Where a
+        // client can tell the difference, any other password is a wrong guess.
+        if (user is { Name: User.DefaultName, HasNoPassword: true })
+        {
+            if (_users.IsClusterSecret(password))
+            {
+                user = _users.Operator;
+            }
+            else if (user.IsRestricted || !connection.Ticket.IsAdmitted)
+            {
+                connection.Ticket.OnLoginFailed();
+            }
+        }
+
+        connection.Admit(user);
         User = user;
         Credentials = connection.Relay is null ? null : (userName, password.ToArray());
         _isExplicitlyAuthenticated = true;

@@ -31,6 +31,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         _transport = transport;
         Server = server;
         Id = id;
+        Ticket = transport.GetTicket();
         ConnectedAt = server.Time.GetTimestamp();
         KnowsNodeIsLeader = server.Status.IsLeader;
         Account = transport.GetAccount();
@@ -44,6 +45,8 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     }
 
     public RedisServer Server { get; }
+
+    public AdmissionTicket Ticket { get; }
 
     public ReplyQueue Replies { get; }
 
@@ -87,7 +90,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     public AclSession Session { get => field ??= new(this); private set; }
 
     /// <summary>Whether the client has yet to authenticate, in which case its requests must be small.</summary>
-    public bool IsUnauthenticated => !HasSession || Session.User is null;
+    public bool IsUnauthenticated => !HasSession || Session.User is null || !Ticket.IsAdmitted;
 
     /// <summary>Whether <see cref="TryStartSession"/> has succeeded.</summary>
     public bool HasSession { get; private set; }
@@ -207,6 +210,27 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         Session.Reset();
         HasSession = true;
         return null;
+    }
+
+    /// <summary>Counts the client toward the limit on clients, because it is a user now, and tells its proxy.</summary>
+    /// <exception cref="CommandException">There is no room, and the connection closes after this error.</exception>
+    public void Admit(User user)
+    {
+        if (Ticket.IsAdmitted)
+        {
+            return;
+        }
+
+        var isOperator = user == Server.Users.Operator;
+        if (!Ticket.TryAdmit(isOperator))
+        {
+            IsClosing = true;
+            Server.Statistics.Add(Counter.RejectedConnections);
+            var reason = Ticket.IsForOperatorOnly ? "The proxy has no room for more." : Server.Admission.LimitMessage;
+            throw new CommandException($"ERR max number of clients reached. {reason}");
+        }
+
+        Relay?.OnAuthenticated(isOperator);
     }
 
     /// <summary>Runs a handler on behalf of this client, subject to the <see cref="HandlerLimits"/>.</summary>
@@ -344,6 +368,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         Id = clientId;
         Invalidations.ClientId = clientId;
         _relayedAddress = clientAddress;
+        Ticket.SetClientAddress(RemoteEndPoint as IPEndPoint);
         Relay = relay;
         Replies.RelayThrough(relay);
     }

@@ -27,6 +27,7 @@ internal sealed record RedisServer(
     UserStore Users,
     PubSubBroker PubSub,
     ServerStatistics Statistics,
+    Admission Admission,
     IInfoReport Info,
     MemoryBudget Memory,
     IHostApplicationLifetime Lifetime) : IDisposable

@@ -1,7 +1,5 @@
 using System.Net;
 using KvStore.Node.Configuration;
-using KvStore.Node.Listeners;
-using KvStore.Resp;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 
@@ -15,7 +13,6 @@ internal sealed class RedisListener(
     RedisServer server,
     NodeOptions options,
     RedisBinding binding,
-    ClientConnections clients,
     ILogger<RedisListener> logger) : IHostedService
 {
     // Some clients send a whole pipeline before they read any reply. Applying backpressure to them would deadlock, so
@@ -61,7 +58,7 @@ internal sealed class RedisListener(
             var pubSub = server.PubSub.RunAsync(closed.Token);
             var stopping = server.Stopping;
             var backgroundTasks = Task.WhenAll(
-                RedisBinding.AcceptAsync(listener, StartServing, logger, stopping),
+                RedisBinding.AcceptAsync(listener, client => StartServing(client, tunnel: null), logger, stopping),
                 new FailoverNotifier(server).RunAsync(stopping),
                 new MembershipNotifier(server).RunAsync(stopping),
                 CloseUnauthorizedClientsAsync(stopping),
@@ -102,7 +99,7 @@ internal sealed class RedisListener(
         await Task.WhenAll(server.ServingTasks.Values);
     }
 
-    private void OnStreamOpened(TunnelStream stream)
+    private void OnStreamOpened(TunnelStream stream, AdmissionTicket tunnel)
     {
         if (server.Stopping.IsCancellationRequested)
         {
@@ -111,26 +108,31 @@ internal sealed class RedisListener(
         }
         else
         {
-            StartServing(stream);
+            StartServing(stream, tunnel);
         }
     }
 
-    private void StartServing(ConnectionContext transport)
+    private void StartServing(ConnectionContext transport, AdmissionTicket? tunnel)
     {
+        var ticket = server.Admission.Enter(transport, tunnel);
         var connection = new RedisConnection(transport, server, Interlocked.Increment(ref _lastClientId));
         _ = connection.TryStartSession(); // After an error, each request tries again.
+        if (connection is { HasSession: true, Session.User: not null })
+        {
+            _ = ticket.TryAdmit(isOperator: false); // Without room, it can still log in as the operator.
+        }
+
         server.Statistics.Add(Counter.Connections);
 
         // Serving can finish synchronously and remove the entry, so a placeholder goes in first and is only ever
         // updated.
         server.ServingTasks[connection] = Task.CompletedTask;
-        var serving = clients.ServeAsync(
-            transport, () => ServeAsync(connection, transport), () => RejectAsync(connection, transport));
-        server.ServingTasks.TryUpdate(connection, serving, Task.CompletedTask);
+        server.ServingTasks.TryUpdate(connection, ServeAsync(connection, transport), Task.CompletedTask);
     }
 
     private async Task ServeAsync(RedisConnection connection, ConnectionContext transport)
     {
+        using var ticket = connection.Ticket;
         await using (connection)
         {
             try
@@ -158,7 +160,8 @@ internal sealed class RedisListener(
 
     private async Task ServeTunnelAsync(RedisConnection connection, ConnectionContext transport)
     {
-        var tunnel = new Tunnel(TunnelLink.FromAccepted(transport), MaxUnsentBytes, OnStreamOpened, server.Memory);
+        var link = TunnelLink.FromAccepted(transport);
+        var tunnel = new Tunnel(link, MaxUnsentBytes, Accept, server.Memory);
         server.ServingTasks.TryRemove(connection, out _);
         try
         {
@@ -172,17 +175,8 @@ internal sealed class RedisListener(
         {
             _tunnels.TryRemove(tunnel, out _);
         }
-    }
 
-    private async Task RejectAsync(RedisConnection connection, ConnectionContext transport)
-    {
-        server.Statistics.Add(Counter.RejectedConnections);
-        var error = Reply.Error($"ERR max number of clients reached. {ClientConnections.LimitMessage}");
-        error.WriteTo(transport.Transport.Output, isResp3: false);
-        await transport.Transport.Output.FlushAsync();
-        (transport as TunnelStream)?.Abort(); // Rejected streams must not pile up in a tunnel that nobody reads.
-        await transport.DisposeAsync();
-        server.ServingTasks.TryRemove(connection, out _);
+        void Accept(TunnelStream stream) => OnStreamOpened(stream, connection.Ticket);
     }
 
     // As in Redis, a client is disconnected when its user is deleted or loses access to a subscribed channel.

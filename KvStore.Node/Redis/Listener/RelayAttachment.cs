@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using KvStore.Resp;
 using KvStore.Transport;
 
@@ -22,20 +21,14 @@ internal sealed class RelayAttachment(RedisConnection connection, RelayedSession
     public bool MustDetach =>
         session.HasRestoreFailed || connection.IsCloseRequested || !connection.Server.Status.IsWritableLeader;
 
-    /// <summary>Handles a <see cref="RelayHandshake"/>.</summary>
+    /// <summary>Handles a <see cref="RelayHandshake"/> on a stream of a tunnel.</summary>
     /// <returns>Null if the handshake is refused, in which case the connection closes after an error reply.</returns>
     public static RelayAttachment? TryAccept(RedisConnection connection, Arguments request, RelayHandover handover)
     {
-        var secret = connection.Server.Options.ClusterSecret;
         RelayHandshake handshake;
         try
         {
             handshake = RelayHandshake.Parse(request);
-            CommandException.ThrowIf(
-                secret is not null
-                    && !CryptographicOperations.FixedTimeEquals(
-                        Encoding.UTF8.GetBytes(handshake.Secret), Encoding.UTF8.GetBytes(secret)),
-                "ERR The proxy and the nodes have different secrets: give them the same CLUSTER_SECRET.");
         }
         catch (CommandException e)
         {
@@ -44,24 +37,33 @@ internal sealed class RelayAttachment(RedisConnection connection, RelayedSession
         }
 
         var output = new RelayFrameWriter(connection.Replies.Output);
-        var session = new RelayedSession(output, handshake, () => connection.Multi is not null);
-        connection.RelayThrough(session, handshake.ClientId, secret is null ? null : handshake.ClientAddress);
+        var session = new RelayedSession(output, handshake, connection.Ticket, () => connection.Multi is not null);
+        var isTrusted = connection.Server.Options.PeerToken is not null; // Then the tunnel has presented it.
+        connection.RelayThrough(session, handshake.ClientId, isTrusted ? handshake.ClientAddress : null);
         return new RelayAttachment(connection, session, handover);
     }
 
     /// <summary>
-    /// Handles the internal command that restores a <c>WATCH</c>. The keys may have changed during the failover, so the
-    /// client's next <c>EXEC</c> aborts.
+    /// Handles <see cref="RelayProtocol.Full"/>, and the internal command that restores a <c>WATCH</c>. The watched
+    /// keys may have changed during the failover, so the client's next <c>EXEC</c> aborts.
     /// </summary>
     /// <returns>False if the request is another command.</returns>
-    public bool TryRestoreWatch(Arguments request)
+    public bool TryHandleInternalCommand(Arguments request)
     {
         if (!session.IsRestoring || !RelayHandshake.IsHandshake(request))
         {
             return false;
         }
 
-        connection.WatchedKeys = [WatchedKey.Lost];
+        if (request.Count == 2 && Ascii.Equals(request[1].Span, RelayProtocol.Full))
+        {
+            connection.Ticket.RestrictToOperator();
+        }
+        else
+        {
+            connection.WatchedKeys = [WatchedKey.Lost];
+        }
+
         return true;
     }
 

@@ -89,14 +89,15 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             {
                 var requestStart = _requestEnd;
                 _requestEnd = _consumedBytes + received.Buffer.Length - unread.Length;
-                if (requestStart == 0 && RelayHandshake.IsHandshake(request))
+                if (requestStart == 0 && transport is TunnelStream && RelayHandshake.IsHandshake(request))
                 {
                     AcceptRelay(request);
                     continue;
                 }
 
-                if (requestStart == 0 && TryAcceptTunnel(request))
+                if (requestStart == 0 && transport is not TunnelStream && Ascii.Equals(request[0].Span, Tunnel.Command))
                 {
+                    _replies.Add(connection.CloseAfter(await AcceptTunnelAsync(request)));
                     continue;
                 }
 
@@ -200,16 +201,23 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         }
     }
 
-    // This needs no authentication, because each stream is a new client that has yet to authenticate.
-    private bool TryAcceptTunnel(Arguments request)
+    // The token gives the streams no permissions: each is a new client that has yet to authenticate.
+    private async Task<Reply> AcceptTunnelAsync(Arguments request)
     {
-        BecomesTunnel = transport is not TunnelStream && Ascii.Equals(request[0].Span, Tunnel.Command);
-        if (BecomesTunnel)
+        var token = _server.Options.PeerToken;
+        if (token is not null
+            && (request.Count < 2 || !await connection.Ticket.AuthenticateProxyAsync(request.GetString(1), token)))
         {
-            _replies.Add(connection.CloseAfter(Reply.Ok));
+            var setting = _server.Options.ClusterSecret is null ? "REDIS_PASSWORD" : "CLUSTER_SECRET";
+            return Reply.Error(
+                $"ERR The proxy lacks the cluster's credentials: give it the same {setting} as the nodes, "
+                + "and a release that is as new as theirs.");
         }
 
-        return BecomesTunnel;
+        BecomesTunnel = connection.Ticket.TryAdmitTunnel(hasCredentials: token is not null);
+        return BecomesTunnel
+            ? Reply.Ok
+            : Reply.Error($"ERR The leader has too many tunnels: run fewer proxies, or raise {MemoryBudget.Setting}.");
     }
 
     private void AcceptRelay(Arguments request)
@@ -254,7 +262,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         }
 
         connection.Session.Refresh();
-        if (_relay?.TryRestoreWatch(request) == true)
+        if (_relay?.TryHandleInternalCommand(request) == true)
         {
             return ValueTask.CompletedTask;
         }
@@ -276,6 +284,11 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
         var command = ExecutableCommand.Resolve(_server.Commands, request);
         connection.Session.Authorize(command, request, AclContext.TopLevel);
+        if (!connection.Ticket.IsAdmitted && !command.Has(CommandFlags.NoAuth))
+        {
+            connection.Admit(connection.Session.User!); // It needs no password, but had no room when it connected.
+        }
+
         command.ValidateArguments(request);
         _calls.Current = command;
         if (connection.IsInSubscribedMode && !command.Has(CommandFlags.AllowedWhileSubscribed))

@@ -8,7 +8,8 @@ namespace KvStore.Node.Redis;
 /// informed of everything needed to continue the session on another node. Only the owning connection may use it.
 /// </summary>
 /// <param name="isInMulti">Returns whether the client has sent <c>MULTI</c> and not yet ended it.</param>
-internal sealed class RelayedSession(RelayFrameWriter output, RelayHandshake handshake, Func<bool> isInMulti)
+internal sealed class RelayedSession(
+    RelayFrameWriter output, RelayHandshake handshake, AdmissionTicket ticket, Func<bool> isInMulti)
 {
     // A request executes before the replies to earlier ones are written, so its effects on the session wait here.
     private readonly Queue<ExecutedRequest> _unanswered = new();
@@ -74,10 +75,19 @@ internal sealed class RelayedSession(RelayFrameWriter output, RelayHandshake han
         if (IsRestoring)
         {
             IsRestoring = false;
-            output.WriteFrame(RelayFrame.Attached);
+            output.WriteFrame(ticket.IsAdmitted ? RelayFrame.Attached : RelayFrame.AttachedUnauthenticated);
         }
 
         _unanswered.Enqueue(new(queuedTotal, _position, _replayPosition, newSettings));
+    }
+
+    /// <summary>Tells the proxy that the client has authenticated. Call only between two replies.</summary>
+    public void OnAuthenticated(bool isOperator)
+    {
+        if (!IsRestoring)
+        {
+            output.WriteFrame(isOperator ? RelayFrame.AuthenticatedOperator : RelayFrame.Authenticated);
+        }
     }
 
     /// <summary>Tells the proxy about a subscription. No reply is pending when subscriptions change.</summary>

@@ -21,6 +21,7 @@ internal sealed class InfoReport(
     Volume dataVolume,
     Alarms alarms,
     AdvertisedAddresses addresses,
+    Admission admission,
     PubSubBroker pubSub,
     MemoryBudget memory,
     ServerStatistics statistics,
@@ -154,7 +155,7 @@ internal sealed class InfoReport(
         return
         [
             $"connected_clients:{connections.Count}",
-            $"maxclients:{ClientLimits.MaxClients}",
+            $"maxclients:{admission.MaxClients}",
             $"blocked_clients:{commands.Blocked.Count}",
             $"tracking_clients:{connections.Count(connection => connection.Tracking is not null)}",
             $"pubsub_clients:{connections.Count(connection => connection.HasSubscriptions)}",

@@ -8,6 +8,7 @@ namespace KvStore.Tests.Api;
 public sealed partial class NodeProcessTests
 {
     private const string AliveRequest = "GET /alive HTTP/1.1\r\nHost: a\r\n\r\n";
+    private const string KeyRequest = "GET /keys/a HTTP/1.1\r\nHost: localhost\r\n\r\n";
     private const string PingRequest = "PING\r\n";
 
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
@@ -56,8 +57,9 @@ public sealed partial class NodeProcessTests
                 idleClients.Add(await ConnectAsync(node.RedisPort));
             }
 
-            await WaitForRefusalAsync(node.HttpPort, AliveRequest, "ulimit -n");
+            await WaitForRefusalAsync(node.HttpPort, KeyRequest, "ulimit -n");
             await WaitForRefusalAsync(node.RedisPort, PingRequest, "-ERR max number of clients reached");
+            await WaitForResponseAsync(node.HttpPort, AliveRequest, "HTTP/1.1 200");
         }
         finally
         {

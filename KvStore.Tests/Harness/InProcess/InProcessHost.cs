@@ -34,6 +34,7 @@ public abstract class InProcessHost : NodeEndpoint
         ["REDIS_PORT"] = "",
         ["REDIS_PUBLIC_PORT"] = "",
         ["REDIS_PASSWORD"] = "",
+        ["LOGIN_TIMEOUT_MS"] = "600000", // A busy machine can delay a login for long.
         ["ALLOW_FLUSH"] = "",
         ["NOTIFY_KEYSPACE_EVENTS"] = "",
         ["CACHE_SIZE_MB"] = "",

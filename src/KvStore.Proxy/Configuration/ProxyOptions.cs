@@ -31,6 +31,12 @@ internal sealed record ProxyOptions
     /// <summary><c>CLUSTER_SECRET</c>, or the content of <c>CLUSTER_SECRET_FILE</c>; null if neither is set.</summary>
     public string? ClusterSecret { get; init; }
 
+    /// <summary>What the proxy presents to the nodes, from the secret or else <c>REDIS_PASSWORD</c>; or null.</summary>
+    public string? PeerToken { get; init; }
+
+    /// <summary><c>LOGIN_TIMEOUT_MS</c>: how long a connection may take to authenticate.</summary>
+    public TimeSpan LoginTimeout { get; init; }
+
     /// <summary><c>TLS_CERT_FILE</c>, <c>TLS_KEY_FILE</c> and <c>TLS_CA_CERT_FILE</c>; null if none is set.</summary>
     public Certificates? Certificates { get; init; }
 
@@ -47,6 +53,7 @@ internal sealed record ProxyOptions
     public static ProxyOptions Read(IConfiguration configuration)
     {
         var settings = new SettingsReader(name => configuration[name]);
+        var secret = settings.GetClusterSecret();
         var options = new ProxyOptions
         {
             Seeds = ClusterSeeds.Read(settings),
@@ -58,8 +65,10 @@ internal sealed record ProxyOptions
                 MaxLeaderTimeoutMs,
                 DefaultLeaderTimeoutMs,
                 "how long a request waits for a leader")),
-            ClientMemoryBytes = settings.GetClientMemoryBytes(heapShare: HeapShare),
-            ClusterSecret = settings.GetClusterSecret(),
+            ClientMemoryBytes = settings.GetClientMemoryBytes(HeapShare),
+            ClusterSecret = secret,
+            PeerToken = ServerSettings.CreatePeerToken(secret, settings.GetString("REDIS_PASSWORD")),
+            LoginTimeout = settings.GetLoginTimeout(),
             Certificates = Certificates.FromEnvironment(settings, TimeProvider.System),
             UsesRuntimeSockets = settings.GetUsesRuntimeSockets(),
         };

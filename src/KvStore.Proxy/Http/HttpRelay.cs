@@ -1,6 +1,7 @@
 using System.Net.Mime;
 using System.Net.Sockets;
 using KvStore.Transport;
+using Microsoft.AspNetCore.Connections.Features;
 
 namespace KvStore.Proxy;
 
@@ -54,6 +55,7 @@ internal sealed class HttpRelay(
     {
         var request = await RelayedRequest.ReadAsync(context);
         HttpMemory.Of(context).HoldResponse(RelayBytes);
+        context.GetTicket().SuspendDeadline();
         var isProbe = request.Target == "/health";
         var timeout = isProbe ? ProbeTimeout : options.LeaderTimeout;
         var startedAt = time.GetTimestamp();
@@ -153,6 +155,7 @@ internal sealed class HttpRelay(
     private async Task<Attempt> TryRelayAsync(HttpContext context, RelayedRequest request, Leader leader)
     {
         using var message = request.CreateMessage(leader.Address);
+        message.Headers.TryAddWithoutValidation(ApiHeaders.Proxy, options.PeerToken ?? "");
         HttpResponseMessage response;
         try
         {
@@ -175,6 +178,14 @@ internal sealed class HttpRelay(
 
             context.Response.StatusCode = (int)response.StatusCode;
             RelayedHeaders.CopyResponse(response, context.Response.Headers);
+
+            // The request has been executed, so a client without room gets its response. It only cannot stay.
+            if (response.Headers.NonValidated.Contains(ApiHeaders.Authenticated)
+                && !context.GetTicket().TryAdmit(isOperator: false))
+            {
+                context.Features.Get<IConnectionLifetimeNotificationFeature>()?.RequestClose();
+            }
+
             await CopyBodyAsync(response.Content, context, leader);
             return Attempt.Answered;
         }

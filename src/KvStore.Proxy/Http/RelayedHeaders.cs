@@ -1,10 +1,11 @@
 using System.Collections.Frozen;
 using System.Net.Http.Headers;
+using KvStore.Transport;
 using Microsoft.Net.Http.Headers;
 
 namespace KvStore.Proxy;
 
-/// <summary>Copies HTTP headers between a client and a node. The proxy adds no credentials of its own.</summary>
+/// <summary>Copies HTTP headers between a client and a node. The proxy lends the client no credentials.</summary>
 internal static class RelayedHeaders
 {
     private const string ForwardedFor = "X-Forwarded-For";
@@ -13,6 +14,8 @@ internal static class RelayedHeaders
     // replication stream over a connection on which the proxy has presented its certificate.
     private static readonly FrozenSet<string> HopByHop = FrozenSet.Create(
         StringComparer.OrdinalIgnoreCase,
+        ApiHeaders.Authenticated,
+        ApiHeaders.Proxy,
         HeaderNames.Connection,
         HeaderNames.KeepAlive,
         HeaderNames.ProxyAuthorization,

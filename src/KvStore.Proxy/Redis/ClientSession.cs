@@ -13,6 +13,9 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     private const string NotRepeatedError =
         "ERR Two leaders were lost with this request in flight, so it is not sent to a third. Nothing was written.";
 
+    // A client can pipeline any amount behind its login, so the rest waits unread instead of being refused.
+    private const int MaxUnauthenticatedBytes = 32 << 10;
+
     private static readonly TimeSpan SendTimeout = TimeSpan.FromMinutes(1);
 
     // How long a retired leader may stay silent. One that is reachable finishes its commands and says so sooner.
@@ -22,7 +25,10 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     private readonly PipeWriter _output = client.Transport.Output;
     private readonly SessionState _state = new(client.GetAccount());
     private readonly RepeatLimit _repeats = new(endpoint.Commands);
+    private readonly AdmissionTicket _ticket = client.GetTicket();
 
+    private TaskCompletionSource? _loginWait; // Completes at the login, or when the session leaves its leader.
+    private long _unauthenticatedBytes;
     private bool _hasBeenRelayed;
     private bool _isKnownSubscriber; // To the endpoint's SubscriberGate.
     private volatile TunnelStream? _relayedStream;
@@ -38,6 +44,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         var account = client.GetAccount();
         account.Describe = () => $"the Redis client {id} at {client.RemoteEndPoint}";
         account.Disconnect = Abort;
+        _ticket.SuspendDeadline(); // Only a leader can tell whether the client needs a password.
         Leader? lostLeader = null;
         while (await new SessionAttacher(client, id, _input, _state, endpoint).AttachAsync() is { } connection)
         {
@@ -68,6 +75,10 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 {
                     endpoint.Metrics.RecordRedisMove();
                 }
+                else
+                {
+                    _ticket.RestartDeadline();
+                }
 
                 _hasBeenRelayed = true;
                 finalFrame = await RelayAsync(connection);
@@ -75,6 +86,12 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             }
 
             if (_isAborted || _input.IsDone || finalFrame is not (null or RelayFrame.Detached or RelayFrame.InDoubt))
+            {
+                return;
+            }
+
+            // The node or this proxy has dropped a client that did not authenticate, which says nothing of the leader.
+            if (finalFrame is null && !_ticket.IsAdmitted && connection.Tunnel.IsOpen)
             {
                 return;
             }
@@ -153,6 +170,8 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             return null;
         }
 
+        await using var dropping = _ticket.Dropped.Register(connection.Stream.Abort);
+        _loginWait = _ticket.IsAdmitted ? null : new(TaskCreationOptions.RunContinuationsAsynchronously);
         _input.Resume();
         var sending = SendRequestsAsync(connection);
         var watching = LeaveRetiredLeaderAsync(connection, finished.Token);
@@ -163,6 +182,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         finally
         {
             _input.Stop();
+            _loginWait?.TrySetResult();
             connection.Stream.Abort();
             await finished.CancelAsync();
             await Task.WhenAll(sending, watching);
@@ -185,6 +205,12 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                     return;
                 }
 
+                if (_unauthenticatedBytes > MaxUnauthenticatedBytes && _loginWait is { Task.IsCompleted: false })
+                {
+                    await _loginWait.Task;
+                    continue;
+                }
+
                 isReadingClient = true;
                 var received = await _input.Reader.ReadAsync();
                 isReadingClient = false;
@@ -200,6 +226,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                     connection.Stream.Output.Write(segment.Span);
                 }
 
+                _unauthenticatedBytes += _ticket.IsAdmitted ? 0 : received.Buffer.Length;
                 _input.Reader.AdvanceTo(received.Buffer.End);
                 _input.IsDone = received.IsCompleted;
             }
@@ -233,6 +260,11 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             var unread = received.Buffer;
             var finalFrame = _state.ReadFrames(ref unread, _output);
             connection.Stream.Input.AdvanceTo(unread.Start, unread.End);
+            if (!_ticket.IsAdmitted && _state.Login is { } login)
+            {
+                OnLogin(isOperator: login == RelayFrame.AuthenticatedOperator);
+            }
+
             if (_isKnownSubscriber != _state.HasSubscriptions)
             {
                 UpdateSubscriberGate(connection.Leader);
@@ -250,6 +282,18 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 return finalFrame;
             }
         }
+    }
+
+    // Other clients may have taken the last room since this one attached. It gets no error then, because the node may
+    // have executed the requests behind its login.
+    private void OnLogin(bool isOperator)
+    {
+        if (!_ticket.TryAdmit(isOperator))
+        {
+            throw new IOException(endpoint.Admission.LimitMessage);
+        }
+
+        _loginWait?.TrySetResult();
     }
 
     private async Task<FlushResult> WaitForClientAsync(ValueTask<FlushResult> sending)

@@ -10,7 +10,8 @@ namespace KvStore.Proxy;
 /// A tunnel to a retired leader closes with its last stream. This class is thread-safe.
 /// </summary>
 /// <param name="certificates">Validates the certificate of a leader that uses TLS.</param>
-internal sealed class LeaderTunnels(Certificates certificates, ILogger logger)
+/// <param name="token">The cluster's credentials; null if the proxy has none.</param>
+internal sealed class LeaderTunnels(Certificates certificates, string? token, ILogger logger)
 {
     private const int MaxUnsentBytes = 64 << 10;
     private const int MaxResponseBytes = 512;
@@ -73,14 +74,19 @@ internal sealed class LeaderTunnels(Certificates certificates, ILogger logger)
     }
 
     // The node sends nothing after its response until a stream is opened.
-    private static async Task RequestTunnelAsync(Stream stream, CancellationToken timeout)
+    private async Task RequestTunnelAsync(Stream stream, CancellationToken timeout)
     {
-        await stream.WriteAsync(Encoding.ASCII.GetBytes($"{Tunnel.Command}\r\n"), timeout);
+        var request = new ArrayBufferWriter<byte>();
+        request.WriteCommand(token is null ? [Tunnel.Command] : [Tunnel.Command, token]);
+        await stream.WriteAsync(request.WrittenMemory, timeout);
         var response = new byte[MaxResponseBytes];
         var count = await stream.ReadAtLeastAsync(response, "+OK\r\n".Length, throwOnEndOfStream: false, timeout);
         if (!response.AsSpan(0, count).SequenceEqual("+OK\r\n"u8))
         {
-            throw new IOException($"The node refused a tunnel. {Encoding.UTF8.GetString(response, 0, count).Trim()}");
+            var text = Encoding.UTF8.GetString(response, 0, count).Trim();
+            throw text is ['-', .. var error]
+                ? new TunnelRefusedException(error)
+                : new IOException($"The node refused a tunnel. {text}");
         }
     }
 

@@ -1,4 +1,3 @@
-using KvStore.Resp;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 
@@ -9,6 +8,7 @@ internal sealed class RedisEndpoint(
     ProxyOptions options,
     LeaderTracker tracker,
     RedisBinding binding,
+    Admission admission,
     CommandClassifier commands,
     ProxyMetrics metrics,
     TimeProvider time,
@@ -35,6 +35,8 @@ internal sealed class RedisEndpoint(
 
     public LeaderTracker Tracker => tracker;
 
+    public Admission Admission => admission;
+
     public CommandClassifier Commands => commands;
 
     public ProxyMetrics Metrics => metrics;
@@ -48,7 +50,8 @@ internal sealed class RedisEndpoint(
     public SubscriberGate Subscribers { get; } = new(time);
 
     /// <remarks>The nodes' certificates are validated against the system's CAs, unless others are configured.</remarks>
-    public LeaderTunnels Tunnels { get; } = new(options.Certificates ?? new(null, null, null, time), logger);
+    public LeaderTunnels Tunnels { get; } =
+        new(options.Certificates ?? new(null, null, null, time), options.PeerToken, logger);
 
     public CancellationToken Stopping => lifetime.ApplicationStopping;
 
@@ -62,7 +65,7 @@ internal sealed class RedisEndpoint(
             () => options.Certificates?.LocalCertificate,
             cancellationToken);
         logger.ListeningForRedis($"{listener.EndPoint}");
-        logger.ClientLimit(ClientLimits.MaxClients, ClientLimits.MaxOpenFiles);
+        logger.ClientLimit(admission.MaxClients, ClientLimits.MaxOpenFiles);
         _runTask = RunAsync(listener);
     }
 
@@ -107,6 +110,8 @@ internal sealed class RedisEndpoint(
 
     private void OnAccepted(ConnectionContext client)
     {
+        admission.Enter(client);
+
         // Serving can finish synchronously and remove the entry, so a placeholder goes in first.
         var session = new ClientSession(client, ++_lastClientId, this);
         _sessions[session] = Task.CompletedTask;
@@ -115,21 +120,13 @@ internal sealed class RedisEndpoint(
 
     private async Task ServeAsync(ClientSession session, ConnectionContext client)
     {
+        using var ticket = client.GetTicket();
         metrics.AddRedisClients(1);
         await using (session)
         {
             try
             {
-                if (_sessions.Count <= ClientLimits.MaxClients)
-                {
-                    await session.RunAsync();
-                }
-                else
-                {
-                    var error = Reply.Error(
-                        $"ERR max number of clients reached. This proxy accepts {ClientLimits.MaxClients}.");
-                    error.WriteTo(client.Transport.Output, isResp3: false);
-                }
+                await session.RunAsync();
             }
             catch (Exception e)
             {

@@ -21,6 +21,7 @@ internal sealed class SessionAttacher(
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(250);
 
     private readonly PipeWriter _output = client.Transport.Output;
+    private readonly AdmissionTicket _ticket = client.GetTicket();
     private int _remainingRestoreAttempts = MaxRestoreAttempts;
 
     private static bool IsAttachFailure(Exception e) =>
@@ -31,7 +32,7 @@ internal sealed class SessionAttacher(
     public async Task<LeaderConnection?> AttachAsync()
     {
         input.Resume();
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(endpoint.Stopping);
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(endpoint.Stopping, _ticket.Dropped);
         using var urgent = new CancellationTokenSource();
         var timing = StartTimeoutAtFirstRequestAsync(deadline, urgent);
         try
@@ -46,6 +47,11 @@ internal sealed class SessionAttacher(
         {
             input.Stop();
             await timing;
+        }
+
+        if (_ticket.Dropped.IsCancellationRequested)
+        {
+            return null;
         }
 
         if (deadline.IsCancellationRequested && !endpoint.Stopping.IsCancellationRequested && !input.IsDone)
@@ -99,6 +105,11 @@ internal sealed class SessionAttacher(
                 {
                     // Keeping the turn paces all sessions together, however many wait for a leader that refuses them.
                     endpoint.ReportFailure(leader, e);
+                    if (e is TunnelRefusedException refusal)
+                    {
+                        Refuse(refusal.Error);
+                    }
+
                     await Task.Delay(RetryDelay, attempt.Token);
                     return null;
                 }
@@ -121,7 +132,7 @@ internal sealed class SessionAttacher(
         timeout.CancelAfter(AttachTimeout);
         var poller = client.GetPoller();
         var tunnel = await endpoint.Tunnels.GetAsync(leader, poller).WaitAsync(timeout.Token);
-        var connection = new LeaderConnection(leader, tunnel.Open(client.GetAccount()));
+        var connection = new LeaderConnection(leader, tunnel, tunnel.Open(client.GetAccount()));
         var isAttached = false;
         try
         {
@@ -129,7 +140,8 @@ internal sealed class SessionAttacher(
             {
                 var secret = endpoint.Options.ClusterSecret ?? "";
                 var handshake = new RelayHandshake(secret, id, (IPEndPoint)client.RemoteEndPoint!, 0, 0);
-                state.WriteRestoration(connection.Stream.Output, handshake);
+                var isFull = !_ticket.IsAdmitted && !endpoint.Admission.HasRoom;
+                state.WriteRestoration(connection.Stream.Output, handshake, isFull);
                 await connection.Stream.Output.FlushAsync(CancellationToken.None);
                 isAttached = await ReadHandshakeResponseAsync(connection);
             }
@@ -164,13 +176,16 @@ internal sealed class SessionAttacher(
 
         switch ((RelayFrame)response.FirstSpan[0])
         {
-            case RelayFrame.Attached:
+            case RelayFrame.Attached when !_ticket.TryAdmit(isOperator: false):
+                Refuse($"ERR max number of clients reached. {endpoint.Admission.LimitMessage}");
+                return false;
+            case RelayFrame.Attached or RelayFrame.AttachedUnauthenticated:
                 connection.Stream.Input.AdvanceTo(response.GetPosition(RelayProtocol.HeaderBytes));
                 return true;
             case RelayFrame.Detached:
                 throw new IOException("The node no longer leads, or reaches too few followers.");
             case (RelayFrame)ReplyKind.Error:
-                // The node has too many clients, or another secret. The error is short, and is sent in one piece.
+                // The error is short, and is sent in one piece.
                 _output.Write(response.ToArray());
                 _remainingRestoreAttempts = 0;
                 return false;
@@ -178,6 +193,12 @@ internal sealed class SessionAttacher(
                 _remainingRestoreAttempts--;
                 return false;
         }
+    }
+
+    private void Refuse(string error)
+    {
+        Reply.Error(error).WriteTo(_output, isResp3: false);
+        _remainingRestoreAttempts = 0;
     }
 
     private async Task StartTimeoutAtFirstRequestAsync(CancellationTokenSource deadline, CancellationTokenSource urgent)

@@ -20,6 +20,9 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
             return hash.ToHashCode();
         });
 
+    private static readonly byte[] FullCommand =
+        Encoding.ASCII.GetBytes($"{RelayProtocol.Name} {RelayProtocol.Full}\r\n");
+
     private readonly HashSet<byte[]> _subscriptions = new(ByContent);
     private MemoryCharge _charge = new(account, MemoryUse.State);
     private long _subscriptionBytes;
@@ -28,6 +31,9 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
     private bool _isAtCheckpoint = true;
 
     public RequestLog Requests { get; } = new(account);
+
+    /// <summary>The frame by which a leader has reported the client's login, or null.</summary>
+    public RelayFrame? Login { get; private set; }
 
     public bool HasSubscriptions => _subscriptions.Count > 0;
 
@@ -62,15 +68,18 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
 
     /// <summary>Writes the handshake, and the requests that restore the session.</summary>
     /// <param name="handshake">The client's identity. Its positions are filled in here.</param>
-    public void WriteRestoration(IBufferWriter<byte> output, RelayHandshake handshake)
+    /// <param name="isFull">Whether to add <see cref="RelayProtocol.Full"/>.</param>
+    public void WriteRestoration(IBufferWriter<byte> output, RelayHandshake handshake, bool isFull)
     {
-        var commandBytes = _settings.Length + _subscriptions.Sum(command => (long)command.Length);
+        var fullCommand = isFull ? FullCommand : [];
+        var commandBytes = fullCommand.Length + _settings.Length + _subscriptions.Sum(command => (long)command.Length);
         var positioned = handshake with
         {
             StartPosition = Requests.ReplayPosition - commandBytes,
             AnsweredPosition = Requests.AnsweredPosition,
         };
         positioned.WriteTo(output);
+        output.Write(fullCommand);
         output.Write(_settings);
         foreach (var command in _subscriptions)
         {
@@ -123,6 +132,9 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
                 reader.TryReadLittleEndian(out long answeredPosition);
                 reader.TryReadLittleEndian(out long replayPosition);
                 Requests.Advance(answeredPosition, replayPosition);
+                break;
+            case RelayFrame.Authenticated or RelayFrame.AuthenticatedOperator:
+                Login = kind;
                 break;
             case RelayFrame.Settings:
                 _settings = ReadPayload(ref reader, length);

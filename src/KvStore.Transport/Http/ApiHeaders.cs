@@ -14,4 +14,13 @@ public static class ApiHeaders
     /// that role. The primary endpoint then sends the request to the next leader.
     /// </summary>
     public const string NotLeader = "KvStore-Not-Leader";
+
+    /// <summary>
+    /// The request header by which a proxy identifies itself, with the peers' token if it has one. It gives the request
+    /// no permissions.
+    /// </summary>
+    public const string Proxy = "KvStore-Proxy";
+
+    /// <summary>The response header by which a node tells a proxy that the client has authenticated.</summary>
+    public const string Authenticated = "KvStore-Authenticated";
 }

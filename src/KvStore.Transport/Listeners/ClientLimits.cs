@@ -1,6 +1,6 @@
 namespace KvStore.Transport;
 
-/// <summary>How many clients a process accepts, so that file descriptors remain for its other work.</summary>
+/// <summary>How many file descriptors a process has for clients, so that some remain for its other work.</summary>
 public static class ClientLimits
 {
     /// <summary>
@@ -9,13 +9,8 @@ public static class ClientLimits
     /// </summary>
     public const int ReservedFiles = 450;
 
-    private const int MaxClientsCeiling = 10_000;
-
     /// <summary>The process's limit of open files; <see cref="int.MaxValue"/> if the system reports none.</summary>
     public static int MaxOpenFiles { get; } = ReadOpenFileLimit();
-
-    /// <summary>The maximum number of concurrent client connections, for both listeners together.</summary>
-    public static int MaxClients { get; } = Math.Min(MaxClientsCeiling, MaxOpenFiles - ReservedFiles);
 
     // Parses the soft limit from a line such as "Max open files    1024    524288    files".
     private static int ReadOpenFileLimit()

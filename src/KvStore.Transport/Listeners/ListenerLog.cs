@@ -1,3 +1,5 @@
+using System.Net;
+
 namespace KvStore.Transport;
 
 /// <summary>The log messages that nodes and proxies share. Event IDs are unique across all projects.</summary>
@@ -10,7 +12,7 @@ public static partial class ListenerLog
     [LoggerMessage(103, LogLevel.Information, "Listening for Redis clients on {Address}")]
     public static partial void ListeningForRedis(this ILogger logger, string address);
 
-    /// <summary>Logs the <see cref="ClientLimits"/>.</summary>
+    /// <summary>Logs <see cref="Admission.MaxClients"/>.</summary>
     [LoggerMessage(
         104, LogLevel.Information, "Accepting up to {MaxClients} clients; the limit of open files is {MaxOpenFiles}")]
     public static partial void ClientLimit(this ILogger logger, int maxClients, int maxOpenFiles);
@@ -24,4 +26,12 @@ public static partial class ListenerLog
 
     [LoggerMessage(203, LogLevel.Error, "Failed to accept a client connection; the listener continues")]
     internal static partial void AcceptFailed(this ILogger logger, Exception exception);
+
+    [LoggerMessage(
+        230,
+        LogLevel.Warning,
+        "Closed the connection of {Client} before it authenticated, because {Reason}. That makes {Count} since the "
+            + "start; this is logged at most once a minute")]
+    internal static partial void UnauthenticatedClientDropped(
+        this ILogger logger, EndPoint? client, string reason, long count);
 }

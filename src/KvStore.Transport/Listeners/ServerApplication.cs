@@ -20,6 +20,7 @@ public static class ServerApplication
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
             kestrel.AddServerHeader = false;
+            kestrel.ConfigureEndpointDefaults(static endpoint => endpoint.UseAdmission());
 
             // A client must be able to name the longest key.
             kestrel.Limits.MaxRequestLineSize = ApiLimits.MaxTargetBytes;

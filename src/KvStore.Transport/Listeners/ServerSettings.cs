@@ -47,6 +47,16 @@ public static class ServerSettings
         return (long)mb << 20;
     }
 
+    /// <summary>Reads <c>LOGIN_TIMEOUT_MS</c>.</summary>
+    public static TimeSpan GetLoginTimeout(this SettingsReader settings) => TimeSpan.FromMilliseconds(
+        settings.GetInteger(Admission.TimeoutSetting, 100, 3_600_000, 30_000, "how long a client may take to log in"));
+
+    /// <summary>
+    /// Returns what nodes and proxies present to a node: the secret, or else the password in Base64, or else null.
+    /// </summary>
+    public static string? CreatePeerToken(string? clusterSecret, string? password) =>
+        clusterSecret ?? (password is null ? null : Convert.ToBase64String(Encoding.UTF8.GetBytes(password)));
+
     /// <summary>Records an error if <c>ASPNETCORE_URLS</c> is not a list of HTTP addresses.</summary>
     public static void ValidateUrls(this SettingsReader settings)
     {

@@ -32,6 +32,9 @@ public sealed class MemoryAccount : IDisposable
     /// <summary>Makes the holder release its memory; see <see cref="MemoryBudget.Open"/>.</summary>
     public Action Disconnect { get; set; }
 
+    /// <summary>Called after a buffer has changed its size or use, outside the budget's lock.</summary>
+    internal Action? Changed { get; set; }
+
     // The budget changes the members below, under its lock.
 
     /// <summary>The part of <see cref="Bytes"/> that is in a <see cref="SharedBuffer"/>.</summary>
@@ -72,11 +75,19 @@ public sealed class MemoryAccount : IDisposable
     /// </summary>
     public void Dispose() => Budget.Close(this);
 
-    internal void Add(MemoryUse use, long bytes) => Budget.Add(this, use, bytes);
+    internal void Add(MemoryUse use, long bytes)
+    {
+        Budget.Add(this, use, bytes);
+        Changed?.Invoke();
+    }
 
     internal bool TryAdd(MemoryUse use, long bytes) => Budget.TryAdd(this, use, bytes);
 
-    internal void Move(MemoryUse from, MemoryUse to, long bytes) => Budget.Move(this, from, to, bytes);
+    internal void Move(MemoryUse from, MemoryUse to, long bytes)
+    {
+        Budget.Move(this, from, to, bytes);
+        Changed?.Invoke();
+    }
 
     internal void AddShared(MemoryUse use, long bytes, bool affectsTotal) =>
         Budget.AddShared(this, use, bytes, affectsTotal);

@@ -6,6 +6,15 @@ public enum RelayFrame : byte
     /// <summary>The node is the leader and has restored the session. The proxy may now send requests.</summary>
     Attached = (byte)'A',
 
+    /// <summary>Takes the place of <see cref="Attached"/> if the client has yet to authenticate.</summary>
+    AttachedUnauthenticated = (byte)'a',
+
+    /// <summary>The client has now authenticated. This precedes the reply to its login.</summary>
+    Authenticated = (byte)'L',
+
+    /// <summary>Takes the place of <see cref="Authenticated"/> for a client that knows the cluster secret.</summary>
+    AuthenticatedOperator = (byte)'O',
+
     /// <summary>Bytes for the client: any part of its replies and pushes.</summary>
     Data = (byte)'D',
 

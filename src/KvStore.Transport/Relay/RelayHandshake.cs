@@ -4,7 +4,7 @@ using KvStore.Resp;
 namespace KvStore.Transport;
 
 /// <summary>The first request of a relayed connection. It grants no permissions to the client.</summary>
-/// <param name="Secret">The cluster secret; empty if the proxy has none.</param>
+/// <param name="Secret">The cluster secret, or empty. Only nodes of commit 9efc48df check it.</param>
 /// <param name="ClientId">The client's <c>CLIENT ID</c>, which the proxy assigns so that it outlasts failovers.</param>
 /// <param name="StartPosition">
 /// The position of the first byte after the handshake. The commands that restore the session count as if they preceded

@@ -19,6 +19,12 @@ public static class RelayProtocol
     /// <summary>The name of the handshake request, with the protocol's version.</summary>
     public const string Name = "RELAY/1";
 
+    /// <summary>
+    /// The argument of a <see cref="Name"/> request among the commands that restore a session: the proxy has room for
+    /// the client only if it is the operator.
+    /// </summary>
+    public const string Full = "FULL";
+
     /// <summary>The size of a frame's kind and length.</summary>
     public const int HeaderBytes = 1 + sizeof(int);
 

@@ -17,7 +17,9 @@ public sealed class Tunnel(
     TunnelLink link, int maxUnsentBytes, Action<TunnelStream>? accept = null, MemoryBudget? budget = null)
     : IThreadPoolWorkItem
 {
-    /// <summary>The inline command that turns a Redis connection into a tunnel, after the reply.</summary>
+    /// <summary>
+    /// The command that turns a Redis connection into a tunnel, after the reply. Its argument is the peers' token.
+    /// </summary>
     public const string Command = "TUNNEL/1";
 
     private const int HeaderBytes = 1 + (2 * sizeof(int));

@@ -1,6 +1,5 @@
 using KvStore.Resp;
 using KvStore.Storage;
-using KvStore.Transport;
 using static KvStore.Node.Redis.AsyncCommand;
 using static KvStore.Node.Redis.CommandFlags;
 
@@ -17,7 +16,6 @@ internal static class ConfigCommands
         ["appendonly"] = "yes",
         ["databases"] = $"{DatabaseCatalog.DatabaseCount}",
         ["latency-monitor-threshold"] = "0",
-        ["maxclients"] = $"{ClientLimits.MaxClients}",
         ["maxmemory"] = "0",
         ["maxmemory-policy"] = "noeviction",
         ["proto-max-bulk-len"] = $"{Limits.MaxValueBytes}",
@@ -75,13 +73,16 @@ internal static class ConfigCommands
         },
     ];
 
+    private static Dictionary<string, string> GetImmutableParameters(RedisConnection connection) =>
+        new(ImmutableParameters) { ["maxclients"] = $"{connection.Server.Admission.MaxClients}" };
+
     private static Reply Get(RedisConnection connection, Arguments request)
     {
         var patterns = Enumerable.Range(2, request.Count - 2)
             .Select(i => Encoding.UTF8.GetBytes(request.GetString(i).ToLowerInvariant()))
             .ToList();
         var fields = new List<Reply>();
-        var parameters = ImmutableParameters
+        var parameters = GetImmutableParameters(connection)
             .Concat(MutableParameters)
             .Append(new(KeyspaceEventsParameter, KeyspaceEventSetting.Format(GetKeyspaceEvents(connection))));
         var budget = new MatchBudget(MatchBudget.BaseOperations);
@@ -112,7 +113,7 @@ internal static class ConfigCommands
         {
             var name = request.GetString(i).ToLowerInvariant();
             var value = request.GetString(i + 1);
-            if (Validate(name, value) is { } error)
+            if (Validate(connection, name, value) is { } error)
             {
                 throw new CommandException($"ERR CONFIG SET failed (possibly related to argument '{name}') - {error}");
             }
@@ -163,9 +164,9 @@ internal static class ConfigCommands
     }
 
     // Returns why the value is invalid, or null if it is valid. Throws if the parameter is unknown.
-    private static string? Validate(string name, string value)
+    private static string? Validate(RedisConnection connection, string name, string value)
     {
-        if (ImmutableParameters.TryGetValue(name, out var fixedValue))
+        if (GetImmutableParameters(connection).TryGetValue(name, out var fixedValue))
         {
             return value == fixedValue ? null : "can't set immutable config";
         }

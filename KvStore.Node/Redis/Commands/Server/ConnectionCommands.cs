@@ -13,8 +13,10 @@ internal static class ConnectionCommands
         new PingCommand("ping", arity: -1, Fast | AllowedWhileSubscribed | Sentinel, AclCategories.Connection),
         new DataCommand("echo", arity: 2, Fast, AclCategories.Connection, KeySpec.None,
             (_, request) => request[1].ToArray()),
-        new AsyncCommand("hello", arity: -1, BeforeAuth | Sentinel | NoMulti, AclCategories.Connection, Hello),
-        new AsyncCommand("auth", arity: -2, BeforeAuth | Sentinel | NoMulti, AclCategories.Connection, Auth),
+        new AsyncCommand(
+            "hello", arity: -1, BeforeAuth | Sentinel | NoMulti, AclCategories.Connection, KeySpec.None, HelloAsync),
+        new AsyncCommand(
+            "auth", arity: -2, BeforeAuth | Sentinel | NoMulti, AclCategories.Connection, KeySpec.None, AuthAsync),
         new AsyncCommand(
             "reset", arity: 1, BeforeAuth | NeverQueued | AllowedWhileSubscribed, AclCategories.Connection, Reset),
         new ConnectionCommand(
@@ -32,8 +34,24 @@ internal static class ConnectionCommands
         _ => throw new CommandException("ERR wrong number of arguments for 'ping' command"),
     };
 
-    private static Reply Hello(RedisConnection connection, Arguments request)
+    // The password with which a proxy restores a session has been accepted before. A wait would hold up the proxy's
+    // other sessions, which take turns to attach. Only a proxy that has authenticated is believed.
+    private static async Task WaitForLoginAsync(RedisConnection connection)
     {
+        if (connection.Relay?.IsRestoring != true || connection.Server.Options.PeerToken is null)
+        {
+            await connection.Ticket.WaitForLoginAsync();
+            connection.Calls.RestartTimer();
+        }
+    }
+
+    private static async Task<Reply> HelloAsync(RedisConnection connection, Arguments request)
+    {
+        if (Enumerable.Range(0, request.Count).Any(i => request.Is(i, "AUTH"u8)))
+        {
+            await WaitForLoginAsync(connection);
+        }
+
         var protocol = request.GetOptionalInteger(1, "ERR Protocol version is not an integer or out of range")
             ?? (connection.Replies.IsResp3 ? 3 : 2);
         CommandException.ThrowIf(protocol is not (2 or 3), "NOPROTO unsupported protocol version");
@@ -77,7 +95,7 @@ internal static class ConnectionCommands
         }
     }
 
-    private static Reply Auth(RedisConnection connection, Arguments request)
+    private static async Task<Reply> AuthAsync(RedisConnection connection, Arguments request)
     {
         CommandException.ThrowIf(request.Count > 3);
         var hasUserName = request.Count == 3;
@@ -85,6 +103,7 @@ internal static class ConnectionCommands
             !hasUserName && connection.Server.Users.Current.Find(User.DefaultName)!.HasNoPassword,
             "ERR AUTH <password> called without any password configured for the default user. "
             + "Are you sure your configuration is correct?");
+        await WaitForLoginAsync(connection);
         var userName = hasUserName ? request.GetString(1) : User.DefaultName;
         connection.Session.Authenticate(userName, request[request.Count - 1].Span, "auth");
         return Reply.Ok;

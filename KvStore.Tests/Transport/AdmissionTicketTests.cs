@@ -1,0 +1,132 @@
+using System.Net;
+using KvStore.Transport;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Time.Testing;
+
+namespace KvStore.Tests.Transport;
+
+/// <summary>The timing and the shares of <see cref="Admission"/>, with a fake clock.</summary>
+public sealed class AdmissionTicketTests
+{
+    private const int BudgetBytes = 192 << 20; // That of a node in a container of 1 GiB.
+
+    private static readonly TimeSpan LoginTimeout = TimeSpan.FromMinutes(10);
+    private static readonly TimeSpan MaxDelay = TimeSpan.FromSeconds(1);
+
+    private readonly FakeTimeProvider _time = new();
+    private readonly MemoryBudget _budget;
+    private readonly Admission _admission;
+
+    public AdmissionTicketTests()
+    {
+        _budget = new MemoryBudget(BudgetBytes, _time, NullLogger<MemoryBudget>.Instance);
+        _admission = new Admission(_budget, LoginTimeout, _time, NullLogger<Admission>.Instance);
+    }
+
+    [Fact]
+    public void A_pool_of_half_the_limit_can_connect_before_any_of_it_logs_in()
+    {
+        var pool = Enumerable.Range(0, _admission.MaxClients / 2).Select(_ => Enter()).ToList();
+
+        Assert.All(pool, ticket => Assert.True(ticket.TryAdmit(isOperator: false)));
+    }
+
+    [Fact]
+    public void A_connection_in_use_is_displaced_after_an_idle_one()
+    {
+        var scraper = Enter();
+        var idle = Enter();
+        _time.Advance(TimeSpan.FromSeconds(1));
+        scraper.Renew();
+
+        for (var i = 1; i < _admission.MaxClients / 2; i++)
+        {
+            Enter();
+        }
+
+        Assert.True(idle.Dropped.IsCancellationRequested);
+        Assert.False(scraper.Dropped.IsCancellationRequested);
+    }
+
+    [Fact]
+    public void The_deadline_spares_clients_peers_tunnels_and_connections_that_wait_for_the_server()
+    {
+        AdmissionTicket[] spared = [Enter(), Enter(), Enter(), Enter()];
+        var silent = Enter();
+        Assert.True(spared[0].TryAdmit(isOperator: false));
+        Assert.True(spared[1].TryAdmitTunnel(hasCredentials: false));
+        spared[2].AdmitPeer();
+        spared[3].SuspendDeadline();
+
+        _time.Advance(LoginTimeout);
+
+        Assert.False(silent.TryAdmit(isOperator: true));
+        Assert.All(spared, ticket => Assert.False(ticket.Dropped.IsCancellationRequested));
+    }
+
+    [Fact]
+    public void The_buffers_of_unauthenticated_connections_take_at_most_a_quarter_of_the_budget()
+    {
+        AdmissionTicket[] tickets = [Enter(), Enter(), Enter(), Enter()];
+        Assert.True(tickets[0].TryAdmit(isOperator: false));
+
+        foreach (var ticket in tickets)
+        {
+            new MemoryCharge(ticket.Connection.GetAccount(), MemoryUse.Input).Set(BudgetBytes / 8);
+        }
+
+        Assert.Equal([false, true, false, false], tickets.Select(ticket => ticket.Dropped.IsCancellationRequested));
+    }
+
+    [Fact]
+    public async Task Failures_delay_a_new_connection_of_that_network_for_at_most_a_second_until_they_are_forgiven()
+    {
+        FailOften("2001:db8::1");
+
+        var login = Enter("2001:db8::2").WaitForLoginAsync();
+
+        _time.Advance(MaxDelay / 2);
+        Assert.False(login.IsCompleted);
+        _time.Advance(MaxDelay / 2);
+        await login.WaitAsync(Eventually.Deadline);
+
+        // Two addresses can share a slot.
+        Assert.Contains(Enumerable.Range(1, 9), i => Enter($"10.0.0.{i}").WaitForLoginAsync().IsCompleted);
+        _time.Advance(TimeSpan.FromMinutes(1));
+        Assert.True(Enter("2001:db8::2").WaitForLoginAsync().IsCompleted);
+    }
+
+    [Fact]
+    public async Task Concurrent_guesses_on_a_connection_take_turns_and_repeated_credentials_wait_once()
+    {
+        FailOften("10.0.0.1");
+        var ticket = Enter("::ffff:10.0.0.1");
+
+        var first = ticket.WaitForLoginAsync("first");
+        var second = ticket.WaitForLoginAsync("second");
+
+        _time.Advance(MaxDelay);
+        await first.WaitAsync(Eventually.Deadline);
+        Assert.False(second.IsCompleted);
+        _time.Advance(MaxDelay);
+        await second.WaitAsync(Eventually.Deadline);
+        Assert.True(ticket.WaitForLoginAsync("second").IsCompleted);
+    }
+
+    private AdmissionTicket Enter(string address = "10.0.0.1")
+    {
+        var connection = new DefaultConnectionContext { RemoteEndPoint = new IPEndPoint(IPAddress.Parse(address), 1) };
+        _budget.Open(connection);
+        return _admission.Enter(connection);
+    }
+
+    private void FailOften(string address)
+    {
+        for (var i = 0; i < 100; i++)
+        {
+            using var ticket = Enter(address);
+            ticket.OnLoginFailed();
+        }
+    }
+}

@@ -1,0 +1,328 @@
+using System.Diagnostics.Metrics;
+using Microsoft.AspNetCore.Connections;
+
+namespace KvStore.Transport;
+
+/// <summary>
+/// Limits the connections of a node or a proxy, for its Redis and HTTP listeners together. Thread-safe.
+/// </summary>
+/// <remarks>
+/// Every connection starts unauthenticated, and none is refused before it can say who it is: the oldest unauthenticated
+/// one makes room instead. So probes always get in, and a flood cannot keep out a client that logs in promptly. The
+/// limit on clients applies only at the login.
+/// </remarks>
+public sealed class Admission
+{
+    /// <summary>The setting for the time in which a connection must authenticate.</summary>
+    public const string TimeoutSetting = "LOGIN_TIMEOUT_MS";
+
+    private const int MaxClientsCeiling = 10_000;
+
+    // These three come out of ClientLimits.ReservedFiles when clients have taken all other file descriptors.
+    private const int MinUnauthenticated = 32;
+    private const int OperatorReserve = 32;
+    private const int MinTunnels = 32;
+
+    // Tunnels are outside the memory budget, but their number is proportional to it. One without credentials may be
+    // an attacker's, which fills all of its buffers.
+    private const int BudgetBytesPerTunnel = 512 << 10;
+    private const int BudgetBytesPerAnonymousTunnel = 4 << 20;
+
+    // Otherwise requests, which are cheaper than connections, could make a newcomer the oldest in no time.
+    private static readonly TimeSpan MinRenewalInterval = TimeSpan.FromSeconds(1);
+
+    private static readonly TimeSpan LogInterval = TimeSpan.FromMinutes(1);
+
+    private readonly MemoryBudget _budget;
+    private readonly ILogger _logger;
+    private readonly int _maxFiles = ClientLimits.MaxOpenFiles - ClientLimits.ReservedFiles;
+    private readonly Lock _gate = new();
+    private readonly HashSet<AdmissionTicket> _tickets = [];
+    private readonly LinkedList<AdmissionTicket> _unauthenticated = []; // Oldest first.
+    private readonly LinkedList<AdmissionTicket> _buffering = []; // Those that hold buffers, longest first.
+    private readonly List<AdmissionTicket> _tunnels = [];
+    private long _bufferBytes;
+    private int _clientCount;
+    private long _dropCount;
+    private long? _loggedAt;
+
+    /// <summary>Derives the limits from the memory budget and from the limit of open files.</summary>
+    /// <param name="meters">Receives the metrics; null for none.</param>
+    public Admission(
+        MemoryBudget budget,
+        TimeSpan loginTimeout,
+        TimeProvider time,
+        ILogger<Admission> logger,
+        IMeterFactory? meters = null)
+    {
+        _budget = budget;
+        _logger = logger;
+        LoginTimeout = loginTimeout;
+        Time = time;
+        Throttle = new LoginThrottle(time);
+        MaxClients = Math.Min(Math.Min(MaxClientsCeiling, budget.MaxConnections), _maxFiles);
+        var meter = meters?.Create("KvStore.Admission");
+        meter?.CreateObservableGauge(
+            "kvstore.admission.clients", () => _clientCount, description: "Connections that have authenticated.");
+        meter?.CreateObservableCounter(
+            "kvstore.admission.dropped_connections",
+            () => _dropCount,
+            description: "Connections that were closed before they authenticated.");
+        meter?.CreateObservableCounter(
+            "kvstore.admission.failed_logins", () => Throttle.FailureCount, description: "Wrong credentials.");
+        meter?.CreateObservableCounter(
+            "kvstore.admission.delayed_logins",
+            () => Throttle.DelayCount,
+            description: "Logins that had to wait after failures from their address.");
+    }
+
+    /// <summary>The maximum number of authenticated connections, apart from the operator's reserve.</summary>
+    public int MaxClients { get; }
+
+    /// <summary>Whether another client could log in now.</summary>
+    public bool HasRoom => CountFreeSlots() > 0;
+
+    /// <summary>Explains to a client that there is no room for it.</summary>
+    public string LimitMessage =>
+        $"This server has reached its maximum of {MaxClients} clients; close idle connections, or check its limit of "
+        + $"open files (ulimit -n) and its {MemoryBudget.Setting}.";
+
+    internal TimeSpan LoginTimeout { get; }
+
+    internal TimeProvider Time { get; }
+
+    internal LoginThrottle Throttle { get; }
+
+    private int MaxUnauthenticated =>
+        Math.Max(MinUnauthenticated, Math.Min(MaxClients / 2, _maxFiles - _clientCount - _tunnels.Count));
+
+    /// <summary>Registers a new connection as unauthenticated, and starts its deadline.</summary>
+    /// <param name="tunnel">The ticket of the tunnel, if the connection is one of its streams.</param>
+    /// <returns>The ticket, which is also a feature of the connection. Dispose it when that has closed.</returns>
+    public AdmissionTicket Enter(ConnectionContext connection, AdmissionTicket? tunnel = null)
+    {
+        var ticket = new AdmissionTicket(this, connection, tunnel);
+        connection.Features.Set(ticket);
+        lock (_gate)
+        {
+            _tickets.Add(ticket);
+            ChangeState(ticket, AdmissionState.Unauthenticated);
+        }
+
+        DropExcess();
+        return ticket;
+    }
+
+    /// <summary>Closes every connection immediately.</summary>
+    public void AbortAll()
+    {
+        AdmissionTicket[] tickets;
+        lock (_gate)
+        {
+            tickets = [.. _tickets];
+        }
+
+        Array.ForEach(tickets, static ticket => ticket.Connection.Abort());
+    }
+
+    internal bool TryAdmit(AdmissionTicket ticket, bool isOperator)
+    {
+        lock (_gate)
+        {
+            var hasRoom = isOperator ? CountFreeSlots() > -OperatorReserve : HasRoom && !ticket.IsForOperatorOnly;
+            if (ticket.State == AdmissionState.Unauthenticated && hasRoom)
+            {
+                ChangeState(ticket, AdmissionState.Client);
+                if (ticket.Tunnel is { } tunnel)
+                {
+                    ChangeState(tunnel, AdmissionState.Member);
+                }
+            }
+
+            return ticket.IsAdmitted;
+        }
+    }
+
+    internal bool TryAdmitTunnel(AdmissionTicket ticket, bool hasCredentials)
+    {
+        var bytesPerTunnel = hasCredentials ? BudgetBytesPerTunnel : BudgetBytesPerAnonymousTunnel;
+        var maxTunnels = Math.Max(MinTunnels, Math.Min(_budget.LimitBytes / bytesPerTunnel, MaxClients / 8));
+        AdmissionTicket? displaced = null;
+        lock (_gate)
+        {
+            if (ticket.State == AdmissionState.Closed)
+            {
+                return false;
+            }
+
+            if (_tunnels.Count >= maxTunnels)
+            {
+                displaced = _tunnels.Find(static tunnel => tunnel.State == AdmissionState.Unauthenticated);
+                if (displaced is null)
+                {
+                    return false;
+                }
+
+                ChangeState(displaced, AdmissionState.Closed);
+            }
+
+            ticket.IsTunnel = true;
+            _tunnels.Add(ticket);
+            ChangeState(ticket, hasCredentials ? AdmissionState.Member : AdmissionState.Unauthenticated);
+        }
+
+        Drop(displaced, "a newer tunnel needs the room");
+        return true;
+    }
+
+    internal void SetState(AdmissionTicket ticket, AdmissionState state)
+    {
+        lock (_gate)
+        {
+            ChangeState(ticket, state);
+        }
+    }
+
+    internal void Renew(AdmissionTicket ticket)
+    {
+        lock (_gate)
+        {
+            if (ticket.State == AdmissionState.Unauthenticated
+                && Time.GetElapsedTime(ticket.QueuedAt) >= MinRenewalInterval)
+            {
+                _unauthenticated.Remove(ticket.QueueNode);
+                Enqueue(ticket);
+            }
+        }
+    }
+
+    internal void OnDeadline(AdmissionTicket ticket)
+    {
+        lock (_gate)
+        {
+            if (ticket.State != AdmissionState.Unauthenticated)
+            {
+                return;
+            }
+
+            ChangeState(ticket, AdmissionState.Closed);
+        }
+
+        Drop(ticket, $"it took longer than {TimeoutSetting}");
+    }
+
+    internal void OnBuffersChanged(AdmissionTicket ticket, long bytes)
+    {
+        lock (_gate)
+        {
+            RecordBuffers(ticket, ticket.State == AdmissionState.Unauthenticated ? bytes : 0);
+        }
+
+        DropExcess();
+    }
+
+    private int CountFreeSlots() => Math.Min(MaxClients, _maxFiles - _tunnels.Count) - _clientCount;
+
+    private void Enqueue(AdmissionTicket ticket)
+    {
+        ticket.QueuedAt = Time.GetTimestamp();
+        _unauthenticated.AddLast(ticket.QueueNode);
+    }
+
+    private void ChangeState(AdmissionTicket ticket, AdmissionState state)
+    {
+        switch (ticket.State)
+        {
+            case AdmissionState.Closed:
+                return;
+            case AdmissionState.Unauthenticated:
+                _unauthenticated.Remove(ticket.QueueNode);
+                RecordBuffers(ticket, bytes: 0);
+                ticket.SuspendDeadline();
+                break;
+            case AdmissionState.Client:
+                _clientCount--;
+                break;
+        }
+
+        ticket.State = state;
+        switch (state)
+        {
+            case AdmissionState.Unauthenticated:
+                Enqueue(ticket);
+                ticket.RestartDeadline();
+                break;
+            case AdmissionState.Client:
+                _clientCount++;
+                break;
+            case AdmissionState.Closed:
+                _tickets.Remove(ticket);
+                if (ticket.IsTunnel)
+                {
+                    _tunnels.Remove(ticket);
+                }
+
+                break;
+        }
+    }
+
+    private void RecordBuffers(AdmissionTicket ticket, long bytes)
+    {
+        if (ticket.BufferBytes == 0 && bytes > 0)
+        {
+            _buffering.AddLast(ticket.BufferNode);
+        }
+        else if (ticket.BufferBytes > 0 && bytes == 0)
+        {
+            _buffering.Remove(ticket.BufferNode);
+        }
+
+        _bufferBytes += bytes - ticket.BufferBytes;
+        ticket.BufferBytes = bytes;
+    }
+
+    // Buffers get a quarter of the budget, which would otherwise evict its largest holder: an authenticated client.
+    private void DropExcess()
+    {
+        while (true)
+        {
+            AdmissionTicket oldest;
+            lock (_gate)
+            {
+                var isTooMany = _unauthenticated.Count > MaxUnauthenticated;
+                if (!isTooMany && _bufferBytes <= _budget.LimitBytes / 4)
+                {
+                    return;
+                }
+
+                oldest = (isTooMany ? _unauthenticated : _buffering).First!.Value;
+                ChangeState(oldest, AdmissionState.Closed);
+            }
+
+            Drop(oldest, "newer connections need the room");
+        }
+    }
+
+    private void Drop(AdmissionTicket? ticket, string reason)
+    {
+        if (ticket is null)
+        {
+            return;
+        }
+
+        ticket.Drop();
+        long dropCount;
+        lock (_gate)
+        {
+            dropCount = ++_dropCount;
+            if (_loggedAt is { } loggedAt && Time.GetElapsedTime(loggedAt) < LogInterval)
+            {
+                return;
+            }
+
+            _loggedAt = Time.GetTimestamp();
+        }
+
+        _logger.UnauthenticatedClientDropped(ticket.Connection.RemoteEndPoint, reason, dropCount);
+    }
+}

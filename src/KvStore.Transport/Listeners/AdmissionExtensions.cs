@@ -1,0 +1,103 @@
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Http.Features;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
+
+namespace KvStore.Transport;
+
+/// <summary>Puts a server's connections and HTTP requests under its <see cref="Admission"/>.</summary>
+public static class AdmissionExtensions
+{
+    /// <summary>Registers the process's <see cref="Admission"/>.</summary>
+    public static void AddAdmission(this IServiceCollection services, TimeSpan loginTimeout) => services.AddSingleton(
+        provider => ActivatorUtilities.CreateInstance<Admission>(provider, loginTimeout, TimeProvider.System));
+
+    /// <summary>
+    /// Gives each HTTP connection a ticket. This must follow any middleware that opens its <see cref="MemoryAccount"/>.
+    /// </summary>
+    public static void UseAdmission(this ListenOptions endpoint)
+    {
+        var admission = endpoint.ApplicationServices.GetRequiredService<Admission>();
+        endpoint.Use(next => async connection =>
+        {
+            using var ticket = admission.Enter(connection);
+            await next(connection);
+        });
+    }
+
+    /// <summary>
+    /// Adds the middleware that keeps the deadlines and slows down failed logins. It must see the final status of each
+    /// response, and so precedes the exception handler.
+    /// </summary>
+    /// <param name="proxyToken">What a proxy presents in <see cref="ApiHeaders.Proxy"/>; null to trust none.</param>
+    public static void UseAdmission(this IApplicationBuilder app, string? proxyToken) => app.Use(next => context =>
+    {
+        var ticket = context.GetTicket();
+        return ticket.IsAdmitted && context.Request.Headers.Authorization.Count == 0
+            ? next(context)
+            : ServeAsync(context, next, ticket, proxyToken);
+    });
+
+    /// <summary>Returns the ticket of a connection that has entered.</summary>
+    public static AdmissionTicket GetTicket(this ConnectionContext connection) =>
+        connection.Features.GetRequiredFeature<AdmissionTicket>();
+
+    /// <summary>Returns the ticket of a request's connection.</summary>
+    public static AdmissionTicket GetTicket(this HttpContext context) =>
+        context.Features.GetRequiredFeature<AdmissionTicket>();
+
+    // Probes and scrapers never authenticate. So the deadline covers only the first head and each body, and Kestrel's
+    // timeouts the rest of such a connection's life.
+    private static async Task ServeAsync(
+        HttpContext context, RequestDelegate next, AdmissionTicket ticket, string? proxyToken)
+    {
+        if (!ticket.IsAdmitted)
+        {
+            ticket.Renew();
+            ticket.SuspendDeadline();
+        }
+
+        try
+        {
+            var isLogin = await WaitForLoginAsync(context.Request.Headers, ticket, proxyToken);
+            if (!ticket.IsAdmitted && context.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody == true)
+            {
+                ticket.RestartDeadline();
+            }
+
+            await next(context);
+            if (isLogin && context.Response.Headers.WWWAuthenticate.Count > 0)
+            {
+                ticket.OnLoginFailed();
+            }
+        }
+        catch (OperationCanceledException) when (ticket.Dropped.IsCancellationRequested)
+        {
+            context.Abort();
+        }
+        finally
+        {
+            ticket.SuspendDeadline();
+        }
+    }
+
+    // Returns whether this server is the one to slow the client down. A proxy does so itself: here, all of its clients
+    // share one address and a few connections.
+    private static async ValueTask<bool> WaitForLoginAsync(
+        IHeaderDictionary headers, AdmissionTicket ticket, string? proxyToken)
+    {
+        if ((string?)headers.Authorization is not { Length: > 0 } credentials)
+        {
+            return false;
+        }
+
+        if (proxyToken is not null
+            && (string?)headers[ApiHeaders.Proxy] is { Length: > 0 } presented
+            && await ticket.AuthenticateProxyAsync(presented, proxyToken))
+        {
+            return false;
+        }
+
+        await ticket.WaitForLoginAsync(credentials);
+        return true;
+    }
+}

@@ -1,0 +1,191 @@
+using System.Net;
+using System.Runtime.InteropServices;
+using System.Security.Cryptography;
+using Microsoft.AspNetCore.Connections;
+
+namespace KvStore.Transport;
+
+/// <summary>One connection's standing with <see cref="Admission"/>, and its logins. Thread-safe.</summary>
+public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
+{
+    private readonly Admission _admission;
+    private readonly MemoryAccount? _account;
+    private readonly ITimer _deadline;
+    private readonly CancellationTokenSource _dropped = new();
+    private volatile AdmissionState _state;
+    private int _throttleSlot;
+
+    // The latest login, which ends its wait at _loginTurn. Protected by a lock on _dropped.
+    private string? _credentials;
+    private TimeSpan _loginTurn;
+
+    internal AdmissionTicket(Admission admission, ConnectionContext connection, AdmissionTicket? tunnel)
+    {
+        _admission = admission;
+        Connection = connection;
+        Tunnel = tunnel;
+        QueueNode = new(this);
+        BufferNode = new(this);
+        SetClientAddress(connection.RemoteEndPoint as IPEndPoint);
+        _deadline = admission.Time.CreateTimer(
+            _ => admission.OnDeadline(this), state: null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        _account = connection.Features.Get<MemoryAccount>();
+        _account?.Changed = OnMemoryChanged;
+    }
+
+    /// <summary>Whether the connection has authenticated and found room, so that it cannot be displaced.</summary>
+    public bool IsAdmitted => _state is AdmissionState.Client or AdmissionState.Member;
+
+    /// <summary>Whether <see cref="RestrictToOperator"/> has been called.</summary>
+    public bool IsForOperatorOnly { get; private set; }
+
+    /// <summary>A token that is canceled when the connection is displaced, or misses its deadline.</summary>
+    public CancellationToken Dropped => _dropped.Token;
+
+    internal ConnectionContext Connection { get; }
+
+    internal AdmissionTicket? Tunnel { get; }
+
+    // Admission changes the members below, under its lock.
+
+    internal AdmissionState State
+    {
+        get => _state;
+        set => _state = value;
+    }
+
+    internal bool IsTunnel { get; set; }
+
+    internal LinkedListNode<AdmissionTicket> QueueNode { get; }
+
+    internal long QueuedAt { get; set; }
+
+    internal LinkedListNode<AdmissionTicket> BufferNode { get; }
+
+    internal long BufferBytes { get; set; }
+
+    /// <summary>Counts the connection as a client, after it has authenticated.</summary>
+    /// <param name="isOperator">Whether it may use the room that is reserved for the operator.</param>
+    /// <returns>False if there is no room, in which case the connection still counts as unauthenticated.</returns>
+    public bool TryAdmit(bool isOperator) => IsAdmitted || _admission.TryAdmit(this, isOperator);
+
+    /// <summary>Counts the connection as a proxy's tunnel.</summary>
+    /// <param name="hasCredentials">If false, it can be displaced until one of its streams has authenticated.</param>
+    /// <returns>False if there are too many tunnels.</returns>
+    public bool TryAdmitTunnel(bool hasCredentials) => _admission.TryAdmitTunnel(this, hasCredentials);
+
+    /// <summary>Exempts the connection from all limits, because it is a peer's.</summary>
+    public void AdmitPeer() => _admission.SetState(this, AdmissionState.Member);
+
+    /// <summary>Treats the connection as if the limit on clients were reached, as it is at its proxy.</summary>
+    public void RestrictToOperator()
+    {
+        IsForOperatorOnly = true;
+        _admission.SetState(this, AdmissionState.Unauthenticated);
+    }
+
+    /// <summary>Gives an unauthenticated connection the whole time to authenticate again.</summary>
+    public void RestartDeadline()
+    {
+        if (_state == AdmissionState.Unauthenticated && !IsTunnel)
+        {
+            _deadline.Change(_admission.LoginTimeout, Timeout.InfiniteTimeSpan);
+        }
+    }
+
+    /// <summary>Stops the deadline while it is not the client's turn. The connection can still be displaced.</summary>
+    public void SuspendDeadline()
+    {
+        if (_state == AdmissionState.Unauthenticated)
+        {
+            _deadline.Change(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        }
+    }
+
+    /// <summary>Attributes the connection's logins to an address, such as one that a trusted proxy has named.</summary>
+    public void SetClientAddress(IPEndPoint? address) => _throttleSlot = LoginThrottle.GetSlot(address?.Address);
+
+    /// <summary>
+    /// Waits until credentials may be checked. Concurrent logins on one connection wait one after the other.
+    /// </summary>
+    /// <param name="credentials">What an HTTP client sends with each request. It waits only when that changes.</param>
+    /// <exception cref="OperationCanceledException">The connection has been dropped.</exception>
+    public Task WaitForLoginAsync(string? credentials = null)
+    {
+        var throttle = _admission.Throttle;
+        var delay = throttle.GetDelay(_throttleSlot);
+        if (delay == TimeSpan.Zero)
+        {
+            _credentials = credentials;
+            return Task.CompletedTask;
+        }
+
+        lock (_dropped)
+        {
+            var now = throttle.Now;
+            if (credentials is null || !AreEqual(credentials, _credentials))
+            {
+                _credentials = credentials;
+                _loginTurn = (_loginTurn > now ? _loginTurn : now) + delay;
+                throttle.CountDelay();
+            }
+
+            // A hang-up does not end the wait: a client that has closed its side can still read the answer.
+            return _loginTurn > now ? Task.Delay(_loginTurn - now, _admission.Time, Dropped) : Task.CompletedTask;
+        }
+    }
+
+    /// <summary>Checks the token that a proxy presents, and records a failure if it is wrong.</summary>
+    /// <exception cref="OperationCanceledException">The connection has been dropped.</exception>
+    public async ValueTask<bool> AuthenticateProxyAsync(string presented, string expected)
+    {
+        await WaitForLoginAsync(presented);
+        var isCorrect = AreEqual(presented, expected);
+        if (!isCorrect)
+        {
+            OnLoginFailed();
+        }
+
+        return isCorrect;
+    }
+
+    /// <summary>Records wrong credentials, which delays the next logins from the client's address.</summary>
+    public void OnLoginFailed()
+    {
+        _credentials = null;
+        _admission.Throttle.RecordFailure(_throttleSlot);
+    }
+
+    /// <summary>Frees the connection's room.</summary>
+    public void Dispose()
+    {
+        _admission.SetState(this, AdmissionState.Closed);
+        _deadline.Dispose();
+    }
+
+    /// <summary>Notes that an unauthenticated connection is in use, so that idle ones are displaced first.</summary>
+    internal void Renew() => _admission.Renew(this);
+
+    // The caller may hold the lock of any connection. Aborting on the thread that reads this one also keeps a flood
+    // from outrunning the aborts.
+    internal void Drop()
+    {
+        _account?.Dispose();
+        _ = _dropped.CancelAsync();
+        Connection.Post(this);
+    }
+
+    void IThreadPoolWorkItem.Execute() => Connection.Abort();
+
+    private static bool AreEqual(ReadOnlySpan<char> left, ReadOnlySpan<char> right) =>
+        CryptographicOperations.FixedTimeEquals(MemoryMarshal.AsBytes(left), MemoryMarshal.AsBytes(right));
+
+    private void OnMemoryChanged()
+    {
+        if (_state == AdmissionState.Unauthenticated && !IsTunnel)
+        {
+            var bytes = _account!.GetBytes(MemoryUse.Input) + _account.GetBytes(MemoryUse.Output);
+            _admission.OnBuffersChanged(this, bytes);
+        }
+    }
+}

@@ -1,0 +1,69 @@
+using System.Net;
+using System.Net.Sockets;
+
+namespace KvStore.Transport;
+
+/// <summary>Decides how long a login waits, from the recent failures of its address. Thread-safe.</summary>
+/// <remarks>
+/// The wait comes before the check, and so applies to correct credentials too. Otherwise an attacker would take any
+/// delay for a refusal, and reconnect. It has a maximum, so that an attacker cannot lock out the clients that share
+/// its address. A success forgives nothing, because an attacker may have one valid password.
+/// </remarks>
+internal sealed class LoginThrottle(TimeProvider time)
+{
+    public const int FreeFailures = 5;
+
+    public static readonly TimeSpan DelayPerFailure = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>The time after which one failure is forgiven.</summary>
+    public static readonly TimeSpan ForgiveInterval = TimeSpan.FromSeconds(5);
+
+    // This limits the delay to 1 s, which is below the default timeouts of Redis clients.
+    private const int MaxFailures = FreeFailures + 9;
+
+    // Addresses share a fixed table, so their number costs no memory. A collision only causes a needless delay.
+    private const int SlotCount = 1 << 13;
+
+    private const int Ipv6PrefixBytes = 8; // One host can have a whole /64.
+
+    private readonly long _startedAt = time.GetTimestamp();
+    private readonly long[] _forgivenAtTicks = new long[SlotCount];
+    private readonly Lock _gate = new();
+    private long _delayCount;
+
+    public long FailureCount { get; private set; }
+
+    public long DelayCount => Volatile.Read(ref _delayCount);
+
+    public TimeSpan Now => time.GetElapsedTime(_startedAt);
+
+    public static int GetSlot(IPAddress? address)
+    {
+        address = address is { IsIPv4MappedToIPv6: true } ? address.MapToIPv4() : address;
+        var bytes = address?.GetAddressBytes() ?? [];
+        var hash = default(HashCode); // It has a random seed.
+        var isIpv6 = address?.AddressFamily == AddressFamily.InterNetworkV6;
+        hash.AddBytes(isIpv6 ? bytes.AsSpan(0, Ipv6PrefixBytes) : bytes);
+        return hash.ToHashCode() & (SlotCount - 1);
+    }
+
+    public TimeSpan GetDelay(int slot)
+    {
+        var remainingTicks = Volatile.Read(ref _forgivenAtTicks[slot]) - Now.Ticks;
+        var failures = Math.Ceiling((double)remainingTicks / ForgiveInterval.Ticks);
+        return failures < FreeFailures ? TimeSpan.Zero : (failures - FreeFailures + 1) * DelayPerFailure;
+    }
+
+    public void RecordFailure(int slot)
+    {
+        lock (_gate)
+        {
+            var now = Now.Ticks;
+            var forgivenAt = Math.Max(_forgivenAtTicks[slot], now) + ForgiveInterval.Ticks;
+            _forgivenAtTicks[slot] = Math.Min(forgivenAt, now + (MaxFailures * ForgiveInterval.Ticks));
+            FailureCount++;
+        }
+    }
+
+    public void CountDelay() => Interlocked.Increment(ref _delayCount);
+}

@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging;
 namespace KvStore.Tests.Redis;
 
 /// <summary>Tests that whatever a Redis client makes a node hold counts toward the one memory budget.</summary>
-public sealed class ClientMemoryTests : IAsyncLifetime
+public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
 {
     private const int Mb = 1 << 20;
     private const int LimitMb = 32;
@@ -18,6 +18,8 @@ public sealed class ClientMemoryTests : IAsyncLifetime
     private MemoryBudget Budget => _cluster.Leader.Services.GetRequiredService<MemoryBudget>();
 
     public Task InitializeAsync() => Task.CompletedTask;
+
+    public void Dispose() => _log.Dispose();
 
     // Nothing stays charged once the clients have gone, except for the connection that has fetched the metrics.
     public async Task DisposeAsync()

@@ -153,11 +153,7 @@ internal sealed class LayeredConnection
 
         await _inner.DisposeAsync();
         await _receiving;
-        if (_stream is SslStream)
-        {
-            await _stream.DisposeAsync().AsTask().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-
+        (_stream as SslStream)?.Dispose();
         _input.Close();
         _account.Dispose();
         await base.DisposeAsync();

@@ -56,6 +56,29 @@ public sealed class RdbKeyTests
         Assert.True(RdbKey.FromPayload("k"u8.ToArray(), RdbPayload.Wrap(type, value, RdbVersion), 0).IsEmpty);
     }
 
+    [Fact]
+    public void A_payload_that_is_shorter_than_its_footer_is_a_problem_of_its_key() =>
+        Assert.NotNull(RdbKey.FromPayload("k"u8.ToArray(), new byte[3], expiresAtMs: 0).Problem);
+
+    [Fact]
+    public void The_stated_length_of_a_string_is_not_allocated_in_a_file_that_ends_before_it()
+    {
+        var file = new RdbReader(new MemoryStream(EncodeString(64 << 20)[..100]));
+        var bytesBefore = GC.GetAllocatedBytesForCurrentThread();
+
+        Assert.Throws<EndOfStreamException>(() => file.ReadString());
+
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - bytesBefore, 0, 4 << 20);
+    }
+
+    [Fact]
+    public void A_database_number_beyond_32_bits_is_not_taken_for_another_database()
+    {
+        byte[] file = [.. "REDIS0004"u8, RdbOpcode.SelectDb, 0x81, 0, 0, 0, 1, 0, 0, 0, 0, RdbOpcode.EndOfFile];
+
+        Assert.Throws<RdbException>(() => new RdbFile(new RdbReader(file)).ReadKeys().ToList());
+    }
+
     // Encodes a string of zero bytes, with RDB's 32-bit length prefix.
     private static byte[] EncodeString(int length)
     {

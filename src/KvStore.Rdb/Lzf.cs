@@ -6,10 +6,14 @@ internal static class Lzf
     // A control byte below this value starts a literal run, and is the run's length minus one.
     private const int MinBackReference = 32;
 
+    // The longest back reference takes three bytes, and stands for 264.
+    private const long MaxExpansion = 88;
+
     /// <param name="length">The expected size of the output.</param>
     /// <exception cref="RdbException">The input is malformed or decompresses to a different size.</exception>
     public static byte[] Decompress(ReadOnlySpan<byte> input, int length)
     {
+        RdbException.ThrowIf(length > input.Length * MaxExpansion);
         var output = new byte[length];
         var position = 0;
         while (!input.IsEmpty)

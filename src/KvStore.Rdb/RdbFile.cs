@@ -33,7 +33,7 @@ public sealed class RdbFile(RdbReader input)
             switch (opcode)
             {
                 case RdbOpcode.SelectDb:
-                    currentDatabase = (int)input.ReadLength();
+                    currentDatabase = ReadInt32();
                     break;
                 case RdbOpcode.ExpireTimeSeconds:
                     expiresAtMs = ToExpiry(1_000 * (long)(uint)input.ReadInteger(sizeof(int)));
@@ -42,7 +42,7 @@ public sealed class RdbFile(RdbReader input)
                     expiresAtMs = ToExpiry(input.ReadInteger(sizeof(long)));
                     break;
                 case RdbOpcode.ResizeDb:
-                    EstimatedKeyCount += (long)input.ReadLength();
+                    EstimatedKeyCount += uint.CreateSaturating(input.ReadLength());
                     input.ReadLength(); // The number of keys with a TTL.
                     break;
                 case RdbOpcode.Aux:
@@ -82,6 +82,9 @@ public sealed class RdbFile(RdbReader input)
 
     // Redis takes -1 for no TTL, and any other time up to 0 for a time that has passed.
     private static long ToExpiry(long timeMs) => timeMs == -1 ? 0 : Math.Max(1, timeMs);
+
+    private int ReadInt32() =>
+        input.ReadLength() is <= int.MaxValue and var number ? (int)number : throw new RdbException();
 
     // A name and a value, such as the server's version.
     private void ReadAuxField()

@@ -41,7 +41,7 @@ public static class RdbPayload
     /// <exception cref="RdbException">The value is malformed, too large or of an unsupported type.</exception>
     public static RdbValue Read(ReadOnlyMemory<byte> payload, long maxBytes, Transaction? txn = null)
     {
-        RdbException.ThrowIf(payload.Length == FooterBytes);
+        RdbException.ThrowIf(payload.Length <= FooterBytes);
         return RdbValue.Read(payload.Span[0], new RdbReader(payload[1..^FooterBytes], maxBytes) { Transaction = txn });
     }
 

@@ -15,6 +15,7 @@ public sealed class RdbReader
 
     private const int MaxStringBytes = 512 << 20; // Redis's own limit.
     private const int MinBufferBytes = 64 << 10;
+    private const long MaxGrowthFactor = 16;
     private const int BytesPerStep = 512;
     private const int NotCapturing = -1;
 
@@ -240,14 +241,18 @@ public sealed class RdbReader
     private void Fill(long count)
     {
         RdbException.ThrowIf(_readAtLeast is null || count > MaxStringBytes);
-        var missingBytes = (int)count - (_data.Length - _offset);
-        if (missingBytes > _buffer.Length - _data.Length)
+        for (var available = _data.Length - _offset; available < count; available = _data.Length - _offset)
         {
-            SwitchToNewBuffer(missingBytes);
-        }
+            // A length can be corrupt, so the buffer grows only in proportion to the data that has arrived.
+            var missingBytes = (int)Math.Min(count - available, MaxGrowthFactor * Math.Max(MinBufferBytes, available));
+            if (missingBytes > _buffer.Length - _data.Length)
+            {
+                SwitchToNewBuffer(missingBytes);
+            }
 
-        var bytesRead = _readAtLeast!(_buffer.AsSpan(_data.Length), missingBytes);
-        _data = _buffer.AsMemory(0, _data.Length + bytesRead);
+            var bytesRead = _readAtLeast!(_buffer.AsSpan(_data.Length), missingBytes);
+            _data = _buffer.AsMemory(0, _data.Length + bytesRead);
+        }
     }
 
     // Callers may still hold slices of the old buffer, so it is abandoned rather than compacted. The unconsumed bytes

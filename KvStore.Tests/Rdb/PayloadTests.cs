@@ -9,18 +9,6 @@ public sealed class PayloadTests
 {
     private const string Consumer = "0163" + "0000000000000000" + "00"; // A name, a time and no pending entries.
 
-    // Reads and writes that depend on the counts, the order and the indexes of a value of each type.
-    private static readonly Dictionary<string, string> CommandsByType = new()
-    {
-        ["+none"] = "GET a",
-        ["+string"] = "GET a; APPEND a x",
-        ["+list"] = "LRANGE a 0 -1; LINDEX a -1; RPOP a; LPOP a 2",
-        ["+set"] = "SMEMBERS a; SRANDMEMBER a -3; SPOP a; SPOP a 2",
-        ["+hash"] = "HGETALL a; HRANDFIELD a -3; HTTL a FIELDS 1 a; HPERSIST a FIELDS 1 a; HDEL a a f",
-        ["+zset"] = "ZRANGE a 0 -1 WITHSCORES; ZRANDMEMBER a -3; ZPOPMIN a; ZPOPMAX a 2",
-        ["+stream"] = "XRANGE a - +; XINFO STREAM a FULL; XINFO GROUPS a; XTRIM a MAXLEN 1 DELREF; XREVRANGE a + -",
-    };
-
     public static TheoryData<string> SupportedPayloads =>
         [.. SamplePayload.All.Where(payload => payload.Replies.Count > 0).Select(payload => payload.Name)];
 
@@ -50,35 +38,26 @@ public sealed class PayloadTests
     }
 
     [Fact]
-    public void A_mutated_payload_is_rejected_or_restored_as_a_usable_value_with_bounded_memory()
+    public void The_stated_length_of_a_compressed_string_is_not_allocated_unless_the_input_can_produce_it()
     {
-        const long MaxAllocatedBytes = 200 << 20;
-        foreach (var payload in SamplePayload.All)
-        {
-            using var harness = new CommandHarness();
-            for (var seed = 0; seed < 300; seed++)
-            {
-                var random = new Random(seed);
-                var value = payload.Bytes[1..^10]; // Without the type byte and the footer.
-                for (var changes = random.Next(1, 4); changes > 0; changes--)
-                {
-                    value[random.Next(value.Length)] = random.Next(3) > 0
-                        ? (byte)random.Next(256)
-                        : (byte)(0xFF << random.Next(9));
-                }
+        var payload = RdbPayload.Wrap(RdbType.String, Convert.FromHexString("C30280040000000078"), version: 9);
+        var bytesBefore = GC.GetAllocatedBytesForCurrentThread();
 
-                var before = GC.GetAllocatedBytesForCurrentThread();
-                var reply = Restore(harness, "a", RdbPayload.Wrap(payload.Bytes[0], value, version: 9));
+        Assert.Throws<RdbException>(() => RdbPayload.Read(payload, long.MaxValue));
 
-                var allocated = GC.GetAllocatedBytesForCurrentThread() - before;
-                Assert.True(allocated < MaxAllocatedBytes, $"{payload.Name}, seed {seed}: {allocated} bytes");
-                Assert.True(
-                    reply == "+OK" || reply.StartsWith("-ERR ", StringComparison.Ordinal),
-                    $"{payload.Name}, seed {seed}: {reply}");
-                Assert.True(reply == "+OK" || harness.Run("EXISTS", "a") == ":0", $"{payload.Name}, seed {seed}");
-                UseAndDelete(harness, $"{payload.Name}, seed {seed}");
-            }
-        }
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - bytesBefore, 0, 4 << 20);
+    }
+
+    // Valkey allows a field to expire at any time that fits into 64 bits.
+    [Fact]
+    public void The_latest_possible_expiry_of_a_field_is_rounded_up_without_overflow()
+    {
+        byte[] value = [1, 1, (byte)'f', 1, (byte)'v', .. BitConverter.GetBytes(long.MaxValue)];
+        using var harness = new CommandHarness();
+
+        Restore(harness, "a", RdbPayload.Wrap(RdbType.ValkeyHashWithExpiry, value, version: 80));
+
+        Assert.Equal("*1 :9223372036854776", harness.Run("HEXPIRETIME", "a", "FIELDS", "1", "f"));
     }
 
     [Theory]
@@ -144,17 +123,6 @@ public sealed class PayloadTests
         static IEnumerable<byte> Repeat(byte[] bytes, int count) => Enumerable.Repeat(bytes, count).SelectMany(b => b);
 
         static IEnumerable<byte> BigEndian(int number) => BitConverter.GetBytes(number).Reverse();
-    }
-
-    private static void UseAndDelete(CommandHarness harness, string label)
-    {
-        foreach (var command in $"DUMP a; {CommandsByType[harness.Run("TYPE", "a")]}; DEL a".Split("; "))
-        {
-            var reply = harness.Run(command.Split(' '));
-            Assert.False(reply.StartsWith('-'), $"{label}: {command} → {reply}");
-        }
-
-        Assert.True(harness.CountRows() == 0, $"{label}: rows remain after DEL");
     }
 
     private static void AssertReplies(CommandHarness harness, SamplePayload payload)

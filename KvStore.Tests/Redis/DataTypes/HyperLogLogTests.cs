@@ -132,6 +132,14 @@ public sealed class HyperLogLogTests
     }
 
     [Fact]
+    public void A_sparse_value_that_continues_after_its_last_register_is_rejected()
+    {
+        const byte OneRegisterOfRankOne = 0x80;
+
+        Assert.False(new HyperLogLog().TryMerge([.. new HyperLogLog().ToBytes(), OneRegisterOfRankOne]));
+    }
+
+    [Fact]
     public void A_dense_value_stored_in_format_0_still_recognizes_its_elements()
     {
         var registers = new byte[HyperLogLog.RegisterCount];

@@ -182,6 +182,30 @@ public sealed class StreamTests
     public void Replies_match_those_of_Redis(string subject, string table) =>
         CommandHarness.AssertReplies(subject, table);
 
+    [Theory]
+    [InlineData("XCLAIM s g c 0 1-0")]
+    [InlineData("XAUTOCLAIM s g c 0 0")]
+    [InlineData("XREADGROUP GROUP g c STREAMS s 0")]
+    public void The_highest_delivery_count_does_not_overflow(string delivery)
+    {
+        using var store = new CommandHarness();
+        store.Run("XADD", "s", "1-0", "f", "v");
+        store.Run("XGROUP", "CREATE", "s", "g", "0");
+        store.Run("XCLAIM", "s", "g", "c", "0", "1-0", "FORCE", "RETRYCOUNT", $"{long.MaxValue}");
+
+        store.Run(delivery.Split(' '));
+
+        Assert.EndsWith($":{long.MaxValue}", store.Run("XPENDING", "s", "g", "-", "+", "1"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Every_bit_of_an_id_goes_into_its_hash_code()
+    {
+        var ids = Enumerable.Range(0, 100).Select(i => new StreamId(1, (ulong)i * (uint.MaxValue + 2UL)));
+
+        Assert.InRange(ids.DistinctBy(id => id.GetHashCode()).Count(), 90, 100);
+    }
+
     [Fact]
     public void Generated_IDs_follow_the_cluster_time_and_never_decrease()
     {

@@ -240,17 +240,20 @@ public sealed class HyperLogLog
     private bool TryMergeSparse(ReadOnlySpan<byte> body)
     {
         var register = 0;
-        for (var offset = 0; offset < body.Length; offset++)
+        var offset = 0;
+        for (; offset < body.Length && register < RegisterCount; offset++)
         {
             var opcode = body[offset];
             if (opcode >= 0x80)
             {
                 var rank = (byte)(((opcode >> 2) & 0x1F) + 1);
                 var runEnd = register + (opcode & 3) + 1;
-                for (; register < runEnd && register < RegisterCount; register++)
+                for (; register < runEnd && runEnd <= RegisterCount; register++)
                 {
                     UpdateRegister(register, rank);
                 }
+
+                register = runEnd;
             }
             else if (opcode < 0x40)
             {
@@ -263,7 +266,7 @@ public sealed class HyperLogLog
             }
         }
 
-        return register == RegisterCount;
+        return register == RegisterCount && offset == body.Length;
     }
 
     /// <returns>Null if a rank is too high for the sparse encoding or the result would be too large.</returns>

@@ -176,7 +176,7 @@ internal static class FieldExpiryCommands
 
             // Field TTLs are rounded up, whereas key TTLs are rounded to the nearest unit.
             return expiresAtMs > 0
-                ? (expiresAtMs - format.GetOriginMs(txn) + format.UnitMs - 1) / format.UnitMs
+                ? (long)Math.Ceiling((expiresAtMs - format.GetOriginMs(txn)) / (decimal)format.UnitMs)
                 : NoExpiry;
         }
     }

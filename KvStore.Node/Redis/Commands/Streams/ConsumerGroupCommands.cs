@@ -74,6 +74,10 @@ internal static class ConsumerGroupCommands
         group.Pending.Put(id, pending);
     }
 
+    /// <summary>Adds one to a delivery count, unless it is at its maximum, as after <c>XNACK FATAL</c>.</summary>
+    public static long CountDelivery(long deliveryCount) =>
+        deliveryCount == long.MaxValue ? deliveryCount : deliveryCount + 1;
+
     /// <summary><c>XGROUP CREATE key group id | $ [MKSTREAM] [ENTRIESREAD entries-read]</c></summary>
     private static Reply Create(Transaction txn, Arguments request)
     {
@@ -270,9 +274,7 @@ internal static class ConsumerGroupCommands
             .ToList();
         foreach (var (id, _, pending) in claimed)
         {
-            // XNACK FATAL sets the count to its maximum.
-            var deliveryCount = pending.DeliveryCount == long.MaxValue ? long.MaxValue : pending.DeliveryCount + 1;
-            RecordDelivery(group, id, read.Consumer, nowMs, deliveryCount);
+            RecordDelivery(group, id, read.Consumer, nowMs, CountDelivery(pending.DeliveryCount));
         }
 
         if (claimed.Count > 0)
@@ -314,7 +316,7 @@ internal static class ConsumerGroupCommands
             entries.Add((id, entry));
             if (entry is not null)
             {
-                RecordDelivery(group, id, read.Consumer, nowMs, pending.DeliveryCount + 1);
+                RecordDelivery(group, id, read.Consumer, nowMs, CountDelivery(pending.DeliveryCount));
             }
         }
 

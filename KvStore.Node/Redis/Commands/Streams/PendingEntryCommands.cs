@@ -256,8 +256,11 @@ internal static class PendingEntryCommands
     }
 
     // JUSTID does not count as a delivery. An entry that FORCE makes pending starts with one delivery.
-    private static long GetCountAfterClaim(PendingEntry? pending, bool justIds) =>
-        (pending?.DeliveryCount ?? 1) + (justIds ? 0 : 1);
+    private static long GetCountAfterClaim(PendingEntry? pending, bool justIds)
+    {
+        var deliveryCount = pending?.DeliveryCount ?? 1;
+        return justIds ? deliveryCount : ConsumerGroupCommands.CountDelivery(deliveryCount);
+    }
 
     private static Reply FormatClaimed(
         RedisStream stream, List<(StreamId Id, ReadOnlyMemory<byte>? Entry)> claimed, bool justIds) =>

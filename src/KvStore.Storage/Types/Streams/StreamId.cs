@@ -84,6 +84,10 @@ public readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
     /// <inheritdoc/>
     public int CompareTo(StreamId other) => Value.CompareTo(other.Value);
 
+    /// <summary>Hashes all bits with the process's random seed, because clients choose IDs.</summary>
+    public override int GetHashCode() =>
+        HashCode.Combine((uint)(Ms >> 32), (uint)Ms, (uint)(Sequence >> 32), (uint)Sequence);
+
     /// <summary>Returns the ID in Redis's notation, such as <c>1526919030474-55</c>.</summary>
     public override string ToString() => $"{Ms}-{Sequence}";
 

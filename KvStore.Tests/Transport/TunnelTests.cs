@@ -164,6 +164,15 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task Data_after_the_end_of_a_stream_closes_the_tunnel()
+    {
+        await SendAsync([.. Frame(TunnelFrame.Open), .. Frame(TunnelFrame.End), .. Frame(TunnelFrame.Data, 1), 0]);
+        _client.Shutdown(SocketShutdown.Send);
+
+        await Assert.ThrowsAsync<InvalidDataException>(() => _accepting.WaitAsync(Deadline));
+    }
+
+    [Fact]
     public async Task A_side_that_provokes_frames_without_reading_them_is_disconnected()
     {
         const int MaxFloodBytes = 64 << 20; // Well above the kernel's buffers.

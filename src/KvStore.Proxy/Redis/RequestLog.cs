@@ -62,10 +62,17 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
     }
 
     /// <summary>Applies a checkpoint, and releases the bytes that are no longer needed.</summary>
+    /// <exception cref="InvalidDataException">The positions are not those of the client's requests.</exception>
     public void Advance(long answeredPosition, long replayPosition)
     {
         lock (_gate)
         {
+            if (replayPosition < 0 || replayPosition > answeredPosition || answeredPosition > _endPosition)
+            {
+                throw new InvalidDataException(
+                    $"The node sent a checkpoint from {replayPosition} to {answeredPosition} in {_endPosition} bytes.");
+            }
+
             AnsweredPosition = answeredPosition;
             ReplayPosition = replayPosition;
             var neededBytes = (int)Math.Min(_count, _endPosition - replayPosition);

@@ -42,6 +42,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
 
     /// <summary>Consumes the frames that have arrived, and copies their data to the client.</summary>
     /// <returns>The node's final frame, or null if it has not arrived.</returns>
+    /// <exception cref="InvalidDataException">A frame is malformed.</exception>
     public RelayFrame? ReadFrames(ref ReadOnlySequence<byte> input, IBufferWriter<byte> clientOutput)
     {
         var reader = new SequenceReader<byte>(input);
@@ -117,6 +118,11 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
         reader.TryRead(out var firstByte);
         reader.TryReadLittleEndian(out int length);
         var kind = (RelayFrame)firstByte;
+        if (length < 0 || (kind == RelayFrame.Checkpoint && length != RelayProtocol.CheckpointBytes))
+        {
+            throw new InvalidDataException($"The node sent a frame of kind {kind} with the length {length}.");
+        }
+
         if (kind != RelayFrame.Data && reader.Remaining < length)
         {
             reader.Rewind(RelayProtocol.HeaderBytes);

@@ -162,7 +162,7 @@ public sealed class TunnelStream
         await base.DisposeAsync();
     }
 
-    /// <exception cref="InvalidDataException">The other side had no credit for the data.</exception>
+    /// <exception cref="InvalidDataException">The other side had ended the stream, or had no credit.</exception>
     internal void OnData(ReadOnlySpan<byte> data)
     {
         lock (_tunnel.Gate)
@@ -170,6 +170,11 @@ public sealed class TunnelStream
             if (_isDisposing)
             {
                 return;
+            }
+
+            if (_isHungUp && !_isClosed)
+            {
+                throw new InvalidDataException($"Tunnel stream {Id} has received data after its end.");
             }
 
             var unreadBytes = _end - _start + data.Length;

@@ -75,14 +75,24 @@ internal sealed record Handshake
             Sequence = GetNumber<long>(SequenceHeader),
             ClusterId = getHeader(ClusterHeader),
             CommitIndex = GetNumber<long>(CommitHeader),
-            PublicUrl = getHeader(UrlHeader),
-            RedisUrl = getHeader(RedisHeader),
+            PublicUrl = GetUrl(UrlHeader, "http", "https"),
+            RedisUrl = GetUrl(RedisHeader, "redis"),
             PeerUrl = NodeAddress.ParseUrl(getHeader(PeerUrlHeader)),
             ConfiguredUrl = NodeAddress.ParseUrl(getHeader(ConfiguredUrlHeader)),
             Format = GetNumber<int>(FormatHeader),
             WrittenFormat = GetNumber<int>(WrittenFormatHeader),
             KnownIps = getHeader(KnownIpsHeader),
         };
+
+        // Clients receive these URLs in redirects and in Redis replies.
+        string? GetUrl(string name, params string[] schemes) =>
+            getHeader(name) is { } text
+            && !text.AsSpan().ContainsAnyExceptInRange(' ', '~')
+            && Uri.TryCreate(text, UriKind.Absolute, out var url)
+            && schemes.Any(scheme => text.StartsWith($"{scheme}://", StringComparison.Ordinal))
+            && url is { Host.Length: > 0, Port: >= 0 }
+                ? text
+                : null;
 
         T GetNumber<T>(string name)
             where T : struct, IParsable<T> =>

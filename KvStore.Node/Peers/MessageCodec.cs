@@ -222,12 +222,19 @@ internal static class MessageCodec
         if (kind < ProtobufKindBase)
         {
             var json = new Utf8JsonReader(fields);
-            return (Message)JsonSerializer.Deserialize(ref json, Kinds[kind])!;
+            return (Message?)JsonSerializer.Deserialize(ref json, Kinds[kind])
+                ?? throw new InvalidDataException("The message is null.");
         }
 
-        return Kinds[kind - ProtobufKindBase].Type == typeof(AppendEntries)
-            ? FromProtobuf(AppendEntriesFields.Parser.ParseFrom(fields))
-            : FromProtobuf(AppendResponseFields.Parser.ParseFrom(fields));
+        var type = Kinds[kind - ProtobufKindBase].Type;
+        if (type == typeof(AppendEntries) && AppendEntriesFields.Parser.ParseFrom(fields) is { Sender: { } } entries)
+        {
+            return FromProtobuf(entries);
+        }
+
+        return type == typeof(AppendResponse) && AppendResponseFields.Parser.ParseFrom(fields) is { Sender: { } } reply
+            ? FromProtobuf(reply)
+            : throw new InvalidDataException($"The message of kind {kind} is unknown, or has no sender.");
     }
 
     // The two messages that accompany every batch of writes use protobuf, which is several times faster than JSON.

@@ -169,9 +169,11 @@ internal sealed class PeerConnection(
     private void OnFragment(PublicationFragment fragment)
     {
         var frames = _fragments.Receive(fragment, isWanted: HasSubscribers());
-        while (MessageCodec.TryRead(ref frames, out var publication, isShared: true))
+        while (MessageCodec.TryRead(ref frames, out var message, isShared: true))
         {
-            onMessage(this, publication!);
+            var publication = message as PublicationMessage
+                ?? throw new InvalidDataException("A batch of published messages holds another kind of frame.");
+            onMessage(this, publication);
         }
 
         onWritable();

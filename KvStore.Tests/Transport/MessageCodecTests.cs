@@ -79,6 +79,19 @@ public sealed class MessageCodecTests
         Assert.True(bytes.IsEmpty);
     }
 
+    [Theory]
+    [InlineData(38, "")] // AppendEntries in protobuf, without its sender.
+    [InlineData(39, "")] // AppendResponse, likewise.
+    [InlineData(32, "\n\0")] // A kind that has no protobuf form.
+    [InlineData(0, "null")]
+    public void A_frame_without_a_message_is_malformed(byte kind, string fields)
+    {
+        byte[] frame = [kind, .. BitConverter.GetBytes(fields.Length), .. Encoding.ASCII.GetBytes(fields)];
+        var bytes = new ReadOnlySequence<byte>([.. BitConverter.GetBytes(frame.Length), .. frame]);
+
+        Assert.Throws<InvalidDataException>(() => MessageCodec.TryRead(ref bytes, out _));
+    }
+
     // Record equality would compare the lists in a message by reference.
     private static string ToJson(Message message) => JsonSerializer.Serialize(message, message.GetType());
 }

@@ -1,9 +1,10 @@
+using System.Buffers;
 using System.Collections.Concurrent;
 using KvStore.Node.Peers;
 
 namespace KvStore.Tests.Transport;
 
-/// <summary>Tests the send buffering of a peer connection.</summary>
+/// <summary>Tests the buffering and the fragments of a peer connection.</summary>
 public sealed class PeerConnectionTests
 {
     [Fact]
@@ -23,6 +24,18 @@ public sealed class PeerConnectionTests
         stream.CompleteWrite();
         await Eventually.IsTrueAsync("the second write to start", () => Task.FromResult(stream.Writes.Count == 2));
         Assert.Equal([[1], [2]], stream.Writes);
+    }
+
+    [Fact]
+    public async Task A_batch_of_publications_that_holds_another_frame_is_a_protocol_error()
+    {
+        var keepAlive = new byte[sizeof(int)];
+        var sent = new ArrayBufferWriter<byte>();
+        MessageCodec.Write(new PublicationFragment(keepAlive.Length, AcknowledgedBytes: 0, keepAlive), sent);
+        var pipe = new StreamPipe(new MemoryStream(sent.WrittenSpan.ToArray()));
+        var connection = new PeerConnection(pipe, (_, _) => { }, onWritable: () => { }, TimeProvider.System);
+
+        await Assert.ThrowsAsync<InvalidDataException>(() => connection.ReadAsync(CancellationToken.None));
     }
 
     /// <summary>A stream whose writes stay pending until the test completes them.</summary>

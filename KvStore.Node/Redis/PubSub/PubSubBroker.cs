@@ -13,6 +13,7 @@ namespace KvStore.Node.Redis;
 /// </summary>
 internal sealed class PubSubBroker(PubSubRelay relay)
 {
+    private const int RequestIdBytes = 16;
     private const int MaxMessageFramingBytes = 96;
     private const int MinSharedBytes = 1 << 10; // A shorter message is charged to each of its subscribers.
 
@@ -201,7 +202,8 @@ internal sealed class PubSubBroker(PubSubRelay relay)
                     break;
                 case PublicationKind.CountResponse:
                     // Responses are broadcast, so an unknown ID is that of another node's request or of a past one.
-                    _pendingCounts.GetValueOrDefault(new Guid(publication.Channel.Span))?.TryWrite(publication.Body);
+                    var id = publication.Channel.Span is { Length: RequestIdBytes } bytes ? new Guid(bytes) : default;
+                    _pendingCounts.GetValueOrDefault(id)?.TryWrite(publication.Body);
                     break;
                 default:
                     DeliverLocally(publication);
@@ -225,7 +227,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
             for (var remaining = relay.ReachablePeerCount; remaining > 0; remaining--)
             {
                 var response = await responses.Reader.ReadAsync(timeout.Token);
-                for (var i = 0; i < counts.Length; i++)
+                for (var i = 0; i < Math.Min(counts.Length, response.Length / sizeof(long)); i++)
                 {
                     counts[i] += MemoryMarshal.Cast<byte, long>(response.Span)[i];
                 }
@@ -314,7 +316,11 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     private void HandleCountRequest(Publication countRequest)
     {
         var input = new ReadOnlySequence<byte>(countRequest.Body);
-        _ = new RequestReader().TryRead(ref input, out var request);
+        if (!new RequestReader().TryRead(ref input, out var request) || request.Count < 2)
+        {
+            return; // An exception would end the delivery of all messages from other nodes.
+        }
+
         var counts = MemoryMarshal.AsBytes<long>(CountLocalSubscribers(request)).ToArray();
         relay.Send(countRequest with { Kind = PublicationKind.CountResponse, Body = counts });
     }

@@ -8,6 +8,9 @@ public sealed class LeaderlessNodes : IAsyncLifetime
     /// <summary>The Redis ports of the two nodes.</summary>
     public int[] Ports => [.. _cluster.Nodes.Select(node => node.RedisPort)];
 
+    /// <summary>The services of the first node.</summary>
+    public IServiceProvider Services => _cluster.Leader.Services;
+
     /// <inheritdoc />
     public async Task InitializeAsync()
     {

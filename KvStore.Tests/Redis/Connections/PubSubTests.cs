@@ -1,8 +1,27 @@
+using KvStore.Node.Peers;
+using KvStore.Resp;
+using Microsoft.Extensions.DependencyInjection;
+
 namespace KvStore.Tests.Redis;
 
 /// <summary>Tests message delivery. The cluster has no leader, because pub/sub does not need one.</summary>
 public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<LeaderlessNodes>
 {
+    [Theory]
+    [InlineData(PublicationKind.CountRequest)]
+    [InlineData(PublicationKind.CountResponse)]
+    public async Task A_malformed_count_from_a_peer_does_not_stop_the_delivery_of_messages(PublicationKind kind)
+    {
+        using var subscriber = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        await subscriber.ExecuteAsync("SUBSCRIBE later");
+        var relay = nodes.Services.GetRequiredService<PubSubRelay>();
+
+        relay.Receive(new Publication(kind, Channel: default, Body: default));
+        relay.Receive(new Publication(PublicationKind.Plain, "later"u8.ToArray(), "1"u8.ToArray()));
+
+        Assert.Equal("*3 $7 message $5 later $1 1", await subscriber.ReadReplyAsync());
+    }
+
     [Fact]
     public async Task Subscribers_on_every_node_receive_a_publishers_messages_in_order()
     {

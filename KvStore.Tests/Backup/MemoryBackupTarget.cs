@@ -31,6 +31,7 @@ internal sealed class MemoryBackupTarget : IBackupTarget
 
     public Task<byte[]?> GetAsync(string name, CancellationToken cancellationToken)
     {
+        ObjectName.ThrowIfInvalid(name);
         OnGet(name);
         return Task.FromResult(Objects.GetValueOrDefault(name));
     }

@@ -19,17 +19,19 @@ internal sealed class CommandHarness : IDisposable
 
     private static readonly long[] CacheBytesBySeed = [32 << 10, 1 << 10, NodeStore.DefaultCacheBytes];
 
-    private readonly MemoryDisk _disk = new();
+    private readonly MemoryDisk _disk;
     private readonly Random _random;
     private readonly List<Publication> _notifications = [];
     private NodeStore _store;
     private long _cacheBytes;
 
-    /// <summary>Creates an empty store.</summary>
+    /// <summary>Creates an empty store, or opens an existing one.</summary>
     /// <param name="seed">Determines when writes are packed and applied, and the size of the cache.</param>
     /// <param name="cacheBytes">The size of the cache, for a test that depends on it.</param>
-    public CommandHarness(int seed = 1, long? cacheBytes = null)
+    /// <param name="disk">The disk of an existing store.</param>
+    public CommandHarness(int seed = 1, long? cacheBytes = null, MemoryDisk? disk = null)
     {
+        _disk = disk ?? new MemoryDisk();
         _random = new Random(seed);
         _cacheBytes = cacheBytes ?? CacheBytesBySeed[seed % CacheBytesBySeed.Length];
         _store = OpenStore();
@@ -74,6 +76,9 @@ internal sealed class CommandHarness : IDisposable
 
     /// <summary>Whether commands are executed without logging their writes, so that the data stays as it is.</summary>
     public bool DiscardsWrites { get; set; }
+
+    /// <summary>The store, until <see cref="Reopen"/> replaces it.</summary>
+    public NodeStore Store => _store;
 
     public CacheUsage CacheUsage => _store.State.CacheUsage;
 

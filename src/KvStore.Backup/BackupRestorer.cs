@@ -99,9 +99,10 @@ public sealed class BackupRestorer
         var snapshotBytes = snapshot.SizeBytes;
         _totalBytes = snapshotBytes + PlanReplay(snapshot.Index).Sum(segment => segment.Source.SizeBytes);
         var parts = await snapshot.ReadPartNamesAsync(_target, cancellationToken);
-        await foreach (var content in _target.ReadAllVerifiedAsync(parts, cancellationToken))
+        var validator = new BackupValidator(snapshot.Index, parts.Count);
+        await foreach (var (position, content) in _target.ReadAllVerifiedAsync(parts, cancellationToken).Index())
         {
-            var chunk = SnapshotChunk.Parser.ParseFrom(content);
+            var chunk = VerifiedObjects.Decode(parts[position], () => validator.ReadChunk(content));
             _store.AddChunk(chunk);
             ReportProgress(snapshotBytes * (chunk.Number + 1) / parts.Count);
         }

@@ -70,7 +70,7 @@ public sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
         {
             try
             {
-                return ParseManifest(await target.ReadVerifiedAsync(copy.Name, cancellationToken));
+                return await ReadManifestAsync(target, copy.Name, cancellationToken);
             }
             catch (DamagedObjectException)
             {
@@ -78,7 +78,7 @@ public sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
             }
         }
 
-        return ParseManifest(await target.ReadVerifiedAsync(Manifest!, cancellationToken));
+        return await ReadManifestAsync(target, Manifest!, cancellationToken);
     }
 
     internal string GetPartStem(int number) => string.Create(CultureInfo.InvariantCulture, $"{Folder}part-{number:D6}");
@@ -89,8 +89,13 @@ public sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
     internal byte[] EncodeManifest(IEnumerable<BackupObject> parts) =>
         Encoding.ASCII.GetBytes(string.Join('\n', parts.Select(part => part.Name[Folder.Length..])));
 
-    private string[] ParseManifest(byte[] content) =>
-        [.. Encoding.ASCII.GetString(content).Split('\n').Select(name => Folder + name)];
+    private async Task<string[]> ReadManifestAsync(
+        IBackupTarget target, string name, CancellationToken cancellationToken)
+    {
+        var content = await target.ReadVerifiedAsync(name, cancellationToken);
+        var parts = Array.ConvertAll(Encoding.ASCII.GetString(content).Split('\n'), part => Folder + part);
+        return parts.All(ObjectName.IsValid) ? parts : throw new DamagedObjectException(name, "lists an invalid name");
+    }
 
     private static BackupSnapshot? Parse(string folder, List<BackupObject> objects)
     {

@@ -15,7 +15,7 @@ public static class BackupVerifier
     /// <summary>Verifies the backups of one cluster. It changes nothing, and the cluster can be running.</summary>
     /// <param name="history">One of <see cref="BackupCatalog.GetHistories"/>.</param>
     /// <exception cref="BackupException">A newer release wrote the backups.</exception>
-    /// <exception cref="StorageException">The backups have a format that is no longer supported.</exception>
+    /// <exception cref="StorageException">The backups have a format that this release does not support.</exception>
     /// <exception cref="BackupTargetException">The target failed.</exception>
     public static async Task<VerifyResult> VerifyAsync(
         IBackupTarget target,
@@ -36,9 +36,13 @@ public static class BackupVerifier
             IReadOnlyList<string> parts = [];
             await CheckAsync(
                 snapshot.Manifest!, async () => parts = await snapshot.ReadPartNamesAsync(target, cancellationToken));
+            var validator = new BackupValidator(snapshot.Index, parts.Count);
+            var earlierDamageCount = damaged.Count;
             foreach (var (position, part) in parts.Index())
             {
-                await CheckAsync(snapshot.Manifest!, () => ReadPartAsync(part, isFirst: position == 0));
+                // Whether a part is well-formed depends on those before it, so after damage only hashes are checked.
+                var isAfterDamage = damaged.Count > earlierDamageCount;
+                await CheckAsync(snapshot.Manifest!, () => ReadPartAsync(part, isAfterDamage ? null : validator));
                 var partBytes = snapshotBytes * (position + 1) / parts.Count;
                 progress?.Report(new BackupProgress(doneBytes + partBytes, totalBytes));
             }
@@ -79,12 +83,13 @@ public static class BackupVerifier
             objectCount,
             totalBytes);
 
-        async Task ReadPartAsync(string name, bool isFirst)
+        async Task ReadPartAsync(string name, BackupValidator? validator)
         {
             var content = await target.ReadVerifiedAsync(name, cancellationToken);
-            if (isFirst)
+            if (validator is not null
+                && VerifiedObjects.Decode(name, () => validator.ReadChunk(content)) is { Number: 0 } first)
             {
-                formats.Add(SnapshotChunk.Parser.ParseFrom(content).Format);
+                formats.Add(first.Format);
             }
         }
 

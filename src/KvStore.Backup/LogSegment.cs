@@ -42,9 +42,10 @@ public sealed record LogSegment(BackupObject Source, long FirstIndex, long LastI
 
     /// <summary>Decodes the segment's content.</summary>
     /// <exception cref="DamagedObjectException">The content is not the entries that the name announces.</exception>
+    /// <exception cref="StorageException">A newer release wrote the segment.</exception>
     public IReadOnlyList<Entry> Decode(byte[] content)
     {
-        var entries = EntryBatch.Parser.ParseFrom(content).Entries;
+        var entries = VerifiedObjects.Decode(Name, () => BackupValidator.ReadEntries(content, Format));
         var isComplete = entries.Count == LastIndex - FirstIndex + 1
             && entries.Index().All(pair => pair.Item.Index == FirstIndex + pair.Index);
         return isComplete

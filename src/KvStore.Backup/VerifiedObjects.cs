@@ -3,6 +3,7 @@ using System.Buffers.Binary;
 using System.IO.Compression;
 using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
+using KvStore.Storage;
 
 namespace KvStore.Backup;
 
@@ -117,6 +118,20 @@ public static class VerifiedObjects
         }
     }
 
+    /// <summary>Decodes an object's content with a method of <see cref="BackupValidator"/>.</summary>
+    /// <exception cref="DamagedObjectException">The content is malformed.</exception>
+    internal static T Decode<T>(string name, Func<T> read)
+    {
+        try
+        {
+            return read();
+        }
+        catch (InvalidDataException e)
+        {
+            throw new DamagedObjectException(name, $"is malformed: {e.Message}");
+        }
+    }
+
     /// <summary>Returns the stem with which an object was written; null if the name has another form.</summary>
     internal static string? GetStem(string name)
     {
@@ -154,7 +169,13 @@ public static class VerifiedObjects
             throw new BackupException($"The backup object {name} was written by a newer release. Use that release.");
         }
 
-        var content = GC.AllocateUninitializedArray<byte>(BinaryPrimitives.ReadInt32LittleEndian(stored.AsSpan(1)));
+        var length = BinaryPrimitives.ReadInt32LittleEndian(stored.AsSpan(1));
+        if (length is < 0 or > BackupValidator.MaxBufferBytes)
+        {
+            throw new DamagedObjectException(name, $"claims a length of {length} bytes");
+        }
+
+        var content = GC.AllocateUninitializedArray<byte>(length);
         var isDecoded = BrotliDecoder.TryDecompress(stored.AsSpan(HeaderBytes), content, out var bytes);
         return isDecoded && bytes == content.Length
             ? content

@@ -1,3 +1,5 @@
+using static KvStore.Storage.Fragment.Types;
+
 namespace KvStore.Storage;
 
 /// <summary>
@@ -12,6 +14,7 @@ public sealed class StoreRestorer(NodeStore store)
     private readonly FragmentAssembler _fragments = new();
     private LogTerms _terms = LogTerms.Empty;
     private int _format;
+    private Fragment? _nextFragment; // Where the unfinished large write continues, if there is one.
 
     /// <summary>The index of the last entry so far, or of the snapshot.</summary>
     public long Index => store.State.LastIndex;
@@ -33,13 +36,15 @@ public sealed class StoreRestorer(NodeStore store)
     }
 
     /// <summary>Adds the next chunk of the snapshot. Chunk 0 discards an unfinished snapshot.</summary>
+    /// <param name="chunk">A chunk from <see cref="BackupValidator.ReadChunk"/>.</param>
     /// <exception cref="StorageException">A newer release wrote the snapshot.</exception>
     public void AddChunk(SnapshotChunk chunk)
     {
         if (chunk.Number == 0)
         {
             StoredFormat.ThrowIfTooNew(chunk.Format, "The snapshot");
-            _terms = LogTerms.From(chunk.Terms.Chunk(2).Select(pair => new TermStart(pair[0], pair[1])));
+            var starts = chunk.Terms.Chunk(2).Select(pair => new TermStart(pair[0], pair[1]));
+            _terms = LogTerms.From(starts).Truncate(chunk.Index);
             _format = chunk.Format;
             TimeMs = chunk.TimeMs;
             store.SetRestoring(true);
@@ -51,19 +56,21 @@ public sealed class StoreRestorer(NodeStore store)
     }
 
     /// <summary>Adds the entry after <see cref="Index"/>. The entry may be modified.</summary>
+    /// <param name="entry">An entry from <see cref="BackupValidator.ReadEntries"/>.</param>
     /// <param name="format">The cluster's format at the entry, or a later one.</param>
-    /// <exception cref="StorageException">A newer release wrote the entry.</exception>
+    /// <exception cref="StorageException">The entry cannot follow the previous one.</exception>
     public void AddEntry(Entry entry, int format)
     {
         Invariant.Check(entry.Index == Index + 1, $"Log Matching: cannot restore entry {entry.Index} after {Index}.");
-        if (format > _format)
+        _format = Math.Max(_format, format);
+        if (entry.Term < _terms.LastTerm)
         {
-            StoredFormat.ThrowIfTooNew(format, "The archived log");
-            _format = format;
+            throw Malformed(entry, "its term is lower than that of the entry before it");
         }
 
         if (entry.Term != _terms.LastTerm)
         {
+            _nextFragment = null; // A new term abandons a large write.
             _terms = _terms.Append(new TermStart(entry.Term, entry.Index));
         }
 
@@ -86,12 +93,16 @@ public sealed class StoreRestorer(NodeStore store)
         store.Commit(new HardState(_terms.LastTerm, ClusterTimeMs: TimeMs, Format: _format) { Terms = _terms.Starts });
     }
 
+    private static StorageException Malformed(Entry entry, string problem) => new(
+        $"Entry {entry.Index} of the archived log is malformed: {problem}. Restore to index {entry.Index - 1}.");
+
     private void ApplyAll() => store.State.Apply(Index, MaxUnappliedEntries);
 
     // The store applies a run of fragments only as a whole, but a restore can end inside one, after other writes that
     // lie between the fragments. So the store sees a large write as one entry, and placeholders for its fragments.
     private Entry Defragment(Entry entry)
     {
+        TrackFragment(entry);
         _fragments.Add(entry);
         if (entry.Fragment is null)
         {
@@ -105,7 +116,41 @@ public sealed class StoreRestorer(NodeStore store)
             return new Entry { Index = entry.Index, Term = entry.Term, TimeMs = entry.TimeMs, IsConfig = true };
         }
 
+        try
+        {
+            BackupValidator.Validate(entry); // It has its rows only now.
+        }
+        catch (InvalidDataException e)
+        {
+            throw Malformed(entry, e.Message);
+        }
+
         entry.Fragment = null;
         return entry;
+    }
+
+    // The assembler trusts the leader to send the pieces of one write at a time, in order and without holes.
+    private void TrackFragment(Entry entry)
+    {
+        if (entry.Fragment is not { } fragment)
+        {
+            return;
+        }
+
+        var next = _nextFragment ?? new Fragment { FirstIndex = entry.Index, TotalBytes = fragment.TotalBytes };
+        var remainingBytes = next.TotalBytes - next.Offset;
+        var fits = fragment.Type switch
+        {
+            Kind.Data => fragment.Offset == next.Offset && fragment.Data.Length <= remainingBytes,
+            Kind.Last => remainingBytes == 0 && fragment.EventsBytes >= 0 && fragment.EventsBytes < next.TotalBytes,
+            _ => fragment.Type == Kind.Cancel,
+        };
+        if (!fits || fragment.FirstIndex != next.FirstIndex)
+        {
+            throw Malformed(entry, "it does not continue the large write before it");
+        }
+
+        next.Offset += fragment.Data.Length;
+        _nextFragment = fragment.Type == Kind.Data ? next : null;
     }
 }

@@ -31,8 +31,7 @@ internal static class EntryValidator
         for (var i = 0; i < entry.DroppedCollectionIds.Count; i++)
         {
             // A shorter ID would delete the elements of other collections, and a reserved one the users or the catalog.
-            var id = entry.DroppedCollectionIds[i].Span;
-            var isValid = id.Length == ElementRow.IdBytes && !ElementRow.IsReservedKey([ElementRow.Marker, .. id]);
+            var isValid = ElementRow.IsCollectionId(entry.DroppedCollectionIds[i].Span);
             ThrowIf(!isValid, "a deleted collection has an invalid ID");
         }
     }

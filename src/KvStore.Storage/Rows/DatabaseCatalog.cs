@@ -51,6 +51,11 @@ public sealed class DatabaseCatalog
     /// <summary>Whether the entry that wrote the catalog gave any database another namespace.</summary>
     internal bool HasNewAssignments => _stored.Databases.Any(database => database.AssignedIndex == Index);
 
+    /// <summary>Whether each database has a namespace of its own, which no later flush can assign again.</summary>
+    internal bool IsValid => _stored.Databases.Count == DatabaseCount
+        && _stored.Databases.DistinctBy(database => database.Namespace).Count() == DatabaseCount
+        && _stored.Databases.All(database => database.Namespace >= 0 && database.Namespace < _stored.NextNamespace);
+
     internal static DatabaseCatalog Decode(in StateRow row, long term = 0)
     {
         var stored = StoredCatalog.Parser.ParseFrom(row.Value.Span);

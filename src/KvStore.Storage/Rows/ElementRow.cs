@@ -37,6 +37,10 @@ public static class ElementRow
     internal static bool IsReservedKey(ReadOnlySpan<byte> key) =>
         IsElementKey(key) && key.SequenceCompareTo(ReservedEnd) < 0;
 
+    /// <summary>Returns whether an ID can be that of a client's collection.</summary>
+    internal static bool IsCollectionId(ReadOnlySpan<byte> id) =>
+        id.Length == IdBytes && !IsReservedKey([Marker, .. id]);
+
     internal static byte[] CreateKey(ReadOnlySpan<byte> id, ReadOnlySpan<byte> element) => [Marker, .. id, .. element];
 
     /// <summary>Extracts the marker and the collection ID from an element key.</summary>

@@ -28,6 +28,14 @@ public static class StoredKey
     internal static bool IsVerbatim(int ns, ReadOnlySpan<byte> key) =>
         ns == 0 && key is [> ExpiryIndexRow.Marker and < EscapeMarker, ..];
 
+    /// <summary>Returns whether bytes are the stored form of any key.</summary>
+    internal static bool IsValid(ReadOnlySpan<byte> stored) => stored switch
+    {
+        [EscapeMarker, .. var key] => !IsVerbatim(ns: 0, key),
+        [NamespaceMarker, ..] => stored.Length >= MaxPrefixBytes && GetNamespace(stored) > 0,
+        _ => IsVerbatim(ns: 0, stored),
+    };
+
     /// <summary>Returns the stored key, which may be the given memory itself.</summary>
     internal static ReadOnlyMemory<byte> Encode(int ns, ReadOnlyMemory<byte> key)
     {

@@ -1,3 +1,4 @@
+using KvStore.Tests.Fuzz;
 using KvStore.Tests.Model;
 using KvStore.Tests.Simulation;
 
@@ -11,6 +12,12 @@ if (args is ["model", .. var bounds])
     return ModelCommand.Run(bounds);
 }
 
+if (args is ["fuzz", .. var options])
+{
+    return await FuzzCommand.RunAsync(options);
+}
+
 Console.Error.WriteLine(SimulateOptions.Usage);
 Console.Error.WriteLine(ModelCommand.Usage);
+Console.Error.WriteLine(FuzzCommand.Usage);
 return 1;

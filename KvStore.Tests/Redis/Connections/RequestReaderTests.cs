@@ -4,7 +4,7 @@ using KvStore.Resp;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>Tests request handling with malformed, random and arbitrarily fragmented input.</summary>
+/// <summary>Tests request handling with malformed and random input.</summary>
 public sealed class RequestReaderTests
 {
     private const int Seed = 1;
@@ -32,40 +32,14 @@ public sealed class RequestReaderTests
     [InlineData("*1\r\n$536870913\r\n", "Protocol error: invalid bulk length")]
     [InlineData("SET a \"b\r\n", "Protocol error: unbalanced quotes in request")]
     public void Resp_arrays_and_inline_commands_are_parsed_as_in_Redis(string sent, params string[] requests) =>
-        Assert.Equal(requests, Read(Encoding.UTF8.GetBytes(sent), []));
+        Assert.Equal(requests, Read(Encoding.UTF8.GetBytes(sent)));
 
     [Fact]
     public void An_overlong_line_is_a_protocol_error()
     {
-        Assert.Equal(["Protocol error: too big inline request"], Read(new byte[70_000], []));
-        Assert.Equal(["Protocol error: too big mbulk count string"], Read([(byte)'*', .. new byte[70_000]], []));
-        Assert.Equal(["Protocol error: too big bulk count string"], Read([.. "*1\r\n$"u8, .. new byte[70_000]], []));
-    }
-
-    [Fact]
-    public void Fragmentation_does_not_change_how_input_is_parsed()
-    {
-        var random = new Random(Seed);
-        for (var round = 0; round < Rounds; round++)
-        {
-            var sent = Enumerable.Range(0, random.Next(1, 4)).SelectMany(_ => RandomRequest(random)).ToArray();
-            for (var mutations = random.Next(3); mutations > 0 && sent.Length > 0; mutations--)
-            {
-                sent[random.Next(sent.Length)] =
-                    (byte)(random.Next(2) == 0 ? random.Next(256) : "*$-1\r\n \""[random.Next(8)]);
-            }
-
-            var splits = Enumerable.Range(0, random.Next(6))
-                .Select(_ => random.Next(sent.Length + 1))
-                .Order()
-                .ToArray();
-            var expected = Read(sent, []);
-            var actual = Read(sent, splits);
-            Assert.True(
-                expected.SequenceEqual(actual),
-                $"Round {round}: {Convert.ToHexString(sent)} split at {string.Join(", ", splits)} was "
-                    + $"parsed as {string.Join(" / ", actual)} instead of {string.Join(" / ", expected)}.");
-        }
+        Assert.Equal(["Protocol error: too big inline request"], Read(new byte[70_000]));
+        Assert.Equal(["Protocol error: too big mbulk count string"], Read([(byte)'*', .. new byte[70_000]]));
+        Assert.Equal(["Protocol error: too big bulk count string"], Read([.. "*1\r\n$"u8, .. new byte[70_000]]));
     }
 
     [Fact]
@@ -77,7 +51,7 @@ public sealed class RequestReaderTests
         {
             var sent = pipeline[..length];
 
-            Assert.Equal(requests.Take(Read(sent, []).Count).Select(request => request[1]), Peek(sent, maxCount: 4));
+            Assert.Equal(requests.Take(Read(sent).Count).Select(request => request[1]), Peek(sent, maxCount: 4));
         }
 
         Assert.Equal(["a", ""], Peek(pipeline, maxCount: 2));
@@ -131,13 +105,6 @@ public sealed class RequestReaderTests
     private static string[] RandomWords(Random random, int maxCount) =>
         random.GetItems(Words, random.Next(maxCount + 1));
 
-    private static byte[] RandomRequest(Random random)
-    {
-        var isInline = random.Next(4) == 0;
-        var words = RandomWords(random, maxCount: 3);
-        return isInline ? Encoding.UTF8.GetBytes(string.Join(' ', words) + "\r\n") : Encode(words);
-    }
-
     private static IEnumerable<string> Peek(byte[] sent, int maxCount)
     {
         var arguments = new Range[maxCount];
@@ -145,50 +112,17 @@ public sealed class RequestReaderTests
         return arguments.Take(count).Select(range => Encoding.UTF8.GetString(sent[range]));
     }
 
-    // Returns the parsed requests, followed by the protocol error if there is one. The input arrives in fragments, as
-    // from a pipe: each read sees the unconsumed bytes plus the next fragment.
-    private static List<string> Read(byte[] sent, int[] splits)
+    // Returns the parsed requests, followed by the protocol error if there is one.
+    private static List<string> Read(byte[] sent)
     {
         var reader = new RequestReader();
         var requests = new List<string>();
-        var consumed = 0L;
-        foreach (var end in splits.Append(sent.Length))
+        var input = new ReadOnlySequence<byte>(sent);
+        while (reader.TryRead(ref input, out var request))
         {
-            var input = ToSegments(sent, splits).Slice(consumed, end - consumed);
-            while (reader.TryRead(ref input, out var request))
-            {
-                requests.Add(string.Join('|', Enumerable.Range(0, request.Count).Select(request.GetString)));
-            }
-
-            consumed = end - input.Length;
+            requests.Add(string.Join('|', Enumerable.Range(0, request.Count).Select(request.GetString)));
         }
 
         return reader.Error is { } error ? [.. requests, $"Protocol error: {error}"] : requests;
-    }
-
-    private static ReadOnlySequence<byte> ToSegments(byte[] sent, int[] splits)
-    {
-        var first = new Segment(sent.AsMemory(0, splits.FirstOrDefault(sent.Length)), null);
-        var last = first;
-        for (var i = 0; i < splits.Length; i++)
-        {
-            var end = i + 1 < splits.Length ? splits[i + 1] : sent.Length;
-            last = new Segment(sent.AsMemory(splits[i]..end), last);
-        }
-
-        return new ReadOnlySequence<byte>(first, 0, last, last.Memory.Length);
-    }
-
-    private sealed class Segment : ReadOnlySequenceSegment<byte>
-    {
-        public Segment(ReadOnlyMemory<byte> memory, Segment? previous)
-        {
-            Memory = memory;
-            if (previous is not null)
-            {
-                RunningIndex = previous.RunningIndex + previous.Memory.Length;
-                previous.Next = this;
-            }
-        }
     }
 }

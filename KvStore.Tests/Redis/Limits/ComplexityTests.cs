@@ -8,6 +8,9 @@ namespace KvStore.Tests.Redis;
 /// </summary>
 public sealed class ComplexityTests(SizedStores stores) : IClassFixture<SizedStores>
 {
+    /// <summary>A request for every data command that is neither linear nor trivial.</summary>
+    internal const string Requests = $"{RequestsByKey};{RequestsByRank}";
+
     private const long AmpleCacheBytes = SizedStores.AmpleCacheBytes;
 
     // A load reads about two leaves, wherever the requested row is. In the small store, loads soon overlap.
@@ -98,7 +101,7 @@ public sealed class ComplexityTests(SizedStores stores) : IClassFixture<SizedSto
     [Fact]
     public void Every_data_command_is_measured_or_known_to_be_linear()
     {
-        var covered = Parse($"{RequestsByKey};{RequestsByRank}")
+        var covered = Parse(Requests)
             .Select(request => request.ToLowerInvariant().Split(' '))
             .SelectMany(words => new[] { words[0], string.Join('|', words.Take(2)) })
             .Concat($"{LinearCommands} {TrivialCommands}".Split(' '));
@@ -128,7 +131,7 @@ public sealed class ComplexityTests(SizedStores stores) : IClassFixture<SizedSto
             Array.ForEach(Parse(FullScans), request => store.Execute(request.Split(' ')));
         }
 
-        AssertIndependentOfSize($"{RequestsByKey};{RequestsByRank}", toleranceRows: 100, prepare: _ => { });
+        AssertIndependentOfSize(Requests, toleranceRows: 100, prepare: _ => { });
     }
 
     [Fact]
@@ -193,7 +196,7 @@ public sealed class ComplexityTests(SizedStores stores) : IClassFixture<SizedSto
         }
     }
 
-    private static string[] Parse(string requests) =>
+    internal static string[] Parse(string requests) =>
         requests.Split([';', '\n'], StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
 
     private void AssertIndependentOfSize(string requests, int toleranceRows, Action<CommandHarness> prepare)

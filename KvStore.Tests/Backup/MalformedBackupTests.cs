@@ -23,6 +23,8 @@ public sealed class MalformedBackupTests
         ["a chunk of another index"] = Change(backup => backup.Chunks[^1].Index++),
         ["a term without its index"] = Change(backup => backup.Chunks[0].Terms.Add(2)),
         ["a truncated row"] = Change(backup => backup.Chunks[^1].RawBlocks.Add(ByteString.CopyFrom(9, 0, 0, 0))),
+        ["a row with a negative index"] = Change(backup => backup.Chunks[0].Rows.Add(CreateFirstRow(index: -1))),
+        ["a row from a later entry"] = Change(backup => backup.Chunks[0].Rows.Add(CreateFirstRow(index: 1_000))),
         ["repeated rows"] = Change(backup => backup.Chunks[^1].RawBlocks.Add(backup.Chunks[^1].RawBlocks[^1])),
         ["an entry of an unknown type"] = Change(backup => backup.Log.Entries[0].Type = (DataType)99),
         ["an entry beyond the calendar"] = Change(backup => backup.Log.Entries[0].TimeMs = long.MaxValue),
@@ -67,6 +69,8 @@ public sealed class MalformedBackupTests
         change(backup);
         return backup.Write();
     };
+
+    private static SnapshotRow CreateFirstRow(long index) => new() { Key = ByteString.CopyFrom(1), Index = index };
 
     private static byte[] WithLength(byte[] stored, int length)
     {

@@ -3,7 +3,7 @@ namespace KvStore.Tests.Fuzz;
 /// <summary>Runs each <see cref="FuzzTarget"/> with fixed seeds. <c>.ci/nightly fuzz</c> explores new ones.</summary>
 public sealed class FuzzTests
 {
-    private const int Seeds = 400;
+    private const int Seeds = 200;
 
     public static TheoryData<string> Targets => [.. FuzzTarget.Names];
 

@@ -45,6 +45,7 @@ switch (args)
         await Console.Error.WriteLineAsync($"'{first}' is not a command.{Environment.NewLine}{Usage}");
         return 1;
     default:
+        PrivateFiles.RestrictProcess();
         KeyComparer.RandomizeHashes();
         NativeHeap.LimitRetainedMemory();
         return await RunAsync("node", () => NodeHost.RunAsync(args));

@@ -73,10 +73,17 @@ public sealed class NodeStore : IDisposable
     {
         var blockCacheBytes = cacheBytes / BlockCacheShare;
         var databasePath = Path.Combine(directory, DataDirectory.DatabaseName);
+        var archivePath = Path.Combine(directory, "cut");
+
+        // Earlier releases left these readable. The directory itself can be a mount point, or shared with other data.
+        PrivateFiles.RestrictTree(databasePath);
+        PrivateFiles.RestrictTree(archivePath);
+        PrivateFiles.RestrictTree(Path.Combine(directory, DataDirectory.SetAsideName));
+
         var engine = new RocksDbEngine(databasePath, blockCacheBytes, isDamaged, quotaBytes);
         try
         {
-            var archive = new TruncatedEntryArchive(Path.Combine(directory, "cut"));
+            var archive = new TruncatedEntryArchive(archivePath);
             return Open(engine, nodeId, Random.Shared, archive, cacheBytes - blockCacheBytes);
         }
         catch

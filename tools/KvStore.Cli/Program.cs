@@ -1,6 +1,9 @@
 using System.Runtime.InteropServices;
 using KvStore.Cli;
 using KvStore.Cli.Infrastructure;
+using KvStore.Storage;
+
+PrivateFiles.RestrictProcess();
 
 using var interrupt = new CancellationTokenSource();
 using var sigint = PosixSignalRegistration.Create(PosixSignal.SIGINT, OnSignal);

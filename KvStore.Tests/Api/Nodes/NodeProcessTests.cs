@@ -29,6 +29,18 @@ public sealed partial class NodeProcessTests
     }
 
     [Fact]
+    public async Task The_files_that_a_node_and_RocksDB_create_are_private()
+    {
+        await using var node = new NodeProcess(FreePort.Next(), FreePort.Next());
+        await WaitForResponseAsync(node.RedisPort, "SET k v\r\n", "+OK");
+
+        if (!OperatingSystem.IsWindows())
+        {
+            FilePermissionTests.AssertContentsArePrivate(node.DataDirectory);
+        }
+    }
+
+    [Fact]
     public async Task A_client_that_floods_the_node_does_not_starve_other_clients()
     {
         await using var node = new NodeProcess(FreePort.Next(), FreePort.Next());
@@ -194,7 +206,7 @@ public sealed partial class NodeProcessTests
             startInfo.RedirectStandardOutput = true;
             startInfo.RedirectStandardError = true;
             startInfo.Environment["NODE_ID"] = "leader";
-            startInfo.Environment["NODES"] = $"leader={Url},follower1=http://127.0.0.1:1";
+            startInfo.Environment["NODES"] = $"leader={Url}";
             startInfo.Environment["DATA_DIR"] = _dataDirectory.FullName;
             startInfo.Environment["ASPNETCORE_URLS"] = Url;
             startInfo.Environment["REDIS_PORT"] = $"{redisPort}";
@@ -204,6 +216,8 @@ public sealed partial class NodeProcessTests
             Output = Process.StandardOutput.ReadToEndAsync();
             Error = Process.StandardError.ReadToEndAsync();
         }
+
+        public string DataDirectory => _dataDirectory.FullName;
 
         public int HttpPort { get; }
 

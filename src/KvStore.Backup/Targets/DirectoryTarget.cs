@@ -1,5 +1,6 @@
 using System.ComponentModel;
 using System.Runtime.InteropServices;
+using KvStore.Storage;
 
 namespace KvStore.Backup;
 
@@ -28,7 +29,14 @@ internal sealed partial class DirectoryTarget(string path) : IBackupTarget
     public Task PutAsync(string name, ReadOnlyMemory<byte> content, CancellationToken cancellationToken)
     {
         var file = GetPath(name);
-        return RunAsync($"write {name}", () => Write(file, content.Span), cancellationToken);
+        return RunAsync($"write {name}", WritePrivately, cancellationToken);
+
+        // An earlier release has left the cluster's folder readable. Restricting it protects the older objects too.
+        void WritePrivately()
+        {
+            Write(file, content.Span);
+            PrivateFiles.Restrict(Path.Combine(Location, name.Split('/')[0]));
+        }
     }
 
     public async Task<byte[]?> GetAsync(string name, CancellationToken cancellationToken)
@@ -113,6 +121,7 @@ internal sealed partial class DirectoryTarget(string path) : IBackupTarget
         {
             using (var handle = File.OpenHandle(temporaryFile, FileMode.CreateNew, FileAccess.Write))
             {
+                PrivateFiles.Restrict(temporaryFile);
                 RandomAccess.Write(handle, content, fileOffset: 0);
                 RandomAccess.FlushToDisk(handle);
             }
@@ -238,6 +247,7 @@ internal sealed partial class DirectoryTarget(string path) : IBackupTarget
 
         CreateDirectory(parent);
         Directory.CreateDirectory(directory);
+        PrivateFiles.Restrict(directory);
         SyncDirectory(parent);
     }
 

@@ -94,7 +94,9 @@ internal sealed class SnapshotSaveCommand : LeafCommand
     {
         try
         {
-            return new FileStream(path, FileMode.Create);
+            var file = new FileStream(path, FileMode.Create);
+            PrivateFiles.Restrict(path); // A leftover file keeps its permissions.
+            return file;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -74,6 +74,23 @@ internal sealed class Handshaker(
         return peer.WrittenFormat > options.Format ? DescribeOutdatedNode(options.NodeId) : null;
     }
 
+    /// <summary>Returns the error for a peer of another cluster; null if the two nodes can belong to one.</summary>
+    /// <remarks>
+    /// Raft ignores the messages of another cluster, but pub/sub does not. A node that has committed nothing can have
+    /// the ID of an abandoned bootstrap, which Raft replaces. Both ends check, because an older release does not.
+    /// </remarks>
+    public string? ValidateCluster(Handshake peer, string peerId)
+    {
+        var status = nodeStatus.Current;
+        var isForeign = status is { ClusterId: not null, CommitIndex: > 0 }
+            && peer is { ClusterId: not null, CommitIndex: > 0 }
+            && peer.ClusterId != status.ClusterId;
+        return isForeign
+            ? $"{peerId} belongs to cluster {peer.ClusterId}, but {options.NodeId} belongs to cluster "
+                + $"{status.ClusterId}: correct the address, or start the misplaced node with an empty DATA_DIR."
+            : null;
+    }
+
     /// <summary>Returns why the two nodes cannot bootstrap a cluster together; null if they can or need not.</summary>
     /// <remarks>Once a cluster exists, Raft decides what a non-member may do: either list can be outdated.</remarks>
     public string? ValidateNodeList(Handshake request)

@@ -39,6 +39,7 @@ internal sealed class PeerAcceptor(
         var error = ValidateCertificate(context, request, member)
             ?? ValidateIdentity(request, hasSecret)
             ?? handshaker.ValidateFormat(request, request.From)
+            ?? handshaker.ValidateCluster(request, request.From)
             ?? handshaker.ValidateNodeList(request);
         if (error is not null)
         {

@@ -179,9 +179,8 @@ internal sealed class PeerDialer(
         }
 
         var handshake = Handshake.Read(name => response.Headers.TryGetValues(name, out var all) ? all.First() : null);
-        return handshaker.ValidateFormat(handshake, peer.Id) is { } reason
-            ? throw new HandshakeRefusedException(reason)
-            : handshake;
+        var reason = handshaker.ValidateFormat(handshake, peer.Id) ?? handshaker.ValidateCluster(handshake, peer.Id);
+        return reason is null ? handshake : throw new HandshakeRefusedException(reason);
     }
 
     private static bool IsExpectedFailure(Exception e) =>

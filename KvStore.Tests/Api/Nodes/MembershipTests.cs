@@ -65,13 +65,33 @@ public sealed class MembershipTests
     [Fact]
     public async Task A_node_with_a_different_secret_is_refused_and_both_sides_report_why()
     {
-        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 3, Secret = "right" });
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 3, Secret = "the right secret" });
         await cluster.StopNodeAsync("follower2");
 
-        var wrongSecret = await cluster.StartNodeAsync("follower2", new() { ["CLUSTER_SECRET"] = "wrong" });
+        var wrongSecret = await cluster.StartNodeAsync("follower2", new() { ["CLUSTER_SECRET"] = "the wrong secret" });
 
         await cluster.WaitForFollowerCauseAsync(wrongSecret.Id, "CLUSTER_SECRET");
         await WaitUntilUnhealthyAsync(wrongSecret, "CLUSTER_SECRET");
+    }
+
+    [Fact]
+    public async Task A_node_of_another_cluster_is_refused_in_the_handshake()
+    {
+        await using var cluster = await StartThreeNodesAsync();
+        await using var other = await TestCluster.StartAsync(new TestCluster { Size = 2 });
+        await other.WaitForConvergenceAsync();
+        await other.StopAllAsync();
+        await cluster.StopNodeAsync("follower1");
+
+        var foreign =
+            await cluster.StartNodeAsync("follower1", new() { ["DATA_DIR"] = other.GetDataDirectory("follower1") });
+
+        await cluster.WaitForFollowerCauseAsync(foreign.Id, "belongs to cluster");
+        await WaitUntilUnhealthyAsync(foreign, "belongs to cluster");
+        Assert.All(
+            (await foreign.GetStatusAsync()).GetArray("nodes"),
+            peer => Assert.False(peer.GetProperty("connected").GetBoolean()));
+        await cluster.StopNodeAsync(foreign.Id);
     }
 
     [Fact]

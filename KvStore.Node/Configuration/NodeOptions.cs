@@ -12,6 +12,7 @@ internal sealed record NodeOptions : ReplicaOptions
     public const int FirstDefaultPort = 8000;
 
     private const int MaxFollowers = 8;
+    private const int MinSecretLength = 16;
     private const int MaxDurationMs = 600_000;
     private const long BytesPerMb = 1 << 20;
     private const int MinCacheMb = 16;
@@ -258,6 +259,11 @@ internal sealed record NodeOptions : ReplicaOptions
             settings.AddError("ALLOW_FLUSH", "true or false: whether Redis clients can delete all keys at once");
         }
 
+        if (settings.GetString("ALLOW_SHORT_SECRET") is not (null or "true" or "false"))
+        {
+            settings.AddError("ALLOW_SHORT_SECRET", "true or false: whether a short CLUSTER_SECRET is accepted");
+        }
+
         // Some shells and env files keep the quotes, which would then become part of the directory name.
         if (settings.GetString("DATA_DIR") is ['"' or '\'', ..])
         {
@@ -273,6 +279,16 @@ internal sealed record NodeOptions : ReplicaOptions
         if (WriteTimeout > TimeSpan.Zero && ValidateLag(MinDelayMs, MaxDelayMs, WriteTimeout) is { } error)
         {
             settings.AddError(MinDelayMs > MaxDelayMs ? "MIN_DELAY_MS" : "MAX_DELAY_MS", $"a smaller value. {error}");
+        }
+
+        // All nodes must have the same secret, so a rolling upgrade cannot replace a short one.
+        if (ClusterSecret is { Length: < MinSecretLength } && settings.GetString("ALLOW_SHORT_SECRET") != "true")
+        {
+            settings.AddError(
+                "CLUSTER_SECRET",
+                $"at least {MinSecretLength} characters long, such as the output of 'openssl rand -hex 32'. To keep "
+                + "this one until you can restart all nodes with another, set ALLOW_SHORT_SECRET=true",
+                isSecret: true);
         }
 
         if (PeerUrl.Scheme == Uri.UriSchemeHttps && Certificates?.LocalCertificate is null)

@@ -5,7 +5,7 @@ namespace KvStore.Tests.Cli;
 /// <summary><c>kvstore member</c>, and the other commands during a change, against three nodes with a secret.</summary>
 public sealed class MemberCommandTests : IAsyncLifetime
 {
-    private const string Secret = "s3cret";
+    private const string Secret = "test cluster secret";
 
     private readonly TestCluster _cluster = new() { Size = 3, Secret = Secret, Settings = { ["WRITE_QUORUM"] = "1" } };
 

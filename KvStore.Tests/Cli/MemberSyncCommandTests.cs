@@ -3,7 +3,7 @@ namespace KvStore.Tests.Cli;
 /// <summary><c>kvstore member sync</c> against three nodes with a secret and a write quorum of 2.</summary>
 public sealed class MemberSyncCommandTests : IAsyncLifetime
 {
-    private const string Secret = "s3cret";
+    private const string Secret = "test cluster secret";
 
     private readonly TestCluster _cluster = new() { Size = 3, Secret = Secret, Settings = { ["WRITE_QUORUM"] = "2" } };
 

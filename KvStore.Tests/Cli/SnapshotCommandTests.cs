@@ -74,12 +74,12 @@ public sealed class SnapshotCommandTests : IDisposable
     [Fact]
     public async Task Saving_needs_the_cluster_secret_and_a_truncated_snapshot_is_not_restored()
     {
-        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 2, Secret = "s3cret" });
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 2, Secret = "test cluster secret" });
         string[] save = ["snapshot", "save", "--node", cluster.Leader.Url, SnapshotPath];
 
         (await KvStoreCli.RunAsync(save)).AssertError(1, "Set CLUSTER_SECRET");
         AssertNothingWasCreated();
-        (await KvStoreCli.RunAsync(save, new() { ["CLUSTER_SECRET"] = "s3cret" })).AssertSuccess();
+        (await KvStoreCli.RunAsync(save, new() { ["CLUSTER_SECRET"] = "test cluster secret" })).AssertSuccess();
 
         await File.WriteAllBytesAsync(SnapshotPath, (await File.ReadAllBytesAsync(SnapshotPath))[..^1]);
         (await KvStoreCli.RunAsync("snapshot", "restore", SnapshotPath, "--data", DataDirectory)).AssertExitCode(1);

@@ -9,7 +9,7 @@ public sealed class StatusCommandTests
     [Fact]
     public async Task One_follower_address_shows_the_whole_cluster_without_a_secret()
     {
-        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 3, Secret = "s3cret" });
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 3, Secret = "test cluster secret" });
         await cluster.Client.PutKeyAsync("city", "Soroca");
         await cluster.WaitUntilVisibleEverywhereAsync();
         var follower = cluster.Followers[1];

@@ -82,12 +82,22 @@ public sealed class NodeOptionsTests
         StringComparison.Ordinal);
 
     [Theory]
-    [InlineData("schlüssel")]
-    [InlineData("two\nlines")]
-    public void A_secret_that_is_invalid_in_a_header_is_rejected_and_redacted(string secret) => Assert.StartsWith(
+    [InlineData("ein langer schlüssel")]
+    [InlineData("a secret of two\nlines")]
+    [InlineData("fifteen letters")]
+    public void A_secret_that_is_short_or_invalid_in_a_header_is_rejected(string secret) => Assert.StartsWith(
         "CLUSTER_SECRET is '***', but must be ",
         Assert.Single(ReadErrors(("NODE_ID", "leader"), ("NODES", ThreeNodes), ("CLUSTER_SECRET", secret))),
         StringComparison.Ordinal);
+
+    [Fact]
+    public void A_short_secret_can_be_allowed_for_a_rolling_upgrade()
+    {
+        var options = Read(
+            ("NODE_ID", "leader"), ("NODES", ThreeNodes), ("CLUSTER_SECRET", "short"), ("ALLOW_SHORT_SECRET", "true"));
+
+        Assert.Equal("short", options.ClusterSecret);
+    }
 
     [Fact]
     public void A_single_node_has_a_write_quorum_of_zero()

@@ -66,7 +66,7 @@ public sealed class MemberChangeTests
         await using var cluster = await TestCluster.StartAsync(new TestCluster
         {
             Size = 3,
-            Secret = "secret",
+            Secret = "test cluster secret",
             Settings = { ["WRITE_QUORUM"] = "1" },
             ConfigureLeaderServices = services => services.AddSingleton<IStartupFilter>(blackHole),
         });
@@ -178,6 +178,7 @@ public sealed class MemberChangeTests
         await cluster.StopAllAsync();
         await cluster.StartJoiningNodeAsync("new", leader, new() { ["JOIN"] = "", ["NODES"] = nodes });
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("new"));
+        Assert.Equal("+OK", await client.ExecuteAsync($"AUTH default \"{cluster.Secret}\""));
         Assert.Equal("+PONG", await client.ExecuteAsync("PING"));
 
         await cluster.StartNodeAsync("leader");
@@ -232,7 +233,7 @@ public sealed class MemberChangeTests
     [Fact]
     public async Task A_follower_that_cannot_reach_the_address_of_the_leader_forwards_to_its_public_URL()
     {
-        await using var cluster = new TestCluster { Size = 2, Secret = "secret" };
+        await using var cluster = new TestCluster { Size = 2, Secret = "test cluster secret" };
         var nodes = $"leader=http://127.0.0.1:{FreePort.Next()},follower1={cluster.GetUrl("follower1")}";
         await cluster.StartNodeAsync("leader");
         var follower = await cluster.StartNodeAsync("follower1", new() { ["NODES"] = nodes });
@@ -295,7 +296,8 @@ public sealed class MemberChangeTests
     public async Task A_node_that_cannot_join_says_why_and_keeps_trying()
     {
         await using var cluster = await StartAsync(size: 1);
-        var wrong = await cluster.StartJoiningNodeAsync("new", cluster.Leader, new() { ["CLUSTER_SECRET"] = "wrong" });
+        var wrong = await cluster.StartJoiningNodeAsync(
+            "new", cluster.Leader, new() { ["CLUSTER_SECRET"] = "the wrong secret" });
         await wrong.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, "CLUSTER_SECRET");
         await cluster.StopNodeAsync("new");
         var httpsUrl = cluster.Leader.Url.Replace("http:", "https:", StringComparison.Ordinal);
@@ -364,7 +366,7 @@ public sealed class MemberChangeTests
     private static Task<TestCluster> StartAsync(int size, int writeQuorum = 1) => TestCluster.StartAsync(new TestCluster
     {
         Size = size,
-        Secret = "secret",
+        Secret = "test cluster secret",
         Settings = new() { ["WRITE_QUORUM"] = size == 1 ? "" : $"{writeQuorum}" },
     });
 

@@ -53,6 +53,9 @@ internal sealed record NodeOptions : ReplicaOptions
     /// <summary><c>CLUSTER_SECRET</c>, or the content of <c>CLUSTER_SECRET_FILE</c>; null if neither is set.</summary>
     public string? ClusterSecret { get; init; }
 
+    /// <summary>The names under which the node serves HTTP requests that need no password.</summary>
+    public AllowedHosts AllowedHosts { get; init; } = AllowedHosts.Default;
+
     /// <summary><c>TLS_CERT_FILE</c>, <c>TLS_KEY_FILE</c> and <c>TLS_CA_CERT_FILE</c>; null if none is set.</summary>
     public Certificates? Certificates { get; init; }
 
@@ -140,6 +143,8 @@ internal sealed record NodeOptions : ReplicaOptions
             ScrubBytesPerSecond =
                 BytesPerMb * GetInteger("SCRUB_RATE_MB", 1, 1024, 4, "how many MiB a scrub reads per second"),
             ClusterSecret = settings.GetClusterSecret(),
+            AllowedHosts =
+                AllowedHosts.Read(settings, [.. nodes.Select(node => node.Address), .. joinUrls, publicUrl, peerUrl]),
             Certificates = Certificates.FromEnvironment(settings, TimeProvider.System),
             RedisPort = GetPort("REDIS_PORT", min: 0, "the port for Redis clients, or 0 for any free port"),
             RedisPublicPort = GetPort("REDIS_PUBLIC_PORT", min: 1, "the port at which Redis clients reach this node"),

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.WebSockets;
 
 namespace KvStore.Tests.Web;
 
@@ -55,6 +56,26 @@ public sealed class LoginTests : IAsyncLifetime
         Assert.Equal(HttpStatusCode.OK, page.StatusCode);
         var policies = page.Headers.GetValues("Content-Security-Policy");
         Assert.Contains(policies, policy => policy.Contains("default-src 'self'"));
+    }
+
+    [Theory]
+    [InlineData(null, true)] // The page's own origin.
+    [InlineData("https://page.example", true)] // In ALLOWED_HOSTS.
+    [InlineData("http://other.example", false)]
+    [InlineData("http://127.0.0.1:1", false)] // The same site, so a browser sends the cookie.
+    [InlineData("null", false)]
+    public async Task A_WebSocket_is_accepted_only_from_the_page_itself(string? origin, bool isAccepted)
+    {
+        using var login = await SendAsync("GET", $"/login?t={TestWebApp.Token}");
+        using var socket = new ClientWebSocket();
+        socket.Options.CollectHttpResponseDetails = true;
+        socket.Options.SetRequestHeader("Cookie", login.Headers.GetValues("Set-Cookie").Single().Split(';')[0]);
+        socket.Options.SetRequestHeader("Origin", origin ?? _web.Address.GetLeftPart(UriPartial.Authority));
+
+        await Record.ExceptionAsync(
+            () => socket.ConnectAsync(new Uri($"ws://{_web.Address.Authority}/_blazor"), CancellationToken.None));
+
+        Assert.Equal(isAccepted ? HttpStatusCode.SwitchingProtocols : HttpStatusCode.Forbidden, socket.HttpStatusCode);
     }
 
     [Theory]

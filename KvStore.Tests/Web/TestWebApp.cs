@@ -37,6 +37,7 @@ internal sealed class TestWebApp : IAsyncDisposable
             $"--NODES={nodes}",
             $"--CLUSTER_SECRET={secret ?? cluster?.Secret}",
             $"--WEB_TOKEN={Token}",
+            "--ALLOWED_HOSTS=page.example",
             "--ASPIRE_DASHBOARD_URL=http://aspire.example",
             "--Logging:LogLevel:Default=None",
         ]);

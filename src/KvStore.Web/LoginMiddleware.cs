@@ -33,6 +33,18 @@ internal sealed class LoginMiddleware(WebOptions options)
         headers.XContentTypeOptions = "nosniff";
         headers["Referrer-Policy"] = "no-referrer"; // The login URL contains the token.
 
+        // A browser sends the cookie from every page of the same site, such as another port of localhost, and lets
+        // that page use a WebSocket. The host needs no check, because a page with another name gets no cookie.
+        // A POST is exempt: its response is hidden from other origins, and the referrer policy can blank its origin.
+        if (!HttpMethods.IsPost(request.Method) && !options.AllowedHosts.AllowsOrigin(name => request.Headers[name]))
+        {
+            context.Response.StatusCode = StatusCodes.Status403Forbidden;
+            return context.Response.WriteAsync(
+                "The request comes from another origin. If a reverse proxy serves this page under another name, add "
+                + "that name to ALLOWED_HOSTS.",
+                context.RequestAborted);
+        }
+
         var token = request.Query["t"].ToString();
         if (request.Path == "/login")
         {

@@ -11,13 +11,15 @@ namespace KvStore.Web;
 /// <param name="Token">The token with which a browser logs in.</param>
 /// <param name="IsTokenConfigured">False if the token was generated, in which case the login link is logged.</param>
 /// <param name="AspireDashboard">The browser-facing URL of the Aspire dashboard, or null to omit links to it.</param>
+/// <param name="AllowedHosts">The origins besides its own from which the page accepts requests.</param>
 internal sealed record WebOptions(
     ClusterSeeds Seeds,
     AuthenticationHeaderValue? Credentials,
     Certificates? Certificates,
     string Token,
     bool IsTokenConfigured,
-    Uri? AspireDashboard)
+    Uri? AspireDashboard,
+    AllowedHosts AllowedHosts)
 {
     private const int MinTokenLength = 8;
     private const int GeneratedTokenLength = 32;
@@ -40,7 +42,8 @@ internal sealed record WebOptions(
             Certificates.FromEnvironment(settings, TimeProvider.System),
             token ?? RandomNumberGenerator.GetHexString(GeneratedTokenLength),
             IsTokenConfigured: token is not null,
-            settings.GetHttpUrl("ASPIRE_DASHBOARD_URL"));
+            settings.GetHttpUrl("ASPIRE_DASHBOARD_URL"),
+            AllowedHosts.Read(settings));
         settings.ThrowIfInvalid();
         return options;
     }

@@ -37,6 +37,9 @@ internal sealed record ProxyOptions
     /// <summary><c>LOGIN_TIMEOUT_MS</c>: how long a connection may take to authenticate.</summary>
     public TimeSpan LoginTimeout { get; init; }
 
+    /// <summary>The names under which the proxy serves HTTP requests that need no password.</summary>
+    public AllowedHosts AllowedHosts { get; init; } = AllowedHosts.Default;
+
     /// <summary><c>TLS_CERT_FILE</c>, <c>TLS_KEY_FILE</c> and <c>TLS_CA_CERT_FILE</c>; null if none is set.</summary>
     public Certificates? Certificates { get; init; }
 
@@ -54,9 +57,12 @@ internal sealed record ProxyOptions
     {
         var settings = new SettingsReader(name => configuration[name]);
         var secret = settings.GetClusterSecret();
+        var seeds = ClusterSeeds.Read(settings);
         var options = new ProxyOptions
         {
-            Seeds = ClusterSeeds.Read(settings),
+            Seeds = seeds,
+            AllowedHosts =
+                AllowedHosts.Read(settings, [.. seeds.Nodes.Select(node => node.Address), .. seeds.JoinUrls]),
             RedisPort = settings.GetInteger(
                 "REDIS_PORT", 0, ushort.MaxValue, DefaultRedisPort, "the port for Redis clients, or 0 for any port"),
             LeaderTimeout = TimeSpan.FromMilliseconds(settings.GetInteger(

@@ -1,5 +1,6 @@
 using System.Collections.Frozen;
 using System.Net.Http.Headers;
+using KvStore.Client;
 using KvStore.Transport;
 using Microsoft.Net.Http.Headers;
 
@@ -27,7 +28,11 @@ internal static class RelayedHeaders
 
     // The proxy has already received the whole body, and knows who sent it.
     private static readonly FrozenSet<string> SetByProxy = FrozenSet.Create(
-        StringComparer.OrdinalIgnoreCase, HeaderNames.ContentLength, HeaderNames.Expect, ForwardedFor);
+        StringComparer.OrdinalIgnoreCase,
+        HeaderNames.ContentLength,
+        HeaderNames.Expect,
+        ForwardedFor,
+        AllowedHosts.CheckHeader);
 
     public static void CopyRequest(HttpContext context, HttpRequestMessage message)
     {
@@ -42,6 +47,8 @@ internal static class RelayedHeaders
         }
 
         message.Headers.TryAddWithoutValidation(ForwardedFor, context.Connection.RemoteIpAddress?.ToString());
+        var hosts = context.RequestServices.GetRequiredService<ProxyOptions>().AllowedHosts;
+        message.Headers.TryAddWithoutValidation(AllowedHosts.CheckHeader, HostCheck.CreateHeader(context, hosts));
 
         // HttpClient would expect the client's Host in the node's certificate.
         if (message.RequestUri!.Scheme == Uri.UriSchemeHttps)

@@ -10,10 +10,11 @@ namespace KvStore.Node.Peers;
 /// <summary>Relays pub/sub messages to and from the other members, over the connections that Raft uses.</summary>
 /// <remarks>
 /// The messages bypass the Raft log and the leader. Delivery is at most once: when a buffer is full they are
-/// dropped, so that they cannot hold up replication (the Bounded Resources invariant).
+/// dropped, so that they cannot hold up replication (the Bounded Resources invariant). A node that has not caught up
+/// since it started relays none, because it may have admitted clients that the cluster has since locked out.
 /// </remarks>
 internal sealed class PubSubRelay(
-    NodeOptions options, ReplicationLoop loop, PeerDirectory peers, TimeProvider time) : IDisposable
+    NodeOptions options, ReplicationLoop loop, NodeStatus node, PeerDirectory peers, TimeProvider time) : IDisposable
 {
     private const int MaxIncomingBytes = Limits.MaxRequestBytes;
 
@@ -36,7 +37,13 @@ internal sealed class PubSubRelay(
     public void AdjustSubscriptionCount(int delta) => Interlocked.Add(ref _subscriptionCount, delta);
 
     /// <summary>Sends a message to all peers. Thread-safe; the messages of one thread arrive in order.</summary>
-    public void Send(Publication publication) => _outgoing.Add(publication);
+    public void Send(Publication publication)
+    {
+        if (node.CatchUp.HasCaughtUp)
+        {
+            _outgoing.Add(publication);
+        }
+    }
 
     /// <summary>
     /// Queues a peer's message for <see cref="ReadAllAsync"/>, so that the thread that reads Raft messages does not
@@ -44,9 +51,10 @@ internal sealed class PubSubRelay(
     /// </summary>
     public void Receive(Publication publication)
     {
-        if (options.RedisPort is null)
+        // Without a Redis listener there are no subscribers.
+        if (options.RedisPort is null || !node.CatchUp.HasCaughtUp)
         {
-            return; // Without a Redis listener there are no subscribers.
+            return;
         }
 
         var bytes = publication.SizeInBytes;

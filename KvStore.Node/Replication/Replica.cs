@@ -70,6 +70,7 @@ internal sealed class Replica
         Comparison = new StateComparison(
             options, store, Raft, Clock, network, _inbox.RunOnWorker, health, Alarms, log);
         Membership = new MembershipPublisher(options.NodeId, Raft, network);
+        CatchUp = new CatchUpTracker(Raft);
         StatusPublisher = new StatusPublisher(options.NodeId, store, Raft, Membership, network, Clock, time, log);
         Reads = new ReadCoordinator(store, Raft, _reads, StatusPublisher, Clock, threads);
         ReadExecutor = new ReadExecutor(store.State, Reads, runner, _scheduler, Clock, action => Post(_ => action()));
@@ -110,6 +111,8 @@ internal sealed class Replica
     public string? Unavailability => Health.Unavailability ?? Membership.Problem;
 
     public MembershipPublisher Membership { get; }
+
+    public CatchUpTracker CatchUp { get; }
 
     public StatusPublisher StatusPublisher { get; }
 
@@ -328,6 +331,10 @@ internal sealed class Replica
         foreach (var change in ready.LogChanges)
         {
             LogWriter.ProcessLogChange(change);
+            if (change is LogChange.InstallChunk)
+            {
+                CatchUp.OnSnapshotChunk();
+            }
         }
 
         // Peers redirect their clients as soon as they learn of a new leader, so its status must be published first.
@@ -363,6 +370,7 @@ internal sealed class Replica
             Reads.Settle();
         }
 
+        CatchUp.Update();
         PublishMembers();
         Sender.CloseFinishedSnapshots();
     }

@@ -43,6 +43,14 @@ public abstract class Cluster<TNode>
                 status => status.HasProperty("nodes")
                     && GetRunningPeers(status, "nodes").All(peer => peer.GetProperty("connected").GetBoolean()));
         }
+
+        // A follower learns that it has caught up a moment after the leader does.
+        foreach (var node in RunningNodes)
+        {
+            await Eventually.IsTrueAsync($"{node} to admit clients", async () =>
+                await node.Client.FetchAsync("/health").OrNullIfUnansweredAsync() is { } health
+                && !health.Text.Contains("is catching up with the leader", StringComparison.Ordinal));
+        }
     }
 
     /// <summary>Waits until some node is the leader of all the others, and returns that node.</summary>

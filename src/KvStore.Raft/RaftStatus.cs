@@ -107,6 +107,9 @@ public sealed class RaftStatus
     /// <summary>The quorums of the voters that remain after the current membership change, if any.</summary>
     public Quorums Quorums => _state.Quorum.New;
 
+    /// <summary>Whether the latest committed configuration lists this node with its current store (Rule 11).</summary>
+    public bool IsVoter => _state.IsVoter;
+
     /// <summary>Whether this node is an active voter that has all that the current leader has committed.</summary>
     public bool IsCaughtUp => _state.Leader?.HasCommittedInTerm
         ?? (_state.Follower is { HasCommittedAll: true } && _state.IsVoter && MemberStatus == MemberStatus.Active);

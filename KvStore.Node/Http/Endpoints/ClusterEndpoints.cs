@@ -68,6 +68,11 @@ internal static class ClusterEndpoints
     private static IResult CheckHealth(NodeStatus nodeStatus)
     {
         var status = nodeStatus.Current;
+        if (nodeStatus.CatchUp.IsCatchingUp)
+        {
+            status = status with { HasRejoined = false }; // The node may be refusing clients.
+        }
+
         var isHealthy = IsHealthy(status);
         var problem = status.Problem;
         if (problem is null && status.LeaderId is null)

@@ -1,3 +1,4 @@
+using KvStore.Node.Configuration;
 using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Storage;
@@ -10,18 +11,21 @@ namespace KvStore.Node.Http;
 /// Basic authentication (RFC 7617), or with the default user's password as a bearer token. A request needs the
 /// permissions of the equivalent Redis command.
 /// </summary>
-/// <param name="restrictedUser">The caller's user; null if the caller has every permission.</param>
-internal sealed class Caller(HttpContext context, UserStore users, User? restrictedUser)
+internal sealed class Caller(HttpContext context, UserStore users, User user)
 {
     /// <summary>Whether the caller lacks at least one permission.</summary>
-    public bool IsRestricted => restrictedUser is not null;
+    public bool IsRestricted => user.IsRestricted;
+
+    /// <summary>The name of the caller's user.</summary>
+    public string UserName => user.Name;
 
     /// <summary>
     /// Identifies the sender of a request. The caller is unrestricted if there is neither a password nor an ACL
     /// user, or if the request presents the cluster secret.
     /// </summary>
     /// <exception cref="ApiException">
-    /// 401: credentials are required, and are missing or wrong. 503: the node has no room for another client.
+    /// 401: credentials are required, and are missing or wrong. 421: none are required, and a foreign web page may have
+    /// sent the request. 503: the node is catching up, or has no room for another client.
     /// </exception>
     public static Caller Authenticate(HttpContext context)
     {
@@ -35,30 +39,51 @@ internal sealed class Caller(HttpContext context, UserStore users, User? restric
     public static Caller Identify(HttpContext context)
     {
         var users = context.RequestServices.GetRequiredService<UserStore>();
-        if (users.Current.AdmitsEveryone || ClusterSecret.IsPresented(context))
+        if (ClusterSecret.IsPresented(context))
         {
-            return new Caller(context, users, restrictedUser: null);
+            return new Caller(context, users, users.Operator);
         }
 
         var user = AuthenticateUser(context, users);
-        return new Caller(context, users, user.IsRestricted ? user : null);
+        var hosts = context.RequestServices.GetRequiredService<NodeOptions>().AllowedHosts;
+        return user.HasNoPassword && user != users.Operator && !HostCheck.IsPassed(context, hosts)
+            ? throw new ApiException(HostCheck.Refusal)
+            : new Caller(context, users, user);
     }
 
     /// <summary>Fails the request unless the caller may run a Redis command. Denials go to <c>ACL LOG</c>.</summary>
     /// <exception cref="ApiException">403: the ACL denies the command.</exception>
     public void Authorize(string commandName, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
     {
-        if (CheckAcl(commandName, arguments) is not { } denial)
+        if (CheckAcl(commandName, arguments) is { } denial)
         {
-            return;
+            throw Forbid(denial, denial.Describe(user));
         }
-
-        var user = restrictedUser!;
-        users.Log.Add(denial.ReasonName, AclContext.TopLevel, denial.Subject, user.Name, DescribeClient(context));
-        throw new ApiException(new ApiProblem(
-            StatusCodes.Status403Forbidden,
-            $"{denial.Describe(user)}. Grant them with ACL SETUSER from a Redis client."));
     }
+
+    /// <summary>Fails the request unless the caller may read a key that it has not named, and must not learn.</summary>
+    /// <exception cref="ApiException">403: the ACL denies <c>GET</c> of the key.</exception>
+    public void AuthorizeHiddenKey(ReadOnlyMemory<byte> key)
+    {
+        if (CheckAcl("get", key) is { } denial)
+        {
+            throw Forbid(denial, denial.DescribeRedacted(user));
+        }
+    }
+
+    /// <summary>Fails the request if the caller may not run <c>GET</c>, whatever the key.</summary>
+    /// <exception cref="ApiException">403: the ACL denies the command.</exception>
+    public void AuthorizeReading()
+    {
+        if (CheckAcl("get", ReadOnlyMemory<byte>.Empty) is { Reason: DenialReason.Command } denial)
+        {
+            throw Forbid(denial, denial.Describe(user));
+        }
+    }
+
+    /// <summary>Returns the name under which an idempotency key of this caller's user is stored.</summary>
+    /// <remarks>The default user has no ID. A key has no spaces, so it cannot pass for that of another user.</remarks>
+    public string QualifyIdempotencyKey(string key) => user.Id.IsEmpty ? key : $"{user.Id.ToBase64()} {key}";
 
     /// <summary>
     /// Returns the database that the parameter <c>db</c> names, or 0 by default. Any other database needs the
@@ -88,7 +113,27 @@ internal sealed class Caller(HttpContext context, UserStore users, User? restric
     private static User AuthenticateUser(HttpContext context, UserStore users)
     {
         var header = context.Request.Headers.Authorization.ToString();
-        if (header.Length == 0 && users.Current.Find(User.DefaultName) is { IsPasswordless: true } defaultUser)
+        if (!users.AdmitsClients)
+        {
+            if (ParseCredentials(header) is var (anyName, secret))
+            {
+                if (users.Authenticate(anyName, secret) is { } admin)
+                {
+                    return admin;
+                }
+
+                if (!users.IsKnownPassword(anyName, secret))
+                {
+                    context.GetTicket().OnLoginFailed();
+                }
+            }
+
+            throw new ApiException(RefuseWhileCatchingUp(context.Request, users));
+        }
+
+        var snapshot = users.Current;
+        if ((header.Length == 0 || snapshot.AdmitsEveryone)
+            && snapshot.Find(User.DefaultName) is { IsPasswordless: true } defaultUser)
         {
             return defaultUser;
         }
@@ -142,6 +187,15 @@ internal sealed class Caller(HttpContext context, UserStore users, User? restric
         };
     }
 
+    // The header makes a proxy repeat the request, and a new leader catches up with its first commit.
+    private static ApiProblem RefuseWhileCatchingUp(HttpRequest request, UserStore users)
+    {
+        var message = users.CatchingUpMessage;
+        var problem =
+            HttpMethods.IsGet(request.Method) ? ApiProblem.Unavailable(message) : ApiProblem.WriteRejected(message);
+        return problem.AsNotLeader();
+    }
+
     private static ApiException Unauthorized(string detail) =>
         new(new ApiProblem(StatusCodes.Status401Unauthorized, detail)
         {
@@ -152,15 +206,22 @@ internal sealed class Caller(HttpContext context, UserStore users, User? restric
     private static string DescribeClient(HttpContext context) =>
         $"addr={context.Connection.RemoteIpAddress}:{context.Connection.RemotePort} cmd=http";
 
+    private ApiException Forbid(AclDenial denial, string description)
+    {
+        users.Log.Add(denial.ReasonName, AclContext.TopLevel, denial.Subject, user.Name, DescribeClient(context));
+        return new ApiException(new ApiProblem(
+            StatusCodes.Status403Forbidden, $"{description}. Grant them with ACL SETUSER from a Redis client."));
+    }
+
     // Returns why the ACL denies the command, or null if it is allowed.
     private AclDenial? CheckAcl(string commandName, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
     {
-        if (restrictedUser is null)
+        if (!user.IsRestricted)
         {
             return null;
         }
 
         var name = Encoding.UTF8.GetBytes(commandName);
-        return restrictedUser.Check(users.Commands.Find(name)!, Arguments.Create([name, .. arguments]));
+        return user.Check(users.Commands.Find(name)!, Arguments.Create([name, .. arguments]));
     }
 }

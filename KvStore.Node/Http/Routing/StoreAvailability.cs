@@ -1,4 +1,5 @@
 using KvStore.Node.Peers;
+using KvStore.Node.Redis;
 using KvStore.Node.Replication;
 using KvStore.Transport;
 
@@ -6,7 +7,8 @@ namespace KvStore.Node.Http;
 
 /// <summary>
 /// Middleware for a node that lacks the cluster's data (see <see cref="NodeStatus.Unavailability"/>). It would report
-/// keys as missing and know the wrong users, so the node serves only its status and its peers.
+/// keys as missing and know the wrong users, so the node serves only its status and its peers. It also
+/// holds requests briefly while the node is about to admit clients (see <see cref="UserStore.AdmitsClients"/>).
 /// </summary>
 internal static class StoreAvailability
 {
@@ -17,11 +19,29 @@ internal static class StoreAvailability
     {
         var nodeStatus = app.Services.GetRequiredService<NodeStatus>();
         var peers = app.Services.GetRequiredService<PeerDirectory>();
+        var users = app.Services.GetRequiredService<UserStore>();
         app.Use((context, next) =>
-            nodeStatus.Unavailability is { } reason && !PathsWithoutData.Contains(context.Request.Path)
-                ? Refuse(context, reason, nodeStatus.Current.LeaderId, peers).ExecuteAsync(context)
-                : next(context));
+        {
+            if (nodeStatus.Unavailability is { } reason && NeedsData(context))
+            {
+                return Refuse(context, reason, nodeStatus.Current.LeaderId, peers).ExecuteAsync(context);
+            }
+
+            return nodeStatus.CatchUp.IsCatchingUp && NeedsData(context) ? HoldAsync(context, next) : next(context);
+        });
+
+        async Task HoldAsync(HttpContext context, RequestDelegate next)
+        {
+            if (!users.AdmitsClients)
+            {
+                await nodeStatus.WaitForCatchUpAsync();
+            }
+
+            await next(context);
+        }
     }
+
+    private static bool NeedsData(HttpContext context) => !PathsWithoutData.Contains(context.Request.Path);
 
     // Like any follower, the node points a write to the leader.
     private static ApiProblem Refuse(HttpContext context, string reason, string? leaderId, PeerDirectory peers)

@@ -1,6 +1,7 @@
 using System.Collections.Frozen;
 using System.Security.Cryptography;
 using KvStore.Node.Configuration;
+using KvStore.Node.Replication;
 using KvStore.Node.Runtime;
 using KvStore.Resp;
 using KvStore.Storage;
@@ -11,7 +12,8 @@ namespace KvStore.Node.Redis;
 /// The ACL users of both the Redis and the HTTP listener. Users are rows of the state machine, so they are replicated
 /// and survive a failover. Until the default user is stored, it exists implicitly with all permissions.
 /// </summary>
-internal sealed class UserStore(NodeStore store, ClusterTime clock, NodeOptions options, CommandTable commands)
+internal sealed class UserStore(
+    NodeStore store, ClusterTime clock, NodeOptions options, CommandTable commands, NodeStatus node)
 {
     private const int MaxUsers = 1_000;
     private const int MaxNameLength = 256;
@@ -25,6 +27,7 @@ internal sealed class UserStore(NodeStore store, ClusterTime clock, NodeOptions 
     private static readonly int UsersHash = KeySource.HashCollection(ElementRow.UsersId);
 
     private readonly Lock _lock = new();
+    private readonly CatchUpTracker _catchUp = node.CatchUp;
     private volatile UserSnapshot? _snapshot;
 
     /// <summary>The commands that ACL rules refer to.</summary>
@@ -45,6 +48,18 @@ internal sealed class UserStore(NodeStore store, ClusterTime clock, NodeOptions 
 
     /// <summary>The most recently loaded users, which may be slightly stale. Reads storage only on first use.</summary>
     public UserSnapshot Cached => _snapshot ?? Current;
+
+    /// <summary>
+    /// Whether the node admits anyone but the operator. While it catches up its users may be out of date, so it does
+    /// only if the cluster was open to everyone when the node last knew it. The node's data was then public, and a
+    /// later change of the users reaches the node before the data that the change protects.
+    /// </summary>
+    public bool AdmitsClients => !_catchUp.IsCatchingUp || (_catchUp.HasBeenCurrent && Current.AdmitsEveryone);
+
+    /// <summary>The message for a client that is refused because <see cref="AdmitsClients"/> is false.</summary>
+    public string CatchingUpMessage =>
+        $"{options.NodeId} has not caught up with a leader, so its users may be out of date. Try again in a moment, "
+        + "use another node, or log in with the cluster secret.";
 
     /// <summary>Deletes users.</summary>
     /// <returns>The number of users that existed.</returns>
@@ -67,16 +82,26 @@ internal sealed class UserStore(NodeStore store, ClusterTime clock, NodeOptions 
     public bool IsCurrent(UserSnapshot snapshot) =>
         !store.State.Visible.MayHaveChanged(UsersHash, Volatile.Read(ref snapshot.ValidatedSequence));
 
-    /// <summary>Returns the user that the credentials identify, or null if they are wrong.</summary>
+    /// <summary>
+    /// Returns the user that the credentials identify; null if they are wrong, or if the node does not admit them yet.
+    /// </summary>
     public User? Authenticate(string name, ReadOnlySpan<byte> password)
     {
-        if (Current.Find(name) is { } user && user.AcceptsPassword(password))
+        // The secret comes first, because a user without a password would accept it too.
+        if (IsClusterSecret(password))
         {
-            return user;
+            return Operator;
         }
 
-        return IsClusterSecret(password) ? Operator : null;
+        return AdmitsClients && Current.Find(name) is { } user && user.AcceptsPassword(password) ? user : null;
     }
+
+    /// <summary>
+    /// Returns whether this node knows a user with that very password. Any other one that is refused while the node is
+    /// catching up may be a guess at the cluster secret.
+    /// </summary>
+    public bool IsKnownPassword(string name, ReadOnlySpan<byte> password) =>
+        Current.Find(name) is { HasNoPassword: false } user && user.AcceptsPassword(password);
 
     /// <summary>Returns whether the cluster has a secret, and this is it.</summary>
     public bool IsClusterSecret(ReadOnlySpan<byte> password) => options.ClusterSecret is { } secret

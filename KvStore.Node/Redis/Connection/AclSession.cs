@@ -1,3 +1,4 @@
+using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;
 
@@ -7,11 +8,19 @@ namespace KvStore.Node.Redis;
 /// The authentication state of one connection. The user's permissions can change at any time, and a change applies from
 /// the client's next command.
 /// </summary>
+/// <remarks>
+/// As in Redis, a login outlasts its password. The exception is a provisional login, which has proved nothing: one as a
+/// default user without a password, or on a node that may have missed a change. It lasts only while its user accepts
+/// the password that it presented.
+/// </remarks>
 internal sealed class AclSession(RedisConnection connection)
 {
     private readonly UserStore _users = connection.Server.Users;
     private UserSnapshot _snapshot = connection.Server.Users.Current;
-    private bool _isExplicitlyAuthenticated; // False if the client was admitted because no password was required.
+    private readonly CatchUpTracker _catchUp = connection.Server.Node.CatchUp;
+    private volatile byte[]? _provisionalPassword; // Null unless the login is provisional; empty without a login.
+    private bool _wasRefused; // The node admitted no clients at the last reset.
+    private bool _wasOutOfSync = true;
     private bool _isUnrestricted; // The common case, in which authorizing a command costs one branch.
 
     /// <summary>The client's user, or null if the client is not authenticated.</summary>
@@ -29,51 +38,115 @@ internal sealed class AclSession(RedisConnection connection)
     public (string UserName, byte[] Password)? Credentials { get; private set; }
 
     /// <summary>
-    /// Enters the state of a new connection: the default user if that needs no password, otherwise unauthenticated.
+    /// Enters the state of a new connection: the default user if that needs no password and the node admits clients,
+    /// otherwise unauthenticated.
     /// </summary>
     public void Reset()
     {
-        _isExplicitlyAuthenticated = false;
+        _wasRefused = !_users.AdmitsClients;
+        var defaultUser = _wasRefused ? null : _users.Current.Find(User.DefaultName);
+        User = defaultUser is { IsPasswordless: true } ? defaultUser : null;
+        _provisionalPassword = [];
         Credentials = null;
-        User = _snapshot.Find(User.DefaultName) is { IsPasswordless: true } defaultUser ? defaultUser : null;
     }
 
     /// <summary>Authenticates the client as a user.</summary>
     /// <param name="commandName">The command that carries the credentials, for the ACL log.</param>
-    /// <exception cref="CommandException">The credentials are wrong, or there are too many clients.</exception>
+    /// <exception cref="CommandException">
+    /// The credentials are wrong or cannot be checked yet, or there are too many clients.
+    /// </exception>
     public void Authenticate(string userName, ReadOnlySpan<byte> password, string commandName)
     {
+        // These are read first, because the node can catch up at any moment.
+        var isInSync = _catchUp.IsInSync;
+        var admitsClients = _users.AdmitsClients;
         if (_users.Authenticate(userName, password) is not { } user)
         {
-            _users.Log.Add("auth", AclContext.TopLevel, commandName, userName, ClientInfo.Format(connection));
-            connection.Ticket.OnLoginFailed();
-            throw new CommandException("WRONGPASS invalid username-password pair or user is disabled.");
-        }
-
-        // A default user without a password accepts anything, but the secret must still identify the operator. Where a
-        // client can tell the difference, any other password is a wrong guess.
-        if (user is { Name: User.DefaultName, HasNoPassword: true })
-        {
-            if (_users.IsClusterSecret(password))
-            {
-                user = _users.Operator;
-            }
-            else if (user.IsRestricted || !connection.Ticket.IsAdmitted)
+            if (admitsClients || !_users.IsKnownPassword(userName, password))
             {
                 connection.Ticket.OnLoginFailed();
             }
+
+            ThrowIfCatchingUp(admitsClients);
+            _users.Log.Add("auth", AclContext.TopLevel, commandName, userName, ClientInfo.Format(connection));
+            throw new CommandException("WRONGPASS invalid username-password pair or user is disabled.");
+        }
+
+        // A default user without a password accepts anything. Where a client can tell that from the operator's
+        // permissions, the password is a wrong guess at the secret.
+        var isOpen = user != _users.Operator && user is { Name: User.DefaultName, HasNoPassword: true };
+        if (isOpen && (user.IsRestricted || !connection.Ticket.IsAdmitted))
+        {
+            connection.Ticket.OnLoginFailed();
         }
 
         connection.Admit(user);
+        var isProvisional = !isInSync || isOpen;
+        _provisionalPassword = null; // Another thread must not check one user against the other's password.
         User = user;
+        _provisionalPassword = isProvisional ? password.ToArray() : null;
         Credentials = connection.Relay is null ? null : (userName, password.ToArray());
-        _isExplicitlyAuthenticated = true;
     }
 
     /// <summary>
-    /// Treats the client as explicitly authenticated, so that it is not disconnected when it secures the default user.
+    /// Runs the client's change of the users. If it succeeds, the login is no longer provisional, so that a client is
+    /// not disconnected when it secures the default user.
     /// </summary>
-    public void MarkAuthenticated() => _isExplicitlyAuthenticated = true;
+    public async Task<Reply> ChangeUsersAsync(Func<Task<Reply>> change)
+    {
+        // The change can become visible before its reply arrives.
+        var provisionalPassword = _provisionalPassword;
+        _provisionalPassword = null;
+        var isChanged = false;
+        try
+        {
+            var reply = await change();
+            isChanged = reply.Kind != ReplyKind.Error;
+            return reply;
+        }
+        finally
+        {
+            _provisionalPassword = isChanged ? null : provisionalPassword;
+
+            // Reloading also applies the change to every client of this node before the reply is sent.
+            if (!IsValidIn(_users.Current))
+            {
+                connection.Kill();
+            }
+        }
+    }
+
+    /// <summary>Waits briefly for a node that is catching up, and then admits the client if that is possible.</summary>
+    public async ValueTask WaitForAdmissionAsync()
+    {
+        if (_catchUp.IsCatchingUp)
+        {
+            await connection.Server.Node.WaitForCatchUpAsync();
+        }
+
+        RetryAdmission();
+    }
+
+    /// <summary>Brings the session up to date before a request. It can read from disk.</summary>
+    public void BeginRequest()
+    {
+        // A node that catches up can show a change of the users at the same instant as much later data. The cached
+        // users follow a moment later, which is too late.
+        var isOutOfSync = !_catchUp.IsInSync;
+        if (isOutOfSync || _wasOutOfSync)
+        {
+            _wasOutOfSync = isOutOfSync;
+            _ = _users.Current;
+        }
+
+        RetryAdmission();
+        Refresh();
+    }
+
+    /// <summary>Fails the request of a client without a user, if that is because the node is catching up.</summary>
+    /// <exception cref="CommandException">The node does not admit the client yet.</exception>
+    public void ThrowIfNotAdmitted() =>
+        ThrowIfCatchingUp(User is not null || (!_wasRefused && _users.AdmitsClients));
 
     /// <summary>Picks up changes to the user, and closes the connection if the client has lost its user.</summary>
     public void Refresh()
@@ -129,13 +202,33 @@ internal sealed class AclSession(RedisConnection connection)
 
         if (User is not { } user)
         {
-            CommandException.ThrowIf(!command.Has(CommandFlags.NoAuth), "NOAUTH Authentication required.");
+            if (!command.Has(CommandFlags.NoAuth))
+            {
+                ThrowIfNotAdmitted();
+                throw new CommandException("NOAUTH Authentication required.");
+            }
         }
         else if (user.Check(command, request, txn) is { } denial)
         {
             LogDenial(denial.ReasonName, context, Command.Truncate(denial.Subject), user.Name, txn);
             var prefix = context == AclContext.Lua ? "ERR ACL failure in script:" : "NOPERM";
             throw new CommandException($"{prefix} {denial.DescribeRedacted(user)}");
+        }
+    }
+
+    private void RetryAdmission()
+    {
+        if (_wasRefused && User is null)
+        {
+            Reset();
+        }
+    }
+
+    private void ThrowIfCatchingUp(bool isAdmitted)
+    {
+        if (!isAdmitted)
+        {
+            throw new CommandException($"LOADING {_users.CatchingUpMessage}");
         }
     }
 
@@ -151,7 +244,7 @@ internal sealed class AclSession(RedisConnection connection)
         ((PendingDenials)txn.SideEffects).Add(reason, context, subject);
     }
 
-    // Returns null if the user has been deleted, or now requires a password that the client has never presented.
+    // Returns null if the user has been deleted, or no longer accepts a provisional login.
     private User? FindCurrentVersion(UserSnapshot snapshot, User user)
     {
         if (user == _users.Operator)
@@ -164,6 +257,6 @@ internal sealed class AclSession(RedisConnection connection)
             return null;
         }
 
-        return _isExplicitlyAuthenticated || current.IsPasswordless ? current : null;
+        return _provisionalPassword is not { } password || current.AcceptsPassword(password) ? current : null;
     }
 }

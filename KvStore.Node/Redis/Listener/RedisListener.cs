@@ -62,7 +62,7 @@ internal sealed class RedisListener(
                 new FailoverNotifier(server).RunAsync(stopping),
                 new MembershipNotifier(server).RunAsync(stopping),
                 CloseUnauthorizedClientsAsync(stopping),
-                KeyspaceNotifications.RunAsync(server.Loop, server.Store, server.PubSub, stopping),
+                KeyspaceNotifications.RunAsync(server.Loop, server.Store, server.Node.CatchUp, server.PubSub, stopping),
                 server.Tracking.RunAsync(stopping));
             await backgroundTasks.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await listener.UnbindAsync();

@@ -18,8 +18,10 @@ internal sealed class RelayAttachment(RedisConnection connection, RelayedSession
     private SessionSettings _settings = CaptureSettings(connection);
 
     /// <summary>Whether this node cannot serve the client's next request.</summary>
-    public bool MustDetach =>
-        session.HasRestoreFailed || connection.IsCloseRequested || !connection.Server.Status.IsWritableLeader;
+    public bool MustDetach => session.HasRestoreFailed
+        || connection.IsCloseRequested
+        || !connection.Server.Status.IsWritableLeader
+        || connection.Server.Node.CatchUp.IsCatchingUp;
 
     /// <summary>Handles a <see cref="RelayHandshake"/> on a stream of a tunnel.</summary>
     /// <returns>Null if the handshake is refused, in which case the connection closes after an error reply.</returns>

@@ -82,6 +82,11 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
             if (!unread.IsEmpty)
             {
+                if (connection is { HasSession: true, IsUnauthenticated: true })
+                {
+                    await connection.Session.WaitForAdmissionAsync();
+                }
+
                 _calls.RestartTimer();
             }
 
@@ -261,7 +266,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             throw new CommandException(error);
         }
 
-        connection.Session.Refresh();
+        connection.Session.BeginRequest();
         if (_relay?.TryHandleInternalCommand(request) == true)
         {
             return ValueTask.CompletedTask;

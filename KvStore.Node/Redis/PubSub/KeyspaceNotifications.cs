@@ -12,8 +12,9 @@ internal static class KeyspaceNotifications
 {
     /// <summary>Publishes notifications until the node stops.</summary>
     public static async Task RunAsync(
-        ReplicationLoop loop, NodeStore store, PubSubBroker broker, CancellationToken stopping)
+        ReplicationLoop loop, NodeStore store, CatchUpTracker catchUp, PubSubBroker broker, CancellationToken stopping)
     {
+        var hadCaughtUp = false;
         var nextIndex = long.MaxValue; // HasNewEvents replaces this sentinel with the next index to be published.
         while (true)
         {
@@ -33,11 +34,14 @@ internal static class KeyspaceNotifications
         bool TryReadEvents(Entry entry) =>
             entry.Fragment is not { EventsBytes: > 0 } || store.Log.TryReadFragments(entry);
 
-        // Without subscribers, nextIndex skips every entry, so a later subscriber does not receive old events.
+        // Without subscribers, nextIndex skips every entry, so a later subscriber does not receive old events. It
+        // also skips those with which the node catches up, because one of them may lock a subscriber out.
         bool HasNewEvents(RaftStatus raft)
         {
             var upcomingIndex = raft.ApplicableIndex + 1;
-            var isWanted = broker.MayHaveKeyspaceSubscribers && store.State.Visible.LastEventIndex >= nextIndex;
+            var isWanted =
+                hadCaughtUp && broker.MayHaveKeyspaceSubscribers && store.State.Visible.LastEventIndex >= nextIndex;
+            hadCaughtUp = catchUp.HasCaughtUp;
             nextIndex = isWanted ? Math.Min(nextIndex, upcomingIndex) : upcomingIndex;
             return nextIndex <= raft.ApplicableIndex;
         }

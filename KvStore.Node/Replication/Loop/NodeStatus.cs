@@ -8,7 +8,13 @@ namespace KvStore.Node.Replication;
 /// </summary>
 internal sealed class NodeStatus(Replica replica, ReplicationLoop loop, Watchdog watchdog)
 {
+    // Longer than the default simulated lag.
+    private static readonly TimeSpan CatchUpTimeout = TimeSpan.FromSeconds(2);
+
     private volatile string? _replacement;
+
+    /// <summary>Whether the node's visible state is up to date.</summary>
+    public CatchUpTracker CatchUp => replica.CatchUp;
 
     /// <summary>The most recently published status, which can be some milliseconds old.</summary>
     public ReplicaStatus Current => AddStall(replica.Status);
@@ -29,6 +35,14 @@ internal sealed class NodeStatus(Replica replica, ReplicationLoop loop, Watchdog
     /// <summary>Gets an up-to-date status from the loop, for a caller that must observe its own change.</summary>
     public async Task<ReplicaStatus> RefreshAsync() =>
         AddStall(await loop.QueryAsync(static replica => replica.StatusPublisher.Refresh()));
+
+    /// <summary>
+    /// Waits briefly for a node that has a leader to catch up. That usually takes milliseconds, and spares its first
+    /// clients an error.
+    /// </summary>
+    public Task WaitForCatchUpAsync() => replica.Status.HasLeader
+        ? loop.ReadWhenAsync(_ => !CatchUp.IsCatchingUp, CatchUpTimeout, static _ => true)
+        : Task.CompletedTask;
 
     /// <summary>Returns a status of the replica together with the problem that the watchdog reports, if any.</summary>
     public ReplicaStatus AddStall(ReplicaStatus status) =>

@@ -110,7 +110,7 @@ public sealed class WatchTests(TestCluster cluster)
     public async Task A_compacted_version_is_410_and_ends_a_watch_that_is_waiting_for_it()
     {
         // A cluster that is restored from a snapshot has no log entries for the snapshot's data.
-        await using var restored = new TestCluster { Size = 2 };
+        await using var restored = new TestCluster { Size = 2, Secret = SecuredCluster.Secret };
         var snapshot = restored.GetDataDirectory("backup.snapshot");
         var dataDirectory = restored.GetDataDirectory("leader");
         (await cluster.Client.PutKeyAsync("k", "v")).AssertOk();
@@ -118,7 +118,9 @@ public sealed class WatchTests(TestCluster cluster)
         (await KvStoreCli.RunAsync("snapshot", "restore", snapshot, "--data", dataDirectory)).AssertSuccess();
 
         // The follower starts with an empty log, and then installs the leader's snapshot instead of version 1.
+        // Until then it admits only the operator.
         var follower = await restored.StartNodeAsync("follower1");
+        follower.Client.DefaultRequestHeaders.Authorization = new("Bearer", restored.Secret);
         using var watcher = await Watcher.StartAsync(follower, "/watch?from=1");
         await restored.StartNodeAsync("leader");
         await restored.WaitUntilHealthyAsync();

@@ -1,6 +1,6 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>Runs two connected nodes of a four-node cluster, which are too few to elect a leader.</summary>
+/// <summary>Runs the two remaining nodes of a four-node cluster, which are too few to elect a leader.</summary>
 public sealed class LeaderlessNodes : IAsyncLifetime
 {
     private readonly TestCluster _cluster = new() { Size = 4 };
@@ -14,8 +14,17 @@ public sealed class LeaderlessNodes : IAsyncLifetime
     /// <inheritdoc />
     public async Task InitializeAsync()
     {
-        using var publisher = await (await _cluster.StartNodeAsync("leader")).ConnectRedisAsync();
-        using var subscriber = await (await _cluster.StartNodeAsync("follower1")).ConnectRedisAsync();
+        await _cluster.InitializeAsync();
+        await _cluster.StopNodeAsync("follower3");
+        (await _cluster.PostAdminAsync("/admin/cut/600")).AssertOk();
+        await _cluster.StopNodeAsync("leader");
+        foreach (var node in _cluster.Nodes)
+        {
+            await node.WaitForStatusAsync("to lose its leader", status => !status.HasProperty("leader"));
+        }
+
+        using var publisher = await _cluster.Nodes[0].ConnectRedisAsync();
+        using var subscriber = await _cluster.Nodes[1].ConnectRedisAsync();
         await subscriber.ExecuteAsync("SUBSCRIBE start");
         var firstMessage = subscriber.ReadReplyAsync();
         await Eventually.IsTrueAsync("the nodes to relay messages", async () =>

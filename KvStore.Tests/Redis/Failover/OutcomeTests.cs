@@ -9,10 +9,12 @@ public sealed class OutcomeTests
     [Fact]
     public async Task A_node_without_a_quorum_requires_its_password_serves_reads_and_rejects_writes()
     {
-        using var folder = new TemporaryFolder();
-        var port = FreePort.Next();
-        await using var node =
-            await StartWithoutQuorumAsync(folder, port, new KeyValuePair<string, string>("REDIS_PASSWORD", "secret"));
+        await using var cluster =
+            await TestCluster.StartAsync(new() { Size = 2, Settings = { ["REDIS_PASSWORD"] = "secret" } });
+        var node = cluster.Followers[0];
+        (await node.Client.PostAdminAsync("/admin/cut/600", "secret")).AssertOk();
+        await node.WaitForStatusAsync("to lose its leader", status => !status.HasProperty("leader"));
+        var port = node.RedisPort;
         using var client = await RedisClient.ConnectAsync(port);
 
         Assert.Equal("-NOAUTH Authentication required.", await client.ExecuteAsync("GET a"));
@@ -163,11 +165,10 @@ public sealed class OutcomeTests
         }
     }
 
-    private static Task<TestNode> StartWithoutQuorumAsync(
-        TemporaryFolder folder, int redisPort, params IEnumerable<KeyValuePair<string, string>> settings)
+    private static Task<TestNode> StartWithoutQuorumAsync(TemporaryFolder folder, int redisPort)
     {
         var url = $"http://127.0.0.1:{FreePort.Next()}";
         return TestNode.StartAsync("leader", url, [new("NODES", $"leader={url},follower1=http://127.0.0.1:1"),
-            new("DATA_DIR", folder.Path), new("REDIS_PORT", $"{redisPort}"), .. settings]);
+            new("DATA_DIR", folder.Path), new("REDIS_PORT", $"{redisPort}")]);
     }
 }

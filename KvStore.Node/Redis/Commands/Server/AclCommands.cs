@@ -49,17 +49,15 @@ internal static class AclCommands
     private static Task<Reply> DeleteUsersAsync(RedisConnection connection, Arguments request) =>
         ModifyUsersAsync(connection, (txn, _) => UserStore.Delete(txn, GetStrings(request, start: 2)));
 
-    private static async Task<Reply> ModifyUsersAsync(RedisConnection connection, DataHandler modify)
+    private static Task<Reply> ModifyUsersAsync(RedisConnection connection, DataHandler modify)
     {
-        connection.Session.MarkAuthenticated();
         var handler = DataCommand.WithSaveAndErrorReplies(modify);
         var write = new SubmittedCommand(connection, "acl", isWrite: true, key: default, handler, request: default);
-        await write.SubmitAsync();
-        var reply = await write.GetReplyAsync();
-
-        // Reloads the users, so that the change applies to every client of this node before the reply is sent.
-        _ = connection.Server.Users.Current;
-        return reply;
+        return connection.Session.ChangeUsersAsync(async () =>
+        {
+            await write.SubmitAsync();
+            return await write.GetReplyAsync();
+        });
     }
 
     private static string[] GetStrings(Arguments request, int start) =>

@@ -56,6 +56,7 @@ internal static class ConnectionCommands
             ?? (connection.Replies.IsResp3 ? 3 : 2);
         CommandException.ThrowIf(protocol is not (2 or 3), "NOPROTO unsupported protocol version");
         ApplyHelloOptions(connection, request);
+        connection.Session.ThrowIfNotAdmitted();
         CommandException.ThrowIf(
             connection.Session.User is null,
             "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH "
@@ -99,8 +100,9 @@ internal static class ConnectionCommands
     {
         CommandException.ThrowIf(request.Count > 3);
         var hasUserName = request.Count == 3;
+        var users = connection.Server.Users;
         CommandException.ThrowIf(
-            !hasUserName && connection.Server.Users.Current.Find(User.DefaultName)!.HasNoPassword,
+            !hasUserName && users.AdmitsClients && users.Current.Find(User.DefaultName)!.HasNoPassword,
             "ERR AUTH <password> called without any password configured for the default user. "
             + "Are you sure your configuration is correct?");
         await WaitForLoginAsync(connection);

@@ -18,7 +18,6 @@ internal sealed class WatchEndpoint(
     public const string EventStreamMediaType = "text/event-stream";
 
     private const string LastEventIdHeader = "Last-Event-ID";
-    private const int MaxWatchers = 100;
 
     // Proxies typically close a connection that has been idle for a minute.
     private static readonly TimeSpan KeepAliveInterval = TimeSpan.FromSeconds(15);
@@ -32,7 +31,7 @@ internal sealed class WatchEndpoint(
     private readonly SemaphoreSlim _largeWriteGate = new(1);
     private readonly WeakReference<Batch?> _largeWrite = new(null);
 
-    private int _watcherCount;
+    private readonly WatcherSlots _slots = new();
 
     // A node that has been removed receives no more changes. Its watchers must resume on another, as after a shutdown.
     private bool MustEnd =>
@@ -87,21 +86,18 @@ internal sealed class WatchEndpoint(
 
     private async Task WatchAsync(HttpContext context, byte[] prefix, string? from)
     {
-        var database = Caller.Authenticate(context).SelectDatabase();
+        var caller = Caller.Authenticate(context);
+        caller.AuthorizeReading();
+        var database = caller.SelectDatabase();
         if (nodeStatus.HaltReason is { } reason)
         {
             throw new ApiException(ApiProblem.Unavailable(reason));
         }
 
-        var watcherCount = Interlocked.Increment(ref _watcherCount);
+        var holder = caller.IsRestricted ? caller.UserName : null;
+        _slots.Acquire(holder);
         try
         {
-            if (watcherCount > MaxWatchers)
-            {
-                throw new ApiException(ApiProblem.Unavailable(
-                    $"This node already has {MaxWatchers} watchers. Use another node."));
-            }
-
             try
             {
                 await StreamChangesAsync(context, await OpenCursorAsync(context, database, from), prefix);
@@ -123,7 +119,7 @@ internal sealed class WatchEndpoint(
         }
         finally
         {
-            Interlocked.Decrement(ref _watcherCount);
+            _slots.Release(holder);
         }
     }
 
@@ -178,6 +174,7 @@ internal sealed class WatchEndpoint(
                 }
 
                 var caller = Caller.Authenticate(context); // The user's permissions may have changed meanwhile.
+                caller.AuthorizeReading();
                 _ = caller.SelectDatabase();
                 if (!cursor.IsAnchored && !await loop.QueryAsync(cursor.TryAnchor))
                 {

@@ -107,7 +107,7 @@ internal sealed class WriteEndpoints(
             Execute = request.Execute,
             Trace = activity?.Context ?? default,
             SessionPosition = sessionPosition,
-            IdempotencyKey = idempotencyKey,
+            IdempotencyKey = idempotencyKey is null ? null : caller.QualifyIdempotencyKey(idempotencyKey),
             Fingerprint = idempotencyKey is null ? 0 : request.ComputeFingerprint(),
             RequestBytes = context.Request.ContentLength ?? 0,
             HasShortReply = request.Writes is [{ Value: null or { Length: < ShortValueBytes } }],

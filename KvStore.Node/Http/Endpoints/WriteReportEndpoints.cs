@@ -84,7 +84,7 @@ internal static class WriteReportEndpoints
         var storedKey = write.GetKeyMutations().FirstOrDefault()?.Key
             ?? (write.Fragment is { FirstKey.IsEmpty: false } last ? last.FirstKey : null);
         var key = storedKey is null ? default : StoredKey.Decode(storedKey.Memory);
-        caller.Authorize("get", key);
+        caller.AuthorizeHiddenKey(key);
         var (keyText, keyBase64) = storedKey is null ? ("", null) : KeyEncoding.ToTextOrBase64(key.Span);
 
         // Timelines are kept only for recent writes.

@@ -100,6 +100,90 @@ public sealed class AclTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Each_user_has_idempotency_keys_of_its_own()
+    {
+        await SetUserAsync("ana on >pw ~* +@all");
+        await SetUserAsync("bo on >pw ~* +@all");
+        using var ana = CreateClient("ana:pw");
+        using var bo = CreateClient("bo:pw");
+
+        var first = (await ana.PutKeyAsync("k", "ana", idempotencyKey: "1")).AssertOk();
+        (await bo.PutKeyAsync("k", "bo", idempotencyKey: "1")).AssertOk();
+        (await _cluster.Client.PutKeyAsync("k", "default", idempotencyKey: "1")).AssertOk();
+        var repeated = (await ana.PutKeyAsync("k", "ana", idempotencyKey: "1")).AssertOk();
+
+        Assert.Equal(first.GetInt64("version"), repeated.GetInt64("version"));
+        Assert.Equal("default", await ana.GetValueAsync("k"));
+    }
+
+    [Fact]
+    public async Task A_watch_needs_the_permission_to_get_and_a_restricted_user_cannot_take_all_slots()
+    {
+        await SetUserAsync("ping on >pw +ping");
+        await SetUserAsync("ana on >pw ~mine:* +get");
+        await SetUserAsync("bo on >pw (~other +get)");
+        var responses = new List<HttpResponseMessage>();
+        using var ping = CreateClient("ping:pw");
+        using var ana = CreateClient("ana:pw");
+        using var bo = CreateClient("bo:pw");
+        try
+        {
+            Assert.Equal(HttpStatusCode.Forbidden, await WatchAsync(ping));
+            for (var i = 0; i < 50; i++)
+            {
+                Assert.Equal(HttpStatusCode.OK, await WatchAsync(ana));
+            }
+
+            Assert.Equal(HttpStatusCode.ServiceUnavailable, await WatchAsync(ana));
+            Assert.Equal(HttpStatusCode.OK, await WatchAsync(bo));
+
+            responses[1].Dispose();
+            responses[2].Dispose();
+            await Eventually.IsTrueAsync("a free slot", async () => await WatchAsync(ana) == HttpStatusCode.OK);
+        }
+        finally
+        {
+            responses.ForEach(response => response.Dispose());
+        }
+
+        async Task<HttpStatusCode> WatchAsync(HttpClient client)
+        {
+            responses.Add(
+                await client.GetAsync(new Uri("/watch", UriKind.Relative), HttpCompletionOption.ResponseHeadersRead));
+            return responses[^1].StatusCode;
+        }
+    }
+
+    [Fact]
+    public async Task The_status_of_a_forbidden_write_does_not_name_its_key()
+    {
+        await SetUserAsync("ana on >pw ~mine:* +@all");
+        var version = (await _cluster.Client.PutKeyAsync("hidden", "v")).AssertOk().GetInt64("version");
+        using var ana = CreateClient("ana:pw");
+
+        var response = await ana.FetchAsync($"/writes/{version}");
+
+        response.AssertProblem(HttpStatusCode.Forbidden);
+        Assert.DoesNotContain("hidden", response.Text, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task The_example_user_of_the_security_guide_cannot_change_the_scripts_of_others()
+    {
+        var example = File.ReadLines(Repository.GetPath("docs", "security.md"))
+            .First(line => line.Contains("ACL SETUSER shop", StringComparison.Ordinal));
+        await SetUserAsync(example[example.IndexOf("shop", StringComparison.Ordinal)..].Replace('\'', '"'));
+        using var shop = await ConnectRedisAsync();
+        Assert.Equal("+OK", await shop.ExecuteAsync("AUTH shop \"its password\""));
+
+        string[] denied =
+            ["SCRIPT FLUSH", "SCRIPT KILL", "FUNCTION FLUSH", "FUNCTION DELETE a", "FUNCTION LOAD REPLACE a"];
+        Assert.All(await shop.ExecutePipelineAsync(denied), reply => Assert.StartsWith("-NOPERM", reply));
+        Assert.Equal(":1", await shop.ExecuteAsync("EVAL \"return 1\" 0"));
+        Assert.StartsWith("$40", await shop.ExecuteAsync("SCRIPT LOAD \"return 1\""));
+    }
+
+    [Fact]
     public async Task The_cluster_secret_recovers_from_an_ACL_lockout()
     {
         await SetUserAsync("default reset");

@@ -16,6 +16,7 @@ public sealed class ChartTests
         replicas: 9
         tls: {enabled: true}
         web: {enabled: true}
+        networkPolicy: {enabled: true}
         primary: {onEveryMachine: true}
         backup: {url: /backups, existingClaim: backups, existingSecret: aws}
         restore: {enabled: true}
@@ -62,6 +63,27 @@ public sealed class ChartTests
     }
 
     [Theory]
+    [InlineData("[]", 1)]
+    [InlineData("[{namespaceSelector: {matchLabels: {team: shop}}}, {ipBlock: {cidr: 10.0.0.0/8}}]", 3)]
+    public async Task The_network_policy_covers_all_pods_and_admits_them_and_the_clients(string clients, int sources)
+    {
+        var chart = await RenderedChart.CreateAsync(
+            $"{{web: {{enabled: true}}, networkPolicy: {{enabled: true, clients: {clients}}}}}");
+
+        var policy = chart.GetAll<V1NetworkPolicy>().Single().Spec;
+        var rule = Assert.Single(policy.Ingress);
+        Assert.Equal(sources, rule.FromProperty.Count);
+        Assert.Equal(policy.PodSelector.MatchLabels, rule.FromProperty[0].PodSelector.MatchLabels);
+        foreach (var pod in chart.Pods)
+        {
+            Assert.All(policy.PodSelector.MatchLabels, label => Assert.Contains(label, pod.Metadata.Labels));
+            Assert.All(
+                pod.Spec.Containers.Single().Ports ?? [],
+                port => Assert.Contains(rule.Ports, allowed => allowed.Port.Value == port.Name));
+        }
+    }
+
+    [Theory]
     [InlineData(1, 0)]
     [InlineData(2, 1)]
     [InlineData(6, 3)]
@@ -82,6 +104,7 @@ public sealed class ChartTests
         Assert.Equal(2L << 30, options.CacheBytes);
         Assert.Equal(10L << 40, options.QuotaBytes);
         Assert.Equal("shop-kvstore/redis-password", options.RedisPassword);
+        Assert.True(options.AllowedHosts.Contains($"shop-kvstore-read.{chart.Nodes.Metadata.NamespaceProperty}"));
 
         IConfiguration Configure(V1PodTemplateSpec pod) => new ConfigurationBuilder()
             .AddInMemoryCollection(chart.GetEnvironment(pod.Spec.Containers.Single(), "shop-kvstore-0"))

@@ -16,14 +16,27 @@ imagePullSecrets: []
 fullnameOverride: ""
 
 auth:
-  # A Secret with the keys cluster-secret and redis-password. Without one, the chart generates a Secret, and keeps it
-  # across upgrades and after `helm uninstall`. Tools that use `helm template`, such as Argo CD, need this value.
+  # A Secret with the keys cluster-secret, of at least 16 characters, and redis-password. Without one, the chart
+  # generates a Secret, and keeps it across upgrades and after `helm uninstall`. Tools that use `helm template`, such as
+  # Argo CD, need this value.
   existingSecret: ""
   # Whether clients need the default user's password.
   requirePassword: true
   # The password for the generated Secret. The default is random. Nodes read it when they start, so follow a change with
   # `kubectl rollout restart statefulset`.
   password: ""
+
+# The names besides those of the Services under which HTTP clients without a password reach the cluster, such as
+# kvstore.example.com or "*.example.com".
+allowedHosts: []
+
+# Admits connections only from the release's own pods and from the clients. It needs a network plugin that enforces it.
+networkPolicy:
+  enabled: false
+  # The peers of a NetworkPolicy: podSelector, namespaceSelector or ipBlock. Include Prometheus and ingress controllers.
+  # The default is every pod in the release's namespace.
+  clients:
+    - podSelector: {}
 
 storage:
   size: 8Gi

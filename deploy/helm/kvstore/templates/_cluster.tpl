@@ -46,6 +46,23 @@
 {{- concat $hosts .Values.tls.extraHosts | toJson -}}
 {{- end }}
 
+{{/*
+The value of ALLOWED_HOSTS. Names that end with .svc or .local need no entry. The namespace is no wildcard, because it
+can also be a public domain, such as dev.
+*/}}
+{{- define "kvstore.allowedHosts" -}}
+{{- $fullname := include "kvstore.fullname" . -}}
+{{- $services := list $fullname (printf "%s-read" $fullname) (include "kvstore.primaryName" .) -}}
+{{- range until (include "kvstore.maxReplicas" . | int) -}}
+  {{- $services = append $services (printf "%s-%d" $fullname .) -}}
+{{- end -}}
+{{- $hosts := list (printf "*.svc.%s" .Values.tls.clusterDomain) -}}
+{{- range $services -}}
+  {{- $hosts = append $hosts (printf "%s.%s" . $.Release.Namespace) -}}
+{{- end -}}
+{{- concat $hosts (.Values.allowedHosts | default list) | join "," -}}
+{{- end }}
+
 {{/* Converts a size such as 2Gi to a number of MiB. */}}
 {{- define "kvstore.mebibytes" -}}
 {{- $factors := dict "Mi" 1 "Gi" 1024 "Ti" 1048576 -}}

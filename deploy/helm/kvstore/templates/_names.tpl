@@ -18,10 +18,15 @@
 {{- .Values.tls.existingSecret | default (printf "%s-tls" (include "kvstore.fullname" .)) -}}
 {{- end }}
 
+{{/* The labels that select all pods of the release. */}}
+{{- define "kvstore.releaseSelector" -}}
+app.kubernetes.io/name: kvstore
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
 {{/* The labels that select one component's pods. Takes (list $ component). */}}
 {{- define "kvstore.selector" -}}
-app.kubernetes.io/name: kvstore
-app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+{{ include "kvstore.releaseSelector" (first .) }}
 app.kubernetes.io/component: {{ last . }}
 {{- end }}
 

@@ -73,6 +73,7 @@ securityContext: {{- toYaml $.Values.securityContext | nindent 2 }}
   valueFrom: {configMapKeyRef: {name: {{ include "kvstore.fullname" . }}, key: nodes}}
 - name: CLUSTER_SECRET
   valueFrom: {secretKeyRef: {name: {{ include "kvstore.secretName" . }}, key: cluster-secret}}
+- {name: ALLOWED_HOSTS, value: {{ include "kvstore.allowedHosts" . | quote }}}
 {{- if .Values.tls.enabled }}
 - {name: TLS_CERT_FILE, value: /certificates/tls.crt}
 - {name: TLS_KEY_FILE, value: /certificates/tls.key}

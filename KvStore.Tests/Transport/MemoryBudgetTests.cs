@@ -126,6 +126,24 @@ public sealed class MemoryBudgetTests
     }
 
     [Fact]
+    public async Task Many_small_holders_cannot_keep_a_reservation_waiting()
+    {
+        var holders = Enumerable.Range(0, 900).Select(_ => Open()).ToList();
+        holders.ForEach(holder => holder.Add(MemoryUse.Input, 100_000));
+        var wait = ReserveAsync(Open(), 5);
+
+        for (var check = 0; check < 2 * StallDetector.MaxIdleChecks; check++)
+        {
+            _time.Advance(StallDetector.Interval);
+            _budget.EvictStalledHolders();
+        }
+
+        Assert.InRange(_budget.EvictionCount, 1, 50);
+        holders.FindAll(holder => holder.IsEvicted).ForEach(holder => holder.Dispose());
+        Assert.True(await wait);
+    }
+
+    [Fact]
     public void Unread_output_holds_up_a_client_only_while_memory_is_scarce()
     {
         var reader = Open();

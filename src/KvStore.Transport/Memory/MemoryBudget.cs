@@ -327,7 +327,7 @@ public sealed class MemoryBudget
                 .ToHashSet();
             var holders = _accounts.Where(account => !account.IsEvicted && !waiting.Contains(account));
             var missingBytes = _reservations.Select((reservation, i) => GetMissingBytes(reservation, i == 0)).Min();
-            foreach (var holder in _stalls.Check(holders, _reservations[0].Bytes))
+            foreach (var holder in _stalls.Check(holders, _reservations[0].Bytes, MaxReservedBytes))
             {
                 if (missingBytes > _releasingBytes)
                 {

@@ -19,20 +19,28 @@ internal sealed class StallDetector(TimeProvider time)
 
     /// <summary>Returns the holders that have stalled, largest first.</summary>
     /// <param name="wantedBytes">What another client is waiting for.</param>
-    public List<MemoryAccount> Check(IEnumerable<MemoryAccount> holders, long wantedBytes)
+    /// <param name="maxBytes">What all clients may hold once it has got that.</param>
+    public List<MemoryAccount> Check(IEnumerable<MemoryAccount> holders, long wantedBytes, long maxBytes)
     {
         _checkedAt = time.GetTimestamp();
-        _progress = holders.Where(holder => HoldsMuch(holder, wantedBytes)).ToDictionary(holder => holder, Advance);
+        var bySize = holders.ToLookup(holder => HoldsMuch(holder, wantedBytes));
+
+        // Those that hold little are spared, unless they are so many that they alone leave no room.
+        var small = bySize[false].Where(holder => GetWaitingBytes(holder) > MemoryBudget.ConnectionBytes);
+        var isCrowded = bySize[false].Sum(GetWaitingBytes) + wantedBytes > maxBytes;
+        _progress = bySize[true].Concat(isCrowded ? small : []).ToDictionary(holder => holder, Advance);
         var stalled = _progress.Where(pair => pair.Value.IdleChecks >= MaxIdleChecks).Select(pair => pair.Key);
         return [.. stalled.OrderByDescending(holder => holder.Bytes)];
     }
 
-    // How long commands take is not up to the client. And a subscriber may well be idle, so its state counts only if
-    // that alone is what the other client needs.
+    // How long commands take is not up to the client.
+    private static long GetWaitingBytes(MemoryAccount holder) => holder.Bytes - holder.GetBytes(MemoryUse.Commands);
+
+    // A subscriber may well be idle, so its state counts only if that alone is what the other client needs.
     private static bool HoldsMuch(MemoryAccount holder, long wantedBytes)
     {
         var stateBytes = holder.GetBytes(MemoryUse.State);
-        var transferBytes = holder.Bytes - holder.GetBytes(MemoryUse.Commands) - stateBytes;
+        var transferBytes = GetWaitingBytes(holder) - stateBytes;
         return transferBytes >= MinProgressBytes || stateBytes >= wantedBytes;
     }
 

@@ -4,6 +4,7 @@ using System.Net;
 using System.Net.Sockets;
 using KvStore.Node.Peers;
 using KvStore.Proxy;
+using KvStore.Tests.Transport;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
@@ -118,7 +119,7 @@ internal sealed class HandshakeTarget : FuzzTarget
         // Whatever a client sends, the proxy must understand the node's frames.
         static bool ReadAsProxy(byte[] frames)
         {
-            using var state = new SessionState();
+            using var state = new SessionState(UnlimitedMemory.OpenAccount());
             state.Requests.Append(new byte[1 << 10]);
             var input = new ReadOnlySequence<byte>(frames);
             Assert.Equal(RelayFrame.Closed, state.ReadFrames(ref input, new ArrayBufferWriter<byte>()));

@@ -5,7 +5,10 @@ using Google.Protobuf;
 using KvStore.Node;
 using KvStore.Node.Redis;
 using KvStore.Proxy;
+using KvStore.Tests.Transport;
 using KvStore.Transport;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace KvStore.Tests.Fuzz;
 
@@ -34,7 +37,10 @@ internal sealed class RelayFrameTarget : FuzzTarget
     private static byte[][] CreateFrames()
     {
         var pipe = new Pipe();
-        var session = new RelayedSession(new RelayFrameWriter(pipe.Writer), Handshake, isInMulti: () => false);
+        var admission = new Admission(
+            UnlimitedMemory.CreateBudget(), TimeSpan.FromHours(1), TimeProvider.System, NullLogger<Admission>.Instance);
+        using var ticket = admission.Enter(new DefaultConnectionContext());
+        var session = new RelayedSession(new RelayFrameWriter(pipe.Writer), Handshake, ticket, isInMulti: () => false);
         session.OnRequest(bytes: 0, queuedTotal: 0, needsReplay: false, newSettings: null);
         Flush(); // The session reads the frames that follow Attached.
         var frames = new List<byte[]>();
@@ -66,7 +72,7 @@ internal sealed class RelayFrameTarget : FuzzTarget
 
     private static (string Replies, string Outcome, string? Restoration) Relay(IEnumerable<byte[]> pieces)
     {
-        using var state = new SessionState();
+        using var state = new SessionState(UnlimitedMemory.OpenAccount());
         var requests = Requests.SelectMany(request => request).ToArray();
         state.Requests.Append(requests);
         var replies = new ArrayBufferWriter<byte>();
@@ -86,7 +92,7 @@ internal sealed class RelayFrameTarget : FuzzTarget
             // The next leader must receive the client's own bytes, and nothing else that is in the buffer.
             byte[] retained = [.. state.Requests.Answered.Span, .. state.Requests.Unanswered.Span];
             Assert.Equal(requests[(int)state.Requests.ReplayPosition..], retained);
-            state.WriteRestoration(restoration, Handshake);
+            state.WriteRestoration(restoration, Handshake, isFull: false);
             ProxyCommands.Classifier.CanRepeat(state.Requests);
         }
 

@@ -1,5 +1,6 @@
 using System.Buffers;
 using KvStore.Proxy;
+using KvStore.Tests.Transport;
 using KvStore.Transport;
 
 namespace KvStore.Tests.Proxy;
@@ -16,7 +17,7 @@ public sealed class SessionStateTests
     [InlineData(RelayFrame.Checkpoint, RelayProtocol.CheckpointBytes, 2, -1)]
     public void A_malformed_frame_is_a_protocol_error(RelayFrame kind, int length, long answered, long replay)
     {
-        using var state = new SessionState();
+        using var state = new SessionState(UnlimitedMemory.OpenAccount());
         state.Requests.Append("PING\r\n"u8);
         byte[] header = [(byte)kind, .. BitConverter.GetBytes(length)];
         var input = new ReadOnlySequence<byte>(

@@ -3,7 +3,6 @@ using System.Net;
 using System.Net.Sockets;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace KvStore.Tests.Transport;
 
@@ -18,8 +17,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
 
     public async Task InitializeAsync()
     {
-        var budget = new MemoryBudget(long.MaxValue, TimeProvider.System, NullLogger<MemoryBudget>.Instance);
-        var transport = new SocketTransport(_threads, MaxUnsentBytes, this, budget);
+        var transport = new SocketTransport(_threads, MaxUnsentBytes, this, UnlimitedMemory.CreateBudget());
         await using var listener = await transport.BindAsync(new IPEndPoint(IPAddress.Loopback, 0));
         var accepted = listener.AcceptAsync();
         await _client.ConnectAsync(listener.EndPoint);

@@ -95,6 +95,44 @@ public sealed class MemoryBudgetTests
     }
 
     [Fact]
+    public async Task A_client_that_keeps_a_little_of_its_request_does_not_hold_up_the_others()
+    {
+        var idle = Open();
+        await ReserveAsync(idle, 3);
+
+        idle.Add(MemoryUse.Request, 1_024 - (3 * Mb));
+
+        Assert.True(ReserveAsync(Open(), 80) is { IsCompletedSuccessfully: true });
+    }
+
+    [Fact]
+    public async Task The_newest_reservations_fail_if_those_that_wait_leave_no_room_for_any()
+    {
+        var clients = Enumerable.Range(0, 49).Select(_ => Open()).ToList();
+        clients.ForEach(client => client.Add(MemoryUse.Input, 2 * Mb));
+        var waits = clients.ConvertAll(client => ReserveAsync(client, 2));
+
+        _time.Advance(StallDetector.Interval);
+
+        Assert.False(await waits[^1]);
+        clients[^4..].ForEach(client => client.Dispose());
+        Assert.True(await waits[0]);
+    }
+
+    [Fact]
+    public void All_holders_of_a_shared_backlog_are_evicted_together()
+    {
+        MemoryAccount[] holders = [Open(), Open(), Open()];
+        var buffer = new SharedBuffer(new byte[60 * Mb]);
+        Array.ForEach(holders, holder => buffer.Retain(holder, MemoryUse.Messages));
+        var other = Open();
+
+        other.Add(MemoryUse.Input, 50 * Mb);
+
+        Assert.Equal((3, false), (_budget.EvictionCount, other.IsEvicted));
+    }
+
+    [Fact]
     public async Task A_reservation_that_can_never_fit_fails_at_once() => Assert.False(await ReserveAsync(Open(), 99));
 
     [Theory]

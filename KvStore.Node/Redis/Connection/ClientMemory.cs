@@ -31,7 +31,7 @@ internal sealed class ClientMemory(RedisConnection connection)
 
     /// <summary>Charges what the client's requests have added to its session. Call before waiting for more.</summary>
     /// <param name="parserBytes">What the parser holds for a request that has not fully arrived.</param>
-    public void UpdateSession(long parserBytes)
+    public void UpdateSession(long parserBytes = 0)
     {
         var textLength = connection.Name.Length + connection.LibraryName.Length + connection.LibraryVersion.Length;
         var bytes = parserBytes + (textLength * sizeof(char));
@@ -64,10 +64,11 @@ internal sealed class ClientMemory(RedisConnection connection)
         _request.Set(Math.Max(_request.Bytes, (2L * request.ByteCount) + ((long)request.Count * BlockingKeyBytes)));
     }
 
-    /// <summary>Sends the replies that are ready, and then waits for more memory.</summary>
+    /// <summary>Sends all replies, whose memory the wait would otherwise hold up, and then waits for more.</summary>
     /// <returns>Null on success; otherwise the error for the client.</returns>
     public async Task<string?> TryReserveAsync(string subject, long bytes)
     {
+        await connection.Output.DrainAsync(drainAll: true);
         await connection.Output.SendReadyAsync();
         if (!await _account.TryReserveAsync(MemoryUse.Request, bytes, connection.Server.Stopping))
         {
@@ -89,6 +90,7 @@ internal sealed class ClientMemory(RedisConnection connection)
             if (_request.Bytes >= Limits.LargeBytes)
             {
                 await connection.Output.DrainAsync(drainAll: true);
+                UpdateSession(); // The next request may block.
             }
 
             _request.Set(0);

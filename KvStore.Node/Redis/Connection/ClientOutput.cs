@@ -17,17 +17,34 @@ internal sealed class ClientOutput(RedisConnection connection)
 
     private readonly ReplyQueue _replies = connection.Replies;
     private readonly ServerStatistics _statistics = connection.Server.Statistics;
+    private readonly Lock _writingGate = new();
     private MemoryCharge _writing = new(connection.Account, MemoryUse.Writing);
+    private Task _reading = Task.CompletedTask; // Completes when the client has read enough of its output.
+
+    /// <summary>
+    /// Whether the client's next request must wait, because memory is scarce and it has unread output. The end of that
+    /// cancels the pending read.
+    /// </summary>
+    public bool IsBackedUp => !_reading.IsCompleted;
 
     /// <summary>Whether so much has been written that it must be sent before the next request executes.</summary>
     public bool IsLarge => _replies.Output.UnflushedBytes > SendThresholdBytes || _writing.Bytes != 0;
 
-    /// <summary>Keeps the room of a reply that is about to be written, until the transport has charged for it.</summary>
+    /// <summary>Waits until the output is no longer <see cref="IsBackedUp"/>.</summary>
+    /// <exception cref="TimeoutException">The client does not read.</exception>
+    public Task WaitUntilReadAsync() => _reading.WaitAsync(SendTimeout);
+
+    /// <summary>
+    /// Keeps the room of a reply that is about to be written, until the transport has charged for it. Thread-safe.
+    /// </summary>
     public void OnWriting(long replyBytes)
     {
         if (replyBytes > SendThresholdBytes)
         {
-            _writing.Set(_writing.Bytes + replyBytes);
+            lock (_writingGate)
+            {
+                _writing.Set(_writing.Bytes + replyBytes);
+            }
         }
     }
 
@@ -75,28 +92,40 @@ internal sealed class ClientOutput(RedisConnection connection)
         return SendWrittenAsync();
     }
 
-    /// <summary>Sends what has been written. Waits only while the client has too much unread output.</summary>
+    /// <summary>Sends what has been written. Waits only while the transport has too much unsent output.</summary>
     public async ValueTask SendWrittenAsync()
     {
         var bytes = _replies.Output.UnflushedBytes;
         if (bytes == 0)
         {
-            _writing.Set(0); // CLIENT REPLY may have suppressed the reply.
+            OnWritten(); // CLIENT REPLY may have suppressed the reply.
             return;
         }
 
         _statistics.Add(Counter.BytesOut, bytes);
         var sending = _replies.Output.FlushAsync();
-        _writing.Set(0);
+        OnWritten();
         var result = sending.IsCompletedSuccessfully ? sending.Result : await sending.AsTask().WaitAsync(SendTimeout);
         if (result.IsCompleted)
         {
             throw new IOException("The client has disconnected.");
         }
 
-        if (connection.Account.WaitForOutputAsync() is { IsCompleted: false } reading)
+        if (!IsBackedUp && connection.Account.WaitForOutputAsync() is { IsCompleted: false } reading)
         {
-            await reading.WaitAsync(SendTimeout);
+            _reading = reading;
+            reading.GetAwaiter().UnsafeOnCompleted(connection.Wake);
+        }
+    }
+
+    private void OnWritten()
+    {
+        if (_writing.Bytes != 0)
+        {
+            lock (_writingGate)
+            {
+                _writing.Set(0);
+            }
         }
     }
 

@@ -348,10 +348,15 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         var reply = handler(this, request);
         if (!reply.IsCompleted)
         {
-            await Output.SendAsync();
-            if (Calls.Current?.Has(CommandFlags.Blocking) == true)
+            var isBlocking = Calls.Current?.Has(CommandFlags.Blocking) == true;
+            if (isBlocking)
             {
                 Memory.OnBlocked(request);
+            }
+
+            await Output.SendAsync();
+            if (isBlocking)
+            {
                 await PushUntilAsync(reply);
             }
         }
@@ -389,16 +394,17 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         await closing;
     }
 
-    void IThreadPoolWorkItem.Execute() => Wake();
-
-    private ValueTask RunInOrderAsync(SubmittedCommand command) =>
-        ExecuteInOrderAsync((_, _) => command.RunAsync(), request: default);
-
-    private void Wake()
+    /// <summary>Makes the request loop look for work. Thread-safe.</summary>
+    public void Wake()
     {
         _transport.Transport.Input.CancelPendingRead();
         Interlocked.Exchange(ref _wakeWhileBlocked, null)?.TrySetResult();
     }
+
+    void IThreadPoolWorkItem.Execute() => Wake();
+
+    private ValueTask RunInOrderAsync(SubmittedCommand command) =>
+        ExecuteInOrderAsync((_, _) => command.RunAsync(), request: default);
 
     // A blocked client still receives its messages and invalidations.
     private async Task PushUntilAsync(Task unblocked)

@@ -90,7 +90,13 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 _calls.RestartTimer();
             }
 
-            for (var count = 0; !connection.IsClosing && TryReadRequest(ref unread, out var request); count++)
+            // A client may send a whole pipeline before it reads, so its input is received ahead, within reason.
+            if (_output.IsBackedUp && unread.Length > _server.Memory.LimitBytes / 8)
+            {
+                await _output.WaitUntilReadAsync();
+            }
+
+            for (var count = 0; MayExecute(isLastRead) && TryReadRequest(ref unread, out var request); count++)
             {
                 var requestStart = _requestEnd;
                 _requestEnd = _consumedBytes + received.Buffer.Length - unread.Length;
@@ -176,6 +182,8 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         await _output.SendReadyAsync();
         return isInputComplete || connection.IsClosing;
     }
+
+    private bool MayExecute(bool isLastRead) => !connection.IsClosing && (isLastRead || !_output.IsBackedUp);
 
     private bool TryReadRequest(ref ReadOnlySequence<byte> unread, out Arguments request)
     {

@@ -14,6 +14,8 @@ namespace KvStore.Node.Redis;
 /// </param>
 internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
 {
+    // A longer message is sent from where it is, and so are the shared ones in a longer backlog. That backlog would
+    // otherwise be copied for each subscriber before any is charged.
     private const int MaxCopiedBytes = 64 << 10;
 
     // Estimates of the objects that surround a message or a name, here and in the broker.
@@ -109,9 +111,13 @@ internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
     public void WriteTo(IBufferWriter<byte> output, bool isResp3)
     {
         // A push differs from a RESP2 array only in its first byte. A MONITOR line is a simple string in both versions.
+        var totalBytes = 0L;
         foreach (var message in DequeueAll())
         {
-            var copiedBytes = message.Length > MaxCopiedBytes ? 1 : message.Length;
+            totalBytes += message.Length;
+            var isSentInPlace = message.Length > MaxCopiedBytes
+                || (totalBytes > MaxCopiedBytes && SharedBuffer.Find(message) is not null);
+            var copiedBytes = isSentInPlace ? 1 : message.Length;
             var buffer = output.GetSpan(copiedBytes);
             message.Span[..copiedBytes].CopyTo(buffer);
             if (!isResp3 && buffer[0] == '>')

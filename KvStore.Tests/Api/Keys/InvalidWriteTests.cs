@@ -89,16 +89,18 @@ public sealed class InvalidWriteTests(TestCluster cluster)
     }
 
     // Browsers send such a request without a CORS preflight, unlike one with application/json.
-    [Fact]
-    public async Task A_cross_site_request_without_a_content_type_is_rejected()
+    [Theory]
+    [InlineData("http://elsewhere.example", HttpStatusCode.MisdirectedRequest)]
+    [InlineData(null, HttpStatusCode.UnprocessableEntity)]
+    public async Task A_browsers_request_without_a_content_type_is_rejected(string? origin, HttpStatusCode expected)
     {
         using var content = new ByteArrayContent("""{"key":"bad","value":"v"}"""u8.ToArray());
         using var request = new HttpRequestMessage(HttpMethod.Post, "/keys") { Content = content };
-        request.Headers.Add("Origin", "http://elsewhere.example");
+        request.Headers.Add("Origin", origin ?? cluster.Leader.Url);
 
         using var response = await cluster.Client.SendAsync(request);
 
-        Assert.Equal(HttpStatusCode.UnprocessableEntity, response.StatusCode);
+        Assert.Equal(expected, response.StatusCode);
         (await cluster.Client.GetKeyAsync("bad")).AssertKeyNotFound();
     }
 

@@ -29,7 +29,8 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
         try
         {
             await Eventually.IsTrueAsync(
-                "the budget to be free", () => Task.FromResult(budget.UsedBytes is >= 0 and <= MemoryBudget.ConnectionBytes));
+                "the budget to be free",
+                () => Task.FromResult(budget.UsedBytes is >= 0 and <= MemoryBudget.ConnectionBytes));
         }
         finally
         {
@@ -80,10 +81,11 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
         var count = LimitMb * Mb / valueBytes;
         var readers = await Task.WhenAll(Enumerable.Range(0, 4).Select(_ => ConnectAsync()));
 
-        await Task.WhenAll(readers.Select(reader => reader.SendPipelineAsync([.. Enumerable.Repeat("GET key", count)])));
+        string[] pipeline = [.. Enumerable.Repeat("GET key", count)];
+        await Task.WhenAll(readers.Select(reader => reader.SendPipelineAsync(pipeline)));
         await Eventually.IsTrueAsync("memory to be scarce", () => Task.FromResult(Budget.IsScarce));
 
-        Assert.Equal("+OK", await honest.ExecuteAsync("SET other value"));
+        var writing = honest.ExecuteAsync("SET other value");
         await Task.WhenAll(readers.Select(async reader =>
         {
             for (var i = 0; i < count; i++)
@@ -91,7 +93,40 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
                 Assert.StartsWith($"${valueBytes} x", await reader.ReadReplyAsync(), StringComparison.Ordinal);
             }
         }));
+        Assert.Equal("+OK", await writing);
         Assert.Equal(0, Budget.EvictionCount);
+    }
+
+    [Fact]
+    public async Task A_client_that_sends_its_whole_pipeline_first_is_served_while_memory_is_scarce()
+    {
+        var client = await StartAsync();
+        await client.ExecuteAsync($"SET key {new string('x', 100_000)}");
+        using var other = Budget.Open(() => "another client", () => { });
+        other.Add(MemoryUse.Commands, LimitMb * Mb / 2);
+        var connection = _cluster.Leader.Services.GetRequiredService<RedisServer>().Connections.Single();
+        await client.SendPipelineAsync([.. Enumerable.Repeat("GET key", 300)]);
+        await Eventually.IsTrueAsync("backpressure", () => Task.FromResult(connection.Output.IsBackedUp));
+
+        await client.SendPipelineAsync([.. Enumerable.Repeat($"EXISTS {new string('x', 1_000)}", 2_000)]);
+
+        await Eventually.IsTrueAsync(
+            "the input to be received", () => Task.FromResult(connection.Account.GetBytes(MemoryUse.Input) >= 2 * Mb));
+        Assert.Equal(":0", (await client.ReadRepliesAsync(2_300))[^1]);
+    }
+
+    [Fact]
+    public async Task Watched_keys_count_while_the_next_command_blocks()
+    {
+        var client = await StartAsync();
+        var keys = Enumerable.Range(0, 50).Select(i => $"{i}".PadRight(60_000, 'x'));
+
+        await client.ExecuteAsync("PING");
+        await client.SendPipelineAsync($"WATCH {string.Join(' ', keys)}", "BLPOP list 0");
+
+        var connection = _cluster.Leader.Services.GetRequiredService<RedisServer>().Connections.Single();
+        await Eventually.IsTrueAsync("the client to block", () => Task.FromResult(connection.BlockedCommand != null));
+        Assert.InRange(connection.Account.GetBytes(MemoryUse.State), 2 * Mb, 4 * Mb);
     }
 
     [Theory]

@@ -1,4 +1,5 @@
 using System.Diagnostics.Metrics;
+using static KvStore.Transport.ReservationQueue;
 
 namespace KvStore.Transport;
 
@@ -28,8 +29,7 @@ public sealed class MemoryBudget
     private readonly ILogger _logger;
     private readonly Lock _gate = new();
     private readonly HashSet<MemoryAccount> _accounts = [];
-    private readonly List<Reservation> _reservations = []; // Those that wait, in order of arrival.
-    private readonly List<MemoryAccount> _receivers = []; // Those with a reserved request, in order of reservation.
+    private readonly ReservationQueue _reservations = new();
     private readonly Dictionary<MemoryAccount, OutputWait> _outputWaits = [];
     private readonly StallDetector _stalls;
     private long _usedBytes;
@@ -98,6 +98,11 @@ public sealed class MemoryBudget
 
     internal void Add(MemoryAccount account, MemoryUse use, long bytes)
     {
+        if (account.IsDisposed)
+        {
+            return; // A peer's connection never waits for the lock.
+        }
+
         lock (_gate)
         {
             Record(account, use, bytes);
@@ -160,6 +165,7 @@ public sealed class MemoryBudget
             }
 
             account.IsDisposed = true;
+            _stalls.Forget(account);
             _usedBytes -= account.Bytes - account.SharedBytes;
             _releasingBytes -= account.ReleasingBytes;
             Rebalance(account);
@@ -209,9 +215,40 @@ public sealed class MemoryBudget
 
         lock (_gate)
         {
-            _reservations.Remove(reservation);
+            _reservations.Finish(account, isGranted: false);
             Rebalance(account);
-            return result is { IsCompleted: true, Result: true };
+        }
+
+        return await result;
+    }
+
+    // A client that neither sends nor reads would otherwise keep a reservation waiting for ever.
+    internal void EvictStalledHolders()
+    {
+        lock (_gate)
+        {
+            if (_reservations.IsEmpty || !_stalls.IsDue)
+            {
+                return;
+            }
+
+            RefuseExcessReservations();
+
+            // A client that waits for memory is not read from, but it can still read.
+            var waiting = _reservations.Waiting
+                .Select(static reservation => reservation.Account)
+                .Where(static account => account.GetBytes(MemoryUse.Output) < StallDetector.MinProgressBytes)
+                .ToHashSet();
+            var holders = _accounts.Where(account => !account.IsEvicted && !waiting.Contains(account));
+            var next = _reservations.GetCandidates().MinBy(GetMissingBytes);
+            var missingBytes = GetMissingBytes(next);
+            foreach (var holder in _stalls.Check(holders, next.Reservation.Bytes, MaxReservedBytes))
+            {
+                if (missingBytes > _releasingBytes)
+                {
+                    Evict(holder, "it makes no progress while another client waits");
+                }
+            }
         }
     }
 
@@ -230,17 +267,14 @@ public sealed class MemoryBudget
     {
         while (_usedBytes - _releasingBytes > LimitBytes && FindLargestHolder() is { } largest)
         {
-            Evict(largest, "it is the largest holder");
+            EvictWithSharers(largest);
         }
 
-        if (_receivers.Count > 0 && (changed.IsDisposed || changed.GetBytes(MemoryUse.Request) == 0))
+        _reservations.Update(changed);
+        while (!_reservations.IsEmpty && FindGrantable() is { } reservation)
         {
-            _receivers.Remove(changed);
-        }
-
-        if (_reservations.Count > 0)
-        {
-            GrantReservations();
+            Record(reservation.Account, reservation.Use, reservation.Bytes);
+            _reservations.Finish(reservation.Account, isGranted: true);
         }
 
         if (_outputWaits.Count > 0)
@@ -252,44 +286,11 @@ public sealed class MemoryBudget
     private MemoryAccount? FindLargestHolder() =>
         _accounts.Where(static account => !account.IsEvicted).MaxBy(static account => account.Bytes);
 
-    private void GrantReservations()
-    {
-        for (var i = 0; i < _reservations.Count; i++)
-        {
-            var reservation = _reservations[i];
-            var account = reservation.Account;
-            var isGone = account.IsDisposed || account.IsEvicted;
-            if (!isGone && GetMissingBytes(reservation, isFirst: i == 0) > 0)
-            {
-                continue;
-            }
+    private Reservation? FindGrantable() =>
+        _reservations.GetCandidates().FirstOrDefault(candidate => GetMissingBytes(candidate) <= 0).Reservation;
 
-            if (!isGone)
-            {
-                Record(account, reservation.Use, reservation.Bytes);
-                if (reservation.Use == MemoryUse.Request && !_receivers.Contains(account))
-                {
-                    _receivers.Add(account);
-                }
-            }
-
-            _reservations.RemoveAt(i--);
-            reservation.Result.SetResult(!isGone);
-        }
-    }
-
-    // The size of a request becomes known one argument at a time, so a client can need more while it holds some. Only
-    // the one that has held its reservation the longest gets memory that is scarce, which rules out a deadlock.
-    private long GetMissingBytes(Reservation reservation, bool isFirst)
-    {
-        var isOldest = _receivers.Count > 0 ? _receivers[0] == reservation.Account : isFirst;
-        if (!isOldest && !isFirst && !_receivers.Contains(reservation.Account))
-        {
-            return long.MaxValue; // It is not this one's turn.
-        }
-
-        return _usedBytes + reservation.Bytes - (isOldest ? MaxReservedBytes : LimitBytes / 2);
-    }
+    private long GetMissingBytes((Reservation Reservation, bool IsOldest) candidate) =>
+        _usedBytes + candidate.Reservation.Bytes - (candidate.IsOldest ? MaxReservedBytes : LimitBytes / 2);
 
     private void EndOutputWaits(MemoryAccount changed)
     {
@@ -310,29 +311,32 @@ public sealed class MemoryBudget
         }
     }
 
-    // A client that neither sends nor reads would otherwise keep a reservation waiting for ever.
-    internal void EvictStalledHolders()
+    // A client brings up to 2 MiB to its first reservation, so those that wait can leave no room for any of them.
+    private void RefuseExcessReservations()
     {
-        lock (_gate)
+        var waiting = _reservations.Waiting;
+        var nextBytes = _reservations.GetCandidates().First().Reservation.Bytes;
+        var excessBytes = waiting.Sum(static reservation => reservation.Account.Bytes) + nextBytes - MaxReservedBytes;
+        foreach (var account in waiting.Skip(1).Reverse().Select(static reservation => reservation.Account).ToList())
         {
-            if (_reservations.Count == 0 || !_stalls.IsDue)
+            if (excessBytes > 0)
             {
-                return;
+                excessBytes -= account.Bytes;
+                _reservations.Finish(account, isGranted: false);
             }
+        }
+    }
 
-            // A client that waits for memory is not read from, but it can still read.
-            var waiting = _reservations
-                .Select(static reservation => reservation.Account)
-                .Where(static account => account.GetBytes(MemoryUse.Output) < StallDetector.MinProgressBytes)
-                .ToHashSet();
-            var holders = _accounts.Where(account => !account.IsEvicted && !waiting.Contains(account));
-            var missingBytes = _reservations.Select((reservation, i) => GetMissingBytes(reservation, i == 0)).Min();
-            foreach (var holder in _stalls.Check(holders, _reservations[0].Bytes, MaxReservedBytes))
+    // Shared buffers are freed only when all of their holders have gone.
+    private void EvictWithSharers(MemoryAccount largest)
+    {
+        const string Reason = "it is the largest holder";
+        Evict(largest, Reason);
+        if (largest.SharedBytes > largest.Bytes / 2)
+        {
+            foreach (var other in _accounts.Where(other => !other.IsEvicted && other.SharedBytes > largest.Bytes / 2))
             {
-                if (missingBytes > _releasingBytes)
-                {
-                    Evict(holder, "it makes no progress while another client waits");
-                }
+                Evict(other, Reason);
             }
         }
     }
@@ -342,6 +346,7 @@ public sealed class MemoryBudget
         _releasingBytes += account.Bytes - account.ReleasingBytes;
         account.IsEvicted = true;
         EvictionCount++;
+        _reservations.Update(account);
         var (bytes, use) = (account.Bytes, account.GetLargestUse());
 
         // The caller may hold the lock of the very connection.
@@ -352,11 +357,6 @@ public sealed class MemoryBudget
                 account.Disconnect();
             },
             state: null);
-    }
-
-    private sealed record Reservation(MemoryAccount Account, MemoryUse Use, long Bytes)
-    {
-        public TaskCompletionSource<bool> Result { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
     }
 
     private sealed record OutputWait(long TargetBytes)

@@ -33,6 +33,9 @@ internal sealed class StallDetector(TimeProvider time)
         return [.. stalled.OrderByDescending(holder => holder.Bytes)];
     }
 
+    /// <summary>Lets go of an account, which keeps its client alive.</summary>
+    public void Forget(MemoryAccount account) => _progress.Remove(account);
+
     // How long commands take is not up to the client.
     private static long GetWaitingBytes(MemoryAccount holder) => holder.Bytes - holder.GetBytes(MemoryUse.Commands);
 

@@ -17,6 +17,7 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
 {
     private const int BufferBytes = 4 << 10;
     private const int LargeBufferBytes = 64 << 10;
+    private const int SegmentOverheadBytes = 64;
 
     private readonly Lock _gate = new();
     private readonly Queue<Segment> _unsent = new(); // This data precedes the data in _buffer.
@@ -216,7 +217,18 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
         if (_buffer is { } buffer)
         {
             _buffer = null;
-            Enqueue(new Segment(buffer.AsMemory(0, _written), buffer, Shared: null));
+
+            // A client that does not read would otherwise hold a whole buffer for each short message.
+            if (_unsent.Count > 0 && _written < BufferBytes / 2)
+            {
+                Enqueue(new Segment(buffer.AsSpan(0, _written).ToArray(), PooledArray: null, Shared: null));
+                ArrayPool<byte>.Shared.Return(buffer);
+            }
+            else
+            {
+                Enqueue(new Segment(buffer.AsMemory(0, _written), buffer, Shared: null));
+            }
+
             _written = 0;
         }
     }
@@ -295,6 +307,6 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
 
     private readonly record struct Segment(ReadOnlyMemory<byte> Bytes, byte[]? PooledArray, SharedBuffer? Shared)
     {
-        public int HeldBytes => Shared is null ? PooledArray?.Length ?? Bytes.Length : 0;
+        public int HeldBytes => SegmentOverheadBytes + (Shared is null ? PooledArray?.Length ?? Bytes.Length : 0);
     }
 }

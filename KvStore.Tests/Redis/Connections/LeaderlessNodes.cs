@@ -9,7 +9,7 @@ public sealed class LeaderlessNodes : IAsyncLifetime
     public int[] Ports => [.. _cluster.Nodes.Select(node => node.RedisPort)];
 
     /// <summary>The services of the first node.</summary>
-    public IServiceProvider Services => _cluster.Leader.Services;
+    public IServiceProvider Services => _cluster.Nodes[0].Services;
 
     /// <inheritdoc />
     public async Task InitializeAsync()

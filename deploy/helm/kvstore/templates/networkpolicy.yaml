@@ -16,7 +16,8 @@ spec:
         - podSelector:
             matchLabels: {{- include "kvstore.releaseSelector" . | nindent 14 }}
         {{- /* A rule without sources would admit everyone, so the clients share the rule of the release's pods. */}}
-        {{- range .Values.networkPolicy.clients }}
+        {{- /* With the values of an earlier chart, the clients are missing too, which differs from an empty list. */}}
+        {{- range dig "clients" (list (dict "podSelector" dict)) .Values.networkPolicy }}
         - {{ toJson . }}
         {{- end }}
       ports:

@@ -16,6 +16,8 @@ var builder = DistributedApplication.CreateBuilder(
 
 // A project added here with .WithReference(kvstore) can get a Redis client with builder.AddRedisClient("kvstore").
 var redisPassword = builder.AddSetting("redis-password", "", isSecret: true);
+var allowedHosts = builder.AddSetting("allowed-hosts", "");
+var clientMemory = builder.AddSetting("client-memory-mb", "");
 var followers = builder.Configuration.GetValue("Followers", 5);
 var kvstore = builder.AddKvStore("kvstore", redisPassword, prefix: "")
     .WithFollowers(followers)
@@ -24,9 +26,18 @@ var kvstore = builder.AddKvStore("kvstore", redisPassword, prefix: "")
     .WithEnvironment("MAX_DELAY_MS", builder.AddSetting("max-delay-ms", 1000))
     .WithEnvironment("WRITE_TIMEOUT_MS", builder.AddSetting("write-timeout-ms", 5000))
     .WithEnvironment("ALLOW_FLUSH", builder.AddSetting("allow-flush", "false"))
+    .WithEnvironment("ALLOW_SHORT_SECRET", builder.AddSetting("allow-short-secret", "false"))
+    .WithEnvironment("ALLOWED_HOSTS", allowedHosts)
+    .WithEnvironment("CLIENT_MEMORY_MB", clientMemory)
     .WithBackup(builder.AddSetting("backup-url", ""))
     .WithoutHttpsCertificate() // The examples in docs/ use plaintext connections, which work on every machine.
     .WithFixedPorts(primaryPorts: (Http: 8090, Redis: 6390), firstNodePorts: (Http: 8000, Redis: 6380), pagePort: 8010);
+
+// Only the nodes inherit the cluster's variables.
+builder.CreateResourceBuilder(kvstore.Resource.Primary)
+    .WithEnvironment("ALLOWED_HOSTS", allowedHosts)
+    .WithEnvironment("CLIENT_MEMORY_MB", clientMemory);
+builder.CreateResourceBuilder(kvstore.Resource.Page).WithEnvironment("ALLOWED_HOSTS", allowedHosts);
 
 // Containers keep their data in volumes instead.
 if (builder.ExecutionContext.IsRunMode)

@@ -63,7 +63,21 @@ public sealed class ChartTests
     }
 
     [Theory]
+    [InlineData("new", "new")]
+    [InlineData("''", "old")]
+    [InlineData("null", "old")]
+    public async Task The_proxies_can_be_upgraded_before_the_nodes(string imageTag, string expectedTag)
+    {
+        var chart = await RenderedChart.CreateAsync($"{{image: {{tag: old}}, primary: {{imageTag: {imageTag}}}}}");
+
+        var proxies = chart.GetAll<V1Deployment>().Single();
+        Assert.Equal($"kvstore-node:{expectedTag}", proxies.Spec.Template.Spec.Containers.Single().Image);
+        Assert.Equal("kvstore-node:old", chart.Nodes.Spec.Template.Spec.Containers.Single().Image);
+    }
+
+    [Theory]
     [InlineData("[]", 1)]
+    [InlineData("null", 2)] // Removes the key, as --reuse-values does with the values of an earlier chart.
     [InlineData("[{namespaceSelector: {matchLabels: {team: shop}}}, {ipBlock: {cidr: 10.0.0.0/8}}]", 3)]
     public async Task The_network_policy_covers_all_pods_and_admits_them_and_the_clients(string clients, int sources)
     {

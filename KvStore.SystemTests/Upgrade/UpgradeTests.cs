@@ -103,32 +103,42 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
     public async Task A_cluster_can_be_upgraded_and_rolled_back_while_clients_write()
     {
         await Cluster.StartAsync();
+
+        // The proxies are upgraded first, and rolled back last.
+        await using var proxy = await Cluster.StartProxyAsync(ThisBuild);
+        await using var writer = new ProxyWriter(proxy, output);
         var history = new LinearizabilityWorkload(Cluster, "upgrade-", seed: 1);
         await using (history)
         {
             history.Start();
+            await writer.WaitForWriteAsync();
             await RunAsync(Create, "old-", "late-");
 
             // A leader of the last release writes to an upgraded follower.
             await ReplaceAsync(ThisBuild, Cluster.Followers[0]);
+            await writer.WaitForWriteAsync();
             await RunAsync(Create, "old-leader-");
 
             // An upgraded leader writes to a follower of the last release.
             await ReplaceAsync(ThisBuild, Cluster.Leader);
+            await writer.WaitForWriteAsync();
             await RunAsync(Create, "new-leader-");
             await RunAsync(Modify, "old-", "old-leader-");
 
             await ReplaceAsync(ThisBuild, Cluster.Followers[1]);
+            await writer.WaitForWriteAsync();
             await RunAsync(Create, "new-");
             await RunAsync(Modify, "late-");
             await RunAsync(Verify, "old-", "old-leader-", "late-");
 
             // Both have the same format, so even a complete upgrade can be rolled back.
             await ReplaceAsync(LastRelease, Cluster.Nodes);
+            await writer.WaitForWriteAsync();
             await RunAsync(Modify, "new-leader-", "new-");
             await RunAsync(Verify, "old-", "old-leader-", "late-", "new-leader-", "new-");
         }
 
+        await writer.StopAsync();
         output.WriteLine(history.Summary);
         Assert.Empty(history.FindViolations());
         await Cluster.WaitForConvergenceAsync();

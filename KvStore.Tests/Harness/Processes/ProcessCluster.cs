@@ -103,13 +103,14 @@ internal sealed class ProcessCluster : Cluster<ProcessNode>, IAsyncDisposable
     }
 
     /// <summary>Starts a local proxy without TLS, and waits until it is ready. The caller disposes it.</summary>
-    public async Task<ProcessNode> StartProxyAsync()
+    /// <param name="build">The proxy's release; null for <see cref="Build"/>.</param>
+    public async Task<ProcessNode> StartProxyAsync(string? build = null)
     {
         const string Id = "primary";
         var address = new Uri($"http://127.0.0.1:{FreePort.Next()}");
         var proxy = new ProcessNode(Id, address, tls: null, Path.Combine(_folder.Path, Id), Log)
         {
-            Build = Build,
+            Build = build ?? Build,
             Arguments = ["proxy"],
         };
         try

@@ -31,7 +31,8 @@ spec:
       {{- end }}
       containers:
         - name: proxy
-          {{- include "kvstore.container" (list . .Values.image) | nindent 10 }}
+          {{- $image := dict "repository" .Values.image.repository "tag" $primary.imageTag }}
+          {{- include "kvstore.container" (list . $image) | nindent 10 }}
           args: [proxy]
           ports:
             - {name: http, containerPort: 8090}

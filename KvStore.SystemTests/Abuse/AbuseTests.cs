@@ -93,7 +93,8 @@ public sealed class AbuseTests(ITestOutputHelper output)
         }
 
         var terms = await GetTermsAsync(cluster);
-        var hostile = Array.ConvertAll(targets, target => new HostileClients(target, stop.Token));
+        var atLeader = new HostileClients(cluster.Leader, cluster.Secret, stop.Token);
+        HostileClients[] hostile = [atLeader, new(proxy, secret: null, stop.Token)];
         cluster.Log.Add("== The hostile clients start");
         stop.CancelAfter(Duration);
 
@@ -106,7 +107,8 @@ public sealed class AbuseTests(ITestOutputHelper output)
         ]));
 
         output.WriteLine(
-            $"In {Duration}, hostile clients opened {hostile.Sum(clients => clients.ConnectionCount)} connections. "
+            $"In {Duration}, hostile clients opened {hostile.Sum(clients => clients.ConnectionCount)} connections "
+            + $"and {atLeader.StreamCount} streams, and logged in {hostile.Sum(clients => clients.LoginCount)} times. "
             + $"Well-behaved clients had {wellBehaved.SuccessCount} successes and {wellBehaved.Errors.Count} errors.");
         foreach (var server in servers)
         {
@@ -120,5 +122,16 @@ public sealed class AbuseTests(ITestOutputHelper output)
         Assert.Empty(cluster.Log.Find(nameof(OutOfMemoryException)));
         Assert.Equal(terms, await GetTermsAsync(cluster));
         Assert.True(wellBehaved.Errors.IsEmpty, string.Join('\n', wellBehaved.Errors.Take(MaxReportedErrors)));
+
+        // Hostile clients that are merely turned away would prove nothing.
+        Assert.True(atLeader.StreamCount > 0, "The leader has accepted no tunnel.");
+        Assert.All(hostile, clients => Assert.True(clients.LoginCount > 0, "No AUTH shop has succeeded."));
+        foreach (var target in targets)
+        {
+            foreach (var name in (string[])["client_memory_evictions_total", "admission_dropped_connections_total"])
+            {
+                Assert.True(await ReadMetricAsync(target, name) > 0, $"{target} reports no {name}.");
+            }
+        }
     }
 }

@@ -8,7 +8,8 @@ namespace KvStore.SystemTests.Abuse;
 /// Clients that try to exhaust the memory and the connections of one node or proxy. Each connects again when it is
 /// dropped. They share their bytes and mostly wait, so that the CPU is left to the servers.
 /// </summary>
-internal sealed class HostileClients(NodeEndpoint server, CancellationToken stop)
+/// <param name="secret">The cluster secret, with which they open tunnels. Null for a proxy, which accepts none.</param>
+internal sealed class HostileClients(NodeEndpoint server, string? secret, CancellationToken stop)
 {
     /// <summary>The command that creates the restricted user of the clients that authenticate.</summary>
     public const string CreateUser = "ACL SETUSER shop on >its-password ~shop:* &shop:* +get +set +subscribe";
@@ -17,7 +18,7 @@ internal sealed class HostileClients(NodeEndpoint server, CancellationToken stop
     public const string LargeKey = "shop:large";
 
     /// <summary>The connections that <see cref="RunAsync"/> opens besides the silent ones.</summary>
-    public const int ActiveConnections = 2 + Heads + Bodies + Writers + Readers + Subscribers;
+    public const int ActiveConnections = 3 + Heads + Bodies + Writers + Readers + Subscribers;
 
     private const int Heads = 1_000;
     private const int Bodies = 16;
@@ -25,20 +26,30 @@ internal sealed class HostileClients(NodeEndpoint server, CancellationToken stop
     private const int Readers = 16;
     private const int Subscribers = 4;
     private const int ChannelsPerRequest = 500;
+    private const int StreamsPerInterval = 250;
     private const int MaxReconnectDelayMs = 8_000;
 
     private static readonly TimeSpan PaceInterval = TimeSpan.FromMilliseconds(200);
     private static readonly byte[] Filler = Encode(new string('a', (int)ApiLimits.MaxBodyBytes - 1));
     private static readonly byte[] Discarded = new byte[64 << 10];
     private static readonly byte[] Login = Encode("AUTH shop its-password\r\n");
+    private static readonly byte[] Ok = Encode("+OK\r\n");
     private static readonly byte[] LongTarget = Encode($"GET /keys/{new string('a', 250_000)}");
     private static readonly byte[] LongHeaders = Encode(
         "GET /keys/a HTTP/1.1\r\n" + string.Concat(Enumerable.Repeat($"X-Filler: {new string('a', 5_000)}\r\n", 50)));
 
     private long _connectionCount;
+    private long _loginCount;
+    private long _streamCount;
 
     /// <summary>How many connections the clients have opened so far.</summary>
     public long ConnectionCount => Interlocked.Read(ref _connectionCount);
+
+    /// <summary>How often a client has logged in as the restricted user.</summary>
+    public long LoginCount => Interlocked.Read(ref _loginCount);
+
+    /// <summary>How many streams the clients have opened in tunnels.</summary>
+    public long StreamCount => Interlocked.Read(ref _streamCount);
 
     /// <summary>Runs all clients until they are stopped.</summary>
     /// <param name="silentCount">The number of connections that send nothing.</param>
@@ -46,9 +57,11 @@ internal sealed class HostileClients(NodeEndpoint server, CancellationToken stop
     {
         var http = server.Address.Port;
         var redis = server.RedisPort;
+        var tunnels = secret is null ? 0 : 1;
         return Task.WhenAll(
-            RepeatAsync(1, redis, stream => OpenStreamsAsync(stream, count: 5_000, lineBytes: 60_000)),
-            RepeatAsync(1, redis, stream => OpenStreamsAsync(stream, count: 10_000, lineBytes: 0)),
+            RepeatAsync(1, redis, stream => SendAndWaitAsync(stream, Encode($"{Tunnel.Command}\r\n"))),
+            RepeatAsync(tunnels, redis, stream => OpenStreamsAsync(stream, count: 5_000, lineBytes: 60_000)),
+            RepeatAsync(tunnels, redis, stream => OpenStreamsAsync(stream, count: 10_000, lineBytes: 0)),
             RepeatAsync(Heads / 2, http, stream => SendAndWaitAsync(stream, LongTarget)),
             RepeatAsync(Heads / 2, http, stream => SendAndWaitAsync(stream, LongHeaders)),
             RepeatAsync(silentCount / 2, redis, DiscardAsync),
@@ -56,7 +69,7 @@ internal sealed class HostileClients(NodeEndpoint server, CancellationToken stop
             RepeatAsync(Bodies, http, LeaveBodyUnfinishedAsync),
             RepeatAsync(Writers, redis, LeaveSetUnfinishedAsync),
             RepeatAsync(Readers, redis, ReadSlowlyAsync),
-            RepeatAsync(Subscribers, redis, stream => Task.WhenAll(SubscribeAsync(stream), DiscardAsync(stream))));
+            RepeatAsync(Subscribers, redis, SubscribeAsync));
     }
 
     private static byte[] Encode(string text) => Encoding.ASCII.GetBytes(text);
@@ -113,25 +126,51 @@ internal sealed class HostileClients(NodeEndpoint server, CancellationToken stop
         await DiscardAsync(stream);
     }
 
+    // A refusal ends the client, like a dropped connection.
+    private async Task ExpectOkAsync(Stream stream, byte[] request)
+    {
+        await stream.WriteAsync(request, stop);
+        var reply = new byte[Ok.Length];
+        await stream.ReadExactlyAsync(reply, stop);
+        if (!reply.AsSpan().SequenceEqual(Ok))
+        {
+            throw new IOException("The server has refused the request.");
+        }
+    }
+
+    private async Task LogInAsync(Stream stream)
+    {
+        await ExpectOkAsync(stream, Login);
+        Interlocked.Increment(ref _loginCount);
+    }
+
+    // What a proxy forwards for anonymous clients: the tunnel has the credentials, and its streams never log in.
     private async Task OpenStreamsAsync(Stream stream, int count, int lineBytes)
     {
-        await stream.WriteAsync(Encode($"{Tunnel.Command}\r\n"), stop);
-        var reply = new byte[1];
-        await stream.ReadExactlyAsync(reply, stop);
-        if (reply[0] == '+') // Otherwise the tunnel was refused, for lack of credentials.
-        {
-            await Task.WhenAll(SendFramesAsync(), DiscardAsync(stream));
-        }
+        await ExpectOkAsync(stream, RedisClient.Encode($"{Tunnel.Command} {secret}"));
+        await Task.WhenAll(SendFramesAsync(), DiscardAsync(stream));
 
         async Task SendFramesAsync()
         {
-            for (var id = 1; id <= count; id++)
+            for (var id = 1; ; id++)
             {
                 await stream.WriteAsync(CreateFrame(TunnelFrame.Open, id, count: 0), stop);
+                Interlocked.Increment(ref _streamCount);
                 if (lineBytes > 0)
                 {
                     await stream.WriteAsync(CreateFrame(TunnelFrame.Data, id, lineBytes), stop);
                     await stream.WriteAsync(Filler.AsMemory(0, lineBytes), stop);
+                }
+
+                // A proxy opens streams only as fast as it accepts connections.
+                if (id % StreamsPerInterval == 0)
+                {
+                    await Task.Delay(PaceInterval, stop);
+                }
+
+                if (id % count == 0)
+                {
+                    await Task.Delay(MaxReconnectDelayMs, stop);
                 }
             }
         }
@@ -143,16 +182,17 @@ internal sealed class HostileClients(NodeEndpoint server, CancellationToken stop
         return SendAndWaitAsync(stream, Encode(head), Filler);
     }
 
-    private Task LeaveSetUnfinishedAsync(Stream stream)
+    private async Task LeaveSetUnfinishedAsync(Stream stream)
     {
         const int ValueBytes = 2_000_000;
         var start = Encode($"*3\r\n$3\r\nSET\r\n$6\r\nshop:a\r\n${ValueBytes}\r\n");
-        return SendAndWaitAsync(stream, Login, start, Filler.AsMemory(0, ValueBytes - 1));
+        await LogInAsync(stream);
+        await SendAndWaitAsync(stream, start, Filler.AsMemory(0, ValueBytes - 1));
     }
 
     private async Task ReadSlowlyAsync(Stream stream)
     {
-        await stream.WriteAsync(Login, stop);
+        await LogInAsync(stream);
         await stream.WriteAsync(Encode(string.Concat(Enumerable.Repeat($"GET {LargeKey}\r\n", 1_000))), stop);
         while (await stream.ReadAsync(Discarded, stop) > 0)
         {
@@ -162,7 +202,12 @@ internal sealed class HostileClients(NodeEndpoint server, CancellationToken stop
 
     private async Task SubscribeAsync(Stream stream)
     {
-        await stream.WriteAsync(Login, stop);
+        await LogInAsync(stream);
+        await Task.WhenAll(SendSubscriptionsAsync(stream), DiscardAsync(stream));
+    }
+
+    private async Task SendSubscriptionsAsync(Stream stream)
+    {
         for (var request = 0; ; request++)
         {
             var channels = Enumerable.Range(0, ChannelsPerRequest)

@@ -19,6 +19,12 @@ internal sealed class WatchEndpoint(
 
     private const string LastEventIdHeader = "Last-Event-ID";
 
+    // A batch whose events would be larger keeps none of them.
+    private const int MaxSharedEventBytes = 1 << 20;
+
+    // What an event takes besides its key and value, approximately.
+    private const int EventOverheadBytes = 400;
+
     // Proxies typically close a connection that has been idle for a minute.
     private static readonly TimeSpan KeepAliveInterval = TimeSpan.FromSeconds(15);
 
@@ -65,13 +71,22 @@ internal sealed class WatchEndpoint(
         return new WatchEvent([.. header, .. ApiJson.Serialize(info), (byte)'\n'], info.LargeValue);
     }
 
-    // The events refer to the entries, which take as much as their lines again, or as their fragments.
+    // The first watcher that needs an event serializes it for all. The events of a large batch can take many times its
+    // size, so there each watcher serializes one at a time, and is charged for it as for any other output.
     private static Batch CreateBatch(List<Entry> entries)
     {
-        var watched = entries.ConvertAll(entry => WatchedEntry.Create(entry, CreateEvent));
-        var lineBytes = watched.SelectMany(entry => entry.Changes).Sum(change => (long)change.Event.Lines.Length);
-        var fragmentBytes = entries is [{ IsWrite: true, Fragment: { } last }] ? last.TotalBytes : 0;
-        return new Batch(watched, new SharedCharge(lineBytes + Math.Max(lineBytes, fragmentBytes)));
+        var watched = entries.ConvertAll(
+            entry => WatchedEntry.Create(entry, (key, result) => new Lazy<WatchEvent>(() => CreateEvent(key, result))));
+        var entryBytes = entries.Sum(
+            entry => entry is { IsWrite: true, Fragment: { } last } ? (long)last.TotalBytes : entry.DataBytes);
+        var eventBytes = entryBytes + (EventOverheadBytes * entries.Sum(entry => (long)entry.KeyCount));
+        if (eventBytes > MaxSharedEventBytes)
+        {
+            return new Batch(watched, new SharedCharge(entryBytes));
+        }
+
+        var shared = watched.ConvertAll(entry => entry with { Changes = [.. entry.Changes] });
+        return new Batch(shared, new SharedCharge(entryBytes + eventBytes));
     }
 
     private static void WriteText(IBufferWriter<byte> body, string text) => Encoding.UTF8.GetBytes(text, body);
@@ -202,14 +217,17 @@ internal sealed class WatchEndpoint(
 
     // Only the last event of a log entry carries the ID, so a client that reconnects in the middle of an entry
     // receives the whole entry again.
-    private async Task WriteEventsAsync(HttpContext context, LogPosition position, List<WatchEvent> events)
+    private async Task WriteEventsAsync(HttpContext context, LogPosition position, IEnumerable<Lazy<WatchEvent>> events)
     {
         var body = context.Response.BodyWriter;
-        for (var i = 0; i < events.Count; i++)
+        using var remaining = events.GetEnumerator();
+        var hasNext = remaining.MoveNext();
+        while (hasNext)
         {
-            var isLast = i == events.Count - 1;
-            await LargeValueJson.WriteKeyInfoAsync(context, events[i].Lines, events[i].LargeValue, time);
-            WriteText(body, isLast ? $"id: {position}\n\n" : "\n");
+            var (lines, largeValue) = remaining.Current.Value;
+            hasNext = remaining.MoveNext();
+            await LargeValueJson.WriteKeyInfoAsync(context, lines, largeValue, time);
+            WriteText(body, hasNext ? "\n" : $"id: {position}\n\n");
             if (body.UnflushedBytes > StreamingResponse.SendThresholdBytes)
             {
                 await StreamingResponse.SendOrAbortAsync(context, time);
@@ -275,7 +293,7 @@ internal sealed class WatchEndpoint(
     }
 
     /// <summary>Consecutive log entries, which all watchers at their index share.</summary>
-    private sealed record Batch(List<WatchedEntry<WatchEvent>> Entries, SharedCharge Charge);
+    private sealed record Batch(List<WatchedEntry<Lazy<WatchEvent>>> Entries, SharedCharge Charge);
 
     /// <summary>The change of one key, serialized as the <c>event</c> and <c>data</c> lines of an event.</summary>
     private readonly record struct WatchEvent(byte[] Lines, ReadOnlyMemory<byte> LargeValue);

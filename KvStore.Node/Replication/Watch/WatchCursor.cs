@@ -78,10 +78,10 @@ internal sealed class WatchCursor(int database, long nextIndex, LogPosition? las
     /// <summary>Passes the entry at <see cref="NextIndex"/>. The cursor must be anchored.</summary>
     /// <param name="prefix">What the watched keys start with.</param>
     /// <param name="canRead">Whether the watcher may see a key.</param>
-    /// <returns>The events for the watcher, which may be none.</returns>
+    /// <returns>The events for the watcher, which may be none. They are selected as they are enumerated.</returns>
     /// <exception cref="ChangesLostException">The entry replaces the database.</exception>
-    public List<TEvent> Advance<TEvent>(
-        WatchedEntry<TEvent> entry, ReadOnlySpan<byte> prefix, Func<ReadOnlyMemory<byte>, bool> canRead)
+    public IEnumerable<TEvent> Advance<TEvent>(
+        WatchedEntry<TEvent> entry, byte[] prefix, Func<ReadOnlyMemory<byte>, bool> canRead)
     {
         Invariant.Check(
             IsAnchored && entry.Position.Index == NextIndex,
@@ -93,17 +93,11 @@ internal sealed class WatchCursor(int database, long nextIndex, LogPosition? las
             throw ChangesLostException.DatabaseReplaced(database, NextIndex);
         }
 
-        var events = new List<TEvent>();
-        foreach (var change in entry.Changes)
-        {
-            if (change.Namespace == _namespace && change.Key.Span.StartsWith(prefix) && canRead(change.Key))
-            {
-                events.Add(change.Event);
-            }
-        }
-
         ResumeId = entry.Position;
         NextIndex++;
-        return events;
+        return
+            from change in entry.Changes
+            where change.Namespace == _namespace && change.Key.Span.StartsWith(prefix) && canRead(change.Key)
+            select change.Event;
     }
 }

@@ -122,6 +122,27 @@ public sealed class HttpResponseMemoryTests : IDisposable
         Assert.Equal(0, cluster.Leader.GetBudget().EvictionCount);
     }
 
+    [Fact]
+    public async Task A_write_whose_events_exceed_the_budget_reaches_its_watchers()
+    {
+        const int KeyCount = 20_000;
+        await using var cluster = await StartAsync(megabytes: 16);
+        var from = await cluster.GetLastIndexAsync() + 1;
+        var value = new string('\u0001', 150); // In JSON, each of these takes six bytes.
+        var pairs = Enumerable.Range(0, KeyCount).Select(i => $"{i:D5} {value}");
+        Assert.Equal("+OK", await cluster.Leader.ExecuteAsync($"MSET {string.Join(' ', pairs)}"));
+
+        using var watcher = await Watcher.StartAsync(cluster.Leader, $"/watch?from={from}");
+        for (var i = 0; i < KeyCount; i++)
+        {
+            var put = await watcher.ReadEventAsync("put");
+            Assert.Equal($"{i:D5}", put.GetString("key"));
+            Assert.Equal(i == KeyCount - 1, watcher.LastEventId == put.GetString("token"));
+        }
+
+        Assert.Equal(0, cluster.Leader.GetBudget().EvictionCount);
+    }
+
     private static string Get(string target) => $"GET {target} HTTP/1.1\r\nHost: localhost\r\n\r\n";
 
     // Builds a large string from requests that fit a small budget.

@@ -143,7 +143,7 @@ internal sealed class SimulatedWatcher(World world)
         var prefix = KeyName.ToBytes(_subscription.Prefix);
         foreach (var entry in entries)
         {
-            var events = cursor.Advance(WatchedEntry.Create(entry, CreateEvent), prefix, canRead: _ => true);
+            var events = cursor.Advance(WatchedEntry.Create(entry, CreateEvent), prefix, canRead: _ => true).ToList();
             if (events.Count > 0)
             {
                 world.Count(entry.Fragment is null ? "watch events" : "watch events of a large write");

@@ -87,39 +87,22 @@ public sealed partial class Entry
     /// <summary>
     /// Returns the mutations, with each chunked string that the entry holds in full as one mutation of a plain string.
     /// </summary>
-    public IEnumerable<Mutation> GetMutationsWithWholeStrings()
+    internal IEnumerable<Mutation> GetMutationsWithWholeStrings()
     {
-        var mutations = GetMutations().ToList();
-        if (!mutations.Exists(static mutation => mutation.Type == DataType.ChunkedString))
-        {
-            return mutations;
-        }
+        var strings = AssembleStrings();
+        return GetMutations()
+            .Where(mutation => !IsElement(mutation) || !strings.ContainsKey(GetCollectionId(mutation)))
+            .Select(mutation => WithWholeString(mutation, strings));
+    }
 
-        var elementsById = mutations.Where(IsElement).ToLookup(GetCollectionId, mutation => mutation.ToRow());
-        var assembledIds = new HashSet<ByteString>();
-        for (var i = 0; i < mutations.Count; i++)
-        {
-            if (mutations[i].Type != DataType.ChunkedString)
-            {
-                continue;
-            }
-
-            // Only the entry that creates a string writes extents, so such an entry has all of the string's rows.
-            var metadata = CollectionMetadata.Parser.ParseFrom(mutations[i].Value);
-            var elements = elementsById[metadata.Id];
-            if (elements.Any(static element => ElementRow.GetElement(element.Key).Span[0] == ChunkRow.ExtentKind))
-            {
-                var value = UnsafeByteOperations.UnsafeWrap(ChunkRow.Assemble(metadata, elements));
-                mutations[i] = new Mutation(mutations[i]) { Type = DataType.String, Value = value };
-                assembledIds.Add(metadata.Id);
-            }
-        }
-
-        return mutations.Where(mutation => !IsElement(mutation) || !assembledIds.Contains(GetCollectionId(mutation)));
-
-        static bool IsElement(Mutation mutation) => ElementRow.IsElementKey(mutation.Key.Span);
-
-        static ByteString GetCollectionId(Mutation mutation) => ElementRow.GetCollectionId(mutation.Key.Memory);
+    /// <summary>
+    /// Returns the mutations of top-level keys, with each chunked string that the entry holds in full as a plain
+    /// string. The strings are assembled once, and the rest is decoded by each enumeration, on any thread.
+    /// </summary>
+    public IEnumerable<Mutation> GetKeyMutationsWithWholeStrings()
+    {
+        var strings = AssembleStrings();
+        return GetKeyMutations().Select(mutation => WithWholeString(mutation, strings));
     }
 
     /// <summary>Returns the catalog that the entry writes, or null if it leaves the catalog alone.</summary>
@@ -166,6 +149,37 @@ public sealed partial class Entry
     private StateRow GetInlineRow() => IsDelete || IsExpiration
         ? StateRow.Deletion(Key.Memory, IsExpiration) with { Index = Index }
         : new StateRow(Key.Memory, Index, Value.Memory, ExpiresAtMs, Type);
+
+    private static bool IsElement(Mutation mutation) => ElementRow.IsElementKey(mutation.Key.Span);
+
+    private static ByteString GetCollectionId(Mutation element) => ElementRow.GetCollectionId(element.Key.Memory);
+
+    private static Mutation WithWholeString(Mutation mutation, Dictionary<ByteString, ByteString> strings) =>
+        mutation.Type == DataType.ChunkedString
+        && strings.TryGetValue(CollectionMetadata.Parser.ParseFrom(mutation.Value).Id, out var value)
+            ? new Mutation(mutation) { Type = DataType.String, Value = value }
+            : mutation;
+
+    // Returns the value of each chunked string that the entry holds in full, by its collection ID.
+    private Dictionary<ByteString, ByteString> AssembleStrings()
+    {
+        var strings = new Dictionary<ByteString, ByteString>();
+        ILookup<ByteString, StateRow>? elementsById = null;
+        foreach (var mutation in GetKeyMutations().Where(static mutation => mutation.Type == DataType.ChunkedString))
+        {
+            elementsById ??= GetMutations().Where(IsElement).ToLookup(GetCollectionId, element => element.ToRow());
+
+            // Only the entry that creates a string writes extents, so such an entry has all of the string's rows.
+            var metadata = CollectionMetadata.Parser.ParseFrom(mutation.Value);
+            var elements = elementsById[metadata.Id];
+            if (elements.Any(static element => ElementRow.GetElement(element.Key).Span[0] == ChunkRow.ExtentKind))
+            {
+                strings[metadata.Id] = UnsafeByteOperations.UnsafeWrap(ChunkRow.Assemble(metadata, elements));
+            }
+        }
+
+        return strings;
+    }
 
     private Mutation GetMutation(int position)
     {

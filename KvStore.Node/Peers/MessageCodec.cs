@@ -58,6 +58,11 @@ internal static class MessageCodec
         MessageJsonContext.Default.NotMember,
     ];
 
+    private static readonly JsonSerializerOptions ReadOptions = new(MessageJsonContext.Default.Options)
+    {
+        TypeInfoResolver = MessageJsonContext.Default.WithAddedModifier(RequireNonNullableFields),
+    };
+
     /// <summary>Appends a message's frame to a buffer.</summary>
     public static void Write(Message message, ArrayBufferWriter<byte> output)
     {
@@ -222,7 +227,7 @@ internal static class MessageCodec
         if (kind < ProtobufKindBase)
         {
             var json = new Utf8JsonReader(fields);
-            return (Message?)JsonSerializer.Deserialize(ref json, Kinds[kind])
+            return (Message?)JsonSerializer.Deserialize(ref json, ReadOptions.GetTypeInfo(Kinds[kind].Type))
                 ?? throw new InvalidDataException("The message is null.");
         }
 
@@ -235,6 +240,24 @@ internal static class MessageCodec
         return type == typeof(AppendResponse) && AppendResponseFields.Parser.ParseFrom(fields) is { Sender: { } } reply
             ? FromProtobuf(reply)
             : throw new InvalidDataException($"The message of kind {kind} is unknown, or has no sender.");
+    }
+
+    // The serializer's own options do not fit: one also requires the numbers that senders omit when they are 0, and the
+    // other overlooks missing fields and the elements of lists.
+    private static void RequireNonNullableFields(JsonTypeInfo type)
+    {
+        var references = type.Properties.Where(field => field is { Get: not null, PropertyType.IsValueType: false });
+        foreach (var field in references)
+        {
+            type.OnDeserialized += owner =>
+            {
+                var value = field.Get!(owner);
+                if (value is null ? !field.IsGetNullable : value is IEnumerable<object?> items && items.Contains(null))
+                {
+                    throw new JsonException($"{type.Type.Name}.{field.Name} is missing, or contains null.");
+                }
+            };
+        }
     }
 
     // The two messages that accompany every batch of writes use protobuf, which is several times faster than JSON.

@@ -84,12 +84,34 @@ public sealed class MessageCodecTests
     [InlineData(39, "")] // AppendResponse, likewise.
     [InlineData(32, "\n\0")] // A kind that has no protobuf form.
     [InlineData(0, "null")]
-    public void A_frame_without_a_message_is_malformed(byte kind, string fields)
+    public void A_frame_without_a_message_is_malformed(byte kind, string fields) =>
+        Assert.Throws<InvalidDataException>(() => Decode(kind, fields));
+
+    [Theory]
+    [InlineData(5, "\"LastIndex\":1")] // A Probe without its terms.
+    [InlineData(5, "\"Terms\":null")]
+    [InlineData(5, "\"Terms\":[null]")]
+    [InlineData(5, "\"Terms\":[],\"Config\":{\"ClusterId\":\"c\",\"Voters\":[]}")] // No settings.
+    [InlineData(6, "\"Visible\":[],\"Configs\":[{\"Index\":1}]")] // AppendEntries.
+    [InlineData(15, "\"Round\":1")] // A HashResponse without its hash.
+    public void A_message_that_lacks_a_required_field_is_malformed(byte kind, string fields) =>
+        Assert.Throws<InvalidDataException>(() => Decode(kind, $$"""{"ClusterId":"c","StoreId":"s",{{fields}}}"""));
+
+    [Fact]
+    public void A_message_can_omit_default_values_and_optional_fields()
+    {
+        var probe = Assert.IsType<Probe>(Decode(kind: 5, """{"ClusterId":"","StoreId":"","Terms":[{}]}"""));
+
+        Assert.Equal([new TermStart(0, 0)], probe.Terms);
+        Assert.Null(probe.Config);
+    }
+
+    private static Message? Decode(byte kind, string fields)
     {
         byte[] frame = [kind, .. BitConverter.GetBytes(fields.Length), .. Encoding.ASCII.GetBytes(fields)];
         var bytes = new ReadOnlySequence<byte>([.. BitConverter.GetBytes(frame.Length), .. frame]);
-
-        Assert.Throws<InvalidDataException>(() => MessageCodec.TryRead(ref bytes, out _));
+        Assert.True(MessageCodec.TryRead(ref bytes, out var message));
+        return message;
     }
 
     // Record equality would compare the lists in a message by reference.

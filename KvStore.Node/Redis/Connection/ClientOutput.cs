@@ -49,7 +49,14 @@ internal sealed class ClientOutput(RedisConnection connection)
     }
 
     /// <summary>Writes the buffered pub/sub messages. Call only between two replies.</summary>
-    public void WriteMessages() => connection.Subscriber?.WriteTo(_replies.Output, _replies.IsResp3);
+    public void WriteMessages()
+    {
+        // A killed client may have lost the permission to receive them.
+        if (!connection.IsKilled)
+        {
+            connection.Subscriber?.WriteTo(_replies.Output, _replies.IsResp3);
+        }
+    }
 
     /// <summary>Sends the ready replies, messages and invalidations, in one packet where possible.</summary>
     public async ValueTask SendReadyAsync()
@@ -150,7 +157,7 @@ internal sealed class ClientOutput(RedisConnection connection)
     // the change.
     private void WriteInvalidations()
     {
-        if (!connection.Invalidations.HasPending)
+        if (!connection.Invalidations.HasPending || connection.IsKilled)
         {
             return;
         }

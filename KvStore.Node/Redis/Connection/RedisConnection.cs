@@ -320,7 +320,10 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     public bool TakeLeaderCheckRequest() =>
         _isLeaderCheckRequested && Interlocked.Exchange(ref _isLeaderCheckRequested, false);
 
-    /// <summary>Closes the connection gracefully, and ends its blocked or long-running command. Thread-safe.</summary>
+    /// <summary>
+    /// Closes the connection after the replies to the commands that have started, and ends a blocked or long-running
+    /// one. The client gets no more messages or invalidations. Thread-safe.
+    /// </summary>
     public void Kill()
     {
         _isKilled = true;

@@ -35,6 +35,8 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     /// <summary>Whether the client has asked to use the connection as a <see cref="Tunnel"/>.</summary>
     public bool BecomesTunnel { get; private set; }
 
+    private bool AcceptsRequests => !connection.IsClosing && !connection.IsKilled;
+
     /// <summary>Serves the client until either side closes the connection.</summary>
     /// <exception cref="IOException">The client has disconnected.</exception>
     /// <exception cref="TimeoutException">The client does not read its replies.</exception>
@@ -183,7 +185,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         return isInputComplete || connection.IsClosing;
     }
 
-    private bool MayExecute(bool isLastRead) => !connection.IsClosing && (isLastRead || !_output.IsBackedUp);
+    private bool MayExecute(bool isLastRead) => AcceptsRequests && (isLastRead || !_output.IsBackedUp);
 
     private bool TryReadRequest(ref ReadOnlySequence<byte> unread, out Arguments request)
     {

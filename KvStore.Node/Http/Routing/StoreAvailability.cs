@@ -34,7 +34,7 @@ internal static class StoreAvailability
         {
             if (!users.AdmitsClients)
             {
-                await nodeStatus.WaitForCatchUpAsync();
+                await nodeStatus.WaitForCatchUpAsync(context.GetTicket().Dropped);
             }
 
             await next(context);

@@ -116,15 +116,26 @@ internal sealed class AclSession(RedisConnection connection)
         }
     }
 
-    /// <summary>Waits briefly for a node that is catching up, and then admits the client if that is possible.</summary>
-    public async ValueTask WaitForAdmissionAsync()
+    /// <summary>Waits briefly for a node that is catching up, unless the client is the operator.</summary>
+    /// <param name="input">The requests that the client has sent.</param>
+    /// <exception cref="OperationCanceledException">The connection has been dropped.</exception>
+    public async ValueTask WaitForAdmissionAsync(ReadOnlySequence<byte> input)
     {
-        if (_catchUp.IsCatchingUp)
+        if (!_users.AdmitsClients && !StartsWithOperatorLogin(input))
         {
-            await connection.Server.Node.WaitForCatchUpAsync();
+            var dropped = connection.Ticket.Dropped;
+            await connection.Server.Node.WaitForCatchUpAsync(dropped);
+            dropped.ThrowIfCancellationRequested();
         }
+    }
 
-        RetryAdmission();
+    /// <summary>Gives a client that was refused the default user, if the node now allows that.</summary>
+    public void RetryAdmission()
+    {
+        if (_wasRefused && User is null)
+        {
+            Reset();
+        }
     }
 
     /// <summary>Brings the session up to date before a request. It can read from disk.</summary>
@@ -216,12 +227,24 @@ internal sealed class AclSession(RedisConnection connection)
         }
     }
 
-    private void RetryAdmission()
+    // Only the forms in which a wrong password counts as a failure qualify, because the wait reveals that it is wrong.
+    private bool StartsWithOperatorLogin(ReadOnlySequence<byte> input)
     {
-        if (_wasRefused && User is null)
+        if (!new RequestReader { IsUnauthenticated = true }.TryRead(ref input, out var request))
         {
-            Reset();
+            return false;
         }
+
+        if (request.Count is 2 or 3 && request.Is(0, "AUTH"u8))
+        {
+            return _users.IsClusterSecret(request[request.Count - 1].Span);
+        }
+
+        return request.Count >= 5
+            && request.Is(0, "HELLO"u8)
+            && request[1].Span is [(byte)'2' or (byte)'3']
+            && request.Is(2, "AUTH"u8)
+            && _users.IsClusterSecret(request[4].Span);
     }
 
     private void ThrowIfCatchingUp(bool isAdmitted)

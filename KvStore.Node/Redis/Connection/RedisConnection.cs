@@ -212,6 +212,24 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         return null;
     }
 
+    /// <summary>
+    /// Admits the client if it needs no password and there is room, and tells its proxy. Without room, it can still log
+    /// in as the operator. Call only between two replies.
+    /// </summary>
+    public void AdmitIfPossible()
+    {
+        if (!HasSession && TryStartSession() is not null)
+        {
+            return;
+        }
+
+        Session.RetryAdmission();
+        if (Session.User is not null && !Ticket.IsAdmitted && Ticket.TryAdmit(isOperator: false))
+        {
+            Relay?.OnAuthenticated(isOperator: false);
+        }
+    }
+
     /// <summary>Counts the client toward the limit on clients, because it is a user now, and tells its proxy.</summary>
     /// <exception cref="CommandException">There is no room, and the connection closes after this error.</exception>
     public void Admit(User user)
@@ -331,6 +349,13 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         BlockedCommand?.Unblock(Reply.NullArray);
     }
 
+    /// <summary>Wakes the request loop, but never within the call. Thread-safe.</summary>
+    /// <remarks>
+    /// A socket thread first serves its ready sockets, so the messages that all of them publish reach a subscriber in
+    /// one packet.
+    /// </remarks>
+    public void ScheduleWake() => _transport.Post(this);
+
     /// <summary>Closes the connection immediately, and discards unsent replies. Thread-safe.</summary>
     public void Abort() => _transport.Abort();
 
@@ -420,8 +445,4 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
             await Task.WhenAny(unblocked, woken.Task);
         }
     }
-
-    // Unlike Wake, this never runs the connection within the call. A socket thread first serves its ready sockets, so
-    // the messages that all of them publish reach a subscriber in one packet.
-    private void ScheduleWake() => _transport.Post(this);
 }

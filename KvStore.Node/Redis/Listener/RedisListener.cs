@@ -62,6 +62,7 @@ internal sealed class RedisListener(
                 new FailoverNotifier(server).RunAsync(stopping),
                 new MembershipNotifier(server).RunAsync(stopping),
                 CloseUnauthorizedClientsAsync(stopping),
+                WakeRefusedClientsAsync(stopping),
                 KeyspaceNotifications.RunAsync(server.Loop, server.Store, server.Node.CatchUp, server.PubSub, stopping),
                 server.Tracking.RunAsync(stopping));
             await backgroundTasks.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -114,14 +115,9 @@ internal sealed class RedisListener(
 
     private void StartServing(ConnectionContext transport, AdmissionTicket? tunnel)
     {
-        var ticket = server.Admission.Enter(transport, tunnel);
+        server.Admission.Enter(transport, tunnel);
         var connection = new RedisConnection(transport, server, Interlocked.Increment(ref _lastClientId));
-        _ = connection.TryStartSession(); // After an error, each request tries again.
-        if (connection is { HasSession: true, Session.User: not null })
-        {
-            _ = ticket.TryAdmit(isOperator: false); // Without room, it can still log in as the operator.
-        }
-
+        connection.AdmitIfPossible();
         server.Statistics.Add(Counter.Connections);
 
         // Serving can finish synchronously and remove the entry, so a placeholder goes in first and is only ever
@@ -177,6 +173,22 @@ internal sealed class RedisListener(
         }
 
         void Accept(TunnelStream stream) => OnStreamOpened(stream, connection.Ticket);
+    }
+
+    // A client that needs no password may stay silent, and must not be closed for having connected too early.
+    private async Task WakeRefusedClientsAsync(CancellationToken stopping)
+    {
+        var catchUp = server.Node.CatchUp;
+        while (true)
+        {
+            await server.Loop.ReadWhenAsync(_ => !catchUp.IsCatchingUp, static _ => true, stopping);
+            foreach (var connection in server.Connections.Where(static client => !client.Ticket.IsAdmitted))
+            {
+                connection.ScheduleWake();
+            }
+
+            await server.Loop.ReadWhenAsync(_ => catchUp.IsCatchingUp, static _ => true, stopping);
+        }
     }
 
     // As in Redis, a client is disconnected when its user is deleted or loses access to a subscribed channel.

@@ -65,6 +65,11 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         var isLastRead = false;
         while (!isLastRead)
         {
+            if (connection.IsUnauthenticated)
+            {
+                connection.AdmitIfPossible();
+            }
+
             await _output.SendReadyAsync();
             _replies.WakeWhenReady();
             _memory.UpdateSession(_requestReader.RangeBytes);
@@ -84,9 +89,9 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
             if (!unread.IsEmpty)
             {
-                if (connection is { HasSession: true, IsUnauthenticated: true })
+                if (connection.IsUnauthenticated)
                 {
-                    await connection.Session.WaitForAdmissionAsync();
+                    await WaitForAdmissionAsync(unread);
                 }
 
                 _calls.RestartTimer();
@@ -186,6 +191,17 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     }
 
     private bool MayExecute(bool isLastRead) => AcceptsRequests && (isLastRead || !_output.IsBackedUp);
+
+    // This precedes the parsing, because a client that has been admitted may send larger requests.
+    private async ValueTask WaitForAdmissionAsync(ReadOnlySequence<byte> unread)
+    {
+        if (connection.HasSession)
+        {
+            await connection.Session.WaitForAdmissionAsync(unread);
+        }
+
+        connection.AdmitIfPossible();
+    }
 
     private bool TryReadRequest(ref ReadOnlySequence<byte> unread, out Arguments request)
     {

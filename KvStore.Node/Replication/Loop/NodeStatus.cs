@@ -11,6 +11,8 @@ internal sealed class NodeStatus(Replica replica, ReplicationLoop loop, Watchdog
     // Longer than the default simulated lag.
     private static readonly TimeSpan CatchUpTimeout = TimeSpan.FromSeconds(2);
 
+    private readonly Lock _gate = new();
+    private Task _caughtUp = Task.CompletedTask; // Shared, because the loop checks each condition in every iteration.
     private volatile string? _replacement;
 
     /// <summary>Whether the node's visible state is up to date.</summary>
@@ -40,9 +42,28 @@ internal sealed class NodeStatus(Replica replica, ReplicationLoop loop, Watchdog
     /// Waits briefly for a node that has a leader to catch up. That usually takes milliseconds, and spares its first
     /// clients an error.
     /// </summary>
-    public Task WaitForCatchUpAsync() => replica.Status.HasLeader
-        ? loop.ReadWhenAsync(_ => !CatchUp.IsCatchingUp, CatchUpTimeout, static _ => true)
-        : Task.CompletedTask;
+    /// <param name="cancellationToken">Ends the wait, without an exception.</param>
+    public async Task WaitForCatchUpAsync(CancellationToken cancellationToken)
+    {
+        if (!replica.Status.HasLeader)
+        {
+            return;
+        }
+
+        Task caughtUp;
+        lock (_gate)
+        {
+            if (_caughtUp.IsCompleted)
+            {
+                _caughtUp = loop.ReadWhenAsync(_ => !CatchUp.IsCatchingUp, static _ => true, CancellationToken.None);
+            }
+
+            caughtUp = _caughtUp;
+        }
+
+        await caughtUp.WaitAsync(CatchUpTimeout, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
 
     /// <summary>Returns a status of the replica together with the problem that the watchdog reports, if any.</summary>
     public ReplicaStatus AddStall(ReplicaStatus status) =>

@@ -11,13 +11,16 @@ namespace KvStore.Node.Http;
 /// Basic authentication (RFC 7617), or with the default user's password as a bearer token. A request needs the
 /// permissions of the equivalent Redis command.
 /// </summary>
-internal sealed class Caller(HttpContext context, UserStore users, User user)
+internal sealed class Caller(HttpContext context, UserStore users)
 {
+    private User _user = users.Operator;
+    private UserSnapshot? _snapshot; // The users as they were before the check; null for the cluster secret.
+
     /// <summary>Whether the caller lacks at least one permission.</summary>
-    public bool IsRestricted => user.IsRestricted;
+    public bool IsRestricted => _user.IsRestricted;
 
     /// <summary>The name of the caller's user.</summary>
-    public string UserName => user.Name;
+    public string UserName => _user.Name;
 
     /// <summary>
     /// Identifies the sender of a request. The caller is unrestricted if there is neither a password nor an ACL
@@ -29,26 +32,66 @@ internal sealed class Caller(HttpContext context, UserStore users, User user)
     /// </exception>
     public static Caller Authenticate(HttpContext context)
     {
-        var caller = Identify(context);
-        HttpAdmission.Admit(context);
+        var users = context.RequestServices.GetRequiredService<UserStore>();
+        var caller = new Caller(context, users);
+        caller.Identify();
+        if (!HttpAdmission.TryAdmit(context, isOperator: caller._user == users.Operator))
+        {
+            caller.ReportGuess();
+            throw HttpAdmission.CreateRefusal(context);
+        }
+
         return caller;
     }
 
-    /// <summary>Checks the credentials like <see cref="Authenticate"/>, regardless of the limit on clients.</summary>
-    /// <exception cref="ApiException">401: credentials are required, and are missing or wrong.</exception>
-    public static Caller Identify(HttpContext context)
+    /// <summary>Returns whether a request may administer a cluster that has no secret.</summary>
+    /// <exception cref="ApiException">The credentials are refused, as by <see cref="Authenticate"/>.</exception>
+    public static bool IsAdministrator(HttpContext context)
     {
+        // A node without a leader must stay repairable. Whoever knows this password can pose as a peer anyway.
         var users = context.RequestServices.GetRequiredService<UserStore>();
-        if (ClusterSecret.IsPresented(context))
+        if (!users.AdmitsClients
+            && ParseCredentials(context) is (User.DefaultName, var password)
+            && users.IsConfiguredPassword(password))
         {
-            return new Caller(context, users, users.Operator);
+            return true;
         }
 
-        var user = AuthenticateUser(context, users);
-        var hosts = context.RequestServices.GetRequiredService<NodeOptions>().AllowedHosts;
-        return user.HasNoPassword && user != users.Operator && !HostCheck.IsPassed(context, hosts)
-            ? throw new ApiException(HostCheck.Refusal)
-            : new Caller(context, users, user);
+        var caller = new Caller(context, users);
+        caller.Identify();
+        return !caller.IsRestricted;
+    }
+
+    /// <summary>Returns whether a request has the cluster secret, as a token or as a password.</summary>
+    public static bool PresentsSecret(HttpContext context, UserStore users) =>
+        ParseCredentials(context) is var (_, password) && users.IsClusterSecret(password);
+
+    /// <summary>Counts a password that a node which admits only the operator does not know as a failed login.</summary>
+    public static void ReportGuessWhileCatchingUp(HttpContext context, UserStore users)
+    {
+        if (!users.AdmitsClients
+            && ParseCredentials(context) is var (name, password)
+            && !users.IsKnownPassword(name, password))
+        {
+            context.OnGuessFailed();
+        }
+    }
+
+    /// <summary>
+    /// Authenticates the caller again if the users have changed. Call it after a wait, once the data has been read: a
+    /// change of the users becomes visible no later than the data that it protects.
+    /// </summary>
+    /// <returns>Whether they have changed, in which case the request must be authorized again.</returns>
+    /// <exception cref="ApiException">The credentials are refused, as by <see cref="Authenticate"/>.</exception>
+    public bool Refresh()
+    {
+        if (_snapshot is null || ReferenceEquals(_snapshot, users.Current))
+        {
+            return false;
+        }
+
+        Identify();
+        return true;
     }
 
     /// <summary>Fails the request unless the caller may run a Redis command. Denials go to <c>ACL LOG</c>.</summary>
@@ -57,7 +100,7 @@ internal sealed class Caller(HttpContext context, UserStore users, User user)
     {
         if (CheckAcl(commandName, arguments) is { } denial)
         {
-            throw Forbid(denial, denial.Describe(user));
+            throw Forbid(denial, denial.Describe(_user));
         }
     }
 
@@ -67,7 +110,7 @@ internal sealed class Caller(HttpContext context, UserStore users, User user)
     {
         if (CheckAcl("get", key) is { } denial)
         {
-            throw Forbid(denial, denial.DescribeRedacted(user));
+            throw Forbid(denial, denial.DescribeRedacted(_user));
         }
     }
 
@@ -77,13 +120,13 @@ internal sealed class Caller(HttpContext context, UserStore users, User user)
     {
         if (CheckAcl("get", ReadOnlyMemory<byte>.Empty) is { Reason: DenialReason.Command } denial)
         {
-            throw Forbid(denial, denial.Describe(user));
+            throw Forbid(denial, denial.Describe(_user));
         }
     }
 
     /// <summary>Returns the name under which an idempotency key of this caller's user is stored.</summary>
     /// <remarks>The default user has no ID. A key has no spaces, so it cannot pass for that of another user.</remarks>
-    public string QualifyIdempotencyKey(string key) => user.Id.IsEmpty ? key : $"{user.Id.ToBase64()} {key}";
+    public string QualifyIdempotencyKey(string key) => _user.Id.IsEmpty ? key : $"{_user.Id.ToBase64()} {key}";
 
     /// <summary>
     /// Returns the database that the parameter <c>db</c> names, or 0 by default. Any other database needs the
@@ -115,19 +158,12 @@ internal sealed class Caller(HttpContext context, UserStore users, User user)
         var header = context.Request.Headers.Authorization.ToString();
         if (!users.AdmitsClients)
         {
-            if (ParseCredentials(header) is var (anyName, secret))
+            if (PresentsSecret(context, users))
             {
-                if (users.Authenticate(anyName, secret) is { } admin)
-                {
-                    return admin;
-                }
-
-                if (!users.IsKnownPassword(anyName, secret))
-                {
-                    context.GetTicket().OnLoginFailed();
-                }
+                return users.Operator;
             }
 
+            ReportGuessWhileCatchingUp(context, users);
             throw new ApiException(RefuseWhileCatchingUp(context.Request, users));
         }
 
@@ -138,7 +174,7 @@ internal sealed class Caller(HttpContext context, UserStore users, User user)
             return defaultUser;
         }
 
-        if (ParseCredentials(header) is not var (name, password))
+        if (ParseCredentials(context) is not var (name, password))
         {
             throw Unauthorized(
                 "This cluster requires a user name and password. Send them with Basic authentication (curl --user "
@@ -160,8 +196,9 @@ internal sealed class Caller(HttpContext context, UserStore users, User user)
     }
 
     // Parses "Basic base64(name:password)" or "Bearer password". As in a Redis URL, an empty name is the default user.
-    private static (string Name, byte[] Password)? ParseCredentials(string header)
+    private static (string Name, byte[] Password)? ParseCredentials(HttpContext context)
     {
+        var header = context.Request.Headers.Authorization.ToString();
         if (header.Split(' ', 2, StringSplitOptions.TrimEntries) is not [var scheme, var parameter])
         {
             return null;
@@ -206,9 +243,44 @@ internal sealed class Caller(HttpContext context, UserStore users, User user)
     private static string DescribeClient(HttpContext context) =>
         $"addr={context.Connection.RemoteIpAddress}:{context.Connection.RemotePort} cmd=http";
 
+    private void Identify()
+    {
+        if (ClusterSecret.IsPresented(context))
+        {
+            return;
+        }
+
+        _snapshot = users.Current;
+        _user = AuthenticateUser(context, users);
+        if (!_user.HasNoPassword || _user == users.Operator)
+        {
+            return;
+        }
+
+        if (!HostCheck.IsPassed(context, context.RequestServices.GetRequiredService<NodeOptions>().AllowedHosts))
+        {
+            ReportGuess();
+            throw new ApiException(HostCheck.Refusal);
+        }
+
+        if (_user.DiffersFromOperator)
+        {
+            ReportGuess();
+        }
+    }
+
+    // Called where the response shows that the caller is not the operator.
+    private void ReportGuess()
+    {
+        if (ParseCredentials(context) is var (_, password) && users.MayBeGuess(_user, password))
+        {
+            context.OnGuessFailed();
+        }
+    }
+
     private ApiException Forbid(AclDenial denial, string description)
     {
-        users.Log.Add(denial.ReasonName, AclContext.TopLevel, denial.Subject, user.Name, DescribeClient(context));
+        users.Log.Add(denial.ReasonName, AclContext.TopLevel, denial.Subject, _user.Name, DescribeClient(context));
         return new ApiException(new ApiProblem(
             StatusCodes.Status403Forbidden, $"{description}. Grant them with ACL SETUSER from a Redis client."));
     }
@@ -216,12 +288,12 @@ internal sealed class Caller(HttpContext context, UserStore users, User user)
     // Returns why the ACL denies the command, or null if it is allowed.
     private AclDenial? CheckAcl(string commandName, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
     {
-        if (!user.IsRestricted)
+        if (!_user.IsRestricted)
         {
             return null;
         }
 
         var name = Encoding.UTF8.GetBytes(commandName);
-        return user.Check(users.Commands.Find(name)!, Arguments.Create([name, .. arguments]));
+        return _user.Check(users.Commands.Find(name)!, Arguments.Create([name, .. arguments]));
     }
 }

@@ -33,8 +33,9 @@ internal static class ClusterSecret
                 return new ValueTask<object?>(Unauthorized);
             }
 
-            HttpAdmission.Admit(context.HttpContext, isAdministration: true);
-            return next(context);
+            return HttpAdmission.TryAdmit(context.HttpContext, isOperator: true)
+                ? next(context)
+                : throw HttpAdmission.CreateRefusal(context.HttpContext);
         })
         .AddOpenApiOperationTransformer((operation, context, _) =>
         {
@@ -60,7 +61,7 @@ internal static class ClusterSecret
     }
 
     private static bool IsOperator(HttpContext context) =>
-        GetSecret(context) is null ? !Caller.Identify(context).IsRestricted : IsPresented(context);
+        GetSecret(context) is null ? Caller.IsAdministrator(context) : IsPresented(context);
 
     private static string? GetSecret(HttpContext context) =>
         context.RequestServices.GetRequiredService<NodeOptions>().ClusterSecret;

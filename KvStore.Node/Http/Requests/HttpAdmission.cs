@@ -1,4 +1,3 @@
-using KvStore.Node.Redis;
 using KvStore.Transport;
 
 namespace KvStore.Node.Http;
@@ -7,27 +6,24 @@ namespace KvStore.Node.Http;
 internal static class HttpAdmission
 {
     /// <summary>Counts the request's connection as a client's, and tells a proxy that it may do the same.</summary>
-    /// <param name="isAdministration">Whether the request is the operator's even without the cluster secret.</param>
-    /// <exception cref="ApiException">503: the node has no room for another client.</exception>
-    public static void Admit(HttpContext context, bool isAdministration = false)
+    /// <param name="isOperator">Whether it may use the room that is reserved for the operator.</param>
+    /// <returns>False if the node has no room for another client.</returns>
+    public static bool TryAdmit(HttpContext context, bool isOperator)
     {
-        var ticket = context.GetTicket();
-        if (!ticket.IsAdmitted && !ticket.TryAdmit(isAdministration || ClusterSecret.IsPresented(context)))
+        if (!context.GetTicket().TryAdmit(isOperator))
         {
-            // Without a password, this refusal is the only sign that a token is not the secret.
-            var services = context.RequestServices;
-            if (services.GetRequiredService<UserStore>().Current.Find(User.DefaultName) is { IsPasswordless: true }
-                && context.Request.Headers.Authorization.Count > 0)
-            {
-                ticket.OnLoginFailed();
-            }
-
-            throw new ApiException(ApiProblem.WriteRejected(services.GetRequiredService<Admission>().LimitMessage));
+            return false;
         }
 
         if (context.Request.Headers.ContainsKey(ApiHeaders.Proxy) && !context.Response.HasStarted)
         {
             context.Response.Headers[ApiHeaders.Authenticated] = "true";
         }
+
+        return true;
     }
+
+    /// <summary>Creates the 503 for a client for which there is no room.</summary>
+    public static ApiException CreateRefusal(HttpContext context) =>
+        new(ApiProblem.WriteRejected(context.RequestServices.GetRequiredService<Admission>().LimitMessage));
 }

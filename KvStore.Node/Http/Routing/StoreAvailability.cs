@@ -32,9 +32,18 @@ internal static class StoreAvailability
 
         async Task HoldAsync(HttpContext context, RequestDelegate next)
         {
-            if (!users.AdmitsClients)
+            if (!users.AdmitsClients && !Caller.PresentsSecret(context, users))
             {
-                await nodeStatus.WaitForCatchUpAsync(context.GetTicket().Dropped);
+                var dropped = context.GetTicket().Dropped;
+                await nodeStatus.WaitForCatchUpAsync(dropped);
+
+                // Whatever the endpoint, the wait has shown that the password is not the secret.
+                Caller.ReportGuessWhileCatchingUp(context, users);
+                if (dropped.IsCancellationRequested)
+                {
+                    context.Abort();
+                    return;
+                }
             }
 
             await next(context);

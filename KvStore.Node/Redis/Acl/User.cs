@@ -36,6 +36,9 @@ internal sealed class User(string name, ByteString id)
     /// <summary>Whether the user's requests need to be checked, because the root selector denies something.</summary>
     public bool IsRestricted => !_selectors[0].IsUnrestricted;
 
+    /// <summary>Whether a client can tell this user from the operator, by its name or its permissions.</summary>
+    public bool DiffersFromOperator => IsRestricted || Name != DefaultName;
+
     /// <summary>Whether the user has read access to every key.</summary>
     public bool CanReadAllKeys => _selectors.Exists(static selector => selector.CanReadAllKeys);
 

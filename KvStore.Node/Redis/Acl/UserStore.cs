@@ -59,7 +59,9 @@ internal sealed class UserStore(
     /// <summary>The message for a client that is refused because <see cref="AdmitsClients"/> is false.</summary>
     public string CatchingUpMessage =>
         $"{options.NodeId} has not caught up with a leader, so its users may be out of date. Try again in a moment, "
-        + "use another node, or log in with the cluster secret.";
+        + (options.ClusterSecret is null
+            ? "or use another node."
+            : "use another node, or log in with the cluster secret.");
 
     /// <summary>Deletes users.</summary>
     /// <returns>The number of users that existed.</returns>
@@ -102,6 +104,17 @@ internal sealed class UserStore(
     /// </summary>
     public bool IsKnownPassword(string name, ReadOnlySpan<byte> password) =>
         Current.Find(name) is { HasNoPassword: false } user && user.AcceptsPassword(password);
+
+    /// <summary>
+    /// Returns whether a password has passed only because its user has none. It is then a failed guess at the cluster
+    /// secret wherever the client can tell that it is not the operator.
+    /// </summary>
+    public bool MayBeGuess(User user, ReadOnlySpan<byte> password) =>
+        options.ClusterSecret is not null && user != Operator && user.HasNoPassword && !password.IsEmpty;
+
+    /// <summary>Returns whether this is the password in the node's settings, whatever the users are.</summary>
+    public bool IsConfiguredPassword(ReadOnlySpan<byte> password) => options.RedisPassword is { } configured
+        && CryptographicOperations.FixedTimeEquals(password, Encoding.UTF8.GetBytes(configured));
 
     /// <summary>Returns whether the cluster has a secret, and this is it.</summary>
     public bool IsClusterSecret(ReadOnlySpan<byte> password) => options.ClusterSecret is { } secret

@@ -72,15 +72,14 @@ internal sealed class AclSession(RedisConnection connection)
             throw new CommandException("WRONGPASS invalid username-password pair or user is disabled.");
         }
 
-        // A default user without a password accepts anything. Where a client can tell that from the operator's
-        // permissions, the password is a wrong guess at the secret.
-        var isOpen = user != _users.Operator && user is { Name: User.DefaultName, HasNoPassword: true };
-        if (isOpen && (user.IsRestricted || !connection.Ticket.IsAdmitted))
+        // A client that is not admitted yet has found no room, which the operator would have.
+        if (_users.MayBeGuess(user, password) && (user.DiffersFromOperator || !connection.Ticket.IsAdmitted))
         {
             connection.Ticket.OnLoginFailed();
         }
 
         connection.Admit(user);
+        var isOpen = user != _users.Operator && user is { Name: User.DefaultName, HasNoPassword: true };
         var isProvisional = !isInSync || isOpen;
         _provisionalPassword = null; // Another thread must not check one user against the other's password.
         User = user;

@@ -171,6 +171,11 @@ internal sealed class HttpRelay(
 
         using (response)
         {
+            if (response.Headers.NonValidated.Contains(ApiHeaders.GuessFailed))
+            {
+                context.OnGuessFailed();
+            }
+
             if (response.Headers.NonValidated.Contains(ApiHeaders.NotLeader))
             {
                 return Attempt.NotExecuted;

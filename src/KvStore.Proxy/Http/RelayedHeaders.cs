@@ -16,6 +16,7 @@ internal static class RelayedHeaders
     private static readonly FrozenSet<string> HopByHop = FrozenSet.Create(
         StringComparer.OrdinalIgnoreCase,
         ApiHeaders.Authenticated,
+        ApiHeaders.GuessFailed,
         ApiHeaders.Proxy,
         HeaderNames.Connection,
         HeaderNames.KeepAlive,

@@ -23,4 +23,7 @@ public static class ApiHeaders
 
     /// <summary>The response header by which a node tells a proxy that the client has authenticated.</summary>
     public const string Authenticated = "KvStore-Authenticated";
+
+    /// <summary>The response header by which a node tells a proxy to count a failed login without a 401.</summary>
+    public const string GuessFailed = "KvStore-Guess-Failed";
 }

@@ -45,6 +45,28 @@ public static class AdmissionExtensions
     public static AdmissionTicket GetTicket(this HttpContext context) =>
         context.Features.GetRequiredFeature<AdmissionTicket>();
 
+    /// <summary>
+    /// Counts a request's credentials as a failed login, because a response other than 401 shows that they are not the
+    /// cluster secret. A trusted proxy is told to count it against its client.
+    /// </summary>
+    public static void OnGuessFailed(this HttpContext context)
+    {
+        var ticket = context.GetTicket();
+        if (!ticket.IsFromTrustedProxy)
+        {
+            ticket.OnGuessFailed(context.Request.Headers.Authorization.ToString());
+        }
+        else if (!context.Response.HasStarted)
+        {
+            // The exception handler clears the headers that have been set before.
+            context.Response.OnStarting(() =>
+            {
+                context.Response.Headers[ApiHeaders.GuessFailed] = "true";
+                return Task.CompletedTask;
+            });
+        }
+    }
+
     // Probes and scrapers never authenticate. So the deadline covers only the first head and each body, and Kestrel's
     // timeouts the rest of such a connection's life.
     private static async Task ServeAsync(
@@ -90,9 +112,10 @@ public static class AdmissionExtensions
             return false;
         }
 
-        if (proxyToken is not null
+        ticket.IsFromTrustedProxy = proxyToken is not null
             && (string?)headers[ApiHeaders.Proxy] is { Length: > 0 } presented
-            && await ticket.AuthenticateProxyAsync(presented, proxyToken))
+            && await ticket.AuthenticateProxyAsync(presented, proxyToken);
+        if (ticket.IsFromTrustedProxy)
         {
             return false;
         }

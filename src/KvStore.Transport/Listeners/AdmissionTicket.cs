@@ -14,6 +14,7 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     private readonly CancellationTokenSource _dropped = new();
     private volatile AdmissionState _state;
     private int _throttleSlot;
+    private int? _lastGuessHash;
 
     // The latest login, which ends its wait at _loginTurn. Protected by a lock on _dropped.
     private string? _credentials;
@@ -45,6 +46,9 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     internal ConnectionContext Connection { get; }
 
     internal AdmissionTicket? Tunnel { get; }
+
+    /// <summary>Whether the current HTTP request comes from a proxy that slows its clients down itself.</summary>
+    internal bool IsFromTrustedProxy { get; set; }
 
     // Admission changes the members below, under its lock.
 
@@ -161,6 +165,17 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     {
         _admission.SetState(this, AdmissionState.Closed);
         _deadline.Dispose();
+    }
+
+    /// <summary>Records a failure unless it repeats the last one, as each request of an honest client would.</summary>
+    internal void OnGuessFailed(string credentials)
+    {
+        var hash = credentials.GetHashCode(StringComparison.Ordinal); // It has a random seed.
+        if (hash != _lastGuessHash)
+        {
+            _lastGuessHash = hash;
+            _admission.Throttle.RecordFailure(_throttleSlot);
+        }
     }
 
     /// <summary>Notes that an unauthenticated connection is in use, so that idle ones are displaced first.</summary>

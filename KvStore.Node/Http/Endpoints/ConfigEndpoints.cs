@@ -42,7 +42,8 @@ internal static class ConfigEndpoints
 
     private static async Task<IResult> SetQuorumAsync(HttpContext context, NodeStatus nodeStatus, ClusterAdmin admin)
     {
-        Caller.Authenticate(context).Authorize("config", "SET"u8.ToArray());
+        var caller = Caller.Authenticate(context);
+        caller.Authorize("config", "SET"u8.ToArray());
 
         // Clients rely on this exact detail both for an out-of-range number (400) and for an invalid body (422).
         var followerCount = nodeStatus.Current.Members.Count(member => member.Role.IsInNewConfig) - 1;
@@ -50,6 +51,11 @@ internal static class ConfigEndpoints
             ? $"Quorum must be between 1 and {followerCount}"
             : "A single node has no followers, so its quorum is 0. Add a member first.";
         var quorum = await JsonBodyReader.ReadAsync(context, static body => body.ReadInteger("quorum"), detail);
+        if (caller.Refresh())
+        {
+            caller.Authorize("config", "SET"u8.ToArray());
+        }
+
         if (quorum < 1 || quorum > followerCount)
         {
             return new ApiProblem(StatusCodes.Status400BadRequest, detail);

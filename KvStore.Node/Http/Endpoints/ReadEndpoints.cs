@@ -85,6 +85,11 @@ internal static class ReadEndpoints
 
         var result = read.Result.GetValueOrDefault();
         SessionToken.ThrowIfReadFailed(outcome, sessionPosition, context);
+        if (caller.Refresh())
+        {
+            _ = caller.SelectDatabase();
+            caller.Authorize("get", key);
+        }
 
         // The data type is known only now, and a collection needs the permission of its own read command as well.
         caller.Authorize(GetReadCommand(result.Type), key);
@@ -172,6 +177,13 @@ internal static class ReadEndpoints
         using var view = openedView;
         SessionToken.ThrowIfReadFailed(outcome, session ?? default, context);
         await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
+        if (caller.Refresh())
+        {
+            caller.Authorize("scan");
+            _ = caller.SelectDatabase();
+            page = null; // It was filtered with the previous permissions.
+        }
+
         page ??= TakePage(view!.Rows(database, withStrings: false, prefixBytes, after).Select(row => row.Key));
 
         var token = view!.Token.ToString();
@@ -223,9 +235,19 @@ internal static class ReadEndpoints
 
     private static Task GetDigestAsync(HttpContext context, StateStreamer streamer)
     {
-        Caller.Authenticate(context).Authorize("dbsize");
-        return streamer.WithViewAsync(
-            context, static (replica, _) => replica.Store.State.OpenAppliedView(), WriteDigestAsync);
+        var caller = Caller.Authenticate(context);
+        caller.Authorize("dbsize");
+        return streamer.WithViewAsync(context, static (replica, _) => replica.Store.State.OpenAppliedView(), Respond);
+
+        Task Respond(StateView view, HttpContext _)
+        {
+            if (caller.Refresh())
+            {
+                caller.Authorize("dbsize");
+            }
+
+            return WriteDigestAsync(view, context);
+        }
     }
 
     private static Task WriteDigestAsync(StateView view, HttpContext context)

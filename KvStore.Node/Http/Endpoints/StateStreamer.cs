@@ -77,6 +77,12 @@ internal sealed class StateStreamer(ReplicationLoop loop, NodeStatus nodeStatus,
 
         async Task WriteObjectAsync(StateView view, HttpContext _)
         {
+            if (caller.Refresh())
+            {
+                caller.Authorize("scan");
+                caller.SelectDatabase();
+            }
+
             var token = view.Token.ToString();
             var response = context.Response;
             response.ContentType = ApiJson.ContentType;

@@ -65,10 +65,18 @@ public sealed class HttpMemory
                 ThrowIfTooLarge(receivedBytes);
                 if (receivedBytes > body.Length)
                 {
-                    // A large body is charged in full at once if possible, so that it never waits while it holds much.
                     var capacity = Math.Clamp(2L * body.Length, receivedBytes, declaredBytes ?? ApiLimits.MaxBodyBytes);
-                    var chargedBytes = capacity * copies > SmallBytes ? declaredBytes ?? capacity : capacity;
-                    await ChargeBodyAsync(chargedBytes * copies, context.RequestAborted);
+                    if (context.GetTicket().IsAdmitted)
+                    {
+                        // A large body is charged in full if possible, so that it never waits while it holds much.
+                        var chargedBytes = capacity * copies > SmallBytes ? declaredBytes ?? capacity : capacity;
+                        await ChargeBodyAsync(chargedBytes * copies, context.RequestAborted);
+                    }
+                    else
+                    {
+                        ChargeUnauthenticatedBody(capacity * copies);
+                    }
+
                     Array.Resize(ref body, (int)capacity);
                 }
 
@@ -195,6 +203,23 @@ public sealed class HttpMemory
 
             _body.OnReserved(missingBytes);
         }
+    }
+
+    // A proxy holds the first body of a connection before it knows who sent it. Such a body takes only free memory,
+    // and only as it arrives.
+    private void ChargeUnauthenticatedBody(long bytes)
+    {
+        var budget = _account.Budget;
+        var isSmall = bytes <= SmallBytes;
+        var freeBytes = (isSmall ? budget.LimitBytes : budget.MaxReservedBytes) - budget.UsedBytes;
+        if (bytes - _body.Bytes > freeBytes || (!isSmall && bytes + SmallBytes > Admission.GetBufferShare(budget)))
+        {
+            throw new ApiException(ApiProblem.WriteRejected(
+                "There is no room for the first request of a connection, which may take a quarter of "
+                + $"{MemoryBudget.Setting}. Retry in a moment, or send a small request on the connection first."));
+        }
+
+        _body.Set(bytes);
     }
 
     private void OnHeadParsed(long bodyBytes)

@@ -109,6 +109,7 @@ public sealed class Admission
             ChangeState(ticket, AdmissionState.Unauthenticated);
         }
 
+        ticket.OnMemoryChanged(); // A TLS handshake may have started already.
         DropExcess();
         return ticket;
     }
@@ -124,6 +125,9 @@ public sealed class Admission
 
         Array.ForEach(tickets, static ticket => ticket.Connection.Abort());
     }
+
+    /// <summary>Returns the bytes that all unauthenticated connections together may hold.</summary>
+    internal static long GetBufferShare(MemoryBudget budget) => budget.LimitBytes / 4;
 
     internal bool TryAdmit(AdmissionTicket ticket, bool isOperator)
     {
@@ -290,7 +294,7 @@ public sealed class Admission
             lock (_gate)
             {
                 var isTooMany = _unauthenticated.Count > MaxUnauthenticated;
-                if (!isTooMany && _bufferBytes <= _budget.LimitBytes / 4)
+                if (!isTooMany && _bufferBytes <= GetBufferShare(_budget))
                 {
                     return;
                 }

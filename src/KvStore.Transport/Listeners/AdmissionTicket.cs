@@ -181,6 +181,15 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     /// <summary>Notes that an unauthenticated connection is in use, so that idle ones are displaced first.</summary>
     internal void Renew() => _admission.Renew(this);
 
+    /// <summary>Counts all that an unauthenticated connection holds toward the share of such connections.</summary>
+    internal void OnMemoryChanged()
+    {
+        if (_state == AdmissionState.Unauthenticated && !IsTunnel && _account is not null)
+        {
+            _admission.OnBuffersChanged(this, _account.Bytes - _account.GetBytes(MemoryUse.Connection));
+        }
+    }
+
     // The caller may hold the lock of any connection. Aborting on the thread that reads this one also keeps a flood
     // from outrunning the aborts.
     internal void Drop()
@@ -194,13 +203,4 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
 
     private static bool AreEqual(ReadOnlySpan<char> left, ReadOnlySpan<char> right) =>
         CryptographicOperations.FixedTimeEquals(MemoryMarshal.AsBytes(left), MemoryMarshal.AsBytes(right));
-
-    private void OnMemoryChanged()
-    {
-        if (_state == AdmissionState.Unauthenticated && !IsTunnel)
-        {
-            var bytes = _account!.GetBytes(MemoryUse.Input) + _account.GetBytes(MemoryUse.Output);
-            _admission.OnBuffersChanged(this, bytes);
-        }
-    }
 }

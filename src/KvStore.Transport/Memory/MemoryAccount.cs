@@ -56,8 +56,12 @@ public sealed class MemoryAccount : IDisposable
     /// <see cref="MemoryCharge.OnReserved"/>. An account can have one wait at a time.
     /// </summary>
     /// <returns>False if there was no room within a minute or never can be, or if the wait was canceled.</returns>
-    public Task<bool> TryReserveAsync(MemoryUse use, long bytes, CancellationToken cancellationToken) =>
-        Budget.TryReserveAsync(this, use, bytes, cancellationToken);
+    public async Task<bool> TryReserveAsync(MemoryUse use, long bytes, CancellationToken cancellationToken)
+    {
+        var isReserved = await Budget.TryReserveAsync(this, use, bytes, cancellationToken);
+        Changed?.Invoke();
+        return isReserved;
+    }
 
     /// <summary>
     /// Applies backpressure before more output is produced. While memory is scarce, this waits until the client has
@@ -81,7 +85,12 @@ public sealed class MemoryAccount : IDisposable
         Changed?.Invoke();
     }
 
-    internal bool TryAdd(MemoryUse use, long bytes) => Budget.TryAdd(this, use, bytes);
+    internal bool TryAdd(MemoryUse use, long bytes)
+    {
+        var isAdded = Budget.TryAdd(this, use, bytes);
+        Changed?.Invoke();
+        return isAdded;
+    }
 
     internal void Move(MemoryUse from, MemoryUse to, long bytes)
     {

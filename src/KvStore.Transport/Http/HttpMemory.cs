@@ -40,6 +40,9 @@ public sealed class HttpMemory
     /// <summary>The account of the connection.</summary>
     public MemoryAccount Account => _account;
 
+    /// <summary>The connection's TLS handshake, until the first request shows that it has ended.</summary>
+    internal TlsHandshake? Handshake { get; set; }
+
     /// <summary>Returns the memory of a request's connection.</summary>
     public static HttpMemory Of(HttpContext context) => context.Features.GetRequiredFeature<HttpMemory>();
 
@@ -163,6 +166,8 @@ public sealed class HttpMemory
     internal static async Task ServeAsync(HttpContext context, RequestDelegate next)
     {
         var memory = Of(context);
+        memory.Handshake?.Dispose();
+        memory.Handshake = null;
         memory.OnHeadParsed(context.Request.ContentLength ?? 0);
         try
         {

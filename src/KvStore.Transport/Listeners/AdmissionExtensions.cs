@@ -7,6 +7,9 @@ namespace KvStore.Transport;
 /// <summary>Puts a server's connections and HTTP requests under its <see cref="Admission"/>.</summary>
 public static class AdmissionExtensions
 {
+    // What is left of the last response is at most the transport's buffer.
+    private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(30);
+
     /// <summary>Registers the process's <see cref="Admission"/>.</summary>
     public static void AddAdmission(this IServiceCollection services, TimeSpan loginTimeout) => services.AddSingleton(
         provider => ActivatorUtilities.CreateInstance<Admission>(provider, loginTimeout, TimeProvider.System));
@@ -17,10 +20,13 @@ public static class AdmissionExtensions
     public static void UseAdmission(this ListenOptions endpoint)
     {
         var admission = endpoint.ApplicationServices.GetRequiredService<Admission>();
-        endpoint.Use(next => async connection =>
+        var budget = endpoint.ApplicationServices.GetRequiredService<MemoryBudget>();
+        endpoint.Use(next =>
         {
-            using var ticket = admission.Enter(connection);
-            await next(connection);
+            // Only by now has Kestrel decided on TLS, and only the endpoint's name tells.
+            var isTls = endpoint.ToString()!.StartsWith("https:", StringComparison.Ordinal);
+            var serve = isTls ? ChargeHandshakes(next, TlsHandshake.CreateTurns(budget)) : next;
+            return connection => ServeConnectionAsync(admission, connection, serve);
         });
     }
 
@@ -66,6 +72,48 @@ public static class AdmissionExtensions
             });
         }
     }
+
+    /// <summary>Serves an HTTP connection, which keeps its ticket until the client has read the last output.</summary>
+    internal static async Task ServeConnectionAsync(
+        Admission admission, ConnectionContext connection, ConnectionDelegate next)
+    {
+        using var ticket = admission.Enter(connection);
+        try
+        {
+            await next(connection);
+        }
+        finally
+        {
+            // Kestrel would dispose the connection only after the ticket, and without a deadline.
+            var closing = connection.DisposeAsync().AsTask();
+            await closing.WaitAsync(CloseTimeout, admission.Time)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!closing.IsCompleted)
+            {
+                connection.Abort();
+            }
+
+            await closing;
+        }
+    }
+
+    // Kestrel does not report the end of a handshake, so the first request stands for it.
+    private static ConnectionDelegate ChargeHandshakes(ConnectionDelegate next, SemaphoreSlim turns) =>
+        async connection =>
+        {
+            using var handshake = new TlsHandshake(connection);
+            try
+            {
+                _ = await handshake.StartAsync(turns); // Kestrel refuses what is not TLS.
+            }
+            catch (Exception e) when (e is IOException or OperationCanceledException)
+            {
+                return;
+            }
+
+            connection.Features.GetRequiredFeature<HttpMemory>().Handshake = handshake;
+            await next(connection);
+        };
 
     // Probes and scrapers never authenticate. So the deadline covers only the first head and each body, and Kestrel's
     // timeouts the rest of such a connection's life.

@@ -67,6 +67,7 @@ public sealed class RedisBinding(
         IConnectionListenerFactory transport = usesRuntimeSockets
             ? new SocketTransportFactory(new OptionsWrapper<SocketTransportOptions>(socketOptions), loggerFactory)
             : new SocketTransport(socketThreads, isLayered ? InnerBytes : maxUnsentBytes, memoryPools, budget);
+        var handshakeTurns = TlsHandshake.CreateTurns(budget);
         try
         {
             var listener = await transport.BindAsync(new IPEndPoint(GetBindAddress(), port), cancellationToken);
@@ -84,7 +85,7 @@ public sealed class RedisBinding(
                 budget.Open(inner);
             }
 
-            return new LayeredConnection(inner, getCertificate(), maxUnsentBytes);
+            return new LayeredConnection(inner, getCertificate(), maxUnsentBytes, handshakeTurns);
         }
     }
 

@@ -20,10 +20,6 @@ internal sealed class LayeredConnection
 
     private const int ChunkBytes = 16 << 10; // The most that one TLS record holds.
 
-    // The first byte of a TLS handshake record (RFC 8446, section 5.1). No plaintext request starts with it.
-    private const byte HandshakeRecordType = 22;
-
-    private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(10);
     private static readonly byte[] PlaintextError =
         [.. "-ERR This port requires TLS: connect with rediss://, or redis-cli --tls.\r\n"u8];
 
@@ -46,7 +42,12 @@ internal sealed class LayeredConnection
     /// <summary>Takes ownership of a connection that has a <see cref="MemoryAccount"/>.</summary>
     /// <param name="certificate">The server certificate, with which a TLS handshake starts; null for plaintext.</param>
     /// <param name="maxUnsentBytes">The number of unsent bytes above which a send waits.</param>
-    public LayeredConnection(ConnectionContext inner, SslStreamCertificateContext? certificate, int maxUnsentBytes)
+    /// <param name="handshakeTurns">See <see cref="TlsHandshake.CreateTurns"/>; required with a certificate.</param>
+    public LayeredConnection(
+        ConnectionContext inner,
+        SslStreamCertificateContext? certificate,
+        int maxUnsentBytes,
+        SemaphoreSlim? handshakeTurns = null)
     {
         _inner = inner;
         _account = inner.GetAccount();
@@ -64,7 +65,7 @@ internal sealed class LayeredConnection
         {
             var tls = new SslStream(_stream, leaveInnerStreamOpen: true);
             _stream = tls;
-            _sending = HandshakeAsync(tls, certificate);
+            _sending = HandshakeAsync(tls, certificate, handshakeTurns!);
         }
 
         _account.Disconnect = Abort;
@@ -135,6 +136,11 @@ internal sealed class LayeredConnection
     /// <summary>Closes the connection after all written data has been sent.</summary>
     public override async ValueTask DisposeAsync()
     {
+        if (Volatile.Read(ref _isDisposed))
+        {
+            return;
+        }
+
         _input.Complete();
         _output.Complete();
         await _output.Drained;
@@ -165,15 +171,12 @@ internal sealed class LayeredConnection
         _input.OnReadable(_isHungUp);
     }
 
-    private async Task HandshakeAsync(SslStream tls, SslStreamCertificateContext certificate)
+    private async Task HandshakeAsync(SslStream tls, SslStreamCertificateContext certificate, SemaphoreSlim turns)
     {
         try
         {
-            using var timeout = new CancellationTokenSource(HandshakeTimeout);
-            var first = await _inner.Transport.Input.ReadAsync(timeout.Token);
-            var isTls = !first.Buffer.IsEmpty && first.Buffer.FirstSpan[0] == HandshakeRecordType;
-            _inner.Transport.Input.AdvanceTo(first.Buffer.Start);
-            if (!isTls)
+            using var handshake = new TlsHandshake(_inner);
+            if (!await handshake.StartAsync(turns))
             {
                 _isBroken = true;
                 await _inner.Transport.Output.WriteAsync(PlaintextError);
@@ -181,7 +184,7 @@ internal sealed class LayeredConnection
             }
 
             await Task.Yield(); // The handshake's signature is too slow to compute on a socket thread.
-            await tls.AuthenticateAsServerAsync(new() { ServerCertificateContext = certificate }, timeout.Token);
+            await tls.AuthenticateAsServerAsync(new() { ServerCertificateContext = certificate }, handshake.Deadline);
         }
         catch (Exception)
         {

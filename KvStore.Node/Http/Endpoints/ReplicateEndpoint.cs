@@ -57,7 +57,7 @@ internal static class ReplicateEndpoint
 
             context.GetTicket().AdmitPeer();
             await upgrade.UpgradeAsync();
-            context.Features.Get<MemoryAccount>()?.Dispose(); // RaftLimits bounds what a peer's connection holds.
+            HttpMemory.Of(context).Detach(); // RaftLimits bounds what a peer's connection holds.
 
             // The replication loop polls peer sockets itself, which saves a thread switch per message.
             context.Features.MoveToPoller(peers.Poller!);

@@ -25,6 +25,11 @@ internal static class RequestRewriting
     private static Task RewriteAsync(HttpContext context, RequestDelegate next)
     {
         var request = context.Request;
+        if (request.QueryString.Value.AsSpan().Count('&') >= ApiLimits.MaxQueryParameters)
+        {
+            throw new ApiException(ApiProblem.Unprocessable(
+                $"The query has more than {ApiLimits.MaxQueryParameters} parameters. Encode & in a value as %26."));
+        }
 
         // Kestrel still omits the body of a HEAD response. /watch is excluded because its response never ends.
         if (HttpMethods.IsHead(request.Method) && !request.Path.StartsWithSegments("/watch"))

@@ -21,6 +21,9 @@ public static class ApiLimits
     /// <summary>The limit on all headers of a request.</summary>
     public const int MaxHeaderBytes = MaxTargetBytes + (32 << 10);
 
+    /// <summary>The most parameters in a query. Parsed, each takes many times its size.</summary>
+    public const int MaxQueryParameters = 64;
+
     /// <summary>The most characters in the header <see cref="ApiHeaders.IdempotencyKey"/>.</summary>
     public const int MaxIdempotencyKeyLength = 255;
 }

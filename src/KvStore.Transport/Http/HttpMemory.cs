@@ -20,6 +20,7 @@ public sealed class HttpMemory
     private const int SmallBytes = 64 << 10;
 
     private readonly MemoryAccount _account;
+    private readonly SocketReader _input;
     private MemoryCharge _body;
     private MemoryCharge _response;
 
@@ -29,8 +30,9 @@ public sealed class HttpMemory
     private long _lastHeadBytes; // Kestrel keeps the strings of one request, to reuse them for the next.
     private long _nextHeadBytes; // Negative while the last request's body has yet to be consumed.
 
-    private HttpMemory(MemoryAccount account)
+    private HttpMemory(MemoryAccount account, SocketReader input)
     {
+        _input = input;
         _account = account;
         _heads = new MemoryCharge(account, MemoryUse.Input);
         _body = new MemoryCharge(account, MemoryUse.Request);
@@ -151,15 +153,22 @@ public sealed class HttpMemory
         _response.ChangeUse(MemoryUse.Commands);
     }
 
+    /// <summary>Stops charging a connection that has become a peer's.</summary>
+    public void Detach()
+    {
+        _input.OnConsumed = null;
+        _account.Dispose();
+    }
+
     /// <summary>Gives an accepted connection its instance, before Kestrel reads from it.</summary>
     internal static void Attach(ConnectionContext connection)
     {
-        var memory = new HttpMemory(connection.GetAccount());
+        var memory = new HttpMemory(connection.GetAccount(), (SocketReader)connection.Transport.Input);
         memory._account.Describe = () => $"the HTTP client at {connection.RemoteEndPoint}";
         connection.Features.Set(memory);
 
         // Kestrel consumes a head line by line, and does not tell what it has parsed until the head is complete.
-        ((SocketReader)connection.Transport.Input).OnConsumed = memory.CountHeadBytes;
+        memory._input.OnConsumed = memory.CountHeadBytes;
     }
 
     /// <summary>The outermost middleware, which releases what a request holds when it ends.</summary>

@@ -16,6 +16,11 @@ public static class ServerApplication
         // With HTTP/2, one connection could have a hundred requests, and their compressed headers would take memory
         // before any code of ours could count it. Clients that offer HTTP/2 fall back.
         builder.Configuration["Kestrel:EndpointDefaults:Protocols"] = "Http1";
+        foreach (var endpoint in builder.Configuration.GetSection("Kestrel:Endpoints").GetChildren())
+        {
+            endpoint["Protocols"] = "Http1";
+        }
+
         builder.WebHost.UseKestrelHttpsConfiguration();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {

@@ -19,6 +19,7 @@ internal sealed class SessionAttacher(
 
     private static readonly TimeSpan AttachTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan MaxUntrustedTurn = TimeSpan.FromMilliseconds(100);
 
     private readonly PipeWriter _output = client.Transport.Output;
     private readonly AdmissionTicket _ticket = client.GetTicket();
@@ -96,6 +97,10 @@ internal sealed class SessionAttacher(
                 using var turn = await endpoint.AttachQueue.WaitForTurnAsync(urgent, attempt.Token);
                 try
                 {
+                    // After any client's failed logins, the leader delays all logins from a proxy without credentials.
+                    using var turnEnd = new CancellationTokenSource(
+                        endpoint.Options.PeerToken is null ? MaxUntrustedTurn : Timeout.InfiniteTimeSpan);
+                    await using var release = turnEnd.Token.Register(turn.Dispose);
                     if (await ConnectAsync(leader, attempt.Token) is { } connection)
                     {
                         return connection;

@@ -114,6 +114,19 @@ public sealed class AdmissionTicketTests
         Assert.True(ticket.WaitForLoginAsync("second").IsCompleted);
     }
 
+    [Fact]
+    public async Task A_closing_HTTP_connection_keeps_its_ticket_and_is_aborted_if_its_output_stays_unread()
+    {
+        var connection = new UnreadConnection();
+
+        var serving = AdmissionExtensions.ServeConnectionAsync(_admission, connection, _ => Task.CompletedTask);
+
+        Assert.Equal(AdmissionState.Unauthenticated, connection.GetTicket().State);
+        _time.Advance(TimeSpan.FromMinutes(1));
+        await serving.WaitAsync(Eventually.Deadline);
+        Assert.Equal(AdmissionState.Closed, connection.GetTicket().State);
+    }
+
     private AdmissionTicket Enter(string address = "10.0.0.1")
     {
         var connection = new DefaultConnectionContext { RemoteEndPoint = new IPEndPoint(IPAddress.Parse(address), 1) };
@@ -127,6 +140,19 @@ public sealed class AdmissionTicketTests
         {
             using var ticket = Enter(address);
             ticket.OnLoginFailed();
+        }
+    }
+
+    private sealed class UnreadConnection : DefaultConnectionContext
+    {
+        private readonly TaskCompletionSource _aborted = new();
+
+        public override void Abort(ConnectionAbortedException abortReason) => _aborted.TrySetResult();
+
+        public override async ValueTask DisposeAsync()
+        {
+            await _aborted.Task;
+            await base.DisposeAsync();
         }
     }
 }

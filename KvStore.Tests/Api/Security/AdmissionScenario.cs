@@ -94,6 +94,16 @@ internal sealed class AdmissionScenario : IAsyncDisposable
         return (await Server.Client.RequestAsync(request)).Status;
     }
 
+    /// <summary>Lists the keys on a connection of its own, with Basic authentication, and returns the status.</summary>
+    public async Task<HttpStatusCode> ListKeysAsync(string credentials, string? host = null)
+    {
+        using var request = new HttpRequestMessage(HttpMethod.Get, "/keys");
+        request.Headers.ConnectionClose = true;
+        request.Headers.Host = host;
+        request.Headers.Authorization = new("Basic", Convert.ToBase64String(Encoding.UTF8.GetBytes(credentials)));
+        return (await Server.Client.RequestAsync(request)).Status;
+    }
+
     /// <summary>Returns the value of one of the <c>kvstore_admission_*</c> metrics.</summary>
     public static async Task<int> GetMetricAsync(NodeEndpoint server, string name)
     {

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Sockets;
 using KvStore.Transport;
 using Microsoft.Extensions.DependencyInjection;
 using static KvStore.Tests.Api.AdmissionScenario;
@@ -169,5 +170,70 @@ public sealed class AdmissionTests
         Assert.Matches(LimitError, await proxy.ExecuteAsync($"AUTH {Password}"));
         Assert.Equal("+OK", await proxy.ExecuteAsync($"AUTH {Secret}"));
         await test.Cluster.AddNodeAsync("added");
+    }
+
+    [Fact]
+    public async Task Anonymous_bodies_at_a_proxy_displace_each_other_and_no_client()
+    {
+        await using var test = await StartAsync("proxy");
+        var established = await test.LogInAsync();
+        const string Head = "POST /keys HTTP/1.1\r\nHost: localhost\r\nContent-Length: 400000\r\n\r\n";
+
+        var unfinished = await test.OpenAsync(test.Server.Address.Port, 24, Head + new string(' ', 70_000));
+
+        await Eventually.IsTrueAsync("half of them to be dropped", async () =>
+            test.Server.GetBudget().EvictionCount > 0
+            || await GetMetricAsync(test.Server, "dropped_connections") >= unfinished.Count / 2);
+        unfinished.ForEach(client => client.Dispose());
+        await test.Server.WaitUntilReleasedAsync();
+        using var honest = new HttpClient { BaseAddress = test.Server.Address };
+        honest.DefaultRequestHeaders.Authorization = new("Bearer", Password);
+        (await honest.PutKeyAsync("city", new string('a', 300_000))).AssertOk();
+        Assert.Equal("+PONG", await established.ExecuteAsync("PING"));
+        Assert.Equal(0, test.Server.GetBudget().EvictionCount);
+    }
+
+    [Theory]
+    [InlineData("node tls")]
+    [InlineData("proxy tls runtime")]
+    public async Task Unfinished_TLS_handshakes_are_charged_and_displace_each_other(string kind)
+    {
+        await using var test = await StartAsync(kind);
+        var established = await test.LogInAsync();
+
+        foreach (var port in new[] { test.Server.RedisPort, test.Server.Address.Port })
+        {
+            var dropCount = await GetMetricAsync(test.Server, "dropped_connections");
+            var unfinished = await test.OpenAsync(port, 4, "\u0016"); // The first byte of any handshake.
+
+            await WaitUntilClosedAsync(unfinished[0]);
+            Assert.NotEqual(dropCount, await GetMetricAsync(test.Server, "dropped_connections"));
+            unfinished.ForEach(client => client.Dispose());
+            await test.Server.WaitUntilReleasedAsync();
+        }
+
+        Assert.Equal("+PONG", await established.ExecuteAsync("PING"));
+        Assert.Equal(0, test.Server.GetBudget().EvictionCount);
+    }
+
+    [Fact]
+    public async Task A_write_is_checked_against_the_users_of_when_its_body_has_arrived()
+    {
+        await using var test = await StartAsync("node", password: "");
+        var admin = await test.LogInAsync(Secret);
+        const string Body = """{"key":"k","value":"v"}""";
+        var head = "POST /keys HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
+            + $"Expect: 100-continue\r\nContent-Length: {Body.Length}\r\n\r\n";
+        using var client = new TcpClient();
+        await client.ConnectAsync(IPAddress.Loopback, test.Server.Address.Port);
+        using var response = new StreamReader(client.GetStream());
+        await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes(head));
+        Assert.Equal("HTTP/1.1 100 Continue", await response.ReadLineAsync());
+        Assert.Equal("", await response.ReadLineAsync());
+
+        Assert.Equal("+OK", await admin.ExecuteAsync("ACL SETUSER default off"));
+        await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes(Body));
+
+        Assert.Equal("HTTP/1.1 401 Unauthorized", await response.ReadLineAsync());
     }
 }

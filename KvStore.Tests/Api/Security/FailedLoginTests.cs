@@ -65,4 +65,72 @@ public sealed class FailedLoginTests
         Assert.Equal("+OK", replies[^1]);
         Assert.InRange(await GetMetricAsync(test.Cluster.Leader, "delayed_logins"), 1, Failures);
     }
+
+    [Theory]
+    [InlineData("node")]
+    [InlineData("proxy")]
+    public async Task A_password_counts_as_a_failure_only_where_the_answer_shows_that_it_is_not_the_secret(string kind)
+    {
+        await using var test = await StartAsync(kind, password: "");
+        Assert.Equal(HttpStatusCode.OK, await test.ListKeysAsync("default:any"));
+        Assert.Equal(HttpStatusCode.MisdirectedRequest, await test.ListKeysAsync("default:guess", "example.com"));
+        Assert.Equal("+OK", await test.Server.ExecuteAsync("ACL SETUSER default -@all"));
+        Assert.Equal(HttpStatusCode.Forbidden, await test.ListKeysAsync("default:"));
+        Assert.Equal(HttpStatusCode.Forbidden, await test.ListKeysAsync("default:guess"));
+
+        await WaitForFailuresAsync(test.Server, 2);
+        await WaitForFailuresAsync(test.Cluster.Leader, kind == "node" ? 2 : 0);
+    }
+
+    [Fact]
+    public async Task A_password_for_any_user_that_has_none_counts_as_a_guess_at_the_secret()
+    {
+        await using var test = await StartAsync("node", password: "");
+        var client = await test.LogInAsync("any");
+        Assert.Equal("+OK", await client.ExecuteAsync("ACL SETUSER guest on nopass ~* &* +@all"));
+
+        Assert.Equal("+OK", await client.ExecuteAsync("AUTH guest guess"));
+
+        await WaitForFailuresAsync(test.Server, 1);
+    }
+
+    [Fact]
+    public async Task A_full_node_blames_neither_a_correct_password_nor_a_proxy()
+    {
+        await using var test = await StartAsync("node", password: "");
+        await using var proxy = await test.Cluster.StartProxyAsync();
+        Assert.Equal("+OK", await (await test.ConnectAsync()).ExecuteAsync("ACL SETUSER ana on >pw ~* +@all"));
+        await Eventually.IsTrueAsync(
+            "the node to be full", async () => await (await test.ConnectAsync()).ExecuteAsync("PING") != "+PONG");
+        using var request = new HttpRequestMessage(HttpMethod.Get, "/keys");
+        request.Headers.Authorization = new("Bearer", "guess");
+
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, await test.ListKeysAsync("ana:pw"));
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, (await proxy.Client.RequestAsync(request)).Status);
+
+        await WaitForFailuresAsync(test.Server, 0);
+        await WaitForFailuresAsync(proxy, 1);
+    }
+
+    [Fact]
+    public async Task A_client_that_is_killed_during_delayed_logins_gets_no_more_messages_or_commands()
+    {
+        await using var test = await StartAsync("node");
+        var admin = await test.LogInAsync();
+        var client = await test.LogInAsync();
+        var id = (await client.ExecutePipelineAsync("HELLO 3", "CLIENT ID", "PSUBSCRIBE *"))[1][1..];
+        await client.SendPipelineAsync([.. Enumerable.Repeat("AUTH guess", 40), "ECHO protected"]);
+        await client.ReadRepliesAsync(5);
+
+        Assert.Equal(":1", await admin.ExecuteAsync($"CLIENT KILL ID {id}"));
+        await admin.ExecuteAsync("PUBLISH news protected");
+
+        while (await client.ReadReplyAsync() is { } reply)
+        {
+            Assert.StartsWith("-WRONGPASS", reply);
+        }
+    }
+
+    private static Task<int> WaitForFailuresAsync(NodeEndpoint server, int count) => Eventually.WaitForAsync(
+        () => GetMetricAsync(server, "failed_logins"), actual => actual == count, actual => $"{actual}", "failures");
 }

@@ -52,7 +52,9 @@ public sealed class HttpRequestMemoryTests : IAsyncLifetime, IDisposable
     {
         await StartAsync(scheme, sockets);
 
-        const string Head = "POST /keys HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1300000\r\n\r\n";
+        // The first request makes the connection a client's at the proxy too.
+        const string Head = "GET /keys/a HTTP/1.1\r\nHost: localhost\r\n\r\n"
+            + "POST /keys HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1300000\r\n\r\n";
         foreach (var server in new InProcessHost[] { _cluster.Leader, _proxy })
         {
             await using (var stalled = new StalledClients(server))
@@ -121,6 +123,29 @@ public sealed class HttpRequestMemoryTests : IAsyncLifetime, IDisposable
             using var response = await server.Client.SendAsync(request);
             Assert.Equal((HttpStatusCode.OK, HttpVersion.Version11), (response.StatusCode, response.Version));
         }
+    }
+
+    [Fact]
+    public async Task A_query_with_far_more_parameters_than_any_request_needs_is_not_parsed()
+    {
+        await StartAsync("http", sockets: "");
+        var query = string.Join('&', Enumerable.Range(0, 65).Select(i => $"p{i}=1"));
+
+        (await _cluster.Client.FetchAsync($"/keys?{query}")).AssertProblem(HttpStatusCode.UnprocessableEntity);
+    }
+
+    [Fact]
+    public async Task An_endpoint_cannot_be_configured_for_HTTP2()
+    {
+        await StartAsync("https", sockets: "");
+        var url = $"https://127.0.0.1:{FreePort.Next()}";
+        await using var proxy = await _cluster.StartProxyAsync(
+            new() { ["Kestrel:Endpoints:Api:Url"] = url, ["Kestrel:Endpoints:Api:Protocols"] = "Http1AndHttp2" });
+
+        using var request = new HttpRequestMessage(HttpMethod.Get, $"{url}/alive") { Version = HttpVersion.Version20 };
+        using var response = await _proxy.Client.SendAsync(request);
+
+        Assert.Equal(HttpVersion.Version11, response.Version);
     }
 
     private async Task StartAsync(string scheme, string sockets)

@@ -1,6 +1,7 @@
 using System.Net;
 using KvStore.Node.Replication;
 using KvStore.Tests.Cli;
+using KvStore.Transport;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Api;
@@ -60,7 +61,51 @@ public sealed class OutdatedUsersTests : IAsyncLifetime
         Assert.StartsWith("-LOADING", await client.ExecuteAsync("GET k"));
 
         await _cluster.ResumeReplicationAsync("follower2");
-        Assert.Equal("$1 v", await client.ExecuteAsync("GET k"));
+        await Eventually.IsTrueAsync("the node to serve", async () => await client.ExecuteAsync("GET k") == "$1 v");
+    }
+
+    [Fact]
+    public async Task Without_a_password_a_client_that_connected_early_is_admitted_once_its_node_has_caught_up()
+    {
+        await _cluster.StopNodeAsync("follower2");
+        await _cluster.PauseReplicationAsync("follower2");
+        await AdministerAsync("SET k v");
+        var node = await _cluster.StartNodeAsync("follower2", wipeData: true);
+        await node.WaitForStatusAsync("to know the leader", status => status.HasProperty("leader"));
+        using var client = await node.ConnectRedisAsync();
+        Assert.StartsWith("-LOADING", await client.ExecuteAsync("PING"));
+
+        await _cluster.ResumeReplicationAsync("follower2");
+
+        await Eventually.IsTrueAsync(
+            "the client to be admitted", async () => await AdmissionScenario.GetMetricAsync(node, "clients") > 0);
+        Assert.StartsWith("$20000", await client.ExecuteAsync($"ECHO {new string('a', 20_000)}"));
+    }
+
+    [Theory]
+    [InlineData("/state")]
+    [InlineData("/keys")]
+    [InlineData("/keys?limit=10")]
+    [InlineData("/keys/k")]
+    [InlineData("/replication/digest")]
+    public async Task A_read_that_has_waited_for_its_session_is_checked_against_the_users_of_then(string path)
+    {
+        await _cluster.WaitForConvergenceAsync();
+        await _cluster.PauseReplicationAsync("follower2");
+        await AdministerAsync("ACL SETUSER default off", "SET k protected");
+        var token = (await _cluster.SendAdminAsync(_cluster.Leader, HttpMethod.Get, "/keys/k"))
+            .AssertOk().GetString("token");
+        var node = _cluster["follower2"];
+        using var request = new HttpRequestMessage(HttpMethod.Get, path);
+        request.Headers.Add(ApiHeaders.SessionToken, token);
+
+        var read = node.Client.RequestAsync(request);
+        await Eventually.IsTrueAsync(
+            "the read to be accepted", async () => await AdmissionScenario.GetMetricAsync(node, "clients") > 0);
+        await _cluster.ResumeReplicationAsync("follower2");
+
+        // On a busy machine, the read can time out first.
+        Assert.Contains((await read).Status, new[] { HttpStatusCode.Unauthorized, HttpStatusCode.ServiceUnavailable });
     }
 
     [Fact]

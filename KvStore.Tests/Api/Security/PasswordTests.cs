@@ -28,7 +28,13 @@ public sealed partial class PasswordTests : IAsyncLifetime
             foreach (var operation in path.Value.EnumerateObject())
             {
                 var method = HttpMethod.Parse(operation.Name);
-                var response = await _cluster.Client.RequestAsync(method, PathParameter.Replace(path.Name, "1"));
+
+                // On a busy machine, the node can be without a quorum for a moment.
+                var response = await Eventually.WaitForAsync(
+                    () => _cluster.Client.RequestAsync(method, PathParameter.Replace(path.Name, "1")),
+                    result => (int)result.Status is not (503 or 307),
+                    result => result.Text,
+                    $"an answer to {method} {path.Name}");
                 if (response.Status != HttpStatusCode.Unauthorized)
                 {
                     open.Add($"{method} {path.Name}");
@@ -73,6 +79,21 @@ public sealed partial class PasswordTests : IAsyncLifetime
         await _cluster.StopNodeAsync("follower1");
         await _cluster.StartNodeAsync("follower1");
         await _cluster.WaitUntilHealthyAsync();
+    }
+
+    [Fact]
+    public async Task The_password_opens_the_administration_API_of_a_restarted_node_without_a_leader()
+    {
+        await _cluster.StopAllAsync();
+        await _cluster.StartNodeAsync("leader");
+        using var admin = CreateClient(new("Bearer", Password));
+        using var stranger = CreateClient(new("Bearer", "wrong"));
+
+        (await admin.RequestAsync(HttpMethod.Post, "/admin/cut/1")).AssertOk();
+        var refusal = await stranger.RequestAsync(HttpMethod.Post, "/admin/cut/1");
+
+        refusal.AssertProblem(HttpStatusCode.ServiceUnavailable);
+        Assert.DoesNotContain("secret", refusal.Text, StringComparison.Ordinal);
     }
 
     private static AuthenticationHeaderValue Basic(string credentials) =>

@@ -45,6 +45,9 @@ public sealed class HttpMemory
     /// <summary>The connection's TLS handshake, until the first request shows that it has ended.</summary>
     internal TlsHandshake? Handshake { get; set; }
 
+    // The margin is for the connection's other buffers.
+    private long MaxUnauthenticatedBytes => Admission.GetBufferShare(_account.Budget) - SmallBytes;
+
     /// <summary>Returns the memory of a request's connection.</summary>
     public static HttpMemory Of(HttpContext context) => context.Features.GetRequiredFeature<HttpMemory>();
 
@@ -79,6 +82,8 @@ public sealed class HttpMemory
                     }
                     else
                     {
+                        // The room to grow must not get a body refused that fits.
+                        capacity = Math.Max(receivedBytes, Math.Min(capacity, MaxUnauthenticatedBytes / copies));
                         ChargeUnauthenticatedBody(capacity * copies);
                     }
 
@@ -182,10 +187,13 @@ public sealed class HttpMemory
         {
             await next(context);
             memory._body.Set(0);
-            if (context.Response.BodyWriter.UnflushedBytes is > SmallBytes and var unsentBytes)
+
+            // After an upgrade, the writer cannot tell.
+            var writer = context.Response.BodyWriter;
+            if (writer is { CanGetUnflushedBytes: true, UnflushedBytes: > SmallBytes and var unsentBytes })
             {
                 // The transport is charged for what it is given, but TLS passes a response on one record at a time.
-                var sending = context.Response.BodyWriter.FlushAsync();
+                var sending = writer.FlushAsync();
                 memory.OnSendingResponse();
                 memory.HoldResponse(context.Request.IsHttps ? unsentBytes : 0);
                 await sending;
@@ -226,7 +234,7 @@ public sealed class HttpMemory
         var budget = _account.Budget;
         var isSmall = bytes <= SmallBytes;
         var freeBytes = (isSmall ? budget.LimitBytes : budget.MaxReservedBytes) - budget.UsedBytes;
-        if (bytes - _body.Bytes > freeBytes || (!isSmall && bytes + SmallBytes > Admission.GetBufferShare(budget)))
+        if (bytes - _body.Bytes > freeBytes || (!isSmall && bytes > MaxUnauthenticatedBytes))
         {
             throw new ApiException(ApiProblem.WriteRejected(
                 "There is no room for the first request of a connection, which may take a quarter of "

@@ -63,7 +63,9 @@ public sealed class HttpRequestMemoryTests : IAsyncLifetime, IDisposable
                 await server.WaitForEvictionAsync();
 
                 (await server.Client.PutKeyAsync("city", "Soroca")).AssertOk();
-                (await server.Client.PutKeyAsync("city", new string('a', 700_000))).AssertOk();
+
+                // The buffer of a chunked body can have twice its size, and must stay smaller than the stalled ones.
+                (await server.Client.PutKeyAsync("city", new string('a', 600_000))).AssertOk();
             }
 
             await server.WaitUntilReleasedAsync();

@@ -28,11 +28,12 @@ public sealed partial class PasswordTests : IAsyncLifetime
             foreach (var operation in path.Value.EnumerateObject())
             {
                 var method = HttpMethod.Parse(operation.Name);
+                var target = PathParameter.Replace(path.Name, "1");
 
-                // On a busy machine, the node can be without a quorum for a moment.
+                // On a busy machine, leadership can lapse or move, and other nodes refuse writes before the login.
                 var response = await Eventually.WaitForAsync(
-                    () => _cluster.Client.RequestAsync(method, PathParameter.Replace(path.Name, "1")),
-                    result => (int)result.Status is not (503 or 307),
+                    async () => await (await _cluster.WaitForLeaderAsync()).Client.RequestAsync(method, target),
+                    result => (int)result.Status is not (404 or 405 or 503),
                     result => result.Text,
                     $"an answer to {method} {path.Name}");
                 if (response.Status != HttpStatusCode.Unauthorized)

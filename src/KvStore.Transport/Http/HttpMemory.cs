@@ -227,14 +227,13 @@ public sealed class HttpMemory
         }
     }
 
-    // A proxy holds the first body of a connection before it knows who sent it. Such a body takes only free memory,
-    // and only as it arrives.
+    // A proxy holds the first body of a connection before it knows who sent it. A large one takes only free memory,
+    // and only as it arrives. A small one is never refused, or stalled clients could keep every new one from writing.
     private void ChargeUnauthenticatedBody(long bytes)
     {
         var budget = _account.Budget;
-        var isSmall = bytes <= SmallBytes;
-        var freeBytes = (isSmall ? budget.LimitBytes : budget.MaxReservedBytes) - budget.UsedBytes;
-        if (bytes - _body.Bytes > freeBytes || (!isSmall && bytes > MaxUnauthenticatedBytes))
+        var freeBytes = budget.MaxReservedBytes - budget.UsedBytes;
+        if (bytes > SmallBytes && (bytes - _body.Bytes > freeBytes || bytes > MaxUnauthenticatedBytes))
         {
             throw new ApiException(ApiProblem.WriteRejected(
                 "There is no room for the first request of a connection, which may take a quarter of "

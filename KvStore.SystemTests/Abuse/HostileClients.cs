@@ -27,7 +27,9 @@ internal sealed class HostileClients(NodeEndpoint server, string? secret, Cancel
     private const int Subscribers = 4;
     private const int ChannelsPerRequest = 500;
     private const int StreamsPerInterval = 250;
-    private const int MaxReconnectDelayMs = 8_000;
+
+    // Tens of thousands of clients that came back at once would only exhaust the processors, which nothing defends.
+    private const int MaxReconnectDelayMs = 20_000;
 
     private static readonly TimeSpan PaceInterval = TimeSpan.FromMilliseconds(200);
     private static readonly byte[] Filler = Encode(new string('a', (int)ApiLimits.MaxBodyBytes - 1));

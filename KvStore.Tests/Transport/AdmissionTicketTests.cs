@@ -80,6 +80,18 @@ public sealed class AdmissionTicketTests
     }
 
     [Fact]
+    public void A_small_buffer_outlasts_larger_ones_that_came_later()
+    {
+        AdmissionTicket[] tickets = [Enter(), Enter(), Enter()];
+
+        new MemoryCharge(tickets[0].Connection.GetAccount(), MemoryUse.Input).Set(16 << 10);
+        new MemoryCharge(tickets[1].Connection.GetAccount(), MemoryUse.Input).Set(BudgetBytes / 8);
+        new MemoryCharge(tickets[2].Connection.GetAccount(), MemoryUse.Input).Set(BudgetBytes / 8);
+
+        Assert.Equal([false, true, false], tickets.Select(ticket => ticket.Dropped.IsCancellationRequested));
+    }
+
+    [Fact]
     public async Task Failures_delay_a_new_connection_of_that_network_for_at_most_a_second_until_they_are_forgiven()
     {
         FailOften("2001:db8::1");

@@ -44,6 +44,19 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         var account = client.GetAccount();
         account.Describe = () => $"the Redis client {id} at {client.RemoteEndPoint}";
         account.Disconnect = Abort;
+
+        // A flood of silent connections must not reach the leader, where it would displace those that are logging in.
+        if (endpoint.RequiresLogin)
+        {
+            var first = await _input.Reader.ReadAsync(endpoint.Stopping);
+            var hasLeft = first.Buffer.IsEmpty && first.IsCompleted;
+            _input.Reader.AdvanceTo(first.Buffer.Start);
+            if (hasLeft)
+            {
+                return;
+            }
+        }
+
         _ticket.SuspendDeadline(); // Only a leader can tell whether the client needs a password.
         Leader? lostLeader = null;
         while (await new SessionAttacher(client, id, _input, _state, endpoint).AttachAsync() is { } connection)

@@ -45,6 +45,13 @@ internal sealed class RedisEndpoint(
 
     public ILogger Logger => logger;
 
+    /// <summary>Whether the leader has asked the latest session to log in. Thread-safe.</summary>
+    public bool RequiresLogin
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
     public AttachQueue AttachQueue { get; } = new();
 
     public SubscriberGate Subscribers { get; } = new(time);

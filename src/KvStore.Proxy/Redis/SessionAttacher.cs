@@ -176,7 +176,8 @@ internal sealed class SessionAttacher(
         var response = (await connection.Stream.Input.ReadAtLeastAsync(RelayProtocol.HeaderBytes)).Buffer;
         if (response.Length < RelayProtocol.HeaderBytes)
         {
-            throw new IOException("The node closed the connection.");
+            // A leader that has displaced one stream still works, and the other sessions must not lose it.
+            return connection.Tunnel.IsOpen ? false : throw new IOException("The node closed the connection.");
         }
 
         switch ((RelayFrame)response.FirstSpan[0])
@@ -185,6 +186,7 @@ internal sealed class SessionAttacher(
                 Refuse($"ERR max number of clients reached. {endpoint.Admission.LimitMessage}");
                 return false;
             case RelayFrame.Attached or RelayFrame.AttachedUnauthenticated:
+                endpoint.RequiresLogin = (RelayFrame)response.FirstSpan[0] == RelayFrame.AttachedUnauthenticated;
                 connection.Stream.Input.AdvanceTo(response.GetPosition(RelayProtocol.HeaderBytes));
                 return true;
             case RelayFrame.Detached:

@@ -39,7 +39,11 @@ public sealed class Admission
     private readonly Lock _gate = new();
     private readonly HashSet<AdmissionTicket> _tickets = [];
     private readonly LinkedList<AdmissionTicket> _unauthenticated = []; // Oldest first.
-    private readonly LinkedList<AdmissionTicket> _buffering = []; // Those that hold buffers, longest first.
+
+    // Those that hold buffers, by the binary logarithm of their size, and then in order of arrival.
+    private readonly LinkedList<AdmissionTicket>[] _buffering =
+        [.. Enumerable.Range(0, 8 * sizeof(long)).Select(_ => new LinkedList<AdmissionTicket>())];
+
     private readonly List<AdmissionTicket> _tunnels = [];
     private long _bufferBytes;
     private int _clientCount;
@@ -272,13 +276,11 @@ public sealed class Admission
 
     private void RecordBuffers(AdmissionTicket ticket, long bytes)
     {
-        if (ticket.BufferBytes == 0 && bytes > 0)
+        var sizeClass = bytes > 0 ? _buffering[long.Log2(bytes)] : null;
+        if (ticket.BufferNode.List != sizeClass)
         {
-            _buffering.AddLast(ticket.BufferNode);
-        }
-        else if (ticket.BufferBytes > 0 && bytes == 0)
-        {
-            _buffering.Remove(ticket.BufferNode);
+            ticket.BufferNode.List?.Remove(ticket.BufferNode);
+            sizeClass?.AddLast(ticket.BufferNode);
         }
 
         _bufferBytes += bytes - ticket.BufferBytes;
@@ -286,6 +288,7 @@ public sealed class Admission
     }
 
     // Buffers get a quarter of the budget, which would otherwise evict its largest holder: an authenticated client.
+    // Large ones go first, because a few of them would otherwise push out a login within milliseconds.
     private void DropExcess()
     {
         while (true)
@@ -299,7 +302,8 @@ public sealed class Admission
                     return;
                 }
 
-                oldest = (isTooMany ? _unauthenticated : _buffering).First!.Value;
+                var queue = isTooMany ? _unauthenticated : Array.FindLast(_buffering, static list => list.Count > 0)!;
+                oldest = queue.First!.Value;
                 ChangeState(oldest, AdmissionState.Closed);
             }
 

@@ -18,7 +18,7 @@ public sealed class SocketTransport(
     SocketThreads threads, int maxUnsentBytes, IMemoryPoolFactory<byte> pools, MemoryBudget budget)
     : IConnectionListenerFactory, IMemoryPoolFeature
 {
-    private const int ListenBacklog = 512;
+    private const int ListenBacklog = 4_096; // The default limit of Linux. A dropped SYN costs its client 1 s.
 
     MemoryPool<byte> IMemoryPoolFeature.MemoryPool { get; } = pools.Create(new MemoryPoolOptions { Owner = "kvstore" });
 

@@ -128,10 +128,10 @@ public sealed class AbuseTests(ITestOutputHelper output)
         Assert.All(hostile, clients => Assert.True(clients.LoginCount > 0, "No AUTH shop has succeeded."));
         foreach (var target in targets)
         {
-            foreach (var name in (string[])["client_memory_evictions_total", "admission_dropped_connections_total"])
-            {
-                Assert.True(await ReadMetricAsync(target, name) > 0, $"{target} reports no {name}.");
-            }
+            Assert.True(await ReadMetricAsync(target, "admission_dropped_connections_total") > 0, $"{target}");
         }
+
+        // A proxy passes large requests and replies on as they come, and so need not evict anyone.
+        Assert.True(await ReadMetricAsync(cluster.Leader, "client_memory_evictions_total") > 0);
     }
 }

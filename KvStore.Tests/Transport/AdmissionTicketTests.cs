@@ -92,6 +92,22 @@ public sealed class AdmissionTicketTests
     }
 
     [Fact]
+    public void A_newcomer_displaces_many_smaller_buffers_but_no_request_that_is_being_served()
+    {
+        var served = Enter();
+        new MemoryCharge(served.Connection.GetAccount(), MemoryUse.Commands).Set(BudgetBytes / 32);
+        var idle = Enumerable.Range(0, 7).Select(_ => Enter()).ToList();
+        idle.ForEach(
+            ticket => new MemoryCharge(ticket.Connection.GetAccount(), MemoryUse.Input).Set(BudgetBytes / 32));
+        var newcomer = Enter();
+
+        new MemoryCharge(newcomer.Connection.GetAccount(), MemoryUse.Input).Set(BudgetBytes / 16);
+
+        Assert.False(newcomer.Dropped.IsCancellationRequested || served.Dropped.IsCancellationRequested);
+        Assert.Equal(2, idle.Count(ticket => ticket.Dropped.IsCancellationRequested));
+    }
+
+    [Fact]
     public async Task Failures_delay_a_new_connection_of_that_network_for_at_most_a_second_until_they_are_forgiven()
     {
         FailOften("2001:db8::1");

@@ -30,9 +30,8 @@ internal sealed class ClientOutput(RedisConnection connection)
     /// <summary>Whether so much has been written that it must be sent before the next request executes.</summary>
     public bool IsLarge => _replies.Output.UnflushedBytes > SendThresholdBytes || _writing.Bytes != 0;
 
-    /// <summary>Waits until the output is no longer <see cref="IsBackedUp"/>.</summary>
-    /// <exception cref="TimeoutException">The client does not read.</exception>
-    public Task WaitUntilReadAsync() => _reading.WaitAsync(SendTimeout);
+    /// <summary>Waits until the output is no longer <see cref="IsBackedUp"/>, or the client is disconnected.</summary>
+    public Task WaitUntilReadAsync() => _reading;
 
     /// <summary>
     /// Keeps the room of a reply that is about to be written, until the transport has charged for it. Thread-safe.
@@ -120,8 +119,17 @@ internal sealed class ClientOutput(RedisConnection connection)
 
         if (!IsBackedUp && connection.Account.WaitForOutputAsync() is { IsCompleted: false } reading)
         {
-            _reading = reading;
-            reading.GetAwaiter().UnsafeOnCompleted(connection.Wake);
+            _reading = AbortUnlessReadAsync(reading);
+            _reading.GetAwaiter().UnsafeOnCompleted(connection.Wake);
+        }
+    }
+
+    private async Task AbortUnlessReadAsync(Task reading)
+    {
+        await reading.WaitAsync(SendTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!reading.IsCompleted)
+        {
+            connection.Abort();
         }
     }
 

@@ -18,6 +18,8 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     // Limits the total input, because an unauthenticated client could otherwise pile up replies that it never reads.
     private const int MaxUnauthenticatedBytes = 64 << 10;
 
+    private const int ReadAheadShare = 16; // Of the memory budget. The buffer can be twice as large.
+
     private readonly PipeReader _input = transport.Transport.Input;
     private readonly RequestReader _requestReader = new(ArgumentLimits.ForRequests);
     private readonly RedisServer _server = connection.Server;
@@ -97,14 +99,24 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 _calls.RestartTimer();
             }
 
-            // A client may send a whole pipeline before it reads, so its input is received ahead, within reason.
-            if (_output.IsBackedUp && unread.Length > _server.Memory.LimitBytes / 8)
+            for (var count = 0; AcceptsRequests; count++)
             {
-                await _output.WaitUntilReadAsync();
-            }
+                if (_output.IsBackedUp && !unread.IsEmpty)
+                {
+                    // A client may send a whole pipeline before it reads, so some of its input is received ahead.
+                    if (!isLastRead && unread.Length < _server.Memory.LimitBytes / ReadAheadShare)
+                    {
+                        break;
+                    }
 
-            for (var count = 0; MayExecute(isLastRead) && TryReadRequest(ref unread, out var request); count++)
-            {
+                    await _output.WaitUntilReadAsync();
+                }
+
+                if (!AcceptsRequests || !TryReadRequest(ref unread, out var request))
+                {
+                    break;
+                }
+
                 var requestStart = _requestEnd;
                 _requestEnd = _consumedBytes + received.Buffer.Length - unread.Length;
                 if (requestStart == 0 && transport is TunnelStream && RelayHandshake.IsHandshake(request))
@@ -189,8 +201,6 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         await _output.SendReadyAsync();
         return isInputComplete || connection.IsClosing;
     }
-
-    private bool MayExecute(bool isLastRead) => AcceptsRequests && (isLastRead || !_output.IsBackedUp);
 
     // This precedes the parsing, because a client that has been admitted may send larger requests.
     private async ValueTask WaitForAdmissionAsync(ReadOnlySequence<byte> unread)

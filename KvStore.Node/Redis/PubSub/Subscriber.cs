@@ -14,8 +14,8 @@ namespace KvStore.Node.Redis;
 /// </param>
 internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
 {
-    // A longer message is sent from where it is, and so are the shared ones in a longer backlog. That backlog would
-    // otherwise be copied for each subscriber before any is charged.
+    // A longer message is sent from where it is, and so are the shared ones in a longer backlog while memory is
+    // scarce. That backlog would otherwise be copied for each subscriber before any is charged.
     private const int MaxCopiedBytes = 64 << 10;
 
     // Estimates of the objects that surround a message or a name, here and in the broker.
@@ -116,7 +116,9 @@ internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
         {
             totalBytes += message.Length;
             var isSentInPlace = message.Length > MaxCopiedBytes
-                || (totalBytes > MaxCopiedBytes && SharedBuffer.Find(message) is not null);
+                || (totalBytes > MaxCopiedBytes
+                    && account.Budget.WouldBeScarce(totalBytes)
+                    && SharedBuffer.Find(message) is not null);
             var copiedBytes = isSentInPlace ? 1 : message.Length;
             var buffer = output.GetSpan(copiedBytes);
             message.Span[..copiedBytes].CopyTo(buffer);

@@ -108,11 +108,11 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
         await client.SendPipelineAsync([.. Enumerable.Repeat("GET key", 300)]);
         await Eventually.IsTrueAsync("backpressure", () => Task.FromResult(connection.Output.IsBackedUp));
 
-        await client.SendPipelineAsync([.. Enumerable.Repeat($"EXISTS {new string('x', 1_000)}", 2_000)]);
+        await client.SendPipelineAsync([.. Enumerable.Repeat($"EXISTS {new string('x', 1_000)}", 1_500)]);
 
         await Eventually.IsTrueAsync(
             "the input to be received", () => Task.FromResult(connection.Account.GetBytes(MemoryUse.Input) >= 2 * Mb));
-        Assert.Equal(":0", (await client.ReadRepliesAsync(2_300))[^1]);
+        Assert.Equal(":0", (await client.ReadRepliesAsync(1_800))[^1]);
     }
 
     [Fact]

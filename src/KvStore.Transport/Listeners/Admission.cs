@@ -39,13 +39,8 @@ public sealed class Admission
     private readonly Lock _gate = new();
     private readonly HashSet<AdmissionTicket> _tickets = [];
     private readonly LinkedList<AdmissionTicket> _unauthenticated = []; // Oldest first.
-
-    // Those that hold buffers, by the binary logarithm of their size, and then in order of arrival.
-    private readonly LinkedList<AdmissionTicket>[] _buffering =
-        [.. Enumerable.Range(0, 8 * sizeof(long)).Select(_ => new LinkedList<AdmissionTicket>())];
-
+    private readonly BufferShare _buffers = new();
     private readonly List<AdmissionTicket> _tunnels = [];
-    private long _bufferBytes;
     private int _clientCount;
     private long _dropCount;
     private long? _loggedAt;
@@ -219,11 +214,11 @@ public sealed class Admission
         Drop(ticket, $"it took longer than {TimeoutSetting}");
     }
 
-    internal void OnBuffersChanged(AdmissionTicket ticket, long bytes)
+    internal void OnBuffersChanged(AdmissionTicket ticket, long bytes, bool canBeDisplaced)
     {
         lock (_gate)
         {
-            RecordBuffers(ticket, ticket.State == AdmissionState.Unauthenticated ? bytes : 0);
+            _buffers.Set(ticket, ticket.State == AdmissionState.Unauthenticated ? bytes : 0, canBeDisplaced);
         }
 
         DropExcess();
@@ -245,7 +240,7 @@ public sealed class Admission
                 return;
             case AdmissionState.Unauthenticated:
                 _unauthenticated.Remove(ticket.QueueNode);
-                RecordBuffers(ticket, bytes: 0);
+                _buffers.Set(ticket, bytes: 0, canBeDisplaced: false);
                 ticket.SuspendDeadline();
                 break;
             case AdmissionState.Client:
@@ -274,36 +269,22 @@ public sealed class Admission
         }
     }
 
-    private void RecordBuffers(AdmissionTicket ticket, long bytes)
-    {
-        var sizeClass = bytes > 0 ? _buffering[long.Log2(bytes)] : null;
-        if (ticket.BufferNode.List != sizeClass)
-        {
-            ticket.BufferNode.List?.Remove(ticket.BufferNode);
-            sizeClass?.AddLast(ticket.BufferNode);
-        }
-
-        _bufferBytes += bytes - ticket.BufferBytes;
-        ticket.BufferBytes = bytes;
-    }
-
     // Buffers get a quarter of the budget, which would otherwise evict its largest holder: an authenticated client.
-    // Large ones go first, because a few of them would otherwise push out a login within milliseconds.
     private void DropExcess()
     {
         while (true)
         {
-            AdmissionTicket oldest;
+            AdmissionTicket? oldest;
             lock (_gate)
             {
-                var isTooMany = _unauthenticated.Count > MaxUnauthenticated;
-                if (!isTooMany && _bufferBytes <= GetBufferShare(_budget))
+                oldest = _unauthenticated.Count > MaxUnauthenticated ? _unauthenticated.First!.Value
+                    : _buffers.Bytes > GetBufferShare(_budget) ? _buffers.FindVictim()
+                    : null;
+                if (oldest is null)
                 {
                     return;
                 }
 
-                var queue = isTooMany ? _unauthenticated : Array.FindLast(_buffering, static list => list.Count > 0)!;
-                oldest = queue.First!.Value;
                 ChangeState(oldest, AdmissionState.Closed);
             }
 

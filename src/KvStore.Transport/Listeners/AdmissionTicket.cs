@@ -26,7 +26,6 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
         Connection = connection;
         Tunnel = tunnel;
         QueueNode = new(this);
-        BufferNode = new(this);
         SetClientAddress(connection.RemoteEndPoint as IPEndPoint);
         _deadline = admission.Time.CreateTimer(
             _ => admission.OnDeadline(this), state: null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
@@ -63,10 +62,6 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     internal LinkedListNode<AdmissionTicket> QueueNode { get; }
 
     internal long QueuedAt { get; set; }
-
-    internal LinkedListNode<AdmissionTicket> BufferNode { get; }
-
-    internal long BufferBytes { get; set; }
 
     /// <summary>Counts the connection as a client, after it has authenticated.</summary>
     /// <param name="isOperator">Whether it may use the room that is reserved for the operator.</param>
@@ -186,7 +181,9 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     {
         if (_state == AdmissionState.Unauthenticated && !IsTunnel && _account is not null)
         {
-            _admission.OnBuffersChanged(this, _account.Bytes - _account.GetBytes(MemoryUse.Connection));
+            var isBeingServed = _account.GetBytes(MemoryUse.Commands) > 0 && _account.GetBytes(MemoryUse.Output) == 0;
+            var bytes = _account.Bytes - _account.GetBytes(MemoryUse.Connection);
+            _admission.OnBuffersChanged(this, bytes, canBeDisplaced: !isBeingServed);
         }
     }
 

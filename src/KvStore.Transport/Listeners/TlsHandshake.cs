@@ -20,7 +20,9 @@ internal sealed class TlsHandshake(ConnectionContext connection) : IDisposable
 
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan MaxTurnLength = TimeSpan.FromMilliseconds(250);
-    private static readonly TimeSpan MaxTurnWait = TimeSpan.FromSeconds(3);
+
+    // Silent connections can make every handshake wait this long, so it is well below the timeouts of probes and polls.
+    private static readonly TimeSpan MaxTurnWait = TimeSpan.FromMilliseconds(750);
 
     private readonly CancellationTokenSource _deadline = new();
     private MemoryCharge _charge = new(connection.GetAccount(), MemoryUse.Input);

@@ -315,11 +315,11 @@ public sealed class MemoryBudget
     private void RefuseExcessReservations()
     {
         var waiting = _reservations.Waiting;
-        var nextBytes = _reservations.GetCandidates().First().Reservation.Bytes;
-        var excessBytes = waiting.Sum(static reservation => reservation.Account.Bytes) + nextBytes - MaxReservedBytes;
-        foreach (var account in waiting.Skip(1).Reverse().Select(static reservation => reservation.Account).ToList())
+        var next = _reservations.GetCandidates().First().Reservation;
+        var excessBytes = waiting.Sum(static reservation => reservation.Account.Bytes) + next.Bytes - MaxReservedBytes;
+        foreach (var account in waiting.Reverse().Select(static reservation => reservation.Account).ToList())
         {
-            if (excessBytes > 0)
+            if (excessBytes > 0 && account != next.Account)
             {
                 excessBytes -= account.Bytes;
                 _reservations.Finish(account, isGranted: false);

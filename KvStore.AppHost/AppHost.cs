@@ -33,11 +33,14 @@ var kvstore = builder.AddKvStore("kvstore", redisPassword, prefix: "")
     .WithoutHttpsCertificate() // The examples in docs/ use plaintext connections, which work on every machine.
     .WithFixedPorts(primaryPorts: (Http: 8090, Redis: 6390), firstNodePorts: (Http: 8000, Redis: 6380), pagePort: 8010);
 
-// Only the nodes inherit the cluster's variables.
-builder.CreateResourceBuilder(kvstore.Resource.Primary)
-    .WithEnvironment("ALLOWED_HOSTS", allowedHosts)
-    .WithEnvironment("CLIENT_MEMORY_MB", clientMemory);
-builder.CreateResourceBuilder(kvstore.Resource.Page).WithEnvironment("ALLOWED_HOSTS", allowedHosts);
+// Only the nodes inherit the cluster's variables. A callback keeps these out of the dashboard's graph.
+builder.CreateResourceBuilder(kvstore.Resource.Primary).WithEnvironment(context =>
+{
+    context.EnvironmentVariables["ALLOWED_HOSTS"] = allowedHosts.Resource;
+    context.EnvironmentVariables["CLIENT_MEMORY_MB"] = clientMemory.Resource;
+});
+builder.CreateResourceBuilder(kvstore.Resource.Page)
+    .WithEnvironment(context => context.EnvironmentVariables["ALLOWED_HOSTS"] = allowedHosts.Resource);
 
 // Containers keep their data in volumes instead.
 if (builder.ExecutionContext.IsRunMode)

@@ -49,7 +49,7 @@ internal sealed class JsonBodyReader
         }
         else
         {
-            var body = await HttpMemory.Of(context).ReadBodyAsync(context, BodyCopies);
+            var body = await HttpMemory.Of(context).ReadBodyAsync(context, BodyCopies, context.GetTicket().IsAdmitted);
             if (SocketThreads.ExceedsInlineLimit(body.Length))
             {
                 await Task.Yield(); // Parse a large body on the thread pool, not on a socket thread.

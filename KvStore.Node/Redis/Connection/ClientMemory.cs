@@ -48,7 +48,7 @@ internal sealed class ClientMemory(RedisConnection connection)
         _session.Set(bytes);
     }
 
-    /// <summary>Notes that the request or transaction has fully arrived, so that its memory is up to the node.</summary>
+    /// <summary>Notes that the request or transaction has arrived, so that its memory is up to the node.</summary>
     public void OnExecuting()
     {
         if (_request.Bytes != 0)

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
-using System.Text.RegularExpressions;
 using KvStore.Transport;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Api;
 
@@ -105,12 +105,18 @@ internal sealed class AdmissionScenario : IAsyncDisposable
     }
 
     /// <summary>Returns the value of one of the <c>kvstore_admission_*</c> metrics.</summary>
-    public static async Task<int> GetMetricAsync(NodeEndpoint server, string name)
+    /// <remarks>The page of <c>/metrics</c> has every host of this process, and can exceed the small budget.</remarks>
+    public static Task<int> GetMetricAsync(InProcessHost server, string name)
     {
-        var metrics = await Eventually.SucceedsAsync(() => server.Client.GetStringAsync("/metrics"));
-        var match = Regex.Match(metrics, $@"(?m)^kvstore_admission_{name}\S* (\d+)");
-        Assert.True(match.Success, $"There is no metric {name}.");
-        return int.Parse(match.Groups[1].Value, CultureInfo.InvariantCulture);
+        var admission = server.Services.GetRequiredService<Admission>();
+        return Task.FromResult((int)(name switch
+        {
+            "clients" => admission.ClientCount,
+            "dropped_connections" => admission.DropCount,
+            "failed_logins" => admission.Throttle.FailureCount,
+            "delayed_logins" => admission.Throttle.DelayCount,
+            _ => throw new ArgumentOutOfRangeException(nameof(name)),
+        }));
     }
 
     public async ValueTask DisposeAsync()

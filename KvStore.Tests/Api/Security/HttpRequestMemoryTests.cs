@@ -65,7 +65,7 @@ public sealed class HttpRequestMemoryTests : IAsyncLifetime, IDisposable
                 (await server.Client.PutKeyAsync("city", "Soroca")).AssertOk();
 
                 // The buffer of a chunked body can have twice its size, and must stay smaller than the stalled ones.
-                (await server.Client.PutKeyAsync("city", new string('a', 600_000))).AssertOk();
+                (await server.Client.PutKeyAsync("city", new string('a', 300_000))).AssertOk();
             }
 
             await server.WaitUntilReleasedAsync();

@@ -35,7 +35,8 @@ internal sealed class RelayedRequest
 
         if (!request.IsRead)
         {
-            request._body = await HttpMemory.Of(context).ReadBodyAsync(context, copies: 1);
+            var isAdmitted = context.GetTicket().IsAdmitted;
+            request._body = await HttpMemory.Of(context).ReadBodyAsync(context, copies: 1, isAdmitted);
         }
 
         return request;

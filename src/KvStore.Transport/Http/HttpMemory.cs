@@ -46,15 +46,16 @@ public sealed class HttpMemory
     internal TlsHandshake? Handshake { get; set; }
 
     // The margin is for the connection's other buffers.
-    private long MaxUnauthenticatedBytes => Admission.GetBufferShare(_account.Budget) - SmallBytes;
+    private long MaxUnauthenticatedBytes => _account.Budget.UnauthenticatedBytes - SmallBytes;
 
     /// <summary>Returns the memory of a request's connection.</summary>
     public static HttpMemory Of(HttpContext context) => context.Features.GetRequiredFeature<HttpMemory>();
 
     /// <summary>Receives the whole body, which stays charged until the request has ended.</summary>
     /// <param name="copies">How many times its size the body occupies while the request is being served.</param>
+    /// <param name="isAdmitted">Whether the connection has authenticated, and so may make others wait or leave.</param>
     /// <exception cref="ApiException">413: the body is too large. 503: there is no room for it.</exception>
-    public async ValueTask<ReadOnlyMemory<byte>> ReadBodyAsync(HttpContext context, int copies)
+    public async ValueTask<ReadOnlyMemory<byte>> ReadBodyAsync(HttpContext context, int copies, bool isAdmitted)
     {
         // Without a limit of its own, Kestrel drains a rejected body, so that a client that is still sending sees why.
         context.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize = null;
@@ -74,7 +75,7 @@ public sealed class HttpMemory
                 if (receivedBytes > body.Length)
                 {
                     var capacity = Math.Clamp(2L * body.Length, receivedBytes, declaredBytes ?? ApiLimits.MaxBodyBytes);
-                    if (context.GetTicket().IsAdmitted)
+                    if (isAdmitted)
                     {
                         // A large body is charged in full if possible, so that it never waits while it holds much.
                         var chargedBytes = capacity * copies > SmallBytes ? declaredBytes ?? capacity : capacity;

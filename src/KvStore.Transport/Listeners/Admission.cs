@@ -62,10 +62,10 @@ public sealed class Admission
         MaxClients = Math.Min(Math.Min(MaxClientsCeiling, budget.MaxConnections), _maxFiles);
         var meter = meters?.Create("KvStore.Admission");
         meter?.CreateObservableGauge(
-            "kvstore.admission.clients", () => _clientCount, description: "Connections that have authenticated.");
+            "kvstore.admission.clients", () => ClientCount, description: "Connections that have authenticated.");
         meter?.CreateObservableCounter(
             "kvstore.admission.dropped_connections",
-            () => _dropCount,
+            () => DropCount,
             description: "Connections that were closed before they authenticated.");
         meter?.CreateObservableCounter(
             "kvstore.admission.failed_logins", () => Throttle.FailureCount, description: "Wrong credentials.");
@@ -85,6 +85,10 @@ public sealed class Admission
     public string LimitMessage =>
         $"This server has reached its maximum of {MaxClients} clients; close idle connections, or check its limit of "
         + $"open files (ulimit -n) and its {MemoryBudget.Setting}.";
+
+    internal int ClientCount => Volatile.Read(ref _clientCount);
+
+    internal long DropCount => Volatile.Read(ref _dropCount);
 
     internal TimeSpan LoginTimeout { get; }
 
@@ -124,9 +128,6 @@ public sealed class Admission
 
         Array.ForEach(tickets, static ticket => ticket.Connection.Abort());
     }
-
-    /// <summary>Returns the bytes that all unauthenticated connections together may hold.</summary>
-    internal static long GetBufferShare(MemoryBudget budget) => budget.LimitBytes / 4;
 
     internal bool TryAdmit(AdmissionTicket ticket, bool isOperator)
     {
@@ -278,7 +279,7 @@ public sealed class Admission
             lock (_gate)
             {
                 oldest = _unauthenticated.Count > MaxUnauthenticated ? _unauthenticated.First!.Value
-                    : _buffers.Bytes > GetBufferShare(_budget) ? _buffers.FindVictim()
+                    : _buffers.Bytes > _budget.UnauthenticatedBytes ? _buffers.FindVictim()
                     : null;
                 if (oldest is null)
                 {

@@ -71,7 +71,7 @@ public sealed class RedisBinding(
         try
         {
             var listener = await transport.BindAsync(new IPEndPoint(GetBindAddress(), port), cancellationToken);
-            return isLayered ? new LayeredListener(listener, AddLayer) : listener;
+            return new LayeredListener(listener, isLayered ? AddLayer : static connection => connection);
         }
         catch (Exception e) when (e is AddressInUseException or SocketException)
         {

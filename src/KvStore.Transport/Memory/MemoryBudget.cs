@@ -67,6 +67,9 @@ public sealed class MemoryBudget
     /// <summary>The most that one client can reserve. The rest of the limit is kept for small requests.</summary>
     public long MaxReservedBytes => LimitBytes - (LimitBytes / 16);
 
+    /// <summary>The most that all clients which have not authenticated should hold together.</summary>
+    public long UnauthenticatedBytes => LimitBytes / 4;
+
     /// <summary>The number of idle connections that take half of the limit.</summary>
     public int MaxConnections => (int)Math.Min(LimitBytes / 2 / ConnectionBytes, int.MaxValue);
 

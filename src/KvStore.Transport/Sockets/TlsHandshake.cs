@@ -34,7 +34,7 @@ internal sealed class TlsHandshake(ConnectionContext connection) : IDisposable
 
     /// <summary>Creates the turns of one listener, whose handshakes then take a third of that share.</summary>
     public static SemaphoreSlim CreateTurns(MemoryBudget budget) =>
-        new((int)Math.Clamp(Admission.GetBufferShare(budget) / 3 / ChargedBytes, 1, 128));
+        new((int)Math.Clamp(budget.UnauthenticatedBytes / 3 / ChargedBytes, 1, 128));
 
     /// <summary>Waits for a turn, and then for the client's first byte, which stays in the input.</summary>
     /// <returns>False if the client does not speak TLS.</returns>

@@ -131,6 +131,6 @@ public sealed class FailedLoginTests
         }
     }
 
-    private static Task<int> WaitForFailuresAsync(NodeEndpoint server, int count) => Eventually.WaitForAsync(
+    private static Task<int> WaitForFailuresAsync(InProcessHost server, int count) => Eventually.WaitForAsync(
         () => GetMetricAsync(server, "failed_logins"), actual => actual == count, actual => $"{actual}", "failures");
 }

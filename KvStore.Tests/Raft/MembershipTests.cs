@@ -97,6 +97,7 @@ public sealed class MembershipTests
     {
         var node = CreateFollower("b", Config);
         node.Receive("a", term: 1, new Probe([new(1, 1)], LastIndex: 1, Number: 1, HasMajority: true, Config));
+        node.Receive("a", term: 1, new AppendEntries(FirstIndex: 2, Count: 0, Terms: [], Configs: [], LagMs: null));
         node.FinishStep();
 
         node.MarkStopping();

@@ -12,6 +12,7 @@ public sealed class NewLeaderTests
     {
         // The previous leader transfers leadership before it shuts down.
         _node.Receive("a", term: 2, new Probe([new(1, 1)], LastIndex: 1, Number: 1, HasMajority: true, Config));
+        _node.Receive("a", term: 2, new AppendEntries(FirstIndex: 2, Count: 0, Terms: [], Configs: [], LagMs: null));
         _node.Receive("a", term: 2, new TimeoutNow());
         RunStep(TimeSpan.Zero);
         foreach (var voter in new[] { "a", "c", "d" })

@@ -82,7 +82,7 @@ internal sealed class MessageDispatcher(
                 }
 
                 break;
-            case TimeoutNow when IsCurrentLeader(peer) && state.CanCampaign:
+            case TimeoutNow when IsCurrentLeader(peer) && state.CanCampaign && state.Clock.IsSynchronized:
                 election.Campaign();
                 break;
             case Probe probe:

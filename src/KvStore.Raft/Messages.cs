@@ -80,7 +80,10 @@ public sealed record VoteResponse(bool IsGranted, bool IsLearner) : Message
     public string? LeaseHolderId { get; init; }
 }
 
-/// <summary>Tells the target of a leadership transfer to campaign immediately, without a pre-vote.</summary>
+/// <summary>
+/// Tells the target of a leadership transfer to campaign immediately, without a pre-vote. A target that has not
+/// received the cluster time ignores it.
+/// </summary>
 public sealed record TimeoutNow : Message;
 
 /// <summary>The leader's request that a follower find and report the match index of their logs (Rule 8).</summary>

@@ -19,6 +19,25 @@ public sealed class SmallClusterTests
         Assert.InRange(cluster.World.Leader!.Replica!.NowMs - cluster.World.Time.NowMs, -100, 100);
     }
 
+    // As in a rolling restart. The target of a transfer asks nobody for the time, because it skips the pre-vote.
+    [Fact]
+    public void A_follower_that_has_just_restarted_takes_over_with_the_leaders_time()
+    {
+        var cluster = new Scenario(writeQuorum: 1, nodeCount: 2);
+        cluster.Crash("follower1");
+        cluster.Wait(0.5);
+        cluster.World.GetMachine("follower1").WallClockSkew = TimeSpan.FromHours(1);
+        cluster.Start("follower1");
+        cluster.WaitUntil(() => cluster.GetRaft("follower1").LeaderId == "leader"
+            && cluster.GetRaft("leader").Followers[0].IsProbed);
+
+        cluster.World.GetMachine("leader").Post(replica => replica.Policies.Leadership.Resign());
+        cluster.Wait(0.5);
+
+        Assert.Equal("follower1", cluster.Leader);
+        Assert.InRange(cluster.World.Leader!.Replica!.NowMs - cluster.World.Time.NowMs, -100, 100);
+    }
+
     // The follower can take 5 entries per second. If the leader accepted all 10, each write would wait longer than the
     // one before, until all of them timed out.
     [Theory]

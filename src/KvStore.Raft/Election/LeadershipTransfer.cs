@@ -53,6 +53,9 @@ internal sealed class LeadershipTransfer(RaftState state)
         {
             _hasSentTimeoutNow = true;
             _deadline = state.Now + CampaignTimeout;
+
+            // The target skips the pre-vote, so it can learn the cluster time only from this node (Rule 15).
+            state.Leader!.Sender.SendHeartbeat(_target);
             state.Output.Send(_target.Peer, new TimeoutNow());
         }
         else if (state.Now >= _deadline)

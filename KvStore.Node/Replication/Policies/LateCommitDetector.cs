@@ -58,9 +58,7 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
 
         // Another leader would have to start a snapshot again, and could not resume a paused follower either.
         Reset();
-        var isCatchingUp = raft.Followers.Any(
-            follower => follower.IsPaused || (follower.Peer.SnapshotIndex > 0 && raft.IsActive(follower.Peer)));
-        if (isCatchingUp || !MissesVoter())
+        if (raft.Followers.Any(follower => follower.IsPaused || IsReceivingSnapshot(follower)) || !MissesVoter())
         {
             return false;
         }
@@ -68,6 +66,12 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
         _avoidLeadershipUntil = raft.Now + AvoidancePeriod;
         return true;
     }
+
+    // A learner does not help to commit, and an attempt that keeps starting over is no progress.
+    private bool IsReceivingSnapshot(Progress follower) =>
+        follower is { IsVoter: true, Peer: { SnapshotIndex: > 0 } peer }
+        && raft.IsActive(peer)
+        && raft.Now - peer.SnapshotStartedAt >= _timeout;
 
     private bool MissesVoter() => raft.Peers.Any(peer => peer.Role.IsInNewConfig && !raft.IsActive(peer));
 }

@@ -19,6 +19,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(120);
 
     private readonly HashSet<(string From, string To)> _deadLinks = [];
+    private readonly HashSet<string> _cutOff = []; // The nodes whose flapping network is down at the moment.
     private ulong _probeCount;
     private bool _isOver;
 
@@ -41,7 +42,8 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         world.Count("liveness phase");
 
         // The connections stay open, so only the missing messages reveal a dead link.
-        world.Network.Filter = (from, to, _) => !_deadLinks.Contains((from, to));
+        world.Network.Filter = (from, to, _) =>
+            !_deadLinks.Contains((from, to)) && !_cutOff.Contains(from) && !_cutOff.Contains(to);
         foreach (var planned in plan.Schedule.Where(fault => fault.Kind == Fault.Permanent))
         {
             // The numbers are consecutive, so each node keeps its fault when others are removed.
@@ -123,8 +125,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
                 unreachable.ForEach(other => world.Network.BlockLink(name, other, isSilent: false));
                 return $"{name} stays disconnected from [{string.Join(", ", unreachable)}]";
             case 5:
-                var links = incoming.Concat(outgoing).ToList();
-                Flap(fault, () => _deadLinks.UnionWith(links), () => _deadLinks.ExceptWith(links));
+                Flap(fault, () => _cutOff.Add(name), () => _cutOff.Remove(name));
                 return $"the network of {name} keeps failing and returning";
             case 6:
                 Flap(fault, machine.Crash, machine.Start);

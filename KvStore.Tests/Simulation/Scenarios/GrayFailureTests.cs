@@ -38,6 +38,27 @@ public sealed class GrayFailureTests
     }
 
     [Fact]
+    public void A_leader_whose_snapshots_keep_failing_hands_over_if_its_commits_are_late()
+    {
+        var cluster = new Scenario(
+            retainedLogBytes: 100, configure: options => options with { WriteTimeout = TimeSpan.FromSeconds(5) });
+        cluster.Crash("follower1");
+        cluster.Write("leader", count: 20);
+        cluster.Wait(10);
+
+        // To commit, the leader needs follower1, which gets no snapshot chunks, or follower3, which gets no entries.
+        cluster.World.Network.Filter = (from, to, message) => from != "leader"
+            || to == "follower2"
+            || (to is "follower1" or "follower3" && message is not (InstallSnapshot or AppendEntries { Count: > 0 }));
+        cluster.Start("follower1");
+        cluster.Write("leader");
+        cluster.Wait(10);
+
+        cluster.AssertWritesResume();
+        Assert.NotEqual("leader", cluster.Leader);
+    }
+
+    [Fact]
     public void A_preferred_leader_in_a_fast_crash_loop_lets_another_node_lead()
     {
         var cluster = new Scenario();

@@ -37,6 +37,9 @@ public sealed class Peer
     /// <summary>The index of the snapshot that is being sent to the peer; 0 for none.</summary>
     public long SnapshotIndex { get; internal set; }
 
+    /// <summary>The monotonic time at which the latest attempt to send the peer a snapshot began.</summary>
+    public TimeSpan SnapshotStartedAt { get; internal set; }
+
     /// <summary>The number of the last snapshot chunk that the driver was asked to send to the peer.</summary>
     public int LastChunkNumber { get; internal set; }
 

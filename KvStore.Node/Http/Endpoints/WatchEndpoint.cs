@@ -64,10 +64,10 @@ internal sealed class WatchEndpoint(
         WatchEndpoint endpoint) =>
         endpoint.WatchAsync(context, KeyEncoding.ParsePrefix(prefix, prefixBase64), from);
 
-    private static WatchEvent CreateEvent(ReadOnlyMemory<byte> key, ReadResult result)
+    private static WatchEvent CreateEvent(WatchedChange change)
     {
-        var header = result.Value is null ? "event: delete\ndata: "u8 : "event: put\ndata: "u8;
-        var info = KeyInfo.Create(key.Span, result);
+        var header = change.Result.Value is null ? "event: delete\ndata: "u8 : "event: put\ndata: "u8;
+        var info = KeyInfo.Create(change.Key.Span, change.Result);
         return new WatchEvent([.. header, .. ApiJson.Serialize(info), (byte)'\n'], info.LargeValue);
     }
 
@@ -75,18 +75,13 @@ internal sealed class WatchEndpoint(
     // size, so there each watcher serializes one at a time, and is charged for it as for any other output.
     private static Batch CreateBatch(List<Entry> entries)
     {
-        var watched = entries.ConvertAll(
-            entry => WatchedEntry.Create(entry, (key, result) => new Lazy<WatchEvent>(() => CreateEvent(key, result))));
         var entryBytes = entries.Sum(
             entry => entry is { IsWrite: true, Fragment: { } last } ? (long)last.TotalBytes : entry.DataBytes);
         var eventBytes = entryBytes + (EventOverheadBytes * entries.Sum(entry => (long)entry.KeyCount));
-        if (eventBytes > MaxSharedEventBytes)
-        {
-            return new Batch(watched, new SharedCharge(entryBytes));
-        }
-
-        var shared = watched.ConvertAll(entry => entry with { Changes = [.. entry.Changes] });
-        return new Batch(shared, new SharedCharge(entryBytes + eventBytes));
+        var sharesEvents = eventBytes <= MaxSharedEventBytes;
+        var shared = entries.ConvertAll(
+            entry => new SharedEntry(WatchedEntry.Create(entry), sharesEvents ? new WatchEvent[entry.KeyCount] : null));
+        return new Batch(shared, new SharedCharge(entryBytes + (sharesEvents ? eventBytes : 0)));
     }
 
     private static void WriteText(IBufferWriter<byte> body, string text) => Encoding.UTF8.GetBytes(text, body);
@@ -200,10 +195,9 @@ internal sealed class WatchEndpoint(
                 batch.Charge.Retain(account, MemoryUse.Output);
                 try
                 {
-                    foreach (var entry in batch.Entries)
+                    foreach (var shared in batch.Entries)
                     {
-                        var events = cursor.Advance(entry, prefix, caller.CanRead);
-                        await WriteEventsAsync(context, entry.Position, events);
+                        await WriteEventsAsync(context, shared, cursor.Advance(shared.Entry, prefix, caller.CanRead));
                     }
                 }
                 finally
@@ -217,17 +211,17 @@ internal sealed class WatchEndpoint(
 
     // Only the last event of a log entry carries the ID, so a client that reconnects in the middle of an entry
     // receives the whole entry again.
-    private async Task WriteEventsAsync(HttpContext context, LogPosition position, IEnumerable<Lazy<WatchEvent>> events)
+    private async Task WriteEventsAsync(HttpContext context, SharedEntry shared, IEnumerable<WatchedChange> changes)
     {
         var body = context.Response.BodyWriter;
-        using var remaining = events.GetEnumerator();
+        using var remaining = changes.GetEnumerator();
         var hasNext = remaining.MoveNext();
         while (hasNext)
         {
-            var (lines, largeValue) = remaining.Current.Value;
+            var (lines, largeValue) = shared.GetEvent(remaining.Current);
             hasNext = remaining.MoveNext();
             await LargeValueJson.WriteKeyInfoAsync(context, lines, largeValue, time);
-            WriteText(body, hasNext ? "\n" : $"id: {position}\n\n");
+            WriteText(body, hasNext ? "\n" : $"id: {shared.Entry.Position}\n\n");
             if (body.UnflushedBytes > StreamingResponse.SendThresholdBytes)
             {
                 await StreamingResponse.SendOrAbortAsync(context, time);
@@ -278,7 +272,7 @@ internal sealed class WatchEndpoint(
         await _largeWriteGate.WaitAsync();
         try
         {
-            if (!_largeWrite.TryGetTarget(out var batch) || batch.Entries[0].Position.Index != entry.Index)
+            if (!_largeWrite.TryGetTarget(out var batch) || batch.Entries[0].Entry.Position.Index != entry.Index)
             {
                 batch = store.Log.TryReadFragments(entry) ? CreateBatch([entry]) : null;
                 _largeWrite.SetTarget(batch);
@@ -293,8 +287,16 @@ internal sealed class WatchEndpoint(
     }
 
     /// <summary>Consecutive log entries, which all watchers at their index share.</summary>
-    private sealed record Batch(List<WatchedEntry<Lazy<WatchEvent>>> Entries, SharedCharge Charge);
+    private sealed record Batch(List<SharedEntry> Entries, SharedCharge Charge);
+
+    /// <param name="Events">The events that have been serialized, by row number; null if none are kept.</param>
+    private sealed record SharedEntry(WatchedEntry Entry, WatchEvent?[]? Events)
+    {
+        // Two watchers that race create equal events.
+        public WatchEvent GetEvent(WatchedChange change) =>
+            Events is null ? CreateEvent(change) : Events[change.RowNumber] ??= CreateEvent(change);
+    }
 
     /// <summary>The change of one key, serialized as the <c>event</c> and <c>data</c> lines of an event.</summary>
-    private readonly record struct WatchEvent(byte[] Lines, ReadOnlyMemory<byte> LargeValue);
+    private sealed record WatchEvent(byte[] Lines, ReadOnlyMemory<byte> LargeValue);
 }

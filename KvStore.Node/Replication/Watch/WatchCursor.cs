@@ -1,3 +1,5 @@
+using KvStore.Storage;
+
 namespace KvStore.Node.Replication;
 
 /// <summary>
@@ -78,10 +80,10 @@ internal sealed class WatchCursor(int database, long nextIndex, LogPosition? las
     /// <summary>Passes the entry at <see cref="NextIndex"/>. The cursor must be anchored.</summary>
     /// <param name="prefix">What the watched keys start with.</param>
     /// <param name="canRead">Whether the watcher may see a key.</param>
-    /// <returns>The events for the watcher, which may be none. They are selected as they are enumerated.</returns>
+    /// <returns>The changes for the watcher, which may be none. They are selected as they are enumerated.</returns>
     /// <exception cref="ChangesLostException">The entry replaces the database.</exception>
-    public IEnumerable<TEvent> Advance<TEvent>(
-        WatchedEntry<TEvent> entry, byte[] prefix, Func<ReadOnlyMemory<byte>, bool> canRead)
+    public IEnumerable<WatchedChange> Advance(
+        WatchedEntry entry, byte[] prefix, Func<ReadOnlyMemory<byte>, bool> canRead)
     {
         Invariant.Check(
             IsAnchored && entry.Position.Index == NextIndex,
@@ -95,9 +97,18 @@ internal sealed class WatchCursor(int database, long nextIndex, LogPosition? las
 
         ResumeId = entry.Position;
         NextIndex++;
-        return
-            from change in entry.Changes
-            where change.Namespace == _namespace && change.Key.Span.StartsWith(prefix) && canRead(change.Key)
-            select change.Event;
+        return SelectChanges();
+
+        IEnumerable<WatchedChange> SelectChanges()
+        {
+            foreach (var (number, row) in entry.Rows.Index())
+            {
+                var key = StoredKey.Decode(row.Key);
+                if (StoredKey.GetNamespace(row.Key.Span) == _namespace && key.Span.StartsWith(prefix) && canRead(key))
+                {
+                    yield return new WatchedChange(number, key, ReadResult.FromRow(row, entry.Position));
+                }
+            }
+        }
     }
 }

@@ -74,8 +74,10 @@ internal sealed class SimulatedWatcher(World world)
         }));
     }
 
-    private static WatchEvent CreateEvent(ReadOnlyMemory<byte> key, ReadResult result) => new(
-        KeyName.ToText(key.Span), result.Value is { } value ? KeyName.ToText(value.Span) : null, result.ExpiresAtMs);
+    private static WatchEvent CreateEvent(WatchedChange change) => new(
+        KeyName.ToText(change.Key.Span),
+        change.Result.Value is { } value ? KeyName.ToText(value.Span) : null,
+        change.Result.ExpiresAtMs);
 
     private void Subscribe()
     {
@@ -143,7 +145,8 @@ internal sealed class SimulatedWatcher(World world)
         var prefix = KeyName.ToBytes(_subscription.Prefix);
         foreach (var entry in entries)
         {
-            var events = cursor.Advance(WatchedEntry.Create(entry, CreateEvent), prefix, canRead: _ => true).ToList();
+            var changes = cursor.Advance(WatchedEntry.Create(entry), prefix, canRead: _ => true);
+            var events = changes.Select(CreateEvent).ToList();
             if (events.Count > 0)
             {
                 world.Count(entry.Fragment is null ? "watch events" : "watch events of a large write");

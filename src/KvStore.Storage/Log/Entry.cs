@@ -96,13 +96,15 @@ public sealed partial class Entry
     }
 
     /// <summary>
-    /// Returns the mutations of top-level keys, with each chunked string that the entry holds in full as a plain
-    /// string. The strings are assembled once, and the rest is decoded by each enumeration, on any thread.
+    /// Returns the rows of top-level keys, with each chunked string that the entry holds in full as a plain string. The
+    /// strings are assembled once, and the rest is read in place by each enumeration, on any thread.
     /// </summary>
-    public IEnumerable<Mutation> GetKeyMutationsWithWholeStrings()
+    public IEnumerable<StateRow> GetKeyRowsWithWholeStrings()
     {
         var strings = AssembleStrings();
-        return GetKeyMutations().Select(mutation => WithWholeString(mutation, strings));
+        return Enumerable.Range(0, KeyCount).Select(i => GetRow(i) is { Type: not DataType.ChunkedString } row
+            ? row
+            : WithWholeString(GetMutation(i), strings).ToRow());
     }
 
     /// <summary>Returns the catalog that the entry writes, or null if it leaves the catalog alone.</summary>

@@ -167,6 +167,12 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     await _memory.SettleAsync();
                 }
 
+                if (connection.Relay is { IsFull: true })
+                {
+                    await _output.DrainAsync(drainAll: true);
+                    await _output.SendAsync();
+                }
+
                 if (_replies.IsFull || _output.IsLarge)
                 {
                     await _output.DrainAsync(drainAll: false);

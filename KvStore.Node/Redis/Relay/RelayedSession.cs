@@ -11,17 +11,24 @@ namespace KvStore.Node.Redis;
 internal sealed class RelayedSession(
     RelayFrameWriter output, RelayHandshake handshake, AdmissionTicket ticket, Func<bool> isInMulti)
 {
+    private const int MaxUnreportedSettingsBytes = 64 << 10;
+
     // A request executes before the replies to earlier ones are written, so its effects on the session wait here.
     private readonly Queue<ExecutedRequest> _unanswered = new();
     private long _position = handshake.StartPosition;
     private long _replayPosition = handshake.StartPosition;
     private ExecutedRequest _answered;
+    private long _unreportedSettingsBytes;
 
     /// <summary>Frames what is written for the client.</summary>
     public RelayFrameWriter Output => output;
 
     /// <summary>Whether the requests are still those that restore the session, which get no replies.</summary>
     public bool IsRestoring { get; private set; } = true;
+
+    /// <summary>Whether the pending replies and a checkpoint must be written before the next request executes.</summary>
+    /// <remarks>A short request can change one setting, and so make the session hold a copy of all.</remarks>
+    public bool IsFull => _unreportedSettingsBytes > MaxUnreportedSettingsBytes;
 
     /// <summary>Whether a command that restores the session has failed.</summary>
     public bool HasRestoreFailed { get; private set; }
@@ -79,6 +86,7 @@ internal sealed class RelayedSession(
         }
 
         _unanswered.Enqueue(new(queuedTotal, _position, _replayPosition, newSettings));
+        _unreportedSettingsBytes += newSettings?.Length ?? 0;
     }
 
     /// <summary>Tells the proxy that the client has authenticated. Call only between two replies.</summary>
@@ -122,6 +130,7 @@ internal sealed class RelayedSession(
             if (request.NewSettings is { } settings)
             {
                 output.WriteFrame(RelayFrame.Settings, settings);
+                _unreportedSettingsBytes -= settings.Length;
             }
         }
 

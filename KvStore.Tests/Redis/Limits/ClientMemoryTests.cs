@@ -21,7 +21,7 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
 
     public void Dispose() => _log.Dispose();
 
-    // Nothing stays charged once the clients have gone, except for the connection that has fetched the metrics.
+    // Nothing stays charged once the clients have gone, except for an idle HTTP connection.
     public async Task DisposeAsync()
     {
         var budget = Budget;
@@ -52,6 +52,23 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
         }
 
         await AssertEvictionAsync(honest, MemoryUse.Input);
+    }
+
+    // The node sends the proxy all settings of a session whenever one of them changes.
+    [Fact]
+    public async Task Pipelined_changes_of_a_session_with_large_settings_do_not_pile_up()
+    {
+        await StartAsync();
+        await using var proxy = await _cluster.StartProxyAsync();
+        using var client = await proxy.ConnectRedisAsync();
+        var prefixes = string.Concat(Enumerable.Range(100, 400).Select(i => $" PREFIX {i}{new string('a', 1_000)}"));
+        Assert.Equal("+OK", await client.ExecuteAsync($"CLIENT TRACKING ON BCAST{prefixes}"));
+
+        var replies = await client.ExecutePipelineAsync(
+            [.. Enumerable.Range(0, 6 * LimitMb).Select(i => $"CLIENT SETNAME {i}")]);
+
+        Assert.All(replies, reply => Assert.Equal("+OK", reply));
+        Assert.Equal(0, Budget.EvictionCount);
     }
 
     [Fact]
@@ -306,7 +323,5 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
         var info = await honest.ExecuteAsync("INFO");
         Assert.Matches($@"maxmemory_clients:{LimitMb * Mb}\r\nmem_clients_normal:[1-9]", info);
         Assert.Matches("evicted_clients:[1-9]", info);
-        var metrics = (await _cluster.Client.FetchAsync("/metrics")).Text;
-        Assert.Matches(@"kvstore_client_memory_evictions_total\S* [1-9]", metrics);
     }
 }

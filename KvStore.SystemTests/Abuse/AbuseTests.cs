@@ -119,7 +119,7 @@ public sealed class AbuseTests(ITestOutputHelper output)
 
         Assert.All(servers, server => Assert.True(server.ReadPeakResidentBytes() is not null, $"{server} has exited."));
         Assert.All(servers, server => Assert.InRange(server.ReadPeakResidentBytes()!.Value, 1, ContainerBytes));
-        Assert.Empty(cluster.Log.Find(nameof(OutOfMemoryException)));
+        Assert.Empty(cluster.Log.Find(nameof(Exception))); // Neither for lack of memory, nor for a client's fault.
         Assert.Equal(terms, await GetTermsAsync(cluster));
         Assert.True(wellBehaved.Errors.IsEmpty, string.Join('\n', wellBehaved.Errors.Take(MaxReportedErrors)));
 

@@ -24,6 +24,13 @@ internal static class ClusterEndpoints
         app.MapGet("/replication", GetReplicationInfoAsync)
             .WithSummary("Get the replication status of the cluster as this node sees it")
             .Produces<ReplicationInfo>();
+        app.MapGet(ApiHeaders.LoginPath, LogIn).ExcludeFromDescription();
+    }
+
+    private static IResult LogIn(HttpContext context)
+    {
+        _ = Caller.Authenticate(context);
+        return Results.NoContent();
     }
 
     private static async Task<IResult> GetNodeInfoAsync(

@@ -72,6 +72,19 @@ public sealed class HttpRequestMemoryTests : IAsyncLifetime, IDisposable
         }
     }
 
+    // Together they exceed the share of the clients that have not authenticated.
+    [Fact]
+    public async Task Large_first_requests_of_several_connections_to_a_proxy_all_succeed()
+    {
+        await StartAsync("http", sockets: "");
+        var value = new string('a', 700_000);
+
+        var responses = await Task.WhenAll(
+            Enumerable.Range(0, 6).Select(i => _proxy.Client.PutKeyAsync($"key{i}", value)));
+
+        Assert.All(responses, response => response.AssertOk());
+    }
+
     [Fact]
     public async Task A_body_counts_until_its_write_has_an_outcome()
     {

@@ -2,6 +2,7 @@ using System.Net.Mime;
 using System.Net.Sockets;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections.Features;
+using Microsoft.Net.Http.Headers;
 
 namespace KvStore.Proxy;
 
@@ -53,7 +54,7 @@ internal sealed class HttpRelay(
     /// <exception cref="ApiException">The request cannot be relayed, and was not sent.</exception>
     public async Task RelayAsync(HttpContext context)
     {
-        var request = await RelayedRequest.ReadAsync(context);
+        var request = await RelayedRequest.ReadAsync(context, () => TryLogInAsync(context));
         HttpMemory.Of(context).HoldResponse(RelayBytes);
         context.GetTicket().SuspendDeadline();
         var isProbe = request.Target == "/health";
@@ -149,6 +150,37 @@ internal sealed class HttpRelay(
             }
 
             return _pool.Client;
+        }
+    }
+
+    // Only the leader can check credentials. Until it has, a large body competes with those of anonymous clients.
+    private async Task<bool> TryLogInAsync(HttpContext context)
+    {
+        if (await tracker.WaitForLeaderAsync(options.LeaderTimeout, context.RequestAborted) is not { } leader)
+        {
+            metrics.RecordHttpTimeout();
+            throw new ApiException(NoLeader());
+        }
+
+        using var message = new HttpRequestMessage(HttpMethod.Get, new Uri(leader.Address, ApiHeaders.LoginPath));
+        RelayedHeaders.CopyRequest(context, message);
+        message.Headers.TryAddWithoutValidation(ApiHeaders.Proxy, options.PeerToken ?? "");
+        try
+        {
+            using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, leader.Retired);
+            using var response = await GetClient(leader).SendAsync(message, abandon.Token);
+            var headers = response.Headers.NonValidated;
+            if (headers.Contains(ApiHeaders.GuessFailed)
+                || (headers.Contains(HeaderNames.WWWAuthenticate) && context.Request.Headers.Authorization.Count > 0))
+            {
+                context.OnGuessFailed(); // The client may never finish its request.
+            }
+
+            return headers.Contains(ApiHeaders.Authenticated) && context.GetTicket().TryAdmit(isOperator: false);
+        }
+        catch (Exception e) when (IsConnectionFailure(e) && !context.RequestAborted.IsCancellationRequested)
+        {
+            return false;
         }
     }
 

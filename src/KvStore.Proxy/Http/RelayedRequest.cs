@@ -24,8 +24,9 @@ internal sealed class RelayedRequest
     public bool IsRead => HttpMethods.IsGet(_context.Request.Method) || HttpMethods.IsHead(_context.Request.Method);
 
     /// <summary>Receives the whole request.</summary>
+    /// <param name="tryLogIn">See <see cref="HttpMemory.ReadBodyAsync"/>.</param>
     /// <exception cref="ApiException">404: the target is not a path. 413 or 503: the body does not fit.</exception>
-    public static async ValueTask<RelayedRequest> ReadAsync(HttpContext context)
+    public static async ValueTask<RelayedRequest> ReadAsync(HttpContext context, Func<Task<bool>> tryLogIn)
     {
         var request = new RelayedRequest(context);
         if (!request.Target.StartsWith('/') || HttpMethods.IsConnect(context.Request.Method))
@@ -36,7 +37,7 @@ internal sealed class RelayedRequest
         if (!request.IsRead)
         {
             var isAdmitted = context.GetTicket().IsAdmitted;
-            request._body = await HttpMemory.Of(context).ReadBodyAsync(context, copies: 1, isAdmitted);
+            request._body = await HttpMemory.Of(context).ReadBodyAsync(context, copies: 1, isAdmitted, tryLogIn);
         }
 
         return request;

@@ -24,6 +24,9 @@ public static class ApiHeaders
     /// <summary>The response header by which a node tells a proxy that the client has authenticated.</summary>
     public const string Authenticated = "KvStore-Authenticated";
 
+    /// <summary>The path at which a proxy gets <see cref="Authenticated"/> for a request that has no effect.</summary>
+    public const string LoginPath = "/login";
+
     /// <summary>The response header by which a node tells a proxy to count a failed login without a 401.</summary>
     public const string GuessFailed = "KvStore-Guess-Failed";
 }

@@ -1,3 +1,4 @@
+using System.IO.Pipelines;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http.Features;
 
@@ -54,8 +55,12 @@ public sealed class HttpMemory
     /// <summary>Receives the whole body, which stays charged until the request has ended.</summary>
     /// <param name="copies">How many times its size the body occupies while the request is being served.</param>
     /// <param name="isAdmitted">Whether the connection has authenticated, and so may make others wait or leave.</param>
+    /// <param name="tryLogIn">
+    /// Called once if the body turns out to be large and the connection is not admitted. Returns whether it now is.
+    /// </param>
     /// <exception cref="ApiException">413: the body is too large. 503: there is no room for it.</exception>
-    public async ValueTask<ReadOnlyMemory<byte>> ReadBodyAsync(HttpContext context, int copies, bool isAdmitted)
+    public async ValueTask<ReadOnlyMemory<byte>> ReadBodyAsync(
+        HttpContext context, int copies, bool isAdmitted, Func<Task<bool>>? tryLogIn = null)
     {
         // Without a limit of its own, Kestrel drains a rejected body, so that a client that is still sending sees why.
         context.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize = null;
@@ -66,7 +71,17 @@ public sealed class HttpMemory
         var count = 0;
         for (var isComplete = false; !isComplete;)
         {
-            var result = await reader.ReadAsync(CancellationToken.None); // Closing the connection ends the read.
+            ReadResult result;
+            try
+            {
+                result = await reader.ReadAsync(CancellationToken.None); // Closing the connection ends the read.
+            }
+            catch (ConnectionResetException)
+            {
+                context.Abort(); // Kestrel would try to drain the body, and log the failure as an error.
+                throw;
+            }
+
             try
             {
                 CountHeadBytes(declaredBytes is null ? -result.Buffer.Length : 0);
@@ -75,6 +90,12 @@ public sealed class HttpMemory
                 if (receivedBytes > body.Length)
                 {
                     var capacity = Math.Clamp(2L * body.Length, receivedBytes, declaredBytes ?? ApiLimits.MaxBodyBytes);
+                    if (!isAdmitted && tryLogIn is not null && capacity * copies > SmallBytes)
+                    {
+                        isAdmitted = await tryLogIn();
+                        tryLogIn = null;
+                    }
+
                     if (isAdmitted)
                     {
                         // A large body is charged in full if possible, so that it never waits while it holds much.
@@ -228,8 +249,8 @@ public sealed class HttpMemory
         }
     }
 
-    // A proxy holds the first body of a connection before it knows who sent it. A large one takes only free memory,
-    // and only as it arrives. A small one is never refused, or stalled clients could keep every new one from writing.
+    // A large body from an unknown sender takes only free memory, and only as it arrives. A small one is never
+    // refused, or stalled clients could keep every new one from writing.
     private void ChargeUnauthenticatedBody(long bytes)
     {
         var budget = _account.Budget;
@@ -237,8 +258,8 @@ public sealed class HttpMemory
         if (bytes > SmallBytes && (bytes - _body.Bytes > freeBytes || bytes > MaxUnauthenticatedBytes))
         {
             throw new ApiException(ApiProblem.WriteRejected(
-                "There is no room for the first request of a connection, which may take a quarter of "
-                + $"{MemoryBudget.Setting}. Retry in a moment, or send a small request on the connection first."));
+                "There is no room for the request of a client that has not been authenticated, which may take a "
+                + $"quarter of {MemoryBudget.Setting}. Check the credentials, and retry in a moment."));
         }
 
         _body.Set(bytes);

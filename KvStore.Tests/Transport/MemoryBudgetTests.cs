@@ -54,13 +54,13 @@ public sealed class MemoryBudgetTests
         var buffer = new SharedBuffer(new byte[40 * Mb]);
         var idleBytes = _budget.UsedBytes;
 
-        Array.ForEach(holders, holder => buffer.Retain(holder, MemoryUse.Output));
+        Array.ForEach(holders, holder => buffer.Charge.Retain(holder, MemoryUse.Output));
 
         Assert.Equal(idleBytes + (40 * Mb), _budget.UsedBytes);
         Assert.All(holders, holder => Assert.Equal(40 * Mb, holder.GetBytes(MemoryUse.Output)));
         Array.ForEach(holders, holder => holder.Dispose());
         Assert.Equal(40 * Mb, _budget.UsedBytes);
-        Array.ForEach(holders, holder => buffer.Release(holder, MemoryUse.Output));
+        Array.ForEach(holders, holder => buffer.Charge.Release(holder, MemoryUse.Output));
         Assert.Equal((0, 0), (_budget.UsedBytes, _budget.EvictionCount));
     }
 
@@ -124,7 +124,7 @@ public sealed class MemoryBudgetTests
     {
         MemoryAccount[] holders = [Open(), Open(), Open()];
         var buffer = new SharedBuffer(new byte[60 * Mb]);
-        Array.ForEach(holders, holder => buffer.Retain(holder, MemoryUse.Messages));
+        Array.ForEach(holders, holder => buffer.Charge.Retain(holder, MemoryUse.Messages));
         var other = Open();
 
         other.Add(MemoryUse.Input, 50 * Mb);

@@ -48,7 +48,7 @@ internal sealed class Caller(HttpContext context, UserStore users)
     /// <exception cref="ApiException">The credentials are refused, as by <see cref="Authenticate"/>.</exception>
     public static bool IsAdministrator(HttpContext context)
     {
-        // A node without a leader must stay repairable. Whoever knows this password can pose as a peer anyway.
+        // A node without a leader must stay repairable. This password also authenticates peers.
         var users = context.RequestServices.GetRequiredService<UserStore>();
         if (!users.AdmitsClients
             && ParseCredentials(context) is (User.DefaultName, var password)

@@ -15,8 +15,8 @@ internal sealed class RedisListener(
     RedisBinding binding,
     ILogger<RedisListener> logger) : IHostedService
 {
-    // Some clients send a whole pipeline before they read any reply. Applying backpressure to them would deadlock, so
-    // their replies are buffered up to this limit.
+    // Some clients send a whole pipeline before they read any reply, so backpressure begins only here, or earlier
+    // if the memory budget is scarce.
     private const int MaxUnsentBytes = 64 << 20;
 
     // Each open tunnel, with the task that moves its data. Its streams are among the connections; it is not.

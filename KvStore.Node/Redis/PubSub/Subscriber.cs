@@ -95,7 +95,7 @@ internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
 
             _buffered.Add(message);
             var shared = SharedBuffer.Find(message);
-            shared?.Retain(account, MemoryUse.Messages);
+            shared?.Charge.Retain(account, MemoryUse.Messages);
             _bufferedBytes += MessageOverheadBytes + (shared is null ? message.Length : 0);
             _bufferedCharge.Set(_bufferedBytes);
             if (_buffered.Count > 1)
@@ -141,7 +141,7 @@ internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
     public void DiscardMessages() => DequeueAll().ForEach(Release);
 
     private void Release(ReadOnlyMemory<byte> message) =>
-        SharedBuffer.Find(message)?.Release(account, MemoryUse.Messages);
+        SharedBuffer.Find(message)?.Charge.Release(account, MemoryUse.Messages);
 
     // Never returns the live list, even when it is empty, because publishers keep appending to it.
     private List<ReadOnlyMemory<byte>> DequeueAll()

@@ -37,7 +37,7 @@ public sealed class MemoryAccount : IDisposable
 
     // The budget changes the members below, under its lock.
 
-    /// <summary>The part of <see cref="Bytes"/> that is in a <see cref="SharedBuffer"/>.</summary>
+    /// <summary>The part of <see cref="Bytes"/> that is in a <see cref="SharedCharge"/>.</summary>
     internal long SharedBytes { get; set; }
 
     /// <summary>The part of <see cref="Bytes"/> that is about to be released.</summary>

@@ -63,7 +63,7 @@ internal sealed class ReservationQueue
             Finish(account, isGranted: false);
         }
 
-        // Whoever holds less can stall without being evicted, and so must not keep the others waiting.
+        // A client that holds less can stall without being evicted, and so must not keep the others waiting.
         var heldBytes = account.GetBytes(MemoryUse.Request) + account.GetBytes(MemoryUse.Commands);
         if (_holders.Count > 0 && (isGone || heldBytes < StallDetector.MinProgressBytes))
         {

@@ -1,8 +1,8 @@
 namespace KvStore.Transport;
 
 /// <summary>
-/// The size of objects that several clients keep alive together. Like a <see cref="SharedBuffer"/>, they count in full
-/// for each client, but only once in the <see cref="MemoryBudget"/>. Thread-safe.
+/// The size of objects that several clients keep alive together. They count in full for each client, but only once in
+/// the <see cref="MemoryBudget"/>. Thread-safe.
 /// </summary>
 public sealed class SharedCharge(long bytes)
 {

@@ -66,7 +66,7 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
         {
             EnqueueBuffer();
             var shared = account is null ? null : SharedBuffer.Find(bytes);
-            shared?.Retain(account!, MemoryUse.Output);
+            shared?.Charge.Retain(account!, MemoryUse.Output);
             Enqueue(new Segment(bytes, PooledArray: null, shared));
             _newBytes += bytes.Length;
         }
@@ -244,7 +244,7 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
     {
         var segment = _unsent.Dequeue();
         _heldBytes -= segment.HeldBytes;
-        segment.Shared?.Release(account!, MemoryUse.Output);
+        segment.Shared?.Charge.Release(account!, MemoryUse.Output);
         if (segment.PooledArray is { } array)
         {
             ArrayPool<byte>.Shared.Return(array);

@@ -50,6 +50,30 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
         await _proxy.WaitForMetricAsync("unknown_outcomes.*http", 1);
     }
 
+    // A leader of the last release answers the login with 404.
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_large_first_write_is_relayed_if_its_login_fails_for_the_leaders_sake(bool isConnectionLost)
+    {
+        _handleFirst = context =>
+        {
+            context.Response.StatusCode = StatusCodes.Status404NotFound;
+            if (isConnectionLost)
+            {
+                context.Abort();
+            }
+
+            return Task.CompletedTask;
+        };
+        _handleLater = context => context.Request.Body.CopyToAsync(Stream.Null);
+
+        var response = await _proxy.Client.PutKeyAsync("city", new string('a', 200_000));
+
+        Assert.Equal(HttpStatusCode.OK, response.Status);
+        Assert.Equal(isConnectionLost ? 3 : 2, _requestCount);
+    }
+
     [Fact]
     public async Task A_write_to_a_silent_leader_has_an_unknown_outcome_once_there_is_a_new_term()
     {

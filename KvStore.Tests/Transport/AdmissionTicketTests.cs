@@ -108,6 +108,20 @@ public sealed class AdmissionTicketTests
     }
 
     [Fact]
+    public void Requests_that_are_being_served_stay_within_the_share_and_keep_no_newcomer_out()
+    {
+        var served = Enumerable.Range(0, 16).Select(_ => Enter()).ToList();
+        served.ForEach(
+            ticket => new MemoryCharge(ticket.Connection.GetAccount(), MemoryUse.Commands).Set(BudgetBytes / 32));
+        var newcomer = Enter();
+
+        new MemoryCharge(newcomer.Connection.GetAccount(), MemoryUse.Input).Set(BudgetBytes / 1_000);
+
+        Assert.False(newcomer.Dropped.IsCancellationRequested);
+        Assert.Equal(9, served.TakeWhile(ticket => ticket.Dropped.IsCancellationRequested).Count());
+    }
+
+    [Fact]
     public async Task Failures_delay_a_new_connection_of_that_network_for_at_most_a_second_until_they_are_forgiven()
     {
         FailOften("2001:db8::1");

@@ -29,6 +29,11 @@ internal static class ClusterEndpoints
 
     private static IResult LogIn(HttpContext context)
     {
+        if (!context.Request.Headers.ContainsKey(ApiHeaders.Proxy))
+        {
+            return ApiProblem.NotFound;
+        }
+
         _ = Caller.Authenticate(context);
         return Results.NoContent();
     }

@@ -62,7 +62,9 @@ public sealed class ContractTests(TestCluster cluster)
 
             Assert.Equal(HttpStatusCode.OK, metrics.Status);
             Assert.Equal("text/plain", metrics.MediaType);
-            Assert.Contains("kvstore_term", metrics.Text, StringComparison.Ordinal);
+            Assert.All(
+                ["term", "admission_dropped_connections_total", "client_memory_evictions_total"],
+                name => Assert.Contains($"kvstore_{name}", metrics.Text, StringComparison.Ordinal));
         }
     }
 

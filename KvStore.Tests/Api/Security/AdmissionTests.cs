@@ -177,9 +177,9 @@ public sealed class AdmissionTests
     {
         await using var test = await StartAsync("proxy");
         var established = await test.LogInAsync();
-        const string Head = "POST /keys HTTP/1.1\r\nHost: localhost\r\nContent-Length: 400000\r\n\r\n";
+        const string Head = "POST /keys HTTP/1.1\r\nHost: localhost\r\nContent-Length: 64000\r\n\r\n";
 
-        var unfinished = await test.OpenAsync(test.Server.Address.Port, 24, Head + new string(' ', 70_000));
+        var unfinished = await test.OpenAsync(test.Server.Address.Port, 24, Head + new string(' ', 63_000));
 
         await Eventually.IsTrueAsync("half of them to be dropped", async () =>
             test.Server.GetBudget().EvictionCount > 0
@@ -191,6 +191,22 @@ public sealed class AdmissionTests
         (await honest.PutKeyAsync("city", new string('a', 300_000))).AssertOk();
         Assert.Equal("+PONG", await established.ExecuteAsync("PING"));
         Assert.Equal(0, test.Server.GetBudget().EvictionCount);
+    }
+
+    [Fact]
+    public async Task A_proxy_refuses_a_large_body_with_a_wrong_password_before_its_end_and_counts_one_failure()
+    {
+        await using var test = await StartAsync("proxy");
+        const string Head = "POST /keys HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer wrong\r\n"
+            + "Content-Length: 400000\r\n\r\n";
+        using var client = new TcpClient();
+        await client.ConnectAsync(IPAddress.Loopback, test.Server.Address.Port);
+        using var response = new StreamReader(client.GetStream());
+
+        await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes(Head + new string(' ', 70_000)));
+
+        Assert.Equal("HTTP/1.1 401 Unauthorized", await response.ReadLineAsync().WaitAsync(Eventually.Deadline));
+        await Eventually.IsTrueAsync("a failure", async () => await GetMetricAsync(test.Server, "failed_logins") == 1);
     }
 
     [Theory]

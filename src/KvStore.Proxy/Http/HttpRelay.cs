@@ -18,6 +18,7 @@ namespace KvStore.Proxy;
 internal sealed class HttpRelay(
     ProxyOptions options,
     LeaderTracker tracker,
+    Admission admission,
     ProxyMetrics metrics,
     IHostApplicationLifetime lifetime,
     TimeProvider time,
@@ -55,6 +56,11 @@ internal sealed class HttpRelay(
     public async Task RelayAsync(HttpContext context)
     {
         var request = await RelayedRequest.ReadAsync(context, () => TryLogInAsync(context));
+        if (!request.IsRead && !context.GetTicket().IsAdmitted && admission.IsCrowded)
+        {
+            _ = await TryLogInAsync(context); // A write that is displaced in flight has an unknown outcome.
+        }
+
         HttpMemory.Of(context).HoldResponse(RelayBytes);
         context.GetTicket().SuspendDeadline();
         var isProbe = request.Target == "/health";
@@ -153,48 +159,77 @@ internal sealed class HttpRelay(
         }
     }
 
-    // Only the leader can check credentials. Until it has, a large body competes with those of anonymous clients.
+    // Only the leader can check credentials. Until it has, a connection competes with those of anonymous clients.
     private async Task<bool> TryLogInAsync(HttpContext context)
     {
-        if (await tracker.WaitForLeaderAsync(options.LeaderTimeout, context.RequestAborted) is not { } leader)
+        var ticket = context.GetTicket();
+        ticket.SuspendDeadline();
+        var startedAt = time.GetTimestamp();
+        while (options.LeaderTimeout - time.GetElapsedTime(startedAt) is { Ticks: > 0 } remaining
+            && await tracker.WaitForLeaderAsync(remaining, context.RequestAborted) is { } leader)
         {
-            metrics.RecordHttpTimeout();
-            throw new ApiException(NoLeader());
+            using var response = await TrySendLoginAsync(context, leader);
+            if (response is null || response.Headers.NonValidated.Contains(ApiHeaders.NotLeader))
+            {
+                tracker.ReportFailure(leader);
+                continue;
+            }
+
+            ticket.RestartDeadline();
+            if (response.Headers.NonValidated.TryGetValues(HeaderNames.WWWAuthenticate, out var challenge))
+            {
+                const string Detail = "The user name and password are missing or wrong. Send them with Basic "
+                    + "authentication, or send the default user's password as 'Authorization: Bearer PASSWORD'.";
+                throw new ApiException(
+                    new ApiProblem(StatusCodes.Status401Unauthorized, Detail) { Challenge = challenge.ToString() });
+            }
+
+            return response.Headers.NonValidated.Contains(ApiHeaders.Authenticated)
+                && ticket.TryAdmit(isOperator: false);
         }
 
+        metrics.RecordHttpTimeout();
+        throw new ApiException(NoLeader());
+    }
+
+    private async Task<HttpResponseMessage?> TrySendLoginAsync(HttpContext context, Leader leader)
+    {
         using var message = new HttpRequestMessage(HttpMethod.Get, new Uri(leader.Address, ApiHeaders.LoginPath));
         RelayedHeaders.CopyRequest(context, message);
-        message.Headers.TryAddWithoutValidation(ApiHeaders.Proxy, options.PeerToken ?? "");
         try
         {
             using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, leader.Retired);
-            using var response = await GetClient(leader).SendAsync(message, abandon.Token);
-            var headers = response.Headers.NonValidated;
-            if (headers.Contains(ApiHeaders.GuessFailed)
-                || (headers.Contains(HeaderNames.WWWAuthenticate) && context.Request.Headers.Authorization.Count > 0))
-            {
-                context.OnGuessFailed(); // The client may never finish its request.
-            }
-
-            return headers.Contains(ApiHeaders.Authenticated) && context.GetTicket().TryAdmit(isOperator: false);
+            return await SendAsync(context, message, leader, abandon.Token);
         }
         catch (Exception e) when (IsConnectionFailure(e) && !context.RequestAborted.IsCancellationRequested)
         {
-            return false;
+            return null;
         }
+    }
+
+    private async Task<HttpResponseMessage> SendAsync(
+        HttpContext context, HttpRequestMessage message, Leader leader, CancellationToken abandoned)
+    {
+        message.Headers.TryAddWithoutValidation(ApiHeaders.Proxy, options.PeerToken ?? "");
+        var response = await GetClient(leader).SendAsync(message, abandoned);
+        if (response.Headers.NonValidated.Contains(ApiHeaders.GuessFailed))
+        {
+            context.OnGuessFailed();
+        }
+
+        return response;
     }
 
     private async Task<Attempt> TryRelayAsync(HttpContext context, RelayedRequest request, Leader leader)
     {
         using var message = request.CreateMessage(leader.Address);
-        message.Headers.TryAddWithoutValidation(ApiHeaders.Proxy, options.PeerToken ?? "");
         HttpResponseMessage response;
         try
         {
             using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
             await using var retirement = leader.Retired.Register(() => abandon.CancelAfter(
                 RelayedRequest.IsSent(message) && !leader.HasVanished ? RetirementTimeout : default));
-            response = await GetClient(leader).SendAsync(message, abandon.Token);
+            response = await SendAsync(context, message, leader, abandon.Token);
         }
         catch (Exception e) when (IsConnectionFailure(e) && !context.RequestAborted.IsCancellationRequested)
         {
@@ -203,11 +238,6 @@ internal sealed class HttpRelay(
 
         using (response)
         {
-            if (response.Headers.NonValidated.Contains(ApiHeaders.GuessFailed))
-            {
-                context.OnGuessFailed();
-            }
-
             if (response.Headers.NonValidated.Contains(ApiHeaders.NotLeader))
             {
                 return Attempt.NotExecuted;

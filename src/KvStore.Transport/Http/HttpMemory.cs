@@ -258,8 +258,8 @@ public sealed class HttpMemory
         if (bytes > SmallBytes && (bytes - _body.Bytes > freeBytes || bytes > MaxUnauthenticatedBytes))
         {
             throw new ApiException(ApiProblem.WriteRejected(
-                "There is no room for the request of a client that has not been authenticated, which may take a "
-                + $"quarter of {MemoryBudget.Setting}. Check the credentials, and retry in a moment."));
+                "There is no room for the request of a client that has not been admitted, which may take a quarter "
+                + $"of {MemoryBudget.Setting}. Retry in a moment."));
         }
 
         _body.Set(bytes);

@@ -81,6 +81,9 @@ public sealed class Admission
     /// <summary>Whether another client could log in now.</summary>
     public bool HasRoom => CountFreeSlots() > 0;
 
+    /// <summary>Whether unauthenticated connections hold half of their share, so that one may be displaced.</summary>
+    public bool IsCrowded => _buffers.Bytes > _budget.UnauthenticatedBytes / 2;
+
     /// <summary>Explains to a client that there is no room for it.</summary>
     public string LimitMessage =>
         $"This server has reached its maximum of {MaxClients} clients; close idle connections, or check its limit of "
@@ -215,11 +218,11 @@ public sealed class Admission
         Drop(ticket, $"it took longer than {TimeoutSetting}");
     }
 
-    internal void OnBuffersChanged(AdmissionTicket ticket, long bytes, bool canBeDisplaced)
+    internal void OnBuffersChanged(AdmissionTicket ticket, long bytes, bool isBeingServed)
     {
         lock (_gate)
         {
-            _buffers.Set(ticket, ticket.State == AdmissionState.Unauthenticated ? bytes : 0, canBeDisplaced);
+            _buffers.Set(ticket, ticket.State == AdmissionState.Unauthenticated ? bytes : 0, isBeingServed);
         }
 
         DropExcess();
@@ -241,7 +244,7 @@ public sealed class Admission
                 return;
             case AdmissionState.Unauthenticated:
                 _unauthenticated.Remove(ticket.QueueNode);
-                _buffers.Set(ticket, bytes: 0, canBeDisplaced: false);
+                _buffers.Set(ticket, bytes: 0, isBeingServed: false);
                 ticket.SuspendDeadline();
                 break;
             case AdmissionState.Client:

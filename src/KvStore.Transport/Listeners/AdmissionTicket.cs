@@ -183,7 +183,7 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
         {
             var isBeingServed = _account.GetBytes(MemoryUse.Commands) > 0 && _account.GetBytes(MemoryUse.Output) == 0;
             var bytes = _account.Bytes - _account.GetBytes(MemoryUse.Connection);
-            _admission.OnBuffersChanged(this, bytes, canBeDisplaced: !isBeingServed);
+            _admission.OnBuffersChanged(this, bytes, isBeingServed);
         }
     }
 

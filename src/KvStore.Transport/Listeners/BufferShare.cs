@@ -5,21 +5,23 @@ namespace KvStore.Transport;
 /// </summary>
 /// <remarks>
 /// Connections are grouped by the binary logarithm of their size, and the oldest of the group that holds the most goes
-/// first. A flood of any size therefore displaces its own connections, and not a login that needs more or less.
+/// first. A flood of any size therefore displaces its own connections, and not a login that needs more or less. Those
+/// whose request is being served are spared, unless they hold most of the share.
 /// </remarks>
 internal sealed class BufferShare
 {
     private readonly Group[] _groups = [.. Enumerable.Range(0, 8 * sizeof(long)).Select(_ => new Group())];
+    private readonly Group _served = new();
     private readonly Dictionary<AdmissionTicket, Holding> _holdings = [];
 
     public long Bytes { get; private set; }
 
     /// <summary>Records what a connection holds now.</summary>
-    /// <param name="canBeDisplaced">False while the server works on its request, which may then take effect.</param>
-    public void Set(AdmissionTicket ticket, long bytes, bool canBeDisplaced)
+    /// <param name="isBeingServed">Whether the server works on its request, which may then take effect.</param>
+    public void Set(AdmissionTicket ticket, long bytes, bool isBeingServed)
     {
         _holdings.Remove(ticket, out var previous);
-        var group = bytes > 0 && canBeDisplaced ? _groups[long.Log2(bytes)] : null;
+        var group = bytes <= 0 ? null : isBeingServed ? _served : _groups[long.Log2(bytes)];
         var node = previous.Node;
         if (group != previous.Group)
         {
@@ -36,8 +38,9 @@ internal sealed class BufferShare
         }
     }
 
-    /// <summary>Returns the connection to displace, or null if none can be.</summary>
-    public AdmissionTicket? FindVictim() => _groups.MaxBy(static group => group.Bytes)!.Tickets.First?.Value;
+    /// <summary>Returns the connection to displace, or null if none holds anything.</summary>
+    public AdmissionTicket? FindVictim() =>
+        (_served.Bytes > Bytes / 2 ? _served : _groups.MaxBy(static group => group.Bytes)!).Tickets.First?.Value;
 
     private readonly record struct Holding(long Bytes, Group? Group, LinkedListNode<AdmissionTicket>? Node);
 

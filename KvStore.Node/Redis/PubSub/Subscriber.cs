@@ -18,6 +18,9 @@ internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
     // scarce. That backlog would otherwise be copied for each subscriber before any is charged.
     private const int MaxCopiedBytes = 64 << 10;
 
+    // A copy is charged only once it is sent, and every thread can be making one.
+    private const int MaxCopiedBacklogBytes = 1 << 20;
+
     // Estimates of the objects that surround a message or a name, here and in the broker.
     private const int MessageOverheadBytes = 32;
     private const int NameOverheadBytes = 256;
@@ -117,7 +120,7 @@ internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
             totalBytes += message.Length;
             var isSentInPlace = message.Length > MaxCopiedBytes
                 || (totalBytes > MaxCopiedBytes
-                    && account.Budget.WouldBeScarce(totalBytes)
+                    && (totalBytes > MaxCopiedBacklogBytes || account.Budget.WouldBeScarce(totalBytes))
                     && SharedBuffer.Find(message) is not null);
             var copiedBytes = isSentInPlace ? 1 : message.Length;
             var buffer = output.GetSpan(copiedBytes);

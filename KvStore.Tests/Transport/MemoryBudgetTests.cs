@@ -182,16 +182,53 @@ public sealed class MemoryBudgetTests
     }
 
     [Fact]
-    public void Unread_output_holds_up_a_client_only_while_memory_is_scarce()
+    public async Task A_client_that_is_waited_for_is_evicted_only_after_a_minute_without_progress()
+    {
+        var disconnected = new TaskCompletionSource();
+        var client = _budget.Open(() => "a client", disconnected.SetResult);
+        using var ticks = new SemaphoreSlim(0);
+        var waiting = client.WaitForClientAsync(disconnected.Task, () => ticks.Release());
+
+        for (var second = 0; second < 100; second++)
+        {
+            client.TransferredBytes++;
+            await TickAsync();
+        }
+
+        Assert.False(client.IsEvicted);
+        while (!waiting.IsCompleted)
+        {
+            await TickAsync();
+        }
+
+        Assert.True(client.IsEvicted);
+
+        // The next timer may not have been created yet.
+        async Task TickAsync()
+        {
+            do
+            {
+                _time.Advance(TimeSpan.FromSeconds(1));
+            }
+            while (!await ticks.WaitAsync(millisecondsTimeout: 1) && !waiting.IsCompleted);
+        }
+    }
+
+    [Fact]
+    public void Unread_output_holds_up_a_client_if_it_is_much_or_memory_is_scarce()
     {
         var reader = Open();
         var other = Open();
         reader.Add(MemoryUse.Output, 20 * Mb);
+        var untilLess = reader.WaitForOutputAsync();
+        Assert.False(untilLess.IsCompleted);
+        reader.Add(MemoryUse.Output, -8 * Mb);
+        Assert.True(untilLess.IsCompleted);
         Assert.True(reader.WaitForOutputAsync().IsCompleted);
         other.Add(MemoryUse.State, 60 * Mb);
 
         var untilRead = reader.WaitForOutputAsync();
-        reader.Add(MemoryUse.Output, -9 * Mb);
+        reader.Add(MemoryUse.Output, -5 * Mb);
         Assert.False(untilRead.IsCompleted);
         reader.Add(MemoryUse.Output, -Mb);
         Assert.True(untilRead.IsCompleted);

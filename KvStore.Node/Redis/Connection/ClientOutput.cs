@@ -10,9 +10,6 @@ namespace KvStore.Node.Redis;
 /// </summary>
 internal sealed class ClientOutput(RedisConnection connection)
 {
-    /// <summary>How long a client can leave its output unread before it is disconnected.</summary>
-    public static readonly TimeSpan SendTimeout = TimeSpan.FromMinutes(1);
-
     private const int SendThresholdBytes = 64 << 10;
 
     private readonly ReplyQueue _replies = connection.Replies;
@@ -22,16 +19,13 @@ internal sealed class ClientOutput(RedisConnection connection)
     private Task _reading = Task.CompletedTask; // Completes when the client has read enough of its output.
 
     /// <summary>
-    /// Whether the client's next request must wait, because memory is scarce and it has unread output. The end of that
-    /// cancels the pending read.
+    /// Whether the client's next request must wait, because it has too much unread output. The end of that wakes the
+    /// connection.
     /// </summary>
     public bool IsBackedUp => !_reading.IsCompleted;
 
     /// <summary>Whether so much has been written that it must be sent before the next request executes.</summary>
     public bool IsLarge => _replies.Output.UnflushedBytes > SendThresholdBytes || _writing.Bytes != 0;
-
-    /// <summary>Waits until the output is no longer <see cref="IsBackedUp"/>, or the client is disconnected.</summary>
-    public Task WaitUntilReadAsync() => _reading;
 
     /// <summary>
     /// Keeps the room of a reply that is about to be written, until the transport has charged for it. Thread-safe.
@@ -98,7 +92,7 @@ internal sealed class ClientOutput(RedisConnection connection)
         return SendWrittenAsync();
     }
 
-    /// <summary>Sends what has been written. Waits only while the transport has too much unsent output.</summary>
+    /// <summary>Sends what has been written, or queues it if the client is not ready for it.</summary>
     public async ValueTask SendWrittenAsync()
     {
         var bytes = _replies.Output.UnflushedBytes;
@@ -111,25 +105,15 @@ internal sealed class ClientOutput(RedisConnection connection)
         _statistics.Add(Counter.BytesOut, bytes);
         var sending = _replies.Output.FlushAsync();
         OnWritten();
-        var result = sending.IsCompletedSuccessfully ? sending.Result : await sending.AsTask().WaitAsync(SendTimeout);
-        if (result.IsCompleted)
+        if ((await sending).IsCompleted)
         {
             throw new IOException("The client has disconnected.");
         }
 
         if (!IsBackedUp && connection.Account.WaitForOutputAsync() is { IsCompleted: false } reading)
         {
-            _reading = AbortUnlessReadAsync(reading);
+            _reading = connection.Account.WaitForClientAsync(reading, onTick: connection.Wake);
             _reading.GetAwaiter().UnsafeOnCompleted(connection.Wake);
-        }
-    }
-
-    private async Task AbortUnlessReadAsync(Task reading)
-    {
-        await reading.WaitAsync(SendTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (!reading.IsCompleted)
-        {
-            connection.Abort();
         }
     }
 

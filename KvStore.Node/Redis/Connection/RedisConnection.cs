@@ -18,6 +18,9 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// </summary>
     public const int MaxKeysPerYield = 50;
 
+    // How long a client has to read its last replies.
+    private static readonly TimeSpan CloseTimeout = TimeSpan.FromMinutes(1);
+
     private readonly ConnectionContext _transport;
     private TaskCompletionSource? _wakeWhileBlocked;
     private IPEndPoint? _relayedAddress;
@@ -392,6 +395,29 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         Replies.Add(await reply);
     }
 
+    /// <summary>
+    /// Waits while the output <see cref="ClientOutput.IsBackedUp"/>, unless the client is killed or has to leave for
+    /// another node. A client may send a whole pipeline before it reads, so its input is received meanwhile.
+    /// </summary>
+    public async Task WaitUntilReadAsync()
+    {
+        await Output.DrainAsync(drainAll: true);
+        while (true)
+        {
+            var woken = PrepareToWait();
+            await Output.SendReadyAsync();
+            if (!Output.IsBackedUp || IsKilled || (RequiresLeader && IsCloseRequested))
+            {
+                break;
+            }
+
+            _transport.ReadAhead(isEnabled: true);
+            await woken;
+        }
+
+        _transport.ReadAhead(isEnabled: false);
+    }
+
     /// <summary>Turns the connection into that of a proxy's client.</summary>
     /// <param name="clientAddress">The address of that client, or null if the proxy is not trusted to tell it.</param>
     public void RelayThrough(RelayedSession relay, long clientId, IPEndPoint? clientAddress)
@@ -407,7 +433,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     }
 
     /// <summary>
-    /// Releases the client's state, and waits until it has read its replies or the send timeout passes.
+    /// Releases the client's state, and waits until it has read its replies or a minute has passed.
     /// </summary>
     public async ValueTask DisposeAsync()
     {
@@ -417,7 +443,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         Tracking?.Redirect?.Add(null); // The application may not know yet that its cache is no longer kept fresh.
         StopTracking();
         var closing = _transport.DisposeAsync().AsTask();
-        await closing.WaitAsync(ClientOutput.SendTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await closing.WaitAsync(CloseTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _transport.Abort();
         await closing;
     }
@@ -434,15 +460,26 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     private ValueTask RunInOrderAsync(SubmittedCommand command) =>
         ExecuteInOrderAsync((_, _) => command.RunAsync(), request: default);
 
-    // A blocked client still receives its messages and invalidations.
+    private Task PrepareToWait()
+    {
+        var woken = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Interlocked.Exchange(ref _wakeWhileBlocked, woken);
+        return woken.Task;
+    }
+
+    // A blocked client still receives its messages and invalidations. Its disconnection arrives behind whatever it has
+    // pipelined, so that is received too.
     private async Task PushUntilAsync(Task unblocked)
     {
+        _transport.ReadAhead(isEnabled: true);
         while (!unblocked.IsCompleted && (Subscriber is not null || Tracking is not null))
         {
-            var woken = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-            Interlocked.Exchange(ref _wakeWhileBlocked, woken);
+            var woken = PrepareToWait();
             await Output.SendReadyAsync();
-            await Task.WhenAny(unblocked, woken.Task);
+            await Task.WhenAny(unblocked, woken);
         }
+
+        await unblocked.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        _transport.ReadAhead(isEnabled: false);
     }
 }

@@ -15,9 +15,8 @@ internal sealed class RedisListener(
     RedisBinding binding,
     ILogger<RedisListener> logger) : IHostedService
 {
-    // Some clients send a whole pipeline before they read any reply, so backpressure begins only here, or earlier
-    // if the memory budget is scarce.
-    private const int MaxUnsentBytes = 64 << 20;
+    // A send never waits. The request loop applies backpressure, in a way that lets a client finish its pipeline.
+    private const int MaxUnsentBytes = int.MaxValue;
 
     // Each open tunnel, with the task that moves its data. Its streams are among the connections; it is not.
     private readonly ConcurrentDictionary<Tunnel, Task> _tunnels = [];
@@ -144,7 +143,7 @@ internal sealed class RedisListener(
             {
                 // A failure affects only this client. Usually the client has disconnected or has stopped reading.
                 connection.Abort();
-                if (e is not (IOException or OperationCanceledException or TimeoutException))
+                if (e is not (IOException or OperationCanceledException))
                 {
                     logger.RedisConnectionFailed(e);
                 }

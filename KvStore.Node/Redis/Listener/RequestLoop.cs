@@ -18,8 +18,6 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     // Limits the total input, because an unauthenticated client could otherwise pile up replies that it never reads.
     private const int MaxUnauthenticatedBytes = 64 << 10;
 
-    private const int ReadAheadShare = 16; // Of the memory budget. The buffer can be twice as large.
-
     private readonly PipeReader _input = transport.Transport.Input;
     private readonly RequestReader _requestReader = new(ArgumentLimits.ForRequests);
     private readonly RedisServer _server = connection.Server;
@@ -41,7 +39,6 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
     /// <summary>Serves the client until either side closes the connection.</summary>
     /// <exception cref="IOException">The client has disconnected.</exception>
-    /// <exception cref="TimeoutException">The client does not read its replies.</exception>
     public async Task RunAsync()
     {
         var isSessionOver = false;
@@ -103,13 +100,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             {
                 if (_output.IsBackedUp && !unread.IsEmpty)
                 {
-                    // A client may send a whole pipeline before it reads, so some of its input is received ahead.
-                    if (!isLastRead && unread.Length < _server.Memory.LimitBytes / ReadAheadShare)
-                    {
-                        break;
-                    }
-
-                    await _output.WaitUntilReadAsync();
+                    await connection.WaitUntilReadAsync();
                 }
 
                 if (!AcceptsRequests || !TryReadRequest(ref unread, out var request))

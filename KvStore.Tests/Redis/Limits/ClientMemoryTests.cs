@@ -114,6 +114,68 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
         Assert.Equal(0, Budget.EvictionCount);
     }
 
+    [Theory]
+    [InlineData("", false)]
+    [InlineData("runtime", false)]
+    [InlineData("", true)]
+    public async Task A_pipeline_that_is_sent_before_any_reply_is_read_can_have_more_replies_than_the_budget(
+        string sockets, bool usesProxy)
+    {
+        const int Count = 40_000;
+        await StartAsync(sockets);
+        await using var proxy = await _cluster.StartProxyAsync();
+        using var client = await (usesProxy ? proxy.ConnectRedisAsync() : ConnectAsync());
+        var key = new string('k', 200); // The requests exceed the kernel's buffers, and a sixteenth of the budget.
+        await client.ExecuteAsync($"SET {key} {new string('x', 1_000)}");
+
+        await client.SendPipelineAsync([.. Enumerable.Repeat($"GET {key}", Count)]);
+
+        Assert.All(await client.ReadRepliesAsync(Count), reply => Assert.Equal(1_006, reply.Length));
+    }
+
+    [Theory]
+    [InlineData("", false)]
+    [InlineData("runtime", false)]
+    [InlineData("", true)]
+    public async Task A_blocked_client_that_closes_behind_a_long_pipeline_takes_no_element(
+        string sockets, bool usesProxy)
+    {
+        var other = await StartAsync(sockets);
+        await using var proxy = await _cluster.StartProxyAsync();
+        using (var worker = await (usesProxy ? proxy.ConnectRedisAsync() : ConnectAsync()))
+        {
+            var behind = Enumerable.Repeat($"EXISTS {new string('k', 1_000)}", 1_000);
+            await worker.SendPipelineAsync(["BRPOP jobs 0", .. behind]);
+            await WaitForBlockedClientsAsync(1);
+        }
+
+        await WaitForBlockedClientsAsync(0);
+
+        Assert.Equal([":1", ":1"], await other.ExecutePipelineAsync("LPUSH jobs job", "LLEN jobs"));
+
+        Task WaitForBlockedClientsAsync(int count) => Eventually.IsTrueAsync(
+            $"{count} blocked clients",
+            async () => (await other.ExecuteAsync("INFO clients")).Contains($"blocked_clients:{count}"));
+    }
+
+    [Fact]
+    public async Task A_relayed_client_that_does_not_read_lets_go_of_its_session_when_it_has_to_move()
+    {
+        var other = await StartAsync();
+        await other.ExecuteAsync($"SET key {new string('x', 100_000)}");
+        await using var proxy = await _cluster.StartProxyAsync();
+        using var client = await proxy.ConnectRedisAsync();
+        await client.SendPipelineAsync([.. Enumerable.Repeat("GET key", 1_000)]);
+        var server = _cluster.Leader.Services.GetRequiredService<RedisServer>();
+        await Eventually.IsTrueAsync(
+            "backpressure", () => Task.FromResult(server.Connections.Any(connection => connection.Output.IsBackedUp)));
+        var relayed = server.Connections.Single(connection => connection.Relay is not null);
+
+        relayed.RequestClose();
+
+        await Eventually.IsTrueAsync("the handover", () => Task.FromResult(relayed.Relay!.HasFinishedCommands));
+    }
+
     [Fact]
     public async Task A_client_that_sends_its_whole_pipeline_first_is_served_while_memory_is_scarce()
     {
@@ -128,7 +190,7 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
         await client.SendPipelineAsync([.. Enumerable.Repeat($"EXISTS {new string('x', 1_000)}", 1_500)]);
 
         await Eventually.IsTrueAsync(
-            "the input to be received", () => Task.FromResult(connection.Account.GetBytes(MemoryUse.Input) >= 2 * Mb));
+            "the input to be received", () => Task.FromResult(connection.Account.GetBytes(MemoryUse.Input) >= 1_500_000));
         Assert.Equal(":0", (await client.ReadRepliesAsync(1_800))[^1]);
     }
 

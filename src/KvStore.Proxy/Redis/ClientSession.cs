@@ -38,7 +38,6 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
 
     /// <summary>Relays the client until it disconnects or cannot be moved to the next leader.</summary>
     /// <exception cref="IOException">The client has disconnected.</exception>
-    /// <exception cref="TimeoutException">The client does not read its replies.</exception>
     public async Task RunAsync()
     {
         var account = client.GetAccount();
@@ -312,10 +311,11 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     private async Task<FlushResult> WaitForClientAsync(ValueTask<FlushResult> sending)
     {
         _isWaitingForClient = true;
-        var result = await sending.AsTask().WaitAsync(SendTimeout);
+        var result = sending.AsTask();
+        await client.GetAccount().WaitForClientAsync(result);
         _isLeaderSilent = false;
         _isWaitingForClient = false;
-        return result;
+        return await result;
     }
 
     // A leader that is partitioned from the proxy, or whose machine has failed, never closes the connection. Nor does

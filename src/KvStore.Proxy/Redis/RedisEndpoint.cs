@@ -139,7 +139,7 @@ internal sealed class RedisEndpoint(
             {
                 // A failure affects only this client. Usually the client has disconnected or has stopped reading.
                 session.Abort();
-                if (e is not (IOException or OperationCanceledException or TimeoutException))
+                if (e is not (IOException or OperationCanceledException))
                 {
                     logger.RedisConnectionFailed(e);
                 }

@@ -6,6 +6,8 @@ namespace KvStore.Transport;
 /// </summary>
 public sealed class MemoryAccount : IDisposable
 {
+    private const int OutputShare = 8; // Of the budget.
+
     private static readonly MemoryUse[] Uses = Enum.GetValues<MemoryUse>();
 
     private readonly long[] _bytesByUse = new long[Uses.Length];
@@ -45,6 +47,9 @@ public sealed class MemoryAccount : IDisposable
 
     internal bool IsDisposed { get; set; }
 
+    internal bool HasExcessOutput =>
+        GetBytes(MemoryUse.Output) is var bytes && (MustWait(bytes) || bytes > Budget.LimitBytes / OutputShare);
+
     /// <summary>All that the client has sent and read. Its transport adds to it without a lock.</summary>
     internal long TransferredBytes { get; set; }
 
@@ -64,11 +69,17 @@ public sealed class MemoryAccount : IDisposable
     }
 
     /// <summary>
-    /// Applies backpressure before more output is produced. While memory is scarce, this waits until the client has
-    /// read half of its unread output, unless that is small.
+    /// Applies backpressure before more output is produced. If the client has much unread output, or more than a little
+    /// while memory is scarce, this waits until it has read half of that.
     /// </summary>
-    public Task WaitForOutputAsync() =>
-        MustWait(GetBytes(MemoryUse.Output)) ? Budget.WaitForOutputAsync(this) : Task.CompletedTask;
+    public Task WaitForOutputAsync() => HasExcessOutput ? Budget.WaitForOutputAsync(this) : Task.CompletedTask;
+
+    /// <summary>
+    /// Waits for a task that needs the client to read. The client is evicted if it neither reads nor sends for a
+    /// minute, which must complete the task.
+    /// </summary>
+    /// <param name="onTick">Called every second meanwhile.</param>
+    public Task WaitForClientAsync(Task task, Action? onTick = null) => Budget.WaitForClientAsync(this, task, onTick);
 
     /// <summary>Returns whether a client that has so much in flight should be given no more for now.</summary>
     public bool MustWait(long inFlightBytes) => inFlightBytes > MemoryBudget.SmallBytes && Budget.IsScarce;

@@ -23,6 +23,9 @@ public sealed class MemoryBudget
     /// <summary>What a client may have in flight even while memory is scarce.</summary>
     internal const int SmallBytes = 64 << 10;
 
+    private const int MaxIdleTicks = 60;
+
+    private static readonly TimeSpan Tick = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan ReserveTimeout = TimeSpan.FromMinutes(1);
 
     private readonly TimeProvider _time;
@@ -190,6 +193,27 @@ public sealed class MemoryBudget
         }
     }
 
+    internal async Task WaitForClientAsync(MemoryAccount account, Task task, Action? onTick)
+    {
+        for (var idleTicks = 0; !task.IsCompleted && idleTicks < MaxIdleTicks;)
+        {
+            var transferredBytes = account.TransferredBytes;
+            await task.WaitAsync(Tick, _time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            idleTicks = account.TransferredBytes == transferredBytes ? idleTicks + 1 : 0;
+            onTick?.Invoke();
+        }
+
+        lock (_gate)
+        {
+            if (!task.IsCompleted && !account.IsEvicted && !account.IsDisposed)
+            {
+                Evict(account, "it has not read its output for a minute");
+            }
+        }
+
+        await task;
+    }
+
     internal async Task<bool> TryReserveAsync(
         MemoryAccount account, MemoryUse use, long bytes, CancellationToken cancellationToken)
     {
@@ -299,14 +323,17 @@ public sealed class MemoryBudget
     {
         if (!IsScarce)
         {
-            foreach (var other in _outputWaits.Values)
+            foreach (var (account, other) in _outputWaits)
             {
-                other.Ended.SetResult();
+                if (!account.HasExcessOutput)
+                {
+                    _outputWaits.Remove(account);
+                    other.Ended.SetResult();
+                }
             }
-
-            _outputWaits.Clear();
         }
-        else if (_outputWaits.TryGetValue(changed, out var wait)
+
+        if (_outputWaits.TryGetValue(changed, out var wait)
             && (changed.IsDisposed || changed.GetBytes(MemoryUse.Output) <= wait.TargetBytes))
         {
             _outputWaits.Remove(changed);

@@ -18,6 +18,13 @@ public static class ConnectionExtensions
     public static MemoryAccount GetAccount(this ConnectionContext connection) =>
         connection.Features.GetRequiredFeature<MemoryAccount>();
 
+    /// <summary>
+    /// Starts or stops receiving a client's input while it is not being read, as far as memory allows. A client can
+    /// then finish sending, and its disconnection is noticed. Starting again resumes after a shortage of memory.
+    /// </summary>
+    public static void ReadAhead(this ConnectionContext connection, bool isEnabled) =>
+        ((SocketReader)connection.Transport.Input).ReadAhead(isEnabled);
+
     /// <summary>Returns the poller that reads a connection, or null if it uses the runtime's sockets.</summary>
     public static Poller? GetPoller(this ConnectionContext connection) =>
         connection.Features.Get<SocketConnection>()?.Poller;

@@ -7,8 +7,9 @@ namespace KvStore.Transport;
 
 /// <summary>A <see cref="PipeReader"/> that receives directly from a non-blocking socket.</summary>
 /// <remarks>
-/// It receives only while a read is pending, and calls <c>recv</c> once per read so that the poller's other sockets are
-/// not starved. The pooled buffer is held only while it contains data, so an idle connection has none.
+/// It receives only while a read is pending or it is told to read ahead, and calls <c>recv</c> once per turn so that
+/// the poller's other sockets are not starved. The pooled buffer is held only while it contains data, so an idle
+/// connection has none.
 /// </remarks>
 /// <param name="account">Is charged for data that stays unconsumed; null if the other side is not a client.</param>
 internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? account)
@@ -19,6 +20,8 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
     private readonly Lock _gate = new();
     private ManualResetValueTaskSourceCore<ReadResult> _pendingRead;
     private MemoryCharge _charge = new(account, MemoryUse.Input);
+    private ReadAheadQueue? _ahead; // It precedes what the socket has. Null if it would be empty.
+    private bool _isReadingAhead;
     private byte[]? _buffer;
     private int _start; // The unconsumed data is _buffer[_start.._end].
     private int _end;
@@ -49,12 +52,30 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
         TryCompleteRead();
     }
 
+    /// <inheritdoc cref="ConnectionExtensions.ReadAhead"/>
+    public void ReadAhead(bool isEnabled)
+    {
+        lock (_gate)
+        {
+            _isReadingAhead = isEnabled;
+            if (isEnabled && _isReadable)
+            {
+                socket.ScheduleRead();
+            }
+        }
+    }
+
     /// <summary>Completes the pending read if possible. Its continuation runs on the calling thread.</summary>
     public void TryCompleteRead()
     {
         ReadResult result;
         lock (_gate)
         {
+            if (_isReadingAhead && !_isReadPending)
+            {
+                ReceiveAhead();
+            }
+
             if (!_isReadPending || !(TryReceive() || HasResult))
             {
                 return;
@@ -86,7 +107,7 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
 
             _pendingRead.Reset();
             _isReadPending = true;
-            if (HasResult || _isReadable)
+            if (HasResult || _isReadable || _ahead is not null)
             {
                 socket.ScheduleRead(); // Runs on the connection's poller, after its other ready sockets.
             }
@@ -160,6 +181,7 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
         lock (_gate)
         {
             _isCompleted = true;
+            _ahead = null;
             ReturnBuffer();
             UpdateCharge();
             if (_isReadPending)
@@ -198,12 +220,20 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
     // Returns whether data, the end of the stream or an error was received.
     private bool TryReceive()
     {
-        if (!_isReadable || _isCompleted)
+        if ((!_isReadable && _ahead is null) || _isCompleted)
         {
             return false;
         }
 
         EnsureCapacity();
+        if (_ahead is { } ahead)
+        {
+            _end += ahead.Take(_buffer.AsSpan(_end));
+            _ahead = ahead.IsEmpty ? null : ahead;
+            _hasUnexaminedData = true;
+            return true;
+        }
+
         var count = socket.Receive(_buffer.AsSpan(_end));
         if (count > 0)
         {
@@ -235,6 +265,25 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
         }
 
         return true;
+    }
+
+    // The end of the stream is left for the next read, which finds it again.
+    private void ReceiveAhead()
+    {
+        if (!_isReadable || _isCompleted || _ahead is { HasRoom: false })
+        {
+            return;
+        }
+
+        Span<byte> chunk = stackalloc byte[BufferBytes];
+        var count = socket.Receive(chunk);
+        if (count > 0)
+        {
+            _ahead ??= new ReadAheadQueue(account!);
+            _ahead.Add(chunk[..count]);
+            account!.TransferredBytes += count;
+            socket.ScheduleRead();
+        }
     }
 
     private void EnsureCapacity()

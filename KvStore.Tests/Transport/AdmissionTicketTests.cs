@@ -108,6 +108,21 @@ public sealed class AdmissionTicketTests
     }
 
     [Fact]
+    public void A_flood_of_anonymous_reads_displaces_no_write_in_flight()
+    {
+        var write = Enter();
+        new MemoryCharge(write.Connection.GetAccount(), MemoryUse.Commands).Set(BudgetBytes / 32);
+
+        foreach (var read in Enumerable.Range(0, 16).Select(_ => Enter()))
+        {
+            read.IsRequestRepeatable = true;
+            new MemoryCharge(read.Connection.GetAccount(), MemoryUse.Commands).Set(BudgetBytes / 32);
+        }
+
+        Assert.False(write.Dropped.IsCancellationRequested);
+    }
+
+    [Fact]
     public void Requests_that_are_being_served_stay_within_the_share_and_keep_no_newcomer_out()
     {
         var served = Enumerable.Range(0, 16).Select(_ => Enter()).ToList();

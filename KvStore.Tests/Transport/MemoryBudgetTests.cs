@@ -182,44 +182,30 @@ public sealed class MemoryBudgetTests
     }
 
     [Fact]
-    public async Task A_client_that_is_waited_for_is_evicted_only_after_a_minute_without_progress()
+    public Task A_client_that_is_waited_for_is_evicted_only_after_a_minute_without_progress() => Task.Run(async () =>
     {
+        // Without the test's synchronization context, the wait continues within each tick.
         var disconnected = new TaskCompletionSource();
         var client = _budget.Open(() => "a client", disconnected.SetResult);
-        using var ticks = new SemaphoreSlim(0);
-        var waiting = client.WaitForClientAsync(disconnected.Task, () => ticks.Release());
+        var waiting = client.WaitForClientAsync(disconnected.Task);
 
-        for (var second = 0; second < 100; second++)
+        for (var second = 0; second < 100 + 60; second++)
         {
-            client.TransferredBytes++;
-            await TickAsync();
-        }
-
-        Assert.False(client.IsEvicted);
-        while (!waiting.IsCompleted)
-        {
-            await TickAsync();
+            Assert.False(client.IsEvicted);
+            client.TransferredBytes += second < 100 ? 1 : 0;
+            _time.Advance(TimeSpan.FromSeconds(1));
         }
 
         Assert.True(client.IsEvicted);
-
-        // The next timer may not have been created yet.
-        async Task TickAsync()
-        {
-            do
-            {
-                _time.Advance(TimeSpan.FromSeconds(1));
-            }
-            while (!await ticks.WaitAsync(millisecondsTimeout: 1) && !waiting.IsCompleted);
-        }
-    }
+        await waiting;
+    });
 
     [Fact]
     public void Unread_output_holds_up_a_client_if_it_is_much_or_memory_is_scarce()
     {
         var reader = Open();
         var other = Open();
-        reader.Add(MemoryUse.Output, 20 * Mb);
+        reader.Add(MemoryUse.Output, 40 * Mb);
         var untilLess = reader.WaitForOutputAsync();
         Assert.False(untilLess.IsCompleted);
         reader.Add(MemoryUse.Output, -8 * Mb);
@@ -228,7 +214,7 @@ public sealed class MemoryBudgetTests
         other.Add(MemoryUse.State, 60 * Mb);
 
         var untilRead = reader.WaitForOutputAsync();
-        reader.Add(MemoryUse.Output, -5 * Mb);
+        reader.Add(MemoryUse.Output, -15 * Mb);
         Assert.False(untilRead.IsCompleted);
         reader.Add(MemoryUse.Output, -Mb);
         Assert.True(untilRead.IsCompleted);

@@ -20,8 +20,13 @@ internal sealed class ClientMemory(RedisConnection connection)
     private MemoryCharge _request = new(connection.Account, MemoryUse.Request);
     private MemoryCharge _session = new(connection.Account, MemoryUse.State);
 
+    // Input that was read ahead is charged already, and the client could wait in vain for that memory. So the charge
+    // of a large request lacks up to _borrowedBytes of _reservedBytes, until that input has moved into it.
+    private long _reservedBytes;
+    private long _borrowedBytes;
+
     /// <summary>Whether <see cref="SettleAsync"/> must run after the current request.</summary>
-    public bool MustSettle => _request.Bytes != 0 || connection.Multi is not null;
+    public bool MustSettle => _request.Bytes != 0 || _borrowedBytes != 0 || connection.Multi is not null;
 
     /// <summary>Returns the error for a command that has found no room.</summary>
     /// <param name="subject">What needed the memory, such as "The request".</param>
@@ -33,6 +38,7 @@ internal sealed class ClientMemory(RedisConnection connection)
     /// <param name="parserBytes">What the parser holds for a request that has not fully arrived.</param>
     public void UpdateSession(long parserBytes = 0)
     {
+        UpdateBorrowed(_account.GetBytes(MemoryUse.ReadAhead));
         var textLength = connection.Name.Length + connection.LibraryName.Length + connection.LibraryVersion.Length;
         var bytes = parserBytes + (textLength * sizeof(char));
         if (connection.WatchedKeys.Count > 0)
@@ -51,6 +57,7 @@ internal sealed class ClientMemory(RedisConnection connection)
     /// <summary>Notes that the request or transaction has arrived, so that its memory is up to the node.</summary>
     public void OnExecuting()
     {
+        UpdateBorrowed(readAheadBytes: 0);
         if (_request.Bytes != 0)
         {
             _request.ChangeUse(MemoryUse.Commands);
@@ -65,17 +72,23 @@ internal sealed class ClientMemory(RedisConnection connection)
     }
 
     /// <summary>Sends all replies, whose memory the wait would otherwise hold up, and then waits for more.</summary>
+    /// <param name="isForInput">Whether the memory is for bytes that the client sends next.</param>
     /// <returns>Null on success; otherwise the error for the client.</returns>
-    public async Task<string?> TryReserveAsync(string subject, long bytes)
+    public async Task<string?> TryReserveAsync(string subject, long bytes, bool isForInput = false)
     {
+        UpdateBorrowed(readAheadBytes: 0);
+        var borrowedBytes = isForInput ? Math.Min(bytes - 1, _account.GetBytes(MemoryUse.ReadAhead)) : 0;
         await connection.Output.DrainAsync(drainAll: true);
         await connection.Output.SendReadyAsync();
-        if (!await _account.TryReserveAsync(MemoryUse.Request, bytes, connection.Server.Stopping))
+        if (_request.Bytes + bytes > _account.Budget.MaxReservedBytes
+            || !await _account.TryReserveAsync(MemoryUse.Request, bytes - borrowedBytes, connection.Server.Stopping))
         {
             return DescribeShortage(_account.Budget, subject, _request.Bytes + bytes);
         }
 
-        _request.OnReserved(bytes);
+        _reservedBytes = _request.Bytes + bytes;
+        _borrowedBytes = borrowedBytes;
+        _request.OnReserved(bytes - borrowedBytes);
         return null;
     }
 
@@ -85,6 +98,7 @@ internal sealed class ClientMemory(RedisConnection connection)
     /// </summary>
     public async ValueTask SettleAsync()
     {
+        UpdateBorrowed(readAheadBytes: 0);
         if (connection.Multi is not { } multi)
         {
             if (_request.Bytes >= Limits.LargeBytes)
@@ -107,5 +121,14 @@ internal sealed class ClientMemory(RedisConnection connection)
         }
 
         _request.ChangeUse(MemoryUse.Request);
+    }
+
+    private void UpdateBorrowed(long readAheadBytes)
+    {
+        if (_borrowedBytes > readAheadBytes)
+        {
+            _borrowedBytes = readAheadBytes;
+            _request.Set(_reservedBytes - _borrowedBytes);
+        }
     }
 }

@@ -112,7 +112,7 @@ internal sealed class ClientOutput(RedisConnection connection)
 
         if (!IsBackedUp && connection.Account.WaitForOutputAsync() is { IsCompleted: false } reading)
         {
-            _reading = connection.Account.WaitForClientAsync(reading, onTick: connection.Wake);
+            _reading = connection.Account.WaitForClientAsync(reading);
             _reading.GetAwaiter().UnsafeOnCompleted(connection.Wake);
         }
     }

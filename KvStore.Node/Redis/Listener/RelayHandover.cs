@@ -51,7 +51,7 @@ internal sealed class RelayHandover(RedisServer server)
 
         relayed.ForEach(connection => connection.RequestClose());
 
-        // A client that does not read its replies never finishes. The proxy's subscribers leave earlier than this.
+        // A long command can take longer. The proxy's subscribers leave earlier than this.
         var startedAt = server.Time.GetTimestamp();
         while (relayed.Exists(MayPublish) && server.Time.GetElapsedTime(startedAt) < server.Options.WriteTimeout)
         {

@@ -15,10 +15,10 @@ namespace KvStore.Node.Redis;
 internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
 {
     // A longer message is sent from where it is, and so are the shared ones in a longer backlog while memory is
-    // scarce. That backlog would otherwise be copied for each subscriber before any is charged.
+    // scarce.
     private const int MaxCopiedBytes = 64 << 10;
 
-    // A copy is charged only once it is sent, and every thread can be making one.
+    // The same at any time. A copy is charged only once it is sent, and every thread can be making one.
     private const int MaxCopiedBacklogBytes = 1 << 20;
 
     // Estimates of the objects that surround a message or a name, here and in the broker.

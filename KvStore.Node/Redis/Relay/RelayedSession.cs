@@ -26,7 +26,7 @@ internal sealed class RelayedSession(
     /// <summary>Whether the requests are still those that restore the session, which get no replies.</summary>
     public bool IsRestoring { get; private set; } = true;
 
-    /// <summary>Whether the pending replies and a checkpoint must be written before the next request executes.</summary>
+    /// <summary>Whether the pending replies and a checkpoint must be written before the next request.</summary>
     /// <remarks>A short request can change one setting, and so make the session hold a copy of all.</remarks>
     public bool IsFull => _unreportedSettingsBytes > MaxUnreportedSettingsBytes;
 

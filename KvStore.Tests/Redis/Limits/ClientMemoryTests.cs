@@ -159,6 +159,20 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task A_large_request_behind_a_blocked_command_does_not_wait_for_its_own_input()
+    {
+        var other = await StartAsync();
+        var worker = await ConnectAsync();
+        var sending = worker.SendPipelineAsync("BRPOP jobs 0", $"SET key {new string('x', 20 * Mb)}");
+        await Eventually.IsTrueAsync("the input", () => Task.FromResult(Budget.UsedBytes > 19 * Mb));
+
+        await other.ExecuteAsync("LPUSH jobs job");
+
+        await sending;
+        Assert.Equal("+OK", (await worker.ReadRepliesAsync(2))[^1]);
+    }
+
+    [Fact]
     public async Task A_relayed_client_that_does_not_read_lets_go_of_its_session_when_it_has_to_move()
     {
         var other = await StartAsync();
@@ -190,7 +204,7 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
         await client.SendPipelineAsync([.. Enumerable.Repeat($"EXISTS {new string('x', 1_000)}", 1_500)]);
 
         await Eventually.IsTrueAsync(
-            "the input to be received", () => Task.FromResult(connection.Account.GetBytes(MemoryUse.Input) >= 1_500_000));
+            "the input", () => Task.FromResult(connection.Account.GetBytes(MemoryUse.ReadAhead) >= 1_500_000));
         Assert.Equal(":0", (await client.ReadRepliesAsync(1_800))[^1]);
     }
 

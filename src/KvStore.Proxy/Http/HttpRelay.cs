@@ -56,13 +56,16 @@ internal sealed class HttpRelay(
     public async Task RelayAsync(HttpContext context)
     {
         var request = await RelayedRequest.ReadAsync(context, () => TryLogInAsync(context));
-        if (!request.IsRead && !context.GetTicket().IsAdmitted && admission.IsCrowded)
+        var ticket = context.GetTicket();
+        ticket.IsRequestRepeatable = true;
+        HttpMemory.Of(context).HoldResponse(RelayBytes);
+        if (!request.IsRead && !ticket.IsAdmitted && admission.IsCrowded)
         {
             _ = await TryLogInAsync(context); // A write that is displaced in flight has an unknown outcome.
         }
 
-        HttpMemory.Of(context).HoldResponse(RelayBytes);
-        context.GetTicket().SuspendDeadline();
+        ticket.IsRequestRepeatable = request.IsRead;
+        ticket.SuspendDeadline();
         var isProbe = request.Target == "/health";
         var timeout = isProbe ? ProbeTimeout : options.LeaderTimeout;
         var startedAt = time.GetTimestamp();

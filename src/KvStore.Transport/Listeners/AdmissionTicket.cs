@@ -42,6 +42,17 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     /// <summary>A token that is canceled when the connection is displaced, or misses its deadline.</summary>
     public CancellationToken Dropped => _dropped.Token;
 
+    /// <summary>Whether the current request has no effect, so that it can be displaced while it is served.</summary>
+    public bool IsRequestRepeatable
+    {
+        get;
+        set
+        {
+            field = value;
+            OnMemoryChanged();
+        }
+    }
+
     internal ConnectionContext Connection { get; }
 
     internal AdmissionTicket? Tunnel { get; }
@@ -183,7 +194,7 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
         {
             var isBeingServed = _account.GetBytes(MemoryUse.Commands) > 0 && _account.GetBytes(MemoryUse.Output) == 0;
             var bytes = _account.Bytes - _account.GetBytes(MemoryUse.Connection);
-            _admission.OnBuffersChanged(this, bytes, isBeingServed);
+            _admission.OnBuffersChanged(this, bytes, isBeingServed && !IsRequestRepeatable);
         }
     }
 

@@ -6,7 +6,7 @@ namespace KvStore.Transport;
 /// <remarks>
 /// Connections are grouped by the binary logarithm of their size, and the oldest of the group that holds the most goes
 /// first. A flood of any size therefore displaces its own connections, and not a login that needs more or less. Those
-/// whose request is being served are spared, unless they hold most of the share.
+/// whose write is being served are spared, unless they hold three quarters of the share.
 /// </remarks>
 internal sealed class BufferShare
 {
@@ -40,7 +40,7 @@ internal sealed class BufferShare
 
     /// <summary>Returns the connection to displace, or null if none holds anything.</summary>
     public AdmissionTicket? FindVictim() =>
-        (_served.Bytes > Bytes / 2 ? _served : _groups.MaxBy(static group => group.Bytes)!).Tickets.First?.Value;
+        (_served.Bytes > Bytes / 4 * 3 ? _served : _groups.MaxBy(static group => group.Bytes)!).Tickets.First?.Value;
 
     private readonly record struct Holding(long Bytes, Group? Group, LinkedListNode<AdmissionTicket>? Node);
 

@@ -6,7 +6,7 @@ namespace KvStore.Transport;
 /// </summary>
 public sealed class MemoryAccount : IDisposable
 {
-    private const int OutputShare = 8; // Of the budget.
+    private const int OutputShare = 3; // Of the budget.
 
     private static readonly MemoryUse[] Uses = Enum.GetValues<MemoryUse>();
 
@@ -70,7 +70,7 @@ public sealed class MemoryAccount : IDisposable
 
     /// <summary>
     /// Applies backpressure before more output is produced. If the client has much unread output, or more than a little
-    /// while memory is scarce, this waits until it has read half of that.
+    /// while memory is scarce, this waits until that has ended, or until the client has read half of it.
     /// </summary>
     public Task WaitForOutputAsync() => HasExcessOutput ? Budget.WaitForOutputAsync(this) : Task.CompletedTask;
 
@@ -78,8 +78,7 @@ public sealed class MemoryAccount : IDisposable
     /// Waits for a task that needs the client to read. The client is evicted if it neither reads nor sends for a
     /// minute, which must complete the task.
     /// </summary>
-    /// <param name="onTick">Called every second meanwhile.</param>
-    public Task WaitForClientAsync(Task task, Action? onTick = null) => Budget.WaitForClientAsync(this, task, onTick);
+    public Task WaitForClientAsync(Task task) => Budget.WaitForClientAsync(this, task);
 
     /// <summary>Returns whether a client that has so much in flight should be given no more for now.</summary>
     public bool MustWait(long inFlightBytes) => inFlightBytes > MemoryBudget.SmallBytes && Budget.IsScarce;

@@ -8,9 +8,9 @@ namespace KvStore.Transport;
 /// Thread-safe.
 /// </summary>
 /// <remarks>
-/// Each client has a <see cref="MemoryAccount"/>. Up to half of the limit, nobody waits. Beyond that, memory is scarce:
-/// large buffers are granted in turns, and a client that leaves its output unread is not given more. At the limit, the
-/// largest holder is disconnected, as with <c>maxmemory-clients</c> in Redis.
+/// Each client has a <see cref="MemoryAccount"/>. Beyond half of the limit, memory is scarce: large buffers are granted
+/// in turns, and a client that leaves even a little output unread is not given more. At the limit, the largest holder is
+/// disconnected, as with <c>maxmemory-clients</c> in Redis.
 /// </remarks>
 public sealed class MemoryBudget
 {
@@ -37,6 +37,7 @@ public sealed class MemoryBudget
     private readonly StallDetector _stalls;
     private long _usedBytes;
     private long _releasingBytes; // The part of _usedBytes that is about to be released.
+    private bool _wasScarce; // After the previous change.
 
     /// <summary>Creates a budget without accounts.</summary>
     /// <param name="meters">Receives the budget's metrics; null for none.</param>
@@ -61,7 +62,7 @@ public sealed class MemoryBudget
     /// <summary>What all clients hold now.</summary>
     public long UsedBytes => Volatile.Read(ref _usedBytes);
 
-    /// <summary>How many clients have been disconnected for their memory.</summary>
+    /// <summary>How many clients have been disconnected for their memory, or for not reading their output.</summary>
     public long EvictionCount { get; private set; }
 
     /// <summary>Whether more than half of the limit is in use, so that clients which hold much should wait.</summary>
@@ -193,14 +194,13 @@ public sealed class MemoryBudget
         }
     }
 
-    internal async Task WaitForClientAsync(MemoryAccount account, Task task, Action? onTick)
+    internal async Task WaitForClientAsync(MemoryAccount account, Task task)
     {
         for (var idleTicks = 0; !task.IsCompleted && idleTicks < MaxIdleTicks;)
         {
             var transferredBytes = account.TransferredBytes;
             await task.WaitAsync(Tick, _time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             idleTicks = account.TransferredBytes == transferredBytes ? idleTicks + 1 : 0;
-            onTick?.Invoke();
         }
 
         lock (_gate)
@@ -308,6 +308,8 @@ public sealed class MemoryBudget
         {
             EndOutputWaits(changed);
         }
+
+        _wasScarce = IsScarce;
     }
 
     private MemoryAccount? FindLargestHolder() =>
@@ -321,7 +323,7 @@ public sealed class MemoryBudget
 
     private void EndOutputWaits(MemoryAccount changed)
     {
-        if (!IsScarce)
+        if (_wasScarce && !IsScarce)
         {
             foreach (var (account, other) in _outputWaits)
             {
@@ -334,7 +336,9 @@ public sealed class MemoryBudget
         }
 
         if (_outputWaits.TryGetValue(changed, out var wait)
-            && (changed.IsDisposed || changed.GetBytes(MemoryUse.Output) <= wait.TargetBytes))
+            && (changed.IsDisposed
+                || !changed.HasExcessOutput
+                || changed.GetBytes(MemoryUse.Output) <= wait.TargetBytes))
         {
             _outputWaits.Remove(changed);
             wait.Ended.SetResult();

@@ -9,6 +9,9 @@ public enum MemoryUse
     /// <summary>Bytes that have been received and not yet parsed.</summary>
     Input,
 
+    /// <summary>Bytes that have been received while the client is blocked, or has too much output to read.</summary>
+    ReadAhead,
+
     /// <summary>A request or transaction that is still arriving, or is blocked at the client's wish.</summary>
     Request,
 

@@ -39,10 +39,11 @@ internal sealed class StallDetector(TimeProvider time)
     // How long commands take is not up to the client.
     private static long GetWaitingBytes(MemoryAccount holder) => holder.Bytes - holder.GetBytes(MemoryUse.Commands);
 
-    // A subscriber may well be idle, so its state counts only if that alone is what the other client needs.
+    // A subscriber or a blocked client may well be idle, so its state and its pipeline count only if they alone are
+    // what the other client needs.
     private static bool HoldsMuch(MemoryAccount holder, long wantedBytes)
     {
-        var stateBytes = holder.GetBytes(MemoryUse.State);
+        var stateBytes = holder.GetBytes(MemoryUse.State) + holder.GetBytes(MemoryUse.ReadAhead);
         var transferBytes = GetWaitingBytes(holder) - stateBytes;
         return transferBytes >= MinProgressBytes || stateBytes >= wantedBytes;
     }

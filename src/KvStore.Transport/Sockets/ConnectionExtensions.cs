@@ -20,7 +20,7 @@ public static class ConnectionExtensions
 
     /// <summary>
     /// Starts or stops receiving a client's input while it is not being read, as far as memory allows. A client can
-    /// then finish sending, and its disconnection is noticed. Starting again resumes after a shortage of memory.
+    /// then finish sending, and its disconnection is noticed.
     /// </summary>
     public static void ReadAhead(this ConnectionContext connection, bool isEnabled) =>
         ((SocketReader)connection.Transport.Input).ReadAhead(isEnabled);

@@ -7,21 +7,16 @@ internal sealed class ReadAheadQueue(MemoryAccount account)
     private const int GuaranteedShare = 16; // Of the memory budget.
 
     private readonly Queue<byte[]> _chunks = new();
-    private MemoryCharge _charge = new(account, MemoryUse.Input);
+    private MemoryCharge _charge = new(account, MemoryUse.ReadAhead);
     private long _heldBytes;
     private int _firstChunkOffset;
 
     public bool IsEmpty => _chunks.Count == 0;
 
-    /// <summary>Whether more may be added: up to a small share of the budget, and as long as there is plenty.</summary>
-    public bool HasRoom
-    {
-        get
-        {
-            var shareBytes = account.Budget.LimitBytes / GuaranteedShare;
-            return _heldBytes < shareBytes || !account.Budget.WouldBeScarce(shareBytes);
-        }
-    }
+    /// <summary>Whether more may be added: a small share of the budget, and more while a quarter is free.</summary>
+    public bool HasRoom =>
+        _heldBytes < account.Budget.LimitBytes / GuaranteedShare
+        || account.Budget.UsedBytes < account.Budget.LimitBytes / 4 * 3;
 
     public void Add(ReadOnlySpan<byte> bytes)
     {

@@ -17,11 +17,14 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
 {
     private const int BufferBytes = 16 << 10;
 
+    private static readonly TimeSpan RoomCheckInterval = TimeSpan.FromSeconds(1);
+
     private readonly Lock _gate = new();
     private ManualResetValueTaskSourceCore<ReadResult> _pendingRead;
     private MemoryCharge _charge = new(account, MemoryUse.Input);
     private ReadAheadQueue? _ahead; // It precedes what the socket has. Null if it would be empty.
     private bool _isReadingAhead;
+    private Task _roomCheck = Task.CompletedTask;
     private byte[]? _buffer;
     private int _start; // The unconsumed data is _buffer[_start.._end].
     private int _end;
@@ -270,8 +273,20 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
     // The end of the stream is left for the next read, which finds it again.
     private void ReceiveAhead()
     {
-        if (!_isReadable || _isCompleted || _ahead is { HasRoom: false })
+        if (!_isReadable || _isCompleted)
         {
+            return;
+        }
+
+        if (_ahead is { HasRoom: false })
+        {
+            // A socket whose buffer is full raises no further event.
+            if (_roomCheck.IsCompleted)
+            {
+                _roomCheck = Task.Delay(RoomCheckInterval);
+                _roomCheck.GetAwaiter().UnsafeOnCompleted(socket.ScheduleRead);
+            }
+
             return;
         }
 

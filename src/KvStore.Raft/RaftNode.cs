@@ -204,6 +204,12 @@ public sealed class RaftNode
     public void TransferLeadership(string targetId, TimeSpan catchUpTimeout) =>
         _state.Leader?.Transfer.Start(_state.Leader.FindFollower(targetId)!, catchUpTimeout);
 
+    /// <summary>
+    /// Makes the followers treat this leader as absent for one election timeout (Rule 4). It leads on if they cannot
+    /// elect another. Unlike a transfer, this needs no follower to have the whole log. Does nothing on a follower.
+    /// </summary>
+    public void InviteElection() => _state.Leader?.InvitesElectionUntil = _state.Now + RaftState.ElectionTimeout;
+
     /// <summary>Reports that the process is shutting down. The node neither seeks nor accepts leadership.</summary>
     public void MarkStopping()
     {

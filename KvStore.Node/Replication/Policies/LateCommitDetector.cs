@@ -2,7 +2,8 @@ namespace KvStore.Node.Replication;
 
 /// <summary>
 /// Decides whether the leader's majority is too poor to commit writes before they time out, while another leader might
-/// have a better one (Rule 13). That happens when it reaches only some voters, and needs one with a bad disk or link.
+/// have a better one (Rule 13). That happens when it reaches only some voters, and needs one with a bad disk or link,
+/// or when its own link loses entries.
 /// </summary>
 internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
 {
@@ -58,7 +59,8 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
 
         // Another leader would have to start a snapshot again, and could not resume a paused follower either.
         Reset();
-        if (raft.Followers.Any(follower => follower.IsPaused || IsReceivingSnapshot(follower)) || !MissesVoter())
+        if (raft.Followers.Any(follower => follower.IsPaused || IsReceivingSnapshot(follower))
+            || !(MissesVoter() || LosesEntries()))
         {
             return false;
         }
@@ -72,6 +74,10 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
         follower is { IsVoter: true, Peer: { SnapshotIndex: > 0 } peer }
         && raft.IsActive(peer)
         && raft.Now - peer.SnapshotStartedAt >= _timeout;
+
+    // Without this sign of a poor link, the cause may be a load or disks that would slow any leader down.
+    private bool LosesEntries() =>
+        raft.Followers.Any(follower => follower.IsVoter && raft.Now - follower.LastGapAt < MaxLateSamples * _timeout);
 
     private bool MissesVoter() => raft.Peers.Any(peer => peer.Role.IsInNewConfig && !raft.IsActive(peer));
 }

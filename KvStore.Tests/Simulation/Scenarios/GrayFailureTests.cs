@@ -59,6 +59,19 @@ public sealed class GrayFailureTests
     }
 
     [Fact]
+    public void A_leader_that_reaches_everyone_but_keeps_losing_entries_hands_over()
+    {
+        var cluster = new Scenario(configure: options => options with { WriteTimeout = TimeSpan.FromSeconds(5) });
+        cluster.World.Network.Filter = (from, _, message) =>
+            from != "leader" || message is not AppendEntries { Count: > 0 };
+
+        cluster.Write("leader");
+
+        cluster.WaitUntil(() => cluster.World.Leader is { Name: not "leader" });
+        cluster.AssertWritesResume();
+    }
+
+    [Fact]
     public void A_preferred_leader_in_a_fast_crash_loop_lets_another_node_lead()
     {
         var cluster = new Scenario();

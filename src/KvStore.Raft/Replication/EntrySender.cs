@@ -70,7 +70,7 @@ internal sealed class EntrySender(RaftState state, LeaderState leader, SnapshotT
         return new AppendEntries(firstIndex, count, terms, configs, lagMs)
         {
             Round = leader.ReadIndexRound,
-            HasMajority = leader.HasMajority,
+            HasMajority = leader.ClaimsMajority,
             ClusterTimeMs = state.Clock.GetTimeMs(state.Now),
             VisibleIndexes = Array.ConvertAll(
                 leader.Followers,

@@ -50,6 +50,12 @@ internal sealed class LeaderState(
     public TimeSpan NextTimer => TimeSpans.Min(
         TimeSpans.Min(_nextHeartbeatAt, Sender.NextBatchAt), TimeSpans.Min(Transfer.NextTimer, Lease.NextTimer));
 
+    /// <summary>The end of the latest <see cref="RaftNode.InviteElection"/>.</summary>
+    public TimeSpan InvitesElectionUntil { get; set; }
+
+    /// <summary>What the followers are told about <see cref="HasMajority"/>.</summary>
+    public bool ClaimsMajority => state.Now >= InvitesElectionUntil && HasMajority;
+
     /// <summary>Whether the leader and its active followers form an election quorum (Rule 4).</summary>
     public bool HasMajority
     {

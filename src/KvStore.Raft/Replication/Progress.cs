@@ -17,6 +17,9 @@ public sealed class Progress
     /// <summary>Whether the operator has paused replication to the follower.</summary>
     public bool IsPaused { get; internal set; }
 
+    /// <summary>When the follower last reported that entries were lost on the way; null if it has not.</summary>
+    public TimeSpan? LastGapAt { get; internal set; }
+
     /// <summary>
     /// The highest index up to which the follower has persisted the leader's log. Never decreases for the same store.
     /// </summary>

@@ -26,7 +26,7 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
         // Committed entries are identical on all nodes, so earlier terms need no comparison.
         var terms = state.Terms.StartsSince(peer.CommitIndex);
         var config = state.Log.ConfigAt(state.CommitIndex);
-        state.Output.Send(peer, new Probe(terms, state.LastIndex, _lastProbeNumber, leader.HasMajority, config));
+        state.Output.Send(peer, new Probe(terms, state.LastIndex, _lastProbeNumber, leader.ClaimsMajority, config));
     }
 
     /// <summary>Updates a follower's progress, and with it the commit index.</summary>
@@ -63,6 +63,7 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
         AdvanceVisible(follower, response);
         if (response.HasGap && peer.SnapshotIndex == 0)
         {
+            follower.LastGapAt = state.Now;
             follower.Rewind();
         }
     }

@@ -10,6 +10,12 @@ namespace KvStore.Resp;
 /// <param name="ranges">The location of each argument. The array may be longer than <paramref name="count"/>.</param>
 public readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int Length)[] ranges, int count)
 {
+    /// <summary>
+    /// An estimate of what executing a request takes for each argument, however short: an item of the reply, and a
+    /// record of the key that was read.
+    /// </summary>
+    public const int OverheadBytes = 160;
+
     /// <summary>The number of arguments, including the command name.</summary>
     public int Count => count;
 

@@ -4,9 +4,6 @@ namespace KvStore.Resp;
 /// <param name="argumentCount">The number of arguments, including the command name.</param>
 internal sealed class LargeRequest(int argumentCount, RequestLimits limits)
 {
-    /// <summary>The most arguments of a request, including the command name.</summary>
-    public const int MaxArguments = 100_000;
-
     // Room for the short arguments that usually follow a large value.
     private const int SpareBytes = 64 << 10;
 
@@ -26,6 +23,9 @@ internal sealed class LargeRequest(int argumentCount, RequestLimits limits)
     /// <summary>By how much the buffer must <see cref="Grow"/> for the next argument.</summary>
     public int MissingBytes { get; private set; }
 
+    /// <summary>What the arguments take besides the buffer, until the buffer's first growth has been granted.</summary>
+    public long OverheadBytes => _buffer.Length == 0 ? (long)argumentCount * Arguments.OverheadBytes : 0;
+
     public bool IsDiscarded { get; private set; }
 
     /// <summary>Prepares for an argument, and discards the request if that exceeds a limit.</summary>
@@ -35,7 +35,7 @@ internal sealed class LargeRequest(int argumentCount, RequestLimits limits)
     {
         var requiredBytes = Length + precedingBytes + argumentBytes + "\r\n".Length;
         _longestArgument = Math.Max(_longestArgument, argumentBytes);
-        if (requiredBytes > limits.MaxRequestBytes || argumentCount > MaxArguments)
+        if (requiredBytes > limits.MaxRequestBytes)
         {
             Discard(_error);
         }
@@ -85,12 +85,6 @@ internal sealed class LargeRequest(int argumentCount, RequestLimits limits)
         if (_error is not null)
         {
             return _error;
-        }
-
-        if (argumentCount > MaxArguments)
-        {
-            return CommandException.DescribeLimit(
-                "ERR the request has too many arguments", argumentCount - 1, MaxArguments - 1, "arguments");
         }
 
         return _longestArgument > limits.MaxValueBytes

@@ -19,6 +19,7 @@ public sealed class RequestReader(RequestLimits? limits = null)
     private const int MaxBulkBytes = 512 << 20; // As in Redis, a longer string is taken for a protocol error.
     private const int MaxUnauthenticatedRequestBytes = 16 << 10;
     private const int MaxUnauthenticatedArguments = 1_000;
+    private const int MaxSmallArguments = 1 << 14; // A request with more is large, whatever their size.
     private const int MaxLineBytes = 64 << 10;
     private const int InitialRanges = 8;
     private const int MaxReusedRanges = 1_000;
@@ -47,6 +48,9 @@ public sealed class RequestReader(RequestLimits? limits = null)
     /// </summary>
     public int MissingBytes => _large?.MissingBytes ?? 0;
 
+    /// <summary>What the caller must reserve besides the <see cref="MissingBytes"/>, for the arguments.</summary>
+    public long OverheadBytes => _large?.OverheadBytes ?? 0;
+
     /// <summary>
     /// The error reply for a request that has just been discarded, or null. The caller must send it and then reset it.
     /// </summary>
@@ -59,7 +63,7 @@ public sealed class RequestReader(RequestLimits? limits = null)
     public bool IsSuspended => MissingBytes > 0 || Rejection is not null;
 
     private bool IsLarge => _position + _bulkLength + CrLfBytes > _largeBytes
-        || _argumentCount + _remainingArguments > LargeRequest.MaxArguments;
+        || _argumentCount + _remainingArguments > MaxSmallArguments;
 
     /// <summary>Finds the first argument, which is usually a key, of each pipelined request.</summary>
     /// <param name="input">Unconsumed input that starts with a request.</param>

@@ -1,6 +1,7 @@
 using KvStore.Node.Integrity;
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
@@ -10,7 +11,8 @@ internal static class HandlerLimits
     /// <summary>The reply to a command that has met damaged data.</summary>
     public const string DamagedDataError = $"TRYAGAIN {StoreHealth.DamagedDataMessage}";
 
-    private const long MaxReadBytes = ExecutionBudget.MaxWrittenBytes;
+    // It fits the largest value twice, as when two strings are combined.
+    private const long MinReadLimitBytes = ExecutionBudget.MaxWrittenBytes;
 
     /// <summary>
     /// Runs a handler. If it exceeds a limit, is aborted or meets damaged data, discards its
@@ -18,7 +20,7 @@ internal static class HandlerLimits
     /// </summary>
     public static Reply Run(DataHandler handler, Transaction txn, Arguments request)
     {
-        txn.Budget.RemainingReadBytes = MaxReadBytes;
+        txn.Budget.RemainingReadBytes = GetReadLimitBytes(txn);
         string error;
         try
         {
@@ -44,7 +46,10 @@ internal static class HandlerLimits
     }
 
     /// <summary>Returns how many bytes a handler has read within <see cref="Run"/>.</summary>
-    public static long GetReadBytes(Transaction txn) => MaxReadBytes - txn.Budget.RemainingReadBytes;
+    public static long GetReadBytes(Transaction txn) => GetReadLimitBytes(txn) - txn.Budget.RemainingReadBytes;
+
+    private static long GetReadLimitBytes(Transaction txn) =>
+        Math.Max(MinReadLimitBytes, ((txn.Caller as RedisConnection)?.Server.Memory.LimitBytes ?? 0) / 4 * 3);
 
     private static string DescribeViolation(Transaction txn)
     {
@@ -62,9 +67,12 @@ internal static class HandlerLimits
                 TooManyWrites, txn.Budget.WriteCount, ExecutionBudget.MaxWrites, "rows or more");
         }
 
-        var (problem, bytes, limit) = txn.Budget.ExceedsWriteLimit
-            ? (TooManyWrites, txn.Budget.WrittenBytes, ExecutionBudget.MaxWrittenBytes)
-            : ("ERR the command reads too much", GetReadBytes(txn), MaxReadBytes);
-        return CommandException.DescribeLimit(problem, bytes, limit, "bytes or more");
+        const string Unit = "bytes or more";
+        return txn.Budget.ExceedsWriteLimit
+            ? CommandException.DescribeLimit(
+                TooManyWrites, txn.Budget.WrittenBytes, ExecutionBudget.MaxWrittenBytes, Unit)
+            : CommandException.DescribeLimit(
+                    "ERR the command reads too much", GetReadBytes(txn), GetReadLimitBytes(txn), Unit)
+                + $", which grows with {MemoryBudget.Setting}";
     }
 }

@@ -6,13 +6,10 @@ namespace KvStore.Node.Redis;
 /// <summary>The commands that a client has queued since <c>MULTI</c>.</summary>
 internal sealed class MultiState
 {
-    private const int MaxCommands = 10_000;
     private const int LongRunningThreshold = 1_000;
-    private const int CommandOverheadBytes = 128;
-    private const string TooLarge = "ERR the transaction is too large";
 
     private readonly List<(Command Command, Arguments Request)> _queued = [];
-    private int _receivedCount;
+    private long _receivedCount;
 
     public IReadOnlyList<(Command Command, Arguments Request)> Queued => _queued;
 
@@ -24,7 +21,7 @@ internal sealed class MultiState
     /// <summary>The size of the requests so far.</summary>
     public long ReceivedBytes { get; private set; }
 
-    /// <summary>An estimate of the memory that the queued commands occupy.</summary>
+    /// <summary>An estimate of the memory that the queued commands occupy, and need to execute.</summary>
     public long HeldBytes { get; private set; }
 
     /// <summary>Why <c>EXEC</c> must abort although every command was answered with <c>QUEUED</c>, or null.</summary>
@@ -52,17 +49,13 @@ internal sealed class MultiState
     }
 
     /// <summary>Queues the request that was received last.</summary>
-    /// <exception cref="CommandException">The transaction is too large.</exception>
     public void Add(Command command, Arguments request)
     {
-        CommandException.ThrowIfOverLimit(TooLarge, _receivedCount, MaxCommands, "commands");
-        CommandException.ThrowIfOverLimit(TooLarge, ReceivedBytes, Limits.MaxRequestBytes);
-
         // After a rejected request, EXEC is going to abort, so the later ones need not be kept.
         if (_receivedCount == Count + 1)
         {
             _queued.Add((command, request.Copy()));
-            HeldBytes += request.MemoryBytes + CommandOverheadBytes;
+            HeldBytes += request.ByteCount + ((long)request.Count * Arguments.OverheadBytes);
         }
     }
 }

@@ -98,11 +98,17 @@ internal sealed class MultiTransaction(MultiState multi)
             return execReply;
         }
 
-        var replies = execReply.Items!.ToList();
+        var dataReplies = new Queue<Reply>(execReply.Items!);
+        var replies = new List<Reply>(multi.Count);
         var bytes = 0L;
-        var connectionCommands = multi.Queued.Index().Where(queued => queued.Item.Command is not DataCommand);
-        foreach (var (position, (command, request)) in connectionCommands)
+        foreach (var (command, request) in multi.Queued)
         {
+            if (command is DataCommand)
+            {
+                replies.Add(dataReplies.Dequeue());
+                continue;
+            }
+
             Reply reply;
             try
             {
@@ -117,7 +123,7 @@ internal sealed class MultiTransaction(MultiState multi)
             }
 
             bytes += reply.CountTextBytes();
-            replies.Insert(position, reply);
+            replies.Add(reply);
         }
 
         return execReply with { Items = [.. replies] };

@@ -229,8 +229,8 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             _requestEnd = _consumedBytes;
             await _memory.SettleAsync();
         }
-        else if (await _memory.TryReserveAsync("The request", _requestReader.MissingBytes, isForInput: true)
-            is { } error)
+        else if (await _memory.TryReserveAsync(
+            "The request", _requestReader.MissingBytes + _requestReader.OverheadBytes, isForInput: true) is { } error)
         {
             _requestReader.Reject(error);
         }

@@ -224,12 +224,12 @@ public sealed class ConnectionTests(FlushableCluster cluster)
             StringComparison.Ordinal);
 
         // A command with a short reply must not keep the leader reading for seconds either.
-        var many = string.Concat(Enumerable.Repeat(" a", 200));
+        var many = string.Concat(Enumerable.Repeat(" a", 1_000));
         Assert.StartsWith(
             "-ERR the command reads too much: ",
             await client.ExecuteAsync($"BITOP OR b{many}"),
             StringComparison.Ordinal);
-        Assert.Equal(":200", await client.ExecuteAsync($"EXISTS{many}")); // It reads no values.
+        Assert.Equal(":1000", await client.ExecuteAsync($"EXISTS{many}")); // It reads no values.
         Assert.Equal("$-1", await client.ExecuteAsync("GET b"));
     }
 

@@ -1,4 +1,5 @@
 using KvStore.Resp;
+using KvStore.Storage;
 
 namespace KvStore.Tests.Redis;
 
@@ -94,6 +95,17 @@ public sealed class ScanTests
 
         Assert.Empty(found);
         Assert.InRange(store.RowsRead, 10, 15);
+    }
+
+    [Fact]
+    public void Tiny_elements_count_toward_the_read_limit_like_the_items_of_a_reply()
+    {
+        using var store = new CommandHarness();
+        store.Run(["RPUSH", "list", .. Enumerable.Repeat("", 1_000)]);
+
+        store.Run("LRANGE", "list", "0", "-1");
+
+        Assert.InRange(ExecutionBudget.MaxWrittenBytes - store.RemainingReadBytes, 64_000, 100_000);
     }
 
     private static CommandHarness CreateCollection(string scanCommand, int seed)

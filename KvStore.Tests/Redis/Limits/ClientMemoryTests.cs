@@ -173,6 +173,38 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task The_number_of_arguments_commands_and_listed_keys_is_limited_only_by_memory()
+    {
+        var client = await StartAsync();
+        var keys = Enumerable.Range(0, 120_000).Select(i => $"{i}").ToList();
+        foreach (var batch in keys.Chunk(30_000))
+        {
+            client.RenewDeadline();
+            var replies = await client.ExecutePipelineAsync(["MULTI", .. batch.Select(key => $"SET {key} v"), "EXEC"]);
+            Assert.StartsWith("*30000 +OK", replies[^1], StringComparison.Ordinal);
+        }
+
+        Assert.StartsWith("*120000 ", await client.ExecuteAsync("KEYS *"), StringComparison.Ordinal);
+        Assert.Equal(":120000", await client.ExecuteAsync($"DEL {string.Join(' ', keys)}"));
+    }
+
+    // The requests are small, but each argument would become an item of the reply.
+    [Theory]
+    [InlineData(1, 300_000)]
+    [InlineData(300, 1_000)]
+    public async Task A_transaction_whose_arguments_exceed_the_budget_is_aborted(int commandCount, int argumentCount)
+    {
+        var client = await StartAsync();
+        var reads = Enumerable.Repeat($"MGET{string.Concat(Enumerable.Repeat(" a", argumentCount))}", commandCount);
+
+        var replies = await client.ExecutePipelineAsync(["MULTI", "SET aborted 1", .. reads, "EXEC", "GET aborted"]);
+
+        Assert.Contains(replies, reply => reply.Contains("OOM ") && reply.Contains(MemoryBudget.Setting));
+        Assert.StartsWith("-EXECABORT", replies[^2], StringComparison.Ordinal);
+        Assert.Equal("$-1", replies[^1]);
+    }
+
+    [Fact]
     public async Task A_relayed_client_that_does_not_read_lets_go_of_its_session_when_it_has_to_move()
     {
         var other = await StartAsync();

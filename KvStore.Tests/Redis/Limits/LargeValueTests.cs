@@ -57,24 +57,6 @@ public sealed class LargeValueTests(LargeValueTests.TwoNodes nodes) : IClassFixt
     }
 
     [Fact]
-    public async Task A_discarded_request_aborts_its_transaction_and_keeps_the_pipeline_in_order()
-    {
-        using var client = await ConnectAsync("leader");
-        string[] commands =
-            ["MULTI", "SET aborted 1", $"MGET{string.Concat(Enumerable.Repeat(" a", 100_000))}", "EXEC", "GET aborted"];
-
-        await client.SendAsync(commands.SelectMany(RedisClient.Encode).ToArray());
-
-        Assert.Equal("+OK", await client.ReadReplyAsync());
-        Assert.Equal("+QUEUED", await client.ReadReplyAsync());
-        Assert.Equal(
-            "-ERR the request has too many arguments: 100000 arguments, and the limit is 99999",
-            await client.ReadReplyAsync());
-        Assert.StartsWith("-EXECABORT", await client.ReadReplyAsync(), StringComparison.Ordinal);
-        Assert.Equal("$-1", await client.ReadReplyAsync());
-    }
-
-    [Fact]
     public async Task A_large_message_reaches_subscribers_on_every_node_in_order()
     {
         using var publisher = await ConnectAsync("leader");

@@ -15,6 +15,9 @@ public struct ExecutionBudget()
     /// <summary>The limit on <see cref="WriteCount"/>, since a small row takes several times its size.</summary>
     public const int MaxWrites = 2_000_000;
 
+    /// <summary>What a scanned element counts for besides its bytes, since it may become an item of a reply.</summary>
+    public const int ElementOverheadBytes = 64;
+
     private const int ValueBytesPerStep = 4 << 10;
     private const int LookupsPerStep = 4;
     private const int WritesPerStep = 4;

@@ -38,7 +38,8 @@ public struct RowCursor(OrderedRows rows, Transaction txn, KeyRange range, bool 
         _leftInLeaf--;
         _position += isReverse ? -1 : 1;
         var offsets = _leaf!.Offsets;
-        txn.Budget.ChargeScannedRow(_isCollection ? offsets[(2 * _position) + 2] - offsets[2 * _position] : 0);
+        var bytes = offsets[(2 * _position) + 2] - offsets[2 * _position];
+        txn.Budget.ChargeScannedRow(_isCollection ? ExecutionBudget.ElementOverheadBytes + bytes : 0);
         return true;
     }
 

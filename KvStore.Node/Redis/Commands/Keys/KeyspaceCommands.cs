@@ -8,7 +8,6 @@ namespace KvStore.Node.Redis;
 internal static class KeyspaceCommands
 {
     private const AclCategories DangerousKeyspace = AclCategories.Keyspace | AclCategories.Dangerous;
-    private const int MaxListedKeys = 100_000;
 
     public static DataCommand[] All { get; } =
     [
@@ -30,14 +29,17 @@ internal static class KeyspaceCommands
     {
         var pattern = request[1];
         var budget = new MatchBudget(txn);
-        var keys = txn.Keyspace.Scan(GetCandidateRange(txn, pattern))
-            .Where(item => Glob.IsMatch(pattern.Span, item.Key.Span, budget))
-            .Take(MaxListedKeys + 1)
-            .Select(item => (Reply)item.Key)
-            .ToArray();
-        return keys.Length <= MaxListedKeys
-            ? keys
-            : Reply.Error($"ERR KEYS returns at most {MaxListedKeys} keys: use SCAN");
+        var keys = new BulkArrayBuilder();
+        foreach (var (key, _) in txn.Keyspace.Scan(GetCandidateRange(txn, pattern)))
+        {
+            if (Glob.IsMatch(pattern.Span, key.Span, budget))
+            {
+                txn.Budget.RemainingReadBytes -= ExecutionBudget.ElementOverheadBytes + key.Length;
+                keys.Add(key.ToArray()); // A slice would keep the keys that do not match in memory too.
+            }
+        }
+
+        return keys.Build();
     }
 
     /// <summary><c>SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]</c></summary>

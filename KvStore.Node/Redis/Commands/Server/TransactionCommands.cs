@@ -82,6 +82,11 @@ internal static class TransactionCommands
             }
 
             connection.Memory.OnExecuting();
+            if (queued.IsExpensive)
+            {
+                await Task.Yield();
+            }
+
             var multi = new MultiTransaction(queued);
             multi.TrackKeys(connection);
             var bytes = multi.EstimateBytes();

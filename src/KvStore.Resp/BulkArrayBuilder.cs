@@ -8,20 +8,22 @@ namespace KvStore.Resp;
 /// </summary>
 public ref struct BulkArrayBuilder
 {
-    private const int MaxEncodedBytes = 64 << 10;
+    private const int InitialBufferBytes = 64 << 10;
+    private const int MaxShortBytes = 1 << 10; // The buffer grows for such strings.
 
     [ThreadStatic]
     private static byte[]? _threadBuffer;
 
-    private readonly byte[] _buffer;
+    private readonly byte[] _initialBuffer;
+    private byte[] _buffer;
     private int _length;
     private int _count;
-    private List<Reply>? _items; // Replaces the buffer once that is full.
+    private List<Reply>? _items; // Replaces the buffer once a long string does not fit.
 
     /// <summary>Starts an empty array. It borrows the thread's buffer until <see cref="Build"/>.</summary>
     public BulkArrayBuilder()
     {
-        _buffer = _threadBuffer ?? new byte[MaxEncodedBytes];
+        _buffer = _initialBuffer = _threadBuffer ?? new byte[InitialBufferBytes];
         _threadBuffer = null;
     }
 
@@ -30,23 +32,44 @@ public ref struct BulkArrayBuilder
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public void Add(ReadOnlyMemory<byte> value)
     {
-        if (_items is null && value.Length <= MaxEncodedBytes - ReplyWriter.MaxFramingBytes - _length)
+        if (_items is null && value.Length <= _buffer.Length - ReplyWriter.MaxFramingBytes - _length)
         {
             _length += ReplyWriter.WriteBulk(_buffer.AsSpan(_length), value.Span);
             _count++;
-            return;
         }
-
-        _items ??= [.. CopyEncoded().Items!];
-        _items.Add(value);
+        else
+        {
+            AddBeyondBuffer(value);
+        }
     }
 
     /// <summary>Returns the strings as an aggregate, or an error if they exceed the size limit of a reply.</summary>
     public readonly Reply Build(ReplyKind kind = ReplyKind.Array)
     {
-        var array = _items is null ? CopyEncoded() : Reply.Array(_items.ToArray());
-        _threadBuffer = _buffer;
+        var array = _length > Reply.MaxArrayBytes ? Reply.ArrayTooLarge(_length)
+            : _items is null ? CopyEncoded()
+            : Reply.Array(_items.ToArray());
+        _threadBuffer = _initialBuffer;
         return array.As(kind);
+    }
+
+    private void AddBeyondBuffer(ReadOnlyMemory<byte> value)
+    {
+        if (_length > Reply.MaxArrayBytes)
+        {
+            return; // Build reports it.
+        }
+
+        if (_items is null && value.Length <= MaxShortBytes)
+        {
+            Array.Resize(ref _buffer, Math.Min(2 * _buffer.Length, Reply.MaxArrayBytes + InitialBufferBytes));
+            Add(value);
+        }
+        else
+        {
+            _items ??= [.. CopyEncoded().Items!];
+            _items.Add(value);
+        }
     }
 
     private readonly Reply CopyEncoded() => Reply.EncodedArray(_buffer.AsSpan(0, _length).ToArray(), _count);

@@ -205,7 +205,7 @@ public readonly record struct Reply(
         return this with { Items = items };
     }
 
-    private static Reply ArrayTooLarge(long bytes) =>
+    internal static Reply ArrayTooLarge(long bytes) =>
         Error(CommandException.DescribeLimit("ERR the reply is too large", bytes, MaxArrayBytes, "bytes or more"));
 
     private Reply[] DecodeItems()

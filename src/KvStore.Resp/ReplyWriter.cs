@@ -58,10 +58,16 @@ public ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
             return;
         }
 
-        Reserve(MaxFramingBytes + reply.Text.Length);
+        var isLarge = reply.HasEncodedItems && reply.Text.Length > MaxCopiedBytes;
+        Reserve(MaxFramingBytes + (isLarge ? 0 : reply.Text.Length));
         _written += WriteWithoutItems(_buffer[_written..], reply);
         var nestsPairs = reply.Kind == (isResp3 ? ReplyKind.Pairs : ReplyKind.MapOrPairs);
-        if (reply.HasEncodedItems && !nestsPairs)
+        if (isLarge && !nestsPairs)
+        {
+            Commit();
+            WriteLarge(output, reply.Text);
+        }
+        else if (reply.HasEncodedItems && !nestsPairs)
         {
             reply.Text.Span.CopyTo(_buffer[_written..]);
             _written += reply.Text.Length;

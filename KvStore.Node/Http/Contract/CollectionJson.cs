@@ -56,7 +56,8 @@ internal sealed class CollectionJson
         if (txn.Budget.IsTooLarge)
         {
             throw new ApiException(ApiProblem.Unprocessable(
-                $"The {GetTypeName(result.Type)} is larger than {MaxCollectionBytes} bytes. "
+                $"The {GetTypeName(result.Type)} is larger than {MaxCollectionBytes} bytes, "
+                + $"counting {ExecutionBudget.ElementOverheadBytes} for each element. "
                 + "Read it incrementally with a Redis client."));
         }
 

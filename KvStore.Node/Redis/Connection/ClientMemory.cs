@@ -72,12 +72,12 @@ internal sealed class ClientMemory(RedisConnection connection)
     }
 
     /// <summary>Sends all replies, whose memory the wait would otherwise hold up, and then waits for more.</summary>
-    /// <param name="isForInput">Whether the memory is for bytes that the client sends next.</param>
+    /// <param name="inputBytes">How much of the memory is for what the client sends next.</param>
     /// <returns>Null on success; otherwise the error for the client.</returns>
-    public async Task<string?> TryReserveAsync(string subject, long bytes, bool isForInput = false)
+    public async Task<string?> TryReserveAsync(string subject, long bytes, long inputBytes = 0)
     {
         UpdateBorrowed(readAheadBytes: 0);
-        var borrowedBytes = isForInput ? Math.Min(bytes - 1, _account.GetBytes(MemoryUse.ReadAhead)) : 0;
+        var borrowedBytes = Math.Min(Math.Min(inputBytes, bytes - 1), _account.GetBytes(MemoryUse.ReadAhead));
         await connection.Output.DrainAsync(drainAll: true);
         await connection.Output.SendReadyAsync();
         if (_request.Bytes + bytes > _account.Budget.MaxReservedBytes

@@ -52,6 +52,7 @@ internal class DataCommand : ExecutableCommand
             }
 
             txn.Growth.IsAddingData = addsData;
+            txn.Budget.IsSearching = false;
             var reply = handler(txn, request);
             txn.SaveCollections();
             return reply;

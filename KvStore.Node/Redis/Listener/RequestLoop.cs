@@ -230,7 +230,9 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             await _memory.SettleAsync();
         }
         else if (await _memory.TryReserveAsync(
-            "The request", _requestReader.MissingBytes + _requestReader.OverheadBytes, isForInput: true) is { } error)
+            "The request",
+            _requestReader.MissingBytes + _requestReader.OverheadBytes,
+            _requestReader.MissingBytes) is { } error)
         {
             _requestReader.Reject(error);
         }

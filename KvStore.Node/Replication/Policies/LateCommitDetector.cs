@@ -17,14 +17,19 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
     private TimeSpan _avoidLeadershipUntil;
     private (long Index, TimeSpan Deadline)? _sample;
     private int _lateCount;
+    private int _detectionCount; // Since a sample was last committed in time.
+    private bool _hasMissedVoter; // At the last detection. A follower cannot tell when its link stops losing entries.
 
-    /// <summary>Whether this node has recently led with late commits, and has not reached all voters since.</summary>
+    /// <summary>Whether this node has recently led with late commits, and their cause may remain.</summary>
     public bool ShouldAvoidLeadership => raft.Now < _avoidLeadershipUntil;
+
+    /// <summary>Whether <see cref="AreCommitsLate"/> has returned true again, with no timely commit between.</summary>
+    public bool IsRepeated => _detectionCount > 1;
 
     /// <summary>Ends <see cref="ShouldAvoidLeadership"/> if its cause has gone. Call it in each step.</summary>
     public void Update()
     {
-        if (ShouldAvoidLeadership && !MissesVoter())
+        if (ShouldAvoidLeadership && _hasMissedVoter && !MissesVoter())
         {
             _avoidLeadershipUntil = TimeSpan.Zero;
         }
@@ -35,6 +40,7 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
     {
         _sample = null;
         _lateCount = 0;
+        _detectionCount = 0;
     }
 
     /// <summary>Call it at each heartbeat. After it has returned true, it starts over.</summary>
@@ -49,6 +55,7 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
             }
 
             _lateCount = isCommitted ? 0 : _lateCount + 1;
+            _detectionCount = isCommitted ? 0 : _detectionCount;
         }
 
         _sample = raft.LastIndex > raft.CommitIndex ? (raft.LastIndex, raft.Now + _timeout) : null;
@@ -57,8 +64,10 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
             return false;
         }
 
+        _sample = null;
+        _lateCount = 0;
+
         // Another leader would have to start a snapshot again, and could not resume a paused follower either.
-        Reset();
         if (raft.Followers.Any(follower => follower.IsPaused || IsReceivingSnapshot(follower))
             || !(MissesVoter() || LosesEntries()))
         {
@@ -66,6 +75,8 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
         }
 
         _avoidLeadershipUntil = raft.Now + AvoidancePeriod;
+        _hasMissedVoter = MissesVoter();
+        _detectionCount++;
         return true;
     }
 

@@ -21,7 +21,6 @@ internal sealed class LeadershipPolicy(
     private (Progress Follower, TimeSpan Since)? _readyToLead; // The preferred leader, while it could take over.
     private List<string>? _failedShutdownTargets; // Null unless this leader is shutting down.
     private bool _isRetryDue;
-    private bool _hasTransferredForLateCommits; // In this term, and therefore in vain.
 
     /// <summary>Whether a thread that serves clients makes no progress. Any thread may set it.</summary>
     public bool AreClientsStalled
@@ -55,12 +54,11 @@ internal sealed class LeadershipPolicy(
         if (commits.AreCommitsLate())
         {
             // A link that is too poor for commits can be too poor for the target to catch up.
-            if (_hasTransferredForLateCommits)
+            if (commits.IsRepeated && _raft.Followers.Any(IsEligible))
             {
                 raftNode.InviteElection();
             }
 
-            _hasTransferredForLateCommits = true;
             TransferToBestFollower(mustKeepUp: false);
         }
         else if (IsUnfitToLead)
@@ -94,7 +92,6 @@ internal sealed class LeadershipPolicy(
                 break;
             case RaftEvent.BecameLeader:
                 _failedShutdownTargets = null;
-                _hasTransferredForLateCommits = false;
                 commits.Reset();
                 OnLeadershipClaimed(nodeId);
                 _backoff.OnLeaderElected();

@@ -116,4 +116,23 @@ public sealed class ReplyTests
         reply.WriteTo(output, isResp3);
         return Encoding.UTF8.GetString(output.WrittenSpan);
     }
+
+    [Fact]
+    public void Many_short_strings_take_no_more_memory_than_on_the_wire()
+    {
+        const int Count = 400_000;
+        var builder = new BulkArrayBuilder();
+        for (var i = 0; i < Count; i++)
+        {
+            builder.Add("ab"u8.ToArray());
+        }
+
+        var reply = builder.Build();
+        var output = new ArrayBufferWriter<byte>();
+        reply.WriteTo(output, isResp3: false);
+
+        var expected = $"*{Count}\r\n{string.Concat(Enumerable.Repeat("$2\r\nab\r\n", Count))}";
+        Assert.Equal(expected, Encoding.ASCII.GetString(output.WrittenSpan));
+        Assert.InRange(reply.EstimateMemoryBytes(), 0, expected.Length + 100);
+    }
 }

@@ -106,6 +106,8 @@ public sealed class ScanTests
         store.Run("LRANGE", "list", "0", "-1");
 
         Assert.InRange(ExecutionBudget.MaxWrittenBytes - store.RemainingReadBytes, 64_000, 100_000);
+        store.Run("LPOS", "list", "absent");
+        Assert.InRange(ExecutionBudget.MaxWrittenBytes - store.RemainingReadBytes, 0, 20_000);
     }
 
     private static CommandHarness CreateCollection(string scanCommand, int seed)

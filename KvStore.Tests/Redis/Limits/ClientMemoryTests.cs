@@ -164,7 +164,7 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
         var other = await StartAsync();
         var worker = await ConnectAsync();
         var sending = worker.SendPipelineAsync("BRPOP jobs 0", $"SET key {new string('x', 20 * Mb)}");
-        await Eventually.IsTrueAsync("the input", () => Task.FromResult(Budget.UsedBytes > 19 * Mb));
+        await Eventually.IsTrueAsync("the input", () => Task.FromResult(Budget.UsedBytes > 13 * Mb));
 
         await other.ExecuteAsync("LPUSH jobs job");
 

@@ -51,6 +51,10 @@ public sealed class LargeReplyTests
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await client.ExecuteAsync("PING");
         var connection = GetConnection(cluster);
+
+        // While the client is blocked, its request loop leaves the reply queue to this test.
+        await client.SendPipelineAsync("BRPOP nothing 0");
+        await Eventually.IsTrueAsync("the block", () => Task.FromResult(connection.BlockedCommand is not null));
         connection.Replies.DisableReplies();
 
         var command = SubmitLargeRead(connection);

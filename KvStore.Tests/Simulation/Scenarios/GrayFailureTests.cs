@@ -69,6 +69,9 @@ public sealed class GrayFailureTests
 
         cluster.WaitUntil(() => cluster.World.Leader is { Name: not "leader" });
         cluster.AssertWritesResume();
+        var term = cluster.GetRaft(cluster.Leader).Term;
+        cluster.Wait(60);
+        Assert.Equal(term, cluster.GetRaft(cluster.Leader).Term);
     }
 
     [Fact]

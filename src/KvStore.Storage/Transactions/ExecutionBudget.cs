@@ -73,6 +73,12 @@ public struct ExecutionBudget()
     /// <summary>How many more bytes may be read before the transaction <see cref="IsTooLarge"/>.</summary>
     public long RemainingReadBytes { get; set; }
 
+    /// <summary>
+    /// Whether the current command keeps few of the elements that it scans, so that they count without
+    /// <see cref="ElementOverheadBytes"/>.
+    /// </summary>
+    public bool IsSearching { get; set; }
+
     /// <summary>The number of writes to keys and elements, including those that later ones replaced.</summary>
     public int WriteCount { get; private set; }
 

@@ -39,7 +39,8 @@ public struct RowCursor(OrderedRows rows, Transaction txn, KeyRange range, bool 
         _position += isReverse ? -1 : 1;
         var offsets = _leaf!.Offsets;
         var bytes = offsets[(2 * _position) + 2] - offsets[2 * _position];
-        txn.Budget.ChargeScannedRow(_isCollection ? ExecutionBudget.ElementOverheadBytes + bytes : 0);
+        var overheadBytes = txn.Budget.IsSearching ? 0 : ExecutionBudget.ElementOverheadBytes;
+        txn.Budget.ChargeScannedRow(_isCollection ? overheadBytes + bytes : 0);
         return true;
     }
 

@@ -6,7 +6,7 @@ namespace KvStore.Transport;
 /// <remarks>
 /// Connections are grouped by the binary logarithm of their size, and the oldest of the group that holds the most goes
 /// first. A flood of any size therefore displaces its own connections, and not a login that needs more or less. Those
-/// whose write is being served are spared, unless they hold three quarters of the share.
+/// that are being served are spared, unless they hold three quarters of the share.
 /// </remarks>
 internal sealed class BufferShare
 {

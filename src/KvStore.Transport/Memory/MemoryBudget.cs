@@ -9,8 +9,8 @@ namespace KvStore.Transport;
 /// </summary>
 /// <remarks>
 /// Each client has a <see cref="MemoryAccount"/>. Beyond half of the limit, memory is scarce: large buffers are granted
-/// in turns, and a client that leaves even a little output unread is not given more. At the limit, the largest holder is
-/// disconnected, as with <c>maxmemory-clients</c> in Redis.
+/// in turns, and a client that leaves even a little output unread is not given more. At the limit, the largest holder
+/// is disconnected, as with <c>maxmemory-clients</c> in Redis.
 /// </remarks>
 public sealed class MemoryBudget
 {

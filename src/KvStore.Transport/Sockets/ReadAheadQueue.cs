@@ -13,10 +13,20 @@ internal sealed class ReadAheadQueue(MemoryAccount account)
 
     public bool IsEmpty => _chunks.Count == 0;
 
-    /// <summary>Whether more may be added: a small share of the budget, and more while a quarter is free.</summary>
-    public bool HasRoom =>
-        _heldBytes < account.Budget.LimitBytes / GuaranteedShare
-        || account.Budget.UsedBytes < account.Budget.LimitBytes / 4 * 3;
+    /// <summary>
+    /// Whether more may be added: a small share of the budget, and more while a quarter of it is free. One client's
+    /// input alone never makes memory scarce, which also leaves room for the replies to it.
+    /// </summary>
+    public bool HasRoom
+    {
+        get
+        {
+            var limitBytes = account.Budget.LimitBytes;
+            var shareBytes = limitBytes / GuaranteedShare;
+            return _heldBytes < shareBytes
+                || (_heldBytes < (limitBytes / 2) - shareBytes && account.Budget.UsedBytes < limitBytes / 4 * 3);
+        }
+    }
 
     public void Add(ReadOnlySpan<byte> bytes)
     {

@@ -73,6 +73,7 @@ internal static class ListCommands
         var list = RedisList.Find(txn, request[1]);
         var length = list?.Count ?? 0;
         var fromTail = rank < 0;
+        txn.Budget.IsSearching = count is null;
         var searched = list?.Scan(limit: maxLength == 0 ? length : maxLength, isReverse: fromTail) ?? default;
         var positions = searched
             .Index()
@@ -101,6 +102,7 @@ internal static class ListCommands
     private static Reply LInsert(Transaction txn, Arguments request)
     {
         var isBefore = request.GetChoice(2, "BEFORE"u8, "AFTER"u8);
+        txn.Budget.IsSearching = true;
         if (RedisList.Find(txn, request[1]) is not { } list)
         {
             return 0;
@@ -116,6 +118,7 @@ internal static class ListCommands
     {
         var count = request.GetInteger(2, min: -long.MaxValue);
         var list = RedisList.Find(txn, request[1]);
+        txn.Budget.IsSearching = true;
         var removed = list?.Remove(request[3], count) ?? 0;
         list?.Collection.Notify("lrem");
         return removed;

@@ -57,6 +57,7 @@ internal static class SetAlgebraCommands
         var keys = request.GetKeys(
             1, CommandException.InvalidNumKeys, "ERR Number of keys can't be greater than number of args");
         var limit = ParseLimit(request, keys.Length);
+        txn.Budget.IsSearching = true;
         return Intersect(FindSets(txn, keys), Math.Max).Take(limit).Count();
     }
 
@@ -65,6 +66,7 @@ internal static class SetAlgebraCommands
     {
         var operands = FindCountedOperands(txn, request, numKeysIndex: 1);
         var limit = ParseLimit(request, operands.Length);
+        txn.Budget.IsSearching = true;
         return Intersect(operands, Math.Max).Take(limit).Count();
     }
 

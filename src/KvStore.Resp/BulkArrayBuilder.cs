@@ -9,7 +9,7 @@ namespace KvStore.Resp;
 public ref struct BulkArrayBuilder
 {
     private const int InitialBufferBytes = 64 << 10;
-    private const int MaxShortBytes = 1 << 10; // The buffer grows for such strings.
+    private const int MaxShortBytes = 64; // The buffer grows for strings that are cheaper to copy than to refer to.
 
     [ThreadStatic]
     private static byte[]? _threadBuffer;

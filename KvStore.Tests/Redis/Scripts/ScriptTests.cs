@@ -289,6 +289,17 @@ public sealed class ScriptTests
     }
 
     [Fact]
+    public void A_script_can_read_a_list_of_long_elements_many_times()
+    {
+        using var store = new CommandHarness(cacheBytes: 16 << 20);
+        store.Run(["RPUSH", "list", .. Enumerable.Repeat(new string('x', 1_000), 300)]);
+
+        var reply = store.Run("EVAL", "for i = 1, 80 do redis.call('lrange', 'list', 0, -1) end return 1", "0");
+
+        Assert.Equal(":1", reply);
+    }
+
+    [Fact]
     public void Older_scripts_are_evicted_when_the_cache_is_full()
     {
         using var store = new CommandHarness();

@@ -29,6 +29,11 @@ internal static class ReplyConverter
     public static LuaValue ToLua(ScriptContext context, Reply reply)
     {
         context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
+        if (reply.HasEncodedItems)
+        {
+            return AggregateToLua(context, reply);
+        }
+
         context.DeclareString(reply.Text.Length);
         var isResp3 = context.IsResp3;
         var text = Encoding.Latin1.GetString(reply.Text.Span);

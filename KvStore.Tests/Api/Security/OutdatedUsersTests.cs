@@ -222,6 +222,7 @@ public sealed class OutdatedUsersTests : IAsyncLifetime
         await AssertHttpIsUnavailableAsync(node);
         (await _cluster.SendAdminAsync(node, HttpMethod.Post, "/admin/cut/1")).AssertOk();
         await node.WaitForHealthAsync(HttpStatusCode.OK);
+        await _cluster.WaitForConvergenceAsync(); // Without a real snapshot, the node does not know that it is behind.
         Assert.Equal("$1 v", await node.ExecuteAsync("GET k"));
     }
 

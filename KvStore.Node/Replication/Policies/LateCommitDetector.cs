@@ -11,6 +11,9 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
 
     private static readonly TimeSpan AvoidancePeriod = TimeSpan.FromMinutes(10);
 
+    // A follower cannot tell when its link stops losing entries, so it tries again. FailbackBackoff spaces the tries.
+    private static readonly TimeSpan LossyLinkAvoidancePeriod = TimeSpan.FromSeconds(30);
+
     // A short write timeout must not turn every hiccup into a transfer.
     private readonly TimeSpan _timeout = TimeSpan.FromSeconds(Math.Max(writeTimeout.TotalSeconds, 3));
 
@@ -18,7 +21,7 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
     private (long Index, TimeSpan Deadline)? _sample;
     private int _lateCount;
     private int _detectionCount; // Since a sample was last committed in time.
-    private bool _hasMissedVoter; // At the last detection. A follower cannot tell when its link stops losing entries.
+    private bool _hasMissedVoter; // At the last detection.
 
     /// <summary>Whether this node has recently led with late commits, and their cause may remain.</summary>
     public bool ShouldAvoidLeadership => raft.Now < _avoidLeadershipUntil;
@@ -74,8 +77,8 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
             return false;
         }
 
-        _avoidLeadershipUntil = raft.Now + AvoidancePeriod;
         _hasMissedVoter = MissesVoter();
+        _avoidLeadershipUntil = raft.Now + (_hasMissedVoter ? AvoidancePeriod : LossyLinkAvoidancePeriod);
         _detectionCount++;
         return true;
     }

@@ -70,8 +70,11 @@ public sealed class GrayFailureTests
         cluster.WaitUntil(() => cluster.World.Leader is { Name: not "leader" });
         cluster.AssertWritesResume();
         var term = cluster.GetRaft(cluster.Leader).Term;
-        cluster.Wait(60);
+        cluster.Wait(20);
         Assert.Equal(term, cluster.GetRaft(cluster.Leader).Term);
+
+        cluster.Heal();
+        cluster.WaitUntil(() => cluster.World.Leader?.Name == "leader");
     }
 
     [Fact]

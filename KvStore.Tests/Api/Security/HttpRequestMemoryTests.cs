@@ -72,12 +72,12 @@ public sealed class HttpRequestMemoryTests : IAsyncLifetime, IDisposable
         }
     }
 
-    // Together they exceed the share of the clients that have not authenticated.
+    // Together they exceed the proxy's share for unauthenticated clients, but no budget, even with room to grow.
     [Fact]
     public async Task Large_first_requests_of_several_connections_to_a_proxy_all_succeed()
     {
-        await StartAsync("http", sockets: "");
-        var value = new string('a', 700_000);
+        await StartAsync("http", sockets: "", nodeMemoryMb: 64);
+        var value = new string('a', 500_000);
 
         var responses = await Task.WhenAll(
             Enumerable.Range(0, 6).Select(i => _proxy.Client.PutKeyAsync($"key{i}", value)));
@@ -163,16 +163,16 @@ public sealed class HttpRequestMemoryTests : IAsyncLifetime, IDisposable
         Assert.Equal(HttpVersion.Version11, response.Version);
     }
 
-    private async Task StartAsync(string scheme, string sockets)
+    private async Task StartAsync(string scheme, string sockets, int nodeMemoryMb = 8)
     {
         var tls = scheme == "https" ? _authority.IssueNodeSettings("127.0.0.1") : [];
         var settings = new Dictionary<string, string>(tls)
         {
-            [MemoryBudget.Setting] = "8",
+            [MemoryBudget.Setting] = $"{nodeMemoryMb}",
             ["SOCKETS"] = sockets,
             ["WRITE_QUORUM"] = "1",
         };
         _cluster = await TestCluster.StartAsync(new() { Size = 2, Scheme = scheme, Settings = settings });
-        _proxy = await _cluster.StartProxyAsync();
+        _proxy = await _cluster.StartProxyAsync(new() { [MemoryBudget.Setting] = "8" });
     }
 }

@@ -335,7 +335,7 @@ public sealed class Transaction(KeySource source)
     /// </summary>
     /// <param name="minPackedRows">
     /// The number of rows from which an entry with several keys is packed. A packed entry is cheaper for every node,
-    /// but loses the order in which the keys were written, which is the order of their change events.
+    /// but loses the order in which the keys were written.
     /// </param>
     /// <exception cref="InvalidDataException">The nodes could not apply the entry; it must not be logged.</exception>
     public void CreateEntry(int minPackedRows = RowBlock.MinLargeRows)

@@ -25,6 +25,7 @@ public sealed class MalformedBackupTests
         ["a truncated row"] = Change(backup => backup.Chunks[^1].RawBlocks.Add(ByteString.CopyFrom(9, 0, 0, 0))),
         ["a row with a negative index"] = Change(backup => backup.Chunks[0].Rows.Add(CreateFirstRow(index: -1))),
         ["a row from a later entry"] = Change(backup => backup.Chunks[0].Rows.Add(CreateFirstRow(index: 1_000))),
+        ["a deleted row"] = Change(backup => backup.Chunks[0].Rows.Add(CreateFirstRow(1, expiresAtMs: long.MinValue))),
         ["repeated rows"] = Change(backup => backup.Chunks[^1].RawBlocks.Add(backup.Chunks[^1].RawBlocks[^1])),
         ["an entry of an unknown type"] = Change(backup => backup.Log.Entries[0].Type = (DataType)99),
         ["an entry beyond the calendar"] = Change(backup => backup.Log.Entries[0].TimeMs = long.MaxValue),
@@ -70,7 +71,8 @@ public sealed class MalformedBackupTests
         return backup.Write();
     };
 
-    private static SnapshotRow CreateFirstRow(long index) => new() { Key = ByteString.CopyFrom(1), Index = index };
+    private static SnapshotRow CreateFirstRow(long index, long expiresAtMs = 0) =>
+        new() { Key = ByteString.CopyFrom(1), Index = index, ExpiresAtMs = expiresAtMs };
 
     private static byte[] WithLength(byte[] stored, int length)
     {

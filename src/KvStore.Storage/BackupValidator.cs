@@ -204,6 +204,7 @@ public sealed class BackupValidator(long index, int chunkCount)
     private void ValidateNextRow(in StateRow row)
     {
         Require(row.Index >= 0 && row.Index <= index, "a row is from no entry up to the snapshot");
+        Require(!row.IsDeleted, "it holds a deleted row");
         ValidateRow(row, _previousKey.WrittenSpan);
         _previousKey.ResetWrittenCount();
         _previousKey.Write(row.Key.Span);

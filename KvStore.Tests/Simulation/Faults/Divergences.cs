@@ -14,7 +14,7 @@ internal sealed class Divergences(World world)
 {
     private static readonly byte[] StrayKey = ElementRow.CreateKey(ElementRow.ScriptsId.Span, "stray"u8);
 
-    // This row numbers the fault that wrote the stray row. It counts as deleted, so hashes leave it out, but snapshots
+    // This row numbers the fault that wrote the stray row. It counts as expired, so hashes leave it out, but snapshots
     // and disk copies carry it along. It tells a second fault from a copy of the first.
     private static readonly byte[] FaultKey = ElementRow.CreateKey(ElementRow.ScriptsId.Span, "stray fault"u8);
 
@@ -75,7 +75,7 @@ internal sealed class Divergences(World world)
         if (ReadStrayRow(machine) != value)
         {
             WriteRow(machine, StrayKey, value, expiresAtMs: 0);
-            WriteRow(machine, FaultKey, $"{++_faultCount}", expiresAtMs: long.MinValue);
+            WriteRow(machine, FaultKey, $"{++_faultCount}", expiresAtMs: -1);
         }
 
         machine.IsStoreDamaged = true;

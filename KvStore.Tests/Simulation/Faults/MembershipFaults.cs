@@ -136,7 +136,14 @@ internal static class MembershipFaults
     private static bool IsSafeToRemove(World world, Machine machine) => world.Oracle.PossibleConfigs
         .Select(config => config.Without(machine.Name))
         .All(rest => rest.NewHalf.Length == 0
-            || (world.IsWithinFaultBudget(rest) && ClockFaults.AreTolerated(world, rest.NewHalf.Length)));
+            || (world.IsWithinFaultBudget(rest)
+                && ClockFaults.AreTolerated(world, rest.NewHalf.Length)
+                && CanRebuildCopies(world, rest)));
+
+    // A snapshot passes wrong data on to a store that no fault has harmed. It may be outvoted as the cluster shrinks,
+    // and a cluster of two never rebuilds by itself.
+    private static bool CanRebuildCopies(World world, ExpectedConfig config) =>
+        config.NewHalf.Length > 2 || config.NewHalf.All(name => Divergences.ReadStrayRow(world.GetMachine(name)) == "");
 
     // Any node that takes itself for the leader may get the request. The operator repeats one that is refused.
     private static void Request(FaultContext fault, int attempt, Func<Replica, bool> send)

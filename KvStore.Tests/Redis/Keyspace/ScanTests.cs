@@ -58,6 +58,42 @@ public sealed class ScanTests
     }
 
     [Fact]
+    public void A_scan_ends_although_keys_keep_appearing_ahead_of_it()
+    {
+        using var store = new CommandHarness(cacheBytes: 1 << 20);
+        store.Run(["MSET", "z", "1", .. Names.Take(200).SelectMany(name => (string[])[name, "1"])]);
+        var found = new List<string>();
+        var cursor = "0";
+
+        for (var call = 0; call == 0 || cursor != "0"; call++)
+        {
+            Assert.InRange(call, 0, 100);
+            cursor = ReadPage(store.Execute("SCAN", cursor), found);
+            store.Run(["DEL", .. Names.Skip(10 * call).Take(10)]);
+            store.Run(["MSET", .. Names.Skip(200 + (10 * call)).Take(10).SelectMany(name => (string[])[name, "1"])]);
+        }
+
+        Assert.Contains("z", found);
+    }
+
+    [Theory]
+    [MemberData(nameof(CollectionScans))]
+    public void A_scan_ends_although_it_has_to_start_over_with_every_call(string command)
+    {
+        using var store = CreateCollection(command, seed: 2);
+        var found = new List<string>();
+        var cursor = ReadPage(store.Execute(command, "c", "0"), found);
+
+        for (var call = 0; cursor != "0"; call++)
+        {
+            Assert.InRange(call, 0, 7);
+            cursor = ReadPage(store.Execute(command, "c", $"{long.Parse(cursor) ^ 1}"), found); // An unknown name.
+        }
+
+        Assert.Equal(Names, found.Distinct());
+    }
+
+    [Fact]
     public void A_scan_continues_without_repeats_after_its_next_key_is_deleted()
     {
         using var store = new CommandHarness();

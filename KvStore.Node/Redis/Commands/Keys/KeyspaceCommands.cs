@@ -34,8 +34,7 @@ internal static class KeyspaceCommands
         {
             if (Glob.IsMatch(pattern.Span, key.Span, budget))
             {
-                txn.Budget.RemainingReadBytes -= ExecutionBudget.ElementOverheadBytes + key.Length;
-                keys.Add(key.ToArray()); // A slice would keep the keys that do not match in memory too.
+                keys.Add(Keep(txn, key));
             }
         }
 
@@ -47,14 +46,23 @@ internal static class KeyspaceCommands
     {
         var scan = ScanRequest.Parse(txn, request, cursorIndex: 1);
         var keyspace = txn.Keyspace;
-        return scan.ReadPage(keyspace.Rows, GetCandidateRange(txn, scan.Pattern), Format);
+        return scan.ReadPage(keyspace.Rows, GetCandidateRange(txn, scan.Pattern), keyspace.RowCount, Format);
 
-        Reply[] Format(Row row) =>
-            scan.Matches(StoredKey.Decode(row.Key).Span)
-            && keyspace.Resolve(row) is { Type: { } type }
-            && (scan.TypeName is null || scan.TypeName == KeyCommands.GetTypeName(type))
-                ? [StoredKey.Decode(row.Key)]
-                : [];
+        Reply[] Format(Row row)
+        {
+            var key = StoredKey.Decode(row.Key);
+            var isListed = scan.Matches(key.Span)
+                && keyspace.Resolve(row) is { Type: { } type }
+                && (scan.TypeName is null || scan.TypeName == KeyCommands.GetTypeName(type));
+            return isListed ? [Keep(txn, key)] : [];
+        }
+    }
+
+    // A slice would keep the keys that do not match in memory too.
+    private static byte[] Keep(Transaction txn, ReadOnlyMemory<byte> key)
+    {
+        txn.Budget.RemainingReadBytes -= ExecutionBudget.ElementOverheadBytes + key.Length;
+        return key.ToArray();
     }
 
     // Only the keys that start with a pattern's literal prefix can match it.

@@ -8,42 +8,64 @@ namespace KvStore.Node.Redis;
 /// <remarks>
 /// <para>
 /// A name is a key, a hash field or a set member. Scans proceed in name order, but clients expect an integer cursor, so
-/// the cursor consists of the next name's approximate rank and its hash. A direct-mapped cache translates it back.
+/// the cursor consists of the next name's approximate rank and its hash. A cache of recent cursors translates it back.
 /// </para>
 /// <para>
 /// After a cache miss, for example on another node, the name is found by hashing the names near that rank. If it has
 /// been deleted or has moved too far, the scan starts over. That repeats elements, as Redis allows, but skips none.
 /// </para>
+/// <para>
+/// The cursor also has a <i>level</i>, which rises whenever the scan starts over, or has passed as many names as there
+/// are because new ones keep appearing ahead of it. Each level makes the pages larger, so every scan ends.
+/// </para>
 /// </remarks>
 internal static class ScanCursor
 {
     // Some clients store the cursor in a double, which represents integers of up to 53 bits exactly.
-    private const int RankBits = 20;
-    private const int HashBits = 53 - RankBits;
+    private const int LevelBits = 3;
+    private const int RankBits = 18;
+    private const int HashBits = 53 - LevelBits - RankBits;
+    private const int MaxLevel = (1 << LevelBits) - 1;
 
-    // The cursor holds the rank in this unit, which covers 268 million names.
+    // The cursor holds the rank in this unit, which covers 67 million names.
     private const int RankUnit = 256;
 
     // How far the rank of a name can change, in either direction, before a search misses the name.
     private const int MaxRankDrift = 512;
 
-    // Bounds the memory of the cache. The cursor of a longer name is always resolved by its rank.
-    private const int MaxCachedNameBytes = 4 << 10;
+    // The cache has two generations of this size. A cursor thus lasts for some 25,000 calls of other scans.
+    private const int GenerationBytes = 4 << 20;
+    private const int CachedCursorOverheadBytes = 128;
 
-    private static readonly CachedCursor?[] Cache = new CachedCursor?[1 << 14];
+    private static readonly Lock Gate = new();
+    private static Dictionary<(long Cursor, int TreeHash), (byte[] Name, long Rank)> _recent = [];
+    private static Dictionary<(long Cursor, int TreeHash), (byte[] Name, long Rank)> _older = [];
+    private static long _recentBytes;
 
     /// <summary>Parses a cursor argument.</summary>
     /// <exception cref="CommandException">The argument is not a non-negative integer.</exception>
     public static long Parse(Arguments request, int index) => request.GetInteger(index, "ERR invalid cursor", min: 0);
 
+    /// <summary>Returns how many names a page examines: eight times as many with each level.</summary>
+    public static long GetPageSize(int count, int level) =>
+        level < MaxLevel ? (long)count << (3 * level) : int.MaxValue;
+
     /// <summary>Returns the cursor that resumes at a name. It is never 0.</summary>
-    /// <param name="rank">An estimate of the number of names before this one in the scanned range.</param>
-    public static long Create(OrderedRows rows, ReadOnlyMemory<byte> name, long rank)
+    /// <param name="rank">The number of names that the scan has passed at its level, an estimate of the rank.</param>
+    /// <param name="size">The number of names that there are.</param>
+    public static long Create(OrderedRows rows, ReadOnlyMemory<byte> name, long rank, int level, long size)
     {
-        var cursor = Encode(name.Span, Math.Min(rank / RankUnit, (1 << RankBits) - 1));
-        if (name.Length <= MaxCachedNameBytes)
+        (rank, level) = rank > size ? (0, Math.Min(level + 1, MaxLevel)) : (rank, level);
+        var cursor = Encode(name.Span, ((long)level << RankBits) | Math.Min(rank / RankUnit, (1 << RankBits) - 1));
+        lock (Gate)
         {
-            Cache[cursor % Cache.Length] = new CachedCursor(cursor, rows.IdHash, name.ToArray(), rank);
+            if (_recentBytes > GenerationBytes)
+            {
+                (_older, _recent, _recentBytes) = (_recent, [], 0);
+            }
+
+            _recent[(cursor, rows.IdHash)] = (name.ToArray(), rank);
+            _recentBytes += CachedCursorOverheadBytes + name.Length;
         }
 
         return cursor;
@@ -51,39 +73,45 @@ internal static class ScanCursor
 
     /// <summary>Finds where a cursor resumes. An unknown cursor starts the scan over.</summary>
     /// <param name="range">The whole range of the scan.</param>
-    /// <returns>The rest of the range, and an estimate of the rank at which it starts.</returns>
-    public static (KeyRange Remaining, long Rank) Resolve(long cursor, OrderedRows rows, KeyRange range)
+    /// <returns>The rest of the range, an estimate of the rank at which it starts, and the scan's level.</returns>
+    public static (KeyRange Remaining, long Rank, int Level) Resolve(long cursor, OrderedRows rows, KeyRange range)
     {
         if (cursor == 0)
         {
-            return (range, 0);
+            return (range, 0, 0);
         }
 
-        if (Cache[cursor % Cache.Length] is { } cached && cached.Cursor == cursor && cached.TreeHash == rows.IdHash)
+        var level = (int)(cursor >> (RankBits + HashBits)) & MaxLevel;
+        if (FindCached((cursor, rows.IdHash)) is var (cachedName, cachedRank))
         {
             // The range depends on the pattern, which a client can change between two calls.
-            var isInRange = cached.Name.AsSpan().SequenceCompareTo(range.Start.Span) >= 0;
-            return isInRange ? (range with { Start = cached.Name }, cached.Rank) : (range, 0);
+            var isInRange = cachedName.AsSpan().SequenceCompareTo(range.Start.Span) >= 0;
+            return isInRange ? (range with { Start = cachedName }, cachedRank, level) : (range, 0, level);
         }
 
-        var rankInUnits = cursor >> HashBits;
+        var rankInUnits = (cursor >> HashBits) & ((1 << RankBits) - 1);
         var rank = Math.Max(0, (rankInUnits * RankUnit) - MaxRankDrift);
         foreach (var name in rows.ScanKeys(range, skip: rank, limit: RankUnit + (2 * MaxRankDrift)))
         {
-            if (Encode(name.Span, rankInUnits) == cursor)
+            if (Encode(name.Span, cursor >> HashBits) == cursor)
             {
-                return (range with { Start = name }, rank);
+                return (range with { Start = name }, rank, level);
             }
 
             rank++;
         }
 
-        return (range, 0);
+        return (range, 0, Math.Min(level + 1, MaxLevel));
     }
 
-    private static long Encode(ReadOnlySpan<byte> name, long rankInUnits) =>
-        Math.Max(1, (rankInUnits << HashBits) | (long)(XxHash3.HashToUInt64(name) >> (64 - HashBits)));
+    private static (byte[] Name, long Rank)? FindCached((long, int) key)
+    {
+        lock (Gate)
+        {
+            return _recent.TryGetValue(key, out var cached) || _older.TryGetValue(key, out cached) ? cached : null;
+        }
+    }
 
-    /// <param name="TreeHash">Tells apart equal cursors of different collections.</param>
-    private sealed record CachedCursor(long Cursor, int TreeHash, byte[] Name, long Rank);
+    private static long Encode(ReadOnlySpan<byte> name, long levelAndRank) =>
+        Math.Max(1, (levelAndRank << HashBits) | (long)(XxHash3.HashToUInt64(name) >> (64 - HashBits)));
 }

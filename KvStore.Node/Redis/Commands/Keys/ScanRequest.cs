@@ -55,6 +55,7 @@ internal readonly record struct ScanRequest(
         return scan.ReadPage(
             source.Collection.Rows,
             KeyRange.WithPrefix(source.RowPrefix),
+            source.Collection.Metadata.Count,
             row => source.Collection.IsLive(row) ? Format(source.Decode(row)) : []);
 
         Reply[] Format(Row element)
@@ -71,27 +72,29 @@ internal readonly record struct ScanRequest(
     /// <summary>Returns whether a key or an element's name matches the <c>MATCH</c> pattern.</summary>
     public bool Matches(ReadOnlySpan<byte> name) => Glob.IsMatch(Pattern.Span, name, Budget);
 
-    /// <summary>Examines up to <see cref="Count"/> rows from the cursor's position on.</summary>
+    /// <summary>Examines a page of rows from the cursor's position on.</summary>
     /// <param name="range">The whole range of the scan.</param>
+    /// <param name="size">The number of rows in the range, or an upper bound.</param>
     /// <param name="format">Converts a row to reply items. An empty result filters the row out.</param>
     /// <returns>The reply: the next cursor, and the items.</returns>
-    public Reply ReadPage(OrderedRows rows, KeyRange range, Func<Row, Reply[]> format)
+    public Reply ReadPage(OrderedRows rows, KeyRange range, long size, Func<Row, Reply[]> format)
     {
-        var (remaining, rank) = ScanCursor.Resolve(Cursor, rows, range);
+        var (remaining, rank, level) = ScanCursor.Resolve(Cursor, rows, range);
+        var pageSize = ScanCursor.GetPageSize(Count, level);
         var items = new List<Reply>();
         var examined = 0;
         var nextCursor = 0L;
 
         // One extra row is read to find where the next page starts.
-        foreach (var row in rows.Scan(remaining, limit: Count + 1))
+        foreach (var row in rows.Scan(remaining, limit: pageSize + 1))
         {
-            if (examined++ < Count)
+            if (examined++ < pageSize)
             {
                 items.AddRange(format(row));
             }
             else
             {
-                nextCursor = ScanCursor.Create(rows, row.Key, rank + Count);
+                nextCursor = ScanCursor.Create(rows, row.Key, rank + pageSize, level, size);
             }
         }
 

@@ -12,8 +12,13 @@ internal sealed class SlowLog(ClusterTime clock, TimeProvider time)
     /// <summary>The name of the <c>CONFIG</c> parameter that holds the threshold.</summary>
     public const string ThresholdParameter = "slowlog-log-slower-than";
 
-    /// <summary>The number of entries that the log retains.</summary>
-    public const int MaxEntries = 128;
+    /// <summary>The name of the parameter that holds the number of entries that the log retains.</summary>
+    public const string LengthParameter = "slowlog-max-len";
+
+    public const int DefaultLength = 128;
+
+    /// <summary>The limit on that number. An entry can take 7 KB.</summary>
+    public const int MaxLength = 10_000;
 
     private const int DefaultThresholdMicroseconds = 10_000;
     private const int MaxArguments = 32;
@@ -21,6 +26,7 @@ internal sealed class SlowLog(ClusterTime clock, TimeProvider time)
 
     private readonly ConcurrentQueue<Reply> _entries = [];
     private long _lastId = -1;
+    private volatile int _length = DefaultLength;
 
     /// <summary>The duration, in timestamp ticks, above which a command is logged.</summary>
     public long ThresholdTicks { get; private set; } = ToTicks(DefaultThresholdMicroseconds);
@@ -29,6 +35,13 @@ internal sealed class SlowLog(ClusterTime clock, TimeProvider time)
 
     /// <summary>Sets the threshold. A negative value disables the log.</summary>
     public void SetThreshold(long microseconds) => ThresholdTicks = ToTicks(microseconds);
+
+    /// <summary>Sets the number of entries to retain.</summary>
+    public void SetLength(int length)
+    {
+        _length = length;
+        Trim();
+    }
 
     /// <summary>Adds an entry, and evicts the oldest ones if the log is full.</summary>
     public void Add(Arguments request, long ticks, string clientAddress, string clientName)
@@ -43,10 +56,7 @@ internal sealed class SlowLog(ClusterTime clock, TimeProvider time)
         var unixSeconds = clock.NowMs / 1_000;
         var microseconds = (long)time.GetElapsedTime(0, ticks).TotalMicroseconds;
         _entries.Enqueue(new Reply[] { id, unixSeconds, microseconds, arguments, clientAddress, clientName });
-        while (_entries.Count > MaxEntries)
-        {
-            _entries.TryDequeue(out _);
-        }
+        Trim();
     }
 
     /// <summary>Returns the newest entries, newest first, in the format of <c>SLOWLOG GET</c>.</summary>
@@ -73,4 +83,12 @@ internal sealed class SlowLog(ClusterTime clock, TimeProvider time)
 
     private static long ToTicks(long microseconds) =>
         microseconds < 0 ? long.MaxValue : (long)(Math.Min(microseconds, int.MaxValue) * (Stopwatch.Frequency / 1e6));
+
+    private void Trim()
+    {
+        while (_entries.Count > _length)
+        {
+            _entries.TryDequeue(out _);
+        }
+    }
 }

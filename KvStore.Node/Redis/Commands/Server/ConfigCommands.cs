@@ -22,16 +22,16 @@ internal static class ConfigCommands
         ["replica-read-only"] = "yes",
         ["save"] = "",
         ["slave-read-only"] = "yes",
-        ["slowlog-max-len"] = $"{SlowLog.MaxEntries}",
         ["timeout"] = "0",
     };
 
-    // The defaults of the parameters that clients may set per node. Only the slow log threshold has any effect.
+    // The defaults of the parameters that clients may set per node. Only those of the slow log have any effect.
     private static readonly Dictionary<string, string> MutableParameters = new()
     {
         ["active-expire-effort"] = "1",
         ["activedefrag"] = "no",
         ["activerehashing"] = "yes",
+        ["busy-reply-threshold"] = "5000",
         ["hash-max-listpack-entries"] = "512",
         ["hash-max-listpack-value"] = "64",
         ["hash-max-ziplist-entries"] = "512",
@@ -45,11 +45,13 @@ internal static class ConfigCommands
         ["list-compress-depth"] = "0",
         ["list-max-listpack-size"] = "-2",
         ["list-max-ziplist-size"] = "-2",
+        ["lua-time-limit"] = "5000", // In Redis it does not end a script either.
         ["maxmemory-samples"] = "5",
         ["set-max-intset-entries"] = "512",
         ["set-max-listpack-entries"] = "128",
         ["set-max-listpack-value"] = "64",
         [SlowLog.ThresholdParameter] = "10000",
+        [SlowLog.LengthParameter] = $"{SlowLog.DefaultLength}",
         ["stream-node-max-bytes"] = "4096",
         ["stream-node-max-entries"] = "100",
         ["tracking-table-max-keys"] = "1000000",
@@ -140,6 +142,11 @@ internal static class ConfigCommands
             connection.Server.SlowLog.SetThreshold(int.Parse(microseconds, CultureInfo.InvariantCulture));
         }
 
+        if (parameters.TryGetValue(SlowLog.LengthParameter, out var length))
+        {
+            connection.Server.SlowLog.SetLength(int.Parse(length, CultureInfo.InvariantCulture));
+        }
+
         return Reply.Ok;
     }
 
@@ -188,7 +195,13 @@ internal static class ConfigCommands
             return value is "yes" or "no" ? null : "argument must be 'yes' or 'no'";
         }
 
-        var isInteger = int.TryParse(value, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out _);
+        var isInteger =
+            int.TryParse(value, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out var number);
+        if (isInteger && name == SlowLog.LengthParameter && number is < 0 or > SlowLog.MaxLength)
+        {
+            return $"argument must be between 0 and {SlowLog.MaxLength} inclusive";
+        }
+
         return isInteger ? null : "argument couldn't be parsed into an integer";
     }
 

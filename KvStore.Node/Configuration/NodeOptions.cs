@@ -132,6 +132,8 @@ internal sealed record NodeOptions : ReplicaOptions
             MaxDelayMs = GetInteger("MAX_DELAY_MS", 0, MaxDurationMs, 1000, "the longest simulated lag"),
             WriteTimeout = TimeSpan.FromMilliseconds(
                 GetInteger("WRITE_TIMEOUT_MS", 1, MaxDurationMs, 5000, "how long a write waits for its quorum")),
+            MaxCommandTime = TimeSpan.FromMilliseconds(
+                GetInteger("COMMAND_TIMEOUT_MS", 100, MaxDurationMs, 30_000, "how long a command or script may run")),
             DataDirectory = Path.GetFullPath(settings.GetString("DATA_DIR") ?? Path.Combine("data", nodeId)),
             CacheBytes = BytesPerMb
                 * GetInteger("CACHE_SIZE_MB", MinCacheMb, MaxCacheMb, defaultCacheMb, "the size of the cache in MiB"),
@@ -151,7 +153,7 @@ internal sealed record NodeOptions : ReplicaOptions
             LoginTimeout = settings.GetLoginTimeout(),
             RedisPassword = settings.GetString("REDIS_PASSWORD"),
             UsesRuntimeSockets = settings.GetUsesRuntimeSockets(),
-            AllowFlush = settings.GetString("ALLOW_FLUSH") == "true",
+            AllowFlush = settings.GetString("ALLOW_FLUSH") != "false",
             KeyspaceEvents = GetKeyspaceEvents(settings),
             Backup = backup,
             Limits = new RaftLimits { MaxUnarchivedLogBytes = backup?.MaxLogBytes ?? 0 },

@@ -34,8 +34,8 @@ internal record ReplicaOptions : RaftOptions
     public int MaxApplyEntries { get; init; } = 8_000;
 
     /// <summary>
-    /// How long a command may run on a dedicated thread. A higher value lets a few commands keep all other large ones
-    /// waiting for longer; a lower one fails large reads from a slow disk.
+    /// <c>COMMAND_TIMEOUT_MS</c>: how long a command or a script may run on a dedicated thread. A higher value lets a
+    /// few commands keep all other large ones waiting for longer; a lower one fails large reads from a slow disk.
     /// </summary>
     public TimeSpan MaxCommandTime { get; init; } = TimeSpan.FromSeconds(30);
 }

@@ -135,8 +135,8 @@ internal sealed class CommandRunner(ClusterTime clock, INodeThreads threads, Tim
             if (clock.Elapsed >= deadline)
             {
                 throw new ExecutionAbortedException(
-                    $"ERR The command exceeded the time limit of {maxRunTime.TotalSeconds} s. Nothing was changed. "
-                    + "Split it into smaller ones, for example with SCAN.");
+                    $"ERR The command exceeded the time limit of {maxRunTime.TotalSeconds} s (COMMAND_TIMEOUT_MS). "
+                    + "Nothing was changed. Split it into smaller ones, for example with SCAN.");
             }
         };
     }

@@ -27,7 +27,7 @@ public sealed class NodeOptionsTests
         Assert.Null(options.RedisPort);
         Assert.Null(options.RedisPublicPort);
         Assert.Null(options.RedisPassword);
-        Assert.False(options.AllowFlush);
+        Assert.True(options.AllowFlush);
     }
 
     [Fact]

@@ -244,12 +244,26 @@ internal sealed class CommandHarness : IDisposable
         return request;
     }
 
+    // Steps stand in for the deadline of a dedicated thread.
+    private static void EndScriptIfTooLong(Transaction txn)
+    {
+        if (txn.Budget.Steps > 1_000_000)
+        {
+            throw new ExecutionAbortedException("ERR script exceeded the time limit. Nothing was changed.");
+        }
+    }
+
     private NodeStore OpenStore() =>
         NodeStore.Open(new MemoryEngine(_disk), "leader", _random, cacheBytes: _cacheBytes);
 
     private Reply RunAndLog(DataHandler handler, Arguments request)
     {
         var txn = BeginTransaction();
+        if (request.Count > 0 && BuiltInCommands.Table.Find(request[0].Span) is ScriptCommand)
+        {
+            txn.Budget.Checkpoint = () => EndScriptIfTooLong(txn);
+        }
+
         var rowsLoadedBefore = CacheUsage.RowsLoaded;
         Reply reply;
         try

@@ -2,6 +2,7 @@ using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Transport;
+using Microsoft.Extensions.Logging.Abstractions;
 using Command = KvStore.Node.Redis.Command;
 
 namespace KvStore.Tests.Redis;
@@ -19,7 +20,9 @@ internal sealed class UnrestrictedCaller : IRedisCaller
 
     public LocalScriptCache LocalScripts => new(); // Tests share this caller, and must not share scripts.
 
-    public MemoryAccount? Account => null;
+    // Each script gets a budget of its own, with room for the largest value.
+    public MemoryAccount Account =>
+        new MemoryBudget(400 << 20, TimeProvider.System, NullLogger<MemoryBudget>.Instance).Open(() => "", () => { });
 
     public RunningScripts RunningScripts { get; } = new();
 

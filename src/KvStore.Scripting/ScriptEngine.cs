@@ -46,6 +46,7 @@ public sealed class ScriptEngine
     /// <param name="functionName">
     /// The function to call, compared without case, or null to run a script. The library is reloaded for every call.
     /// </param>
+    /// <param name="memory">Lets the transaction's checkpoint see the script's memory; null if it need not.</param>
     /// <exception cref="CommandException">The function does not exist, or may write in a read-only call.</exception>
     /// <exception cref="ScriptLimitException">The script has exceeded a limit.</exception>
     /// <exception cref="ExecutionInterruptedException">The script has exceeded this thread's step budget.</exception>
@@ -56,20 +57,20 @@ public sealed class ScriptEngine
         Arguments request,
         int keyCount,
         bool isReadOnly,
-        string? functionName = null)
+        string? functionName = null,
+        ScriptMemory? memory = null)
     {
         txn.Budget.RequireDedicatedThreadIfLarge(request.ByteCount);
         var firstArgumentIndex = FirstKeyIndex + keyCount;
         var keys = ToLuaArray(request, FirstKeyIndex, keyCount);
         var arguments = ToLuaArray(request, firstArgumentIndex, request.Count - firstArgumentIndex);
-        var context = new ScriptContext(txn, executor)
+        var context = new ScriptContext(txn, executor, memory ?? new ScriptMemory(txn))
         {
             Globals = functionName is null ? CreateGlobals(("KEYS", keys), ("ARGV", arguments)) : CreateGlobals(),
             IsReadOnly = isReadOnly || script.IsReadOnly,
             AllowsOom = script.AllowsOom,
         };
 
-        context.AllowMemoryFor(request.ByteCount);
         for (var i = FirstKeyIndex; i < request.Count; i++)
         {
             context.DeclareString(request[i].Length);
@@ -110,7 +111,8 @@ public sealed class ScriptEngine
     public static List<LibraryFunction> LoadLibrary(Script library, Transaction txn)
     {
         // RedisLibrary rejects redis.call while a library is loading, so the executor is never called.
-        var context = new ScriptContext(txn, static (_, _, _) => throw new UnreachableException())
+        var memory = new ScriptMemory(txn);
+        var context = new ScriptContext(txn, static (_, _, _) => throw new UnreachableException(), memory)
         {
             Globals = CreateGlobals(),
         };
@@ -224,7 +226,10 @@ public sealed class ScriptEngine
 
     private LuaValue CallFunction(Script library, ScriptContext context, string name, LuaTable keys, LuaTable arguments)
     {
+        List<LuaValue> held = [keys, arguments];
+        using var root = context.Hold(held);
         var functions = RegisterFunctions(library, context);
+        held.AddRange(functions.Select(static registered => (LuaValue)registered.Callback));
         var function = functions.Find(candidate => candidate.Name.Equals(name, StringComparison.OrdinalIgnoreCase))
             ?? throw new CommandException("ERR Function not found");
 

@@ -34,7 +34,7 @@ internal static class HandlerLimits
         }
         catch (ExecutionAbortedException e)
         {
-            error = e.Message;
+            error = txn.Budget.IsTooLarge ? DescribeViolation(txn) : e.Message;
         }
         catch (CorruptionException)
         {

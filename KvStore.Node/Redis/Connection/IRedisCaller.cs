@@ -23,8 +23,8 @@ internal interface IRedisCaller : ICommandCaller, IScriptCaller
     /// <summary>The scripts that only this node knows.</summary>
     LocalScriptCache LocalScripts { get; }
 
-    /// <summary>What the client holds of the node's memory; null if it is not limited.</summary>
-    MemoryAccount? Account { get; }
+    /// <summary>What the client holds of the node's memory.</summary>
+    MemoryAccount Account { get; }
 
     /// <summary>The node's running scripts.</summary>
     RunningScripts RunningScripts { get; }

@@ -6,38 +6,46 @@ namespace KvStore.Node.Redis;
 /// </summary>
 internal sealed class LocalScriptCache
 {
-    /// <summary>The size at which a script cache is cleared. Clients resend a script after <c>NOSCRIPT</c>.</summary>
+    /// <summary>The size at which a cache evicts scripts. Clients resend a script after <c>NOSCRIPT</c>.</summary>
     public const int MaxTotalBytes = 16 << 20;
 
     /// <summary>The least that a script counts for, which limits a cache to 1,024 scripts.</summary>
     public const int MinChargedBytes = 16 << 10;
 
-    private readonly ConcurrentDictionary<string, byte[]> _sources = new(StringComparer.OrdinalIgnoreCase);
+    private readonly ConcurrentDictionary<string, CachedScript> _scripts = new(StringComparer.OrdinalIgnoreCase);
     private readonly Lock _writeLock = new();
     private long _chargedBytes;
+    private long _addCount; // The clock by which uses are ordered.
 
     /// <summary>Returns the source of a script, or null if it is not cached.</summary>
     /// <param name="sha1">The hexadecimal SHA-1 of the source, in either case.</param>
     public ReadOnlyMemory<byte>? Find(string sha1) =>
-        _sources.TryGetValue(sha1, out var source) ? source : (ReadOnlyMemory<byte>?)null;
+        Use(sha1) is { } script ? script.Source : (ReadOnlyMemory<byte>?)null;
 
-    /// <summary>Caches a script. If the cache is full, it is cleared first.</summary>
-    public void Add(string sha1, ReadOnlyMemory<byte> source)
+    /// <summary>Caches a script. If the cache is full, the least recently used scripts make room.</summary>
+    /// <param name="isEvictable">False for <c>SCRIPT LOAD</c>, whose scripts go only after all others.</param>
+    public void Add(string sha1, ReadOnlyMemory<byte> source, bool isEvictable)
     {
-        if (_sources.ContainsKey(sha1))
+        if (Use(sha1) is { } cached)
         {
+            cached.IsLoaded |= !isEvictable;
             return;
         }
 
         lock (_writeLock)
         {
-            var bytes = Math.Max(source.Length, MinChargedBytes);
-            if (_chargedBytes + bytes > MaxTotalBytes)
+            var script = new CachedScript(source.ToArray()) { IsLoaded = !isEvictable, LastUse = ++_addCount };
+            if (_chargedBytes + script.ChargedBytes > MaxTotalBytes)
             {
-                Clear();
+                var victims = _scripts.OrderBy(pair => (pair.Value.IsLoaded, pair.Value.LastUse)).ToList();
+                foreach (var victim in victims.TakeWhile(_ => _chargedBytes + script.ChargedBytes > MaxTotalBytes))
+                {
+                    _scripts.TryRemove(victim);
+                    _chargedBytes -= victim.Value.ChargedBytes;
+                }
             }
 
-            _chargedBytes += _sources.TryAdd(sha1, source.ToArray()) ? bytes : 0;
+            _chargedBytes += _scripts.TryAdd(sha1, script) ? script.ChargedBytes : 0;
         }
     }
 
@@ -45,8 +53,26 @@ internal sealed class LocalScriptCache
     {
         lock (_writeLock)
         {
-            _sources.Clear();
+            _scripts.Clear();
             _chargedBytes = 0;
         }
+    }
+
+    private CachedScript? Use(string sha1)
+    {
+        var script = _scripts.GetValueOrDefault(sha1);
+        script?.LastUse = Volatile.Read(ref _addCount);
+        return script;
+    }
+
+    private sealed class CachedScript(byte[] source)
+    {
+        public byte[] Source => source;
+
+        public int ChargedBytes => Math.Max(source.Length, MinChargedBytes);
+
+        public bool IsLoaded { get; set; }
+
+        public long LastUse { get; set; }
     }
 }

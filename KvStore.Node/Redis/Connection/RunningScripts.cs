@@ -1,4 +1,5 @@
 using KvStore.Resp;
+using KvStore.Scripting;
 using KvStore.Storage;
 using KvStore.Transport;
 
@@ -14,11 +15,12 @@ internal sealed class RunningScripts
     private readonly Lock _lock = new();
     private readonly List<RunningScript> _running = [];
 
-    /// <summary>Runs a script so that it can be killed, and charges its client for what it allocates.</summary>
+    /// <summary>Runs a script so that it can be killed, and charges its client for what it keeps alive.</summary>
     /// <exception cref="ExecutionAbortedException">The script was killed, or there is no memory for it.</exception>
-    public Reply Run(Transaction txn, bool isFunction, Func<Reply> run)
+    public Reply Run(Transaction txn, bool isFunction, Func<ScriptMemory, Reply> run)
     {
-        var script = new RunningScript(isFunction, IRedisCaller.Require(txn).Account);
+        var memory = new ScriptMemory(txn);
+        var script = new RunningScript(isFunction, memory, IRedisCaller.Require(txn).Account);
         var checkpoint = txn.Budget.Checkpoint;
         txn.Budget.Checkpoint += script.Check;
         lock (_lock)
@@ -28,7 +30,7 @@ internal sealed class RunningScripts
 
         try
         {
-            return run();
+            return run(memory);
         }
         finally
         {
@@ -56,11 +58,10 @@ internal sealed class RunningScripts
         }
     }
 
-    private sealed class RunningScript(bool isFunction, MemoryAccount? account)
+    private sealed class RunningScript(bool isFunction, ScriptMemory memory, MemoryAccount account)
     {
         public volatile bool IsKilled;
 
-        private readonly long _allocatedBytesAtStart = GC.GetAllocatedBytesForCurrentThread();
         private MemoryCharge _charge = new(account, MemoryUse.Commands);
 
         public bool IsFunction => isFunction;
@@ -69,11 +70,11 @@ internal sealed class RunningScripts
         public void Check()
         {
             ThrowIfKilled();
-            var bytes = GC.GetAllocatedBytesForCurrentThread() - _allocatedBytesAtStart;
+            var bytes = memory.Bytes;
             if (!_charge.TrySet(bytes))
             {
                 throw new ExecutionAbortedException(
-                    ClientMemory.DescribeShortage(account!.Budget, "The script", bytes));
+                    ClientMemory.DescribeShortage(account.Budget, "The script", bytes));
             }
         }
 

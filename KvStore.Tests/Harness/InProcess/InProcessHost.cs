@@ -37,7 +37,7 @@ public abstract class InProcessHost : NodeEndpoint
         ["REDIS_PUBLIC_PORT"] = "",
         ["REDIS_PASSWORD"] = "",
         ["LOGIN_TIMEOUT_MS"] = "600000", // A busy machine can delay a login for long.
-        ["ALLOW_FLUSH"] = "",
+        ["ALLOW_FLUSH"] = "false", // Tests share clusters.
         ["NOTIFY_KEYSPACE_EVENTS"] = "",
         ["CACHE_SIZE_MB"] = "",
         ["QUOTA_MB"] = "",

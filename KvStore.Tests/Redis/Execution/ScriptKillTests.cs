@@ -1,7 +1,8 @@
 namespace KvStore.Tests.Redis;
 
 /// <summary><c>SCRIPT KILL</c>, <c>FUNCTION KILL</c> and <c>CLIENT KILL</c> end a running script.</summary>
-public sealed class ScriptKillTests(TwoNodeCluster cluster) : IClassFixture<TwoNodeCluster>, IAsyncLifetime
+public sealed class ScriptKillTests(ScriptKillTests.ImpatientCluster cluster)
+    : IClassFixture<ScriptKillTests.ImpatientCluster>, IAsyncLifetime
 {
     private const int MaxAttempts = 5;
     private const string Killed = "-ERR Script killed by user";
@@ -63,7 +64,7 @@ public sealed class ScriptKillTests(TwoNodeCluster cluster) : IClassFixture<TwoN
         Assert.StartsWith("-NOTBUSY", await client.ExecuteAsync(kill), StringComparison.Ordinal);
         Assert.StartsWith("-ERR", await client.ExecuteAsync($"{kill} now"), StringComparison.Ordinal);
 
-        Assert.Equal(":1", await client.ExecuteAsync("EVAL \"for i = 1, 2e6 do end return 1\" 0"));
+        Assert.Equal(":1", await client.ExecuteAsync("EVAL \"for i = 1, 1e6 do end return 1\" 0"));
     }
 
     [Fact]
@@ -105,5 +106,15 @@ public sealed class ScriptKillTests(TwoNodeCluster cluster) : IClassFixture<TwoN
             return reply.IsCompleted;
         });
         return (await reply, killReplies);
+    }
+
+    /// <summary>Two nodes that end a script after a second.</summary>
+    public sealed class ImpatientCluster : IAsyncLifetime
+    {
+        public TestCluster Nodes { get; } = new() { Size = 2, Settings = { ["COMMAND_TIMEOUT_MS"] = "1000" } };
+
+        public Task InitializeAsync() => Nodes.InitializeAsync();
+
+        public Task DisposeAsync() => Nodes.DisposeAsync();
     }
 }

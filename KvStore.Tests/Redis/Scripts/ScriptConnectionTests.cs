@@ -22,6 +22,7 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
     {
         using var looping = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         using var other = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        var id = (await looping.ExecuteAsync("CLIENT ID"))[1..];
         await looping.SendAsync(RedisClient.Encode("EVAL \"while true do end\" 0"));
 
         for (var i = 0; i < 10; i++)
@@ -30,8 +31,8 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
             Assert.Equal("$5 Orhei", await other.ExecuteAsync("EVAL \"return redis.call('get', KEYS[1])\" 1 city"));
         }
 
-        var reply = await looping.ReadReplyAsync();
-        Assert.StartsWith("-ERR script exceeded the time limit", reply, StringComparison.Ordinal);
+        Assert.Equal(":1", await other.ExecuteAsync($"CLIENT KILL ID {id}"));
+        Assert.StartsWith("-ERR The client was killed", await looping.ReadReplyAsync(), StringComparison.Ordinal);
     }
 
     [Fact]

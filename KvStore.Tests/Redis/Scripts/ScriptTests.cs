@@ -1,3 +1,7 @@
+using KvStore.Node.Redis;
+using KvStore.Resp;
+using KvStore.Scripting;
+
 namespace KvStore.Tests.Redis;
 
 /// <summary><c>EVAL</c> and <c>SCRIPT</c> behave as in Redis, within limits on time, memory and writes.</summary>
@@ -171,13 +175,13 @@ public sealed class ScriptTests
         { "while true do end", "time limit" },
         { "while true do pcall(function() while true do end end) end", "time limit" },
         { "return ('a'):rep(100000):find('.-.-.-.-b')", "time limit" },
-        { "local t = {} for i = 1, 60 do t = {t, t} end return cjson.encode(t)", "script exceeded" },
-        { "local t = {} while true do t[#t + 1] = ('x'):rep(1000000) end", "memory limit" },
-        { "local s = 'x' while true do pcall(function() s = s .. s .. s end) end", "script exceeded" },
-        { "local s = 'x' while true do s = s .. s end", "memory limit" },
+        { "local t = {} for i = 1, 60 do t = {t, t} end return cjson.encode(t)", "script exceeded|OOM The script" },
+        { "local t = {} while true do t[#t + 1] = ('x'):rep(1000000) end", "OOM The script" },
+        { "local s = 'x' while true do pcall(function() s = s .. s .. s end) end", "script exceeded|OOM The script" },
+        { "local s = 'x' while true do s = s .. s end", "too large|OOM The script" },
         { "return ('x'):rep(1e10)", "too large" },
-        { "return ('x'):rep(1e6):gsub('x', ('y'):rep(1e6))", "too large|memory limit" },
-        { "for i = 1, 1e9 do redis.call('set', i, i) end", "write limit" },
+        { "return ('x'):rep(1e6):gsub('x', ('y'):rep(1e6))", "too large|OOM The script" },
+        { "for i = 1, 1e9 do redis.call('set', i, i) end", "time limit|OOM The script" },
         { "local function f() return f() + 1 end return f()", "stack overflow" },
         { "local f f = function(s) return (s:gsub('x', f)) end return f('x')", "stack overflow" },
         { "local m = {__tostring = tostring} return tostring(setmetatable({}, m))", "stack overflow" },
@@ -209,12 +213,12 @@ public sealed class ScriptTests
 
         var reply = store.Run("EVAL", $"redis.call('set', 'before', 1) {script}", "0");
 
-        Assert.StartsWith("-ERR ", reply, StringComparison.Ordinal);
+        Assert.Matches("^-(ERR|OOM) ", reply);
         Assert.Matches(error, reply);
 
         // An ordinary Lua error keeps the earlier write. Exceeding a limit discards it.
         Assert.Equal(
-            reply.Contains("Nothing was changed", StringComparison.Ordinal) ? "$-1" : "$1 1",
+            reply.Contains("Nothing was ", StringComparison.Ordinal) ? "$-1" : "$1 1",
             store.Run("GET", "before"));
         Assert.Equal(":1", store.Run("EVAL", "return 1", "0"));
     }
@@ -300,17 +304,62 @@ public sealed class ScriptTests
     }
 
     [Fact]
-    public void Older_scripts_are_evicted_when_the_cache_is_full()
+    public void One_off_scripts_evict_each_other_but_no_script_that_was_loaded_or_is_in_use()
     {
-        using var store = new CommandHarness();
-        for (var i = 0; i <= 1_024; i++)
+        using var store = new CommandHarness(cacheBytes: 1 << 20);
+        var loaded = store.Execute("SCRIPT", "LOAD", "return 'loaded'").ToText();
+        const string Hash = "return redis.sha1hex(ARGV[1])";
+        var inUse = store.Execute("EVAL", Hash, "0", Hash).ToText();
+        var unused = store.Execute("EVALSHA", inUse, "0", "return 0").ToText();
+        store.Run("EVAL", "return 'later'", "0");
+        var loadedLater = store.Execute("SCRIPT", "LOAD", "return 'later'").ToText();
+
+        for (var i = 0; i < 1_100; i++)
         {
-            store.Run("SCRIPT", "LOAD", $"return {i}");
+            store.NowMs++;
+            store.Run("EVAL", $"return {i}", "0");
+            store.Run("EVALSHA", inUse, "0", "");
         }
 
-        Assert.Equal(2, store.CountRows()); // The newest script, and the cache's total size.
-        Assert.Equal(":1024", store.Run("EVAL", "return 1024", "0"));
-        Assert.Empty(store.Changes);
+        Assert.Equal("*4 :1 :1 :1 :0", store.Run("SCRIPT", "EXISTS", loaded, loadedLater, inUse, unused));
+        Assert.InRange(store.CountRows(), 1_000, 2 * 1_024);
+    }
+
+    [Theory]
+    [InlineData("local s = '' for i = 1, 5000 do s = s .. ('x'):rep(20) end return #s", ":100000")]
+    [InlineData("for i = 1, 60000 do redis.call('set', i, i) end return redis.call('dbsize')", ":60000")]
+    [InlineData("local t = setmetatable({}, {__concat = function(a, b) return #a end}) return 1 .. 'ab' .. t", "$2 12")]
+    public void A_script_may_do_what_it_does_on_Redis(string script, string reply)
+    {
+        using var store = new CommandHarness(cacheBytes: 1 << 20);
+        Assert.Equal(reply, store.Run("EVAL", script, "0"));
+    }
+
+    // Each way keeps 100 strings of 100,000 characters alive. Garbage of more than that size follows.
+    [Theory]
+    [InlineData("kept[i] = s")]
+    [InlineData("kept[s] = true")]
+    [InlineData("kept[s] = true kept[s] = nil")] // The interpreter keeps such a key.
+    [InlineData("kept[i] = function() return s end")]
+    [InlineData("kept[i] = s:gmatch('x')")]
+    [InlineData("kept[i] = setmetatable({}, {s})")]
+    [InlineData("kept[i] = loadstring('return [[' .. s .. ']]')")]
+    [InlineData("redis.call('set', i, s) redis.call('set', -i, s)")]
+    public void A_script_is_charged_for_what_it_keeps_alive_and_not_for_its_garbage(string keep)
+    {
+        using var store = new CommandHarness();
+        var source = $"local kept = {{}} for i = 1, 100 do local s = ('x'):rep(1e5) .. i {keep} end "
+            + "for i = 1, 1000 do local garbage = ('y'):rep(1e5) end";
+        var txn = store.BeginTransaction();
+        var script = Script.GetOrCompile(Encoding.ASCII.GetBytes(source), txn);
+        var memory = new ScriptMemory(txn);
+        var request = Arguments.Create("EVAL"u8.ToArray(), "script"u8.ToArray(), "0"u8.ToArray());
+
+        var reply = ScriptEngine.Run(
+            script, ScriptCommands.ExecuteFromScript, txn, request, keyCount: 0, isReadOnly: false, memory: memory);
+
+        Assert.Equal(ReplyKind.Null, reply.Kind);
+        Assert.InRange(memory.Bytes, 20_000_000, 35_000_000);
     }
 
     [Fact]

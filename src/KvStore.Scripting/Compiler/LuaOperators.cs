@@ -71,14 +71,47 @@ internal static class LuaOperators
         var length = 0L;
         for (var i = 0; i < operands.Length; i++)
         {
-            operands[i] = LuaConvert.AsString(call[i])
-                ?? throw call.Error($"attempt to concatenate a {call[i].TypeToString()} value");
-            length += operands[i].Length;
+            if (LuaConvert.AsString(call[i]) is not { } operand)
+            {
+                return ConcatWithMetamethods(call);
+            }
+
+            operands[i] = operand;
+            length += operand.Length;
         }
 
         call.ChargeString(length);
         return call.Return(string.Concat(operands));
     }
+
+    // The operator is right associative (Lua 5.1 Reference Manual, sections 2.5.6 and 2.8).
+    private static int ConcatWithMetamethods(LuaCall call)
+    {
+        var right = call[call.Count - 1];
+        for (var i = call.Count - 2; i >= 0; i--)
+        {
+            var left = call[i];
+            if ((LuaConvert.AsString(left), LuaConvert.AsString(right)) is ({ } start, { } end))
+            {
+                call.ChargeString((long)start.Length + end.Length);
+                right = start + end;
+            }
+            else
+            {
+                var culprit = LuaConvert.AsString(left) is null ? left : right;
+                var metamethod = FindConcatMetamethod(left) ?? FindConcatMetamethod(right)
+                    ?? throw call.Error($"attempt to concatenate a {culprit.TypeToString()} value");
+                right = call.Invoke(metamethod, left, right).FirstOrDefault();
+            }
+        }
+
+        return call.Return(right);
+    }
+
+    private static LuaValue? FindConcatMetamethod(LuaValue value) =>
+        value.TryRead<LuaTable>(out var table) && table.Metatable?["__concat"] is { Type: not LuaValueType.Nil } found
+            ? found
+            : (LuaValue?)null;
 
     private static int Length(LuaCall call)
     {

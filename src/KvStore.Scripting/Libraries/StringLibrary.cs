@@ -166,7 +166,7 @@ internal static class StringLibrary
         var text = call.GetString(0);
         var pattern = call.GetString(1);
         var offset = 0;
-        return call.Return(LuaFactory.CreateFunction("gmatch", NextMatch));
+        return call.Return(new HostClosure("gmatch", NextMatch, text, pattern));
 
         int NextMatch(LuaCall iteration)
         {
@@ -202,6 +202,7 @@ internal static class StringLibrary
 
         var matcher = new PatternMatcher(call, text, pattern);
         var result = new StringBuilder();
+        using var root = call.Context.Hold(result);
         var count = 0;
         var offset = 0;
         while (count < maxCount && offset <= text.Length && matcher.Find(offset) is { } match)

@@ -134,6 +134,7 @@ internal static class TableLibrary
         // The length of a table with holes can far exceed its size, so the list grows while it is being charged for.
         var items = new List<LuaValue>();
         var context = call.Context;
+        using var root = context.Hold(items);
         for (var i = 1; i <= length; i++)
         {
             context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);

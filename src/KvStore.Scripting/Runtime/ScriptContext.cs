@@ -14,7 +14,7 @@ namespace KvStore.Scripting;
 /// the script's strings and its memory grow.
 /// </para>
 /// </remarks>
-internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor executor)
+internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor executor, ScriptMemory memory)
 {
     /// <summary>The estimated cost of converting or examining one character of a string.</summary>
     public const int NanosecondsPerCharacter = 2;
@@ -30,26 +30,24 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     private const int MaxCharactersPerHook = 32 << 20; // Hashing them takes some tens of milliseconds.
     private const int MemoryBytesPerCharacter = 128; // Scanning so much of a table costs as much as one character.
 
-    private const int MaxSteps = 1_000_000;
-    private const int BaseMemoryBytes = 128 << 20; // Includes garbage.
-    private const int MaxWrites = 50_000; // Written rows plus published messages.
+    // For a library's top-level code, which only defines functions. Otherwise the caller sets the limits.
+    private const int MaxLoadSteps = 1_000_000;
+    private const int MaxLoadBytes = 128 << 20;
 
-    // A value is copied as it passes between Redis and Lua, whose strings take two bytes for each byte.
-    private const int MemoryPerValueByte = 4;
-    private const int MaxMemoryBytes = BaseMemoryBytes + (MemoryPerValueByte * Limits.MaxValueBytes);
+    private const int PublicationOverheadBytes = 128;
 
     // Measured CPU time counts at a quarter of its value, so it only overrides estimates that are far too low.
     private const int CpuMicrosecondsPerStep = 4;
-
-    private const string WriteLimitExceeded = "ERR script exceeded the write limit";
 
     // The Lua registry holds host data and is invisible to scripts.
     private const int RegistryKey = 1;
 
     private static readonly LuaFunction Hook = LuaFactory.CreateFunction("hook", ChargeInstructions);
 
-    private readonly long _allocatedBytesAtStart = GC.GetAllocatedBytesForCurrentThread();
-    private long _memoryLimitBytes = BaseMemoryBytes;
+    private readonly long _stepsAtStart = txn.Budget.Steps;
+    private readonly long _bytesAtStart = memory.Bytes;
+    private long _publicationBytes;
+    private bool _isMeasurementScheduled;
     private TimeSpan _chargedCpuTime = ThreadCpuTime.Now;
     private long _estimatedSteps; // Charged since _chargedCpuTime was read.
     private long _pendingNanoseconds;
@@ -111,6 +109,13 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
         }
     }
 
+    /// <summary>Counts one of the <see cref="ScriptMemory.HostRoots"/> as alive until the result is disposed.</summary>
+    public HeldRoot Hold(object root)
+    {
+        memory.HostRoots.Push(root);
+        return new HeldRoot(memory);
+    }
+
     /// <summary>Accounts for work like <see cref="Charge"/>, but is cheap enough to call in an inner loop.</summary>
     public void ChargeNanoseconds(long nanoseconds)
     {
@@ -121,7 +126,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
         }
     }
 
-    /// <summary>Accounts for work, and enforces the time and memory limits.</summary>
+    /// <summary>Accounts for work, which lets the transaction's budget enforce its limits.</summary>
     /// <param name="steps">The estimated cost. Pass 0 to charge only the CPU time used since the last call.</param>
     /// <exception cref="ScriptLimitException">The script has exceeded a limit.</exception>
     /// <exception cref="ExecutionInterruptedException">The script has exceeded this thread's step budget.</exception>
@@ -138,32 +143,22 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
             _estimatedSteps = 0;
         }
 
-        if (txn.Budget.Steps > MaxSteps)
+        var bytes = memory.Bytes;
+        if (RegisteredFunctions is not null)
         {
-            throw new ScriptLimitException(
-                "ERR script exceeded the time limit of about a second. Nothing was changed.");
+            ThrowIfLoadIsExcessive(bytes - _bytesAtStart);
         }
 
-        var allocatedBytes = GC.GetAllocatedBytesForCurrentThread() - _allocatedBytesAtStart;
-        if (allocatedBytes > _memoryLimitBytes)
+        DeclareString(bytes / MemoryBytesPerCharacter); // Memory is the only bound on the size of a table.
+        if (!_isMeasurementScheduled && RegisteredFunctions is null && memory.IsMeasurementDue)
         {
-            throw CreateLimitException("ERR script exceeded the memory limit", allocatedBytes, _memoryLimitBytes);
-        }
-
-        DeclareString(allocatedBytes / MemoryBytesPerCharacter); // Memory is the only bound on the size of a table.
-    }
-
-    /// <summary>Raises the memory limit for data that the script receives, if there is a large amount of it.</summary>
-    public void AllowMemoryFor(long bytes)
-    {
-        if (bytes > Limits.LargeBytes)
-        {
-            _memoryLimitBytes = Math.Min(_memoryLimitBytes + (MemoryPerValueByte * bytes), MaxMemoryBytes);
+            _isMeasurementScheduled = true;
+            _state?.SetHook(Hook, "", count: 1);
         }
     }
 
     /// <summary>Executes a Redis command for the script. A command's failure is returned as an error reply.</summary>
-    /// <exception cref="ScriptLimitException">The script has exceeded the write limit.</exception>
+    /// <exception cref="ScriptLimitException">The script has exceeded a limit.</exception>
     public Reply Execute(Arguments request)
     {
         try
@@ -173,23 +168,16 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
             {
                 Publications ??= [];
                 Publications.AddRange(publications);
+                _publicationBytes += publications.Sum(static message => PublicationOverheadBytes + message.SizeInBytes);
                 reply = reply.Number; // Delivery has not happened yet, so these are the current subscribers.
             }
 
-            var writeCount = txn.Budget.WriteCount + (Publications?.Count ?? 0);
-            if (writeCount > MaxWrites)
+            if (txn.Budget.IsTooLarge)
             {
-                throw CreateLimitException(WriteLimitExceeded, writeCount, MaxWrites, "rows");
+                throw new ScriptLimitException("ERR script reads or writes too much. Nothing was changed.");
             }
 
-            if (txn.Budget.ExceedsWriteLimit)
-            {
-                throw CreateLimitException(
-                    WriteLimitExceeded, txn.Budget.WrittenBytes, ExecutionBudget.MaxWrittenBytes);
-            }
-
-            AllowMemoryFor(reply.CountTextBytes());
-            Charge(0);
+            Charge(1);
             return reply;
         }
         catch (CommandException e)
@@ -206,6 +194,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     private static int ChargeInstructions(LuaCall call)
     {
         var context = call.Context;
+        context.MeasureIfScheduled();
         context._pendingNanoseconds += context._instructionsPerHook * NanosecondsPerInstruction;
         context.ChargePending();
         return call.Return();
@@ -218,7 +207,34 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
         Charge(steps);
     }
 
-    private static ScriptLimitException CreateLimitException(
-        string problem, long size, long limit, string unit = "bytes") =>
-        new($"{CommandException.DescribeLimit(problem, size, limit, unit)}. Nothing was changed.");
+    private void MeasureIfScheduled()
+    {
+        if (_isMeasurementScheduled)
+        {
+            memory.Measure(_state!, Globals, _publicationBytes);
+            _isMeasurementScheduled = false;
+            _state!.SetHook(Hook, "", _instructionsPerHook);
+        }
+    }
+
+    private void ThrowIfLoadIsExcessive(long bytes)
+    {
+        if (txn.Budget.Steps - _stepsAtStart > MaxLoadSteps)
+        {
+            throw new ScriptLimitException(
+                "ERR the library exceeded the time limit of about a second while loading. Nothing was changed.");
+        }
+
+        if (bytes > MaxLoadBytes)
+        {
+            var error = CommandException.DescribeLimit("ERR the library is too large to load", bytes, MaxLoadBytes);
+            throw new ScriptLimitException($"{error}. Nothing was changed.");
+        }
+    }
+
+    /// <summary>The result of <see cref="Hold"/>.</summary>
+    public readonly struct HeldRoot(ScriptMemory memory) : IDisposable
+    {
+        public void Dispose() => memory.HostRoots.Pop();
+    }
 }

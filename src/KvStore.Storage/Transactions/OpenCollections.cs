@@ -7,6 +7,8 @@ internal struct OpenCollections
     private OrderedRows? _first;
     private Dictionary<ByteString, OrderedRows>? _others;
 
+    public readonly int Count => _first is null ? 0 : 1 + (_others?.Count ?? 0);
+
     public readonly bool MayHaveWrites => _first is { HasWrites: true } || _others is not null;
 
     public readonly bool MayHaveNewCollections => _first is { IsDetached: true } || _others is not null;

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
 namespace KvStore.Storage;
@@ -51,6 +52,9 @@ internal sealed class ReadSet(KeySource source)
 
         _reads.Clear();
     }
+
+    /// <summary>Returns the size of the records and their keys, without the values that they refer to.</summary>
+    public long EstimateMemoryBytes() => ((long)_reads.Capacity * Unsafe.SizeOf<KeyRead>()) + _keys.Length;
 
     /// <summary>Returns whether every read would still give the same result. May be called on any thread.</summary>
     public bool Validate()

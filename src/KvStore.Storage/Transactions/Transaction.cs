@@ -177,6 +177,17 @@ public sealed class Transaction(KeySource source)
         return !isStale && nowMs < _clock.NextExpiryMs && !HasCacheMiss && _reads.Validate() && IsCatalogCurrent;
     }
 
+    /// <summary>Estimates, in constant time, the memory of the read set and the buffered writes, in bytes.</summary>
+    public long EstimateMemoryBytes()
+    {
+        const int WriteOverheadBytes = 128;
+        const int CollectionBytes = 512;
+        return _reads.EstimateMemoryBytes()
+            + _budget.WrittenBytes
+            + ((long)_budget.WriteCount * WriteOverheadBytes)
+            + ((long)_collections.Count * CollectionBytes);
+    }
+
     /// <summary>Interrupts the handler unless the transaction <see cref="IsConsistent"/>.</summary>
     /// <exception cref="ExecutionInterruptedException">The handler has to run again.</exception>
     public void ThrowIfInconsistent()

@@ -170,7 +170,7 @@ internal sealed class WriteForwarder(
         }
     }
 
-    // A cluster refuses to flush unless ALLOW_FLUSH is set, but must not keep the keys that the source has deleted.
+    // A cluster may refuse to flush (ALLOW_FLUSH), but must not keep the keys that the source has deleted.
     private void DeleteKeys(int database)
     {
         var cursor = "0";

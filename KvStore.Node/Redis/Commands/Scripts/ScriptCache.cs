@@ -7,12 +7,21 @@ namespace KvStore.Node.Redis;
 /// The scripts that <c>EVALSHA</c> can run. They are rows of the state machine, so they are replicated and survive a
 /// failover. A command that cannot write uses the node's <see cref="LocalScriptCache"/> instead.
 /// </summary>
+/// <remarks>
+/// As in Redis, a script from <c>SCRIPT LOAD</c> stays until <c>SCRIPT FLUSH</c>, and those from <c>EVAL</c> make room
+/// for each other, least recently used first. A use is not logged, so only the leader's own uses count.
+/// </remarks>
 internal static class ScriptCache
 {
     private const int Sha1HexLength = 40;
 
-    // Holds the total size that is charged for the scripts. Every other row is named by a SHA-1 in lower case.
-    private static readonly byte[] SizeRowKey = [];
+    // A script's row is named by its SHA-1 in lower case. The first byte of the other rows is part of the disk format.
+    private const byte EvictableTag = 0; // Followed by a SHA-1. Holds what the script is charged, and when it came.
+    private static readonly byte[] EvictableBytesKey = [1];
+    private static readonly byte[] LoadedBytesKey = [2];
+
+    // The cluster time of each script's last use in this process, by the first digits of its SHA-1.
+    private static readonly long[] LastUseMs = new long[1 << 16];
 
     /// <summary>Returns the source of a script, or null if it is not cached.</summary>
     /// <param name="sha1">The hexadecimal SHA-1 of the source, in either case.</param>
@@ -29,52 +38,115 @@ internal static class ScriptCache
             ?? (txn.Caller as IRedisCaller)?.LocalScripts.Find(Encoding.ASCII.GetString(rowKey));
     }
 
-    /// <summary>
-    /// Caches a script. If the cache is full, it is cleared first; clients resend a script when they get
-    /// <c>NOSCRIPT</c>.
-    /// </summary>
+    /// <summary>Caches a script.</summary>
     /// <param name="isReadOnly">Whether the command is one that never writes.</param>
-    public static void Add(Transaction txn, string sha1, ReadOnlyMemory<byte> source, bool isReadOnly)
+    /// <param name="isEvictable">False for <c>SCRIPT LOAD</c>.</param>
+    public static void Add(Transaction txn, string sha1, ReadOnlyMemory<byte> source, bool isReadOnly, bool isEvictable)
     {
         if (txn.Caller is IRedisCaller caller && (isReadOnly || caller.ReadOnlyError is not null))
         {
-            caller.LocalScripts.Add(sha1, source);
+            caller.LocalScripts.Add(sha1, source, isEvictable);
             return;
         }
 
         Span<byte> rowKey = stackalloc byte[Sha1HexLength];
         Encoding.ASCII.GetBytes(sha1, rowKey);
-        if (FindRow(txn, rowKey) is not null)
+        var isCached = FindRow(txn, rowKey) is not null;
+        if (isCached && isEvictable)
         {
             return;
         }
 
         var rows = OpenRows(txn);
         var chargedBytes = Math.Max(source.Length, LocalScriptCache.MinChargedBytes);
-        var usedBytes = rows.Find(SizeRowKey) is { } size ? Arguments.ParseInteger(size.Value.Span) : 0;
-        if (usedBytes + chargedBytes > LocalScriptCache.MaxTotalBytes)
+        byte[] markerKey = [EvictableTag, .. rowKey];
+        if (isEvictable)
         {
-            Clear(txn);
-            usedBytes = 0;
+            if (AddToCounter(rows, EvictableBytesKey, chargedBytes) > LocalScriptCache.MaxTotalBytes)
+            {
+                Evict(rows);
+            }
+
+            rows.Put(markerKey, Encoding.ASCII.GetBytes($"{chargedBytes} {txn.StartTimeMs}"));
+        }
+        else if (!isCached || rows.Find(markerKey) is not null)
+        {
+            if (isCached)
+            {
+                rows.Delete(markerKey);
+                AddToCounter(rows, EvictableBytesKey, -chargedBytes);
+            }
+
+            // The first scripts are exempt from the quota, because a client may need them to delete data.
+            if (AddToCounter(rows, LoadedBytesKey, source.Length + Sha1HexLength) > LocalScriptCache.MaxTotalBytes)
+            {
+                txn.Growth.HasAddedData = true;
+            }
         }
 
-        rows.Put(rowKey.ToArray(), source);
-        rows.Put(SizeRowKey, Encoding.ASCII.GetBytes($"{usedBytes + chargedBytes}"));
+        if (!isCached)
+        {
+            rows.Put(rowKey.ToArray(), source);
+        }
     }
 
     public static void Clear(Transaction txn)
     {
         (txn.Caller as IRedisCaller)?.LocalScripts.Clear();
         var rows = OpenRows(txn);
-        foreach (var row in rows.Scan(KeyRange.All))
+        foreach (var key in rows.ScanKeys(KeyRange.All))
         {
-            rows.Delete(row.Key);
+            rows.Delete(key);
         }
     }
 
+    // A removal conflicts with every running script, so a quarter of the cache goes at once.
+    private static void Evict(OrderedRows rows)
+    {
+        var candidates =
+            from row in rows.Scan(KeyRange.WithPrefix((byte[])[EvictableTag]))
+            let fields = Array.ConvertAll(Encoding.ASCII.GetString(row.Value.Span).Split(' '), ParseField)
+            orderby Math.Max(fields[1], GetLastUse(row.Key.Span[1..]))
+            select (row.Key, ChargedBytes: fields[0]);
+        var excessBytes = AddToCounter(rows, EvictableBytesKey, 0) - (LocalScriptCache.MaxTotalBytes / 4 * 3);
+        var freedBytes = 0L;
+        foreach (var (key, chargedBytes) in candidates.ToList().TakeWhile(_ => freedBytes < excessBytes))
+        {
+            rows.Delete(key);
+            rows.Delete(key[1..]);
+            freedBytes += chargedBytes;
+        }
+
+        AddToCounter(rows, EvictableBytesKey, -freedBytes);
+
+        static long ParseField(string text) => long.Parse(text, CultureInfo.InvariantCulture);
+    }
+
+    private static long AddToCounter(OrderedRows rows, byte[] key, long bytes)
+    {
+        var total = bytes + (rows.Find(key) is { } row ? Arguments.ParseInteger(row.Value.Span) : 0);
+        rows.Put(key, Encoding.ASCII.GetBytes($"{total}"));
+        return total;
+    }
+
+    private static ref long GetLastUse(ReadOnlySpan<byte> sha1) =>
+        ref LastUseMs[ushort.TryParse(sha1[..4], NumberStyles.HexNumber, provider: null, out var slot) ? slot : 0];
+
     // A cached script never changes, so a command that finds its script does not conflict with the caching of others.
-    private static Row? FindRow(Transaction txn, ReadOnlySpan<byte> rowKey) =>
-        txn.OpenReservedRows(ElementRow.ScriptsId, ignoresAdditions: true).Find(rowKey) ?? OpenRows(txn).Find(rowKey);
+    // Its source does not count toward the read limit, because a transaction may call it many thousand times.
+    private static Row? FindRow(Transaction txn, ReadOnlySpan<byte> rowKey)
+    {
+        var remainingReadBytes = txn.Budget.RemainingReadBytes;
+        var row = txn.OpenReservedRows(ElementRow.ScriptsId, ignoresAdditions: true).Find(rowKey)
+            ?? OpenRows(txn).Find(rowKey);
+        txn.Budget.RemainingReadBytes = remainingReadBytes;
+        if (row is not null)
+        {
+            GetLastUse(rowKey) = txn.StartTimeMs;
+        }
+
+        return row;
+    }
 
     private static OrderedRows OpenRows(Transaction txn) => txn.OpenReservedRows(ElementRow.ScriptsId);
 }

@@ -89,13 +89,14 @@ internal static class ScriptCommands
         IRedisCaller.Require(txn).RunningScripts.Run(
             txn,
             isFunction: functionName is not null,
-            () => ScriptEngine.Run(script, ExecuteFromScript, txn, request, keyCount, isReadOnly, functionName));
+            memory => ScriptEngine.Run(
+                script, ExecuteFromScript, txn, request, keyCount, isReadOnly, functionName, memory));
 
     private static Reply Eval(Transaction txn, Arguments request, bool isReadOnly)
     {
         var keyCount = ScriptCommand.ParseKeyCount(request);
         var script = Script.GetOrCompile(request[1].Span, txn);
-        ScriptCache.Add(txn, script.Name, request[1], isReadOnly);
+        ScriptCache.Add(txn, script.Name, request[1], isReadOnly, isEvictable: true);
         return Run(script, txn, request, keyCount, isReadOnly, functionName: null);
     }
 
@@ -111,7 +112,7 @@ internal static class ScriptCommands
     private static Reply Load(Transaction txn, Arguments request)
     {
         var sha1 = Script.GetOrCompile(request[2].Span, txn).Name;
-        ScriptCache.Add(txn, sha1, request[2], isReadOnly: false);
+        ScriptCache.Add(txn, sha1, request[2], isReadOnly: false, isEvictable: false);
         return sha1;
     }
 

@@ -1,0 +1,159 @@
+using System.Reflection;
+using System.Runtime.InteropServices;
+using Lua;
+using Lua.Runtime;
+
+namespace KvStore.Scripting;
+
+/// <summary>Estimates the size of all that a running script can reach.</summary>
+internal sealed class HeapTracer
+{
+    // The sizes of Lua-CSharp's objects on a 64-bit runtime, rounded up.
+    private const int ValueBytes = 24;
+    private const int StringBytes = 24;
+    private const int TableBytes = 200;
+    private const int HashSlotBytes = 56;
+    private const int FunctionBytes = 200;
+    private const int UpValueBytes = 64;
+    private const int InstructionBytes = 8;
+
+    // A shorter string counts once for each reference, which is cheaper than remembering it.
+    private const int MinSharedStringLength = 64;
+
+    // Lua-CSharp keeps the slot and the key of a field that has been set to nil, and has no public way to find them.
+    private static readonly FieldInfo HashPartField = FindField(typeof(LuaTable), "dictionary");
+    private static readonly FieldInfo SlotsField = FindField(HashPartField.FieldType, "_entries");
+    private static readonly FieldInfo UsedSlotsField = FindField(HashPartField.FieldType, "_count");
+    private static readonly FieldInfo KeyField = FindField(SlotsField.FieldType.GetElementType()!, "keyObject");
+
+    private readonly HashSet<object> _seen = new(ReferenceEqualityComparer.Instance);
+    private readonly Stack<object> _pending = new();
+    private long _bytes;
+
+    /// <summary>Returns the size in bytes of what a state's stack and further objects refer to.</summary>
+    /// <param name="roots">See <see cref="ScriptMemory.HostRoots"/>.</param>
+    public static long Measure(LuaState state, IEnumerable<object> roots)
+    {
+        var tracer = new HeapTracer();
+        tracer.AddValues(state.Stack.GetBuffer());
+        foreach (var frame in state.GetCallStackFrames())
+        {
+            tracer.Add(frame.Function);
+        }
+
+        foreach (var root in roots)
+        {
+            tracer.Add(root);
+        }
+
+        while (tracer._pending.TryPop(out var next))
+        {
+            tracer.Trace(next);
+        }
+
+        return tracer._bytes;
+    }
+
+    private static FieldInfo FindField(Type type, string name) =>
+        type.GetField(name, BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic)
+        ?? throw new MissingFieldException(type.Name, name);
+
+    private void Add(object? reachable)
+    {
+        if (reachable is string text)
+        {
+            var isCounted = text.Length < MinSharedStringLength || _seen.Add(text);
+            _bytes += isCounted ? StringBytes + ((long)text.Length * sizeof(char)) : 0;
+        }
+        else if (reachable is not null && _seen.Add(reachable))
+        {
+            _pending.Push(reachable);
+        }
+    }
+
+    private void AddValue(in LuaValue value) => Add(value.Type switch
+    {
+        LuaValueType.String => value.Read<string>(),
+        LuaValueType.Table => value.Read<LuaTable>(),
+        LuaValueType.Function => value.Read<LuaFunction>(),
+        _ => null,
+    });
+
+    private void AddValues(ReadOnlySpan<LuaValue> values)
+    {
+        _bytes += (long)values.Length * ValueBytes;
+        foreach (ref readonly var value in values)
+        {
+            AddValue(value);
+        }
+    }
+
+    private void Trace(object reachable)
+    {
+        switch (reachable)
+        {
+            case LuaTable table:
+                TraceTable(table);
+                break;
+            case LuaClosure closure:
+                _bytes += FunctionBytes + (closure.UpValues.Length * UpValueBytes);
+                Add(closure.Proto);
+                foreach (var upValue in closure.UpValues)
+                {
+                    AddValue(upValue.GetValue());
+                }
+
+                break;
+            case HostClosure closure:
+                _bytes += FunctionBytes;
+                AddValues(closure.Captured);
+                break;
+            case Prototype code:
+                _bytes += FunctionBytes + ((long)code.Code.Length * InstructionBytes);
+                AddValues(code.Constants);
+                foreach (var local in code.LocalVariables)
+                {
+                    Add(local.Name);
+                }
+
+                foreach (var child in code.ChildPrototypes)
+                {
+                    Add(child);
+                }
+
+                break;
+            case List<LuaValue> list:
+                AddValues(CollectionsMarshal.AsSpan(list));
+                break;
+            case StringBuilder builder:
+                _bytes += (long)builder.Capacity * sizeof(char);
+                break;
+        }
+    }
+
+    private void TraceTable(LuaTable table)
+    {
+        var hashPart = HashPartField.GetValue(table);
+        var slots = SlotsField.GetValue(hashPart) as Array ?? Array.Empty<object>();
+        var arrayPart = table.GetArraySpan();
+        _bytes += TableBytes + ((long)slots.Length * HashSlotBytes) + ((long)arrayPart.Length * ValueBytes);
+        Add(table.Metatable);
+        var nilFieldCount = (int)UsedSlotsField.GetValue(hashPart)!;
+        foreach (ref readonly var value in arrayPart)
+        {
+            nilFieldCount += value.Type == LuaValueType.Nil ? 0 : 1; // The enumeration below includes it.
+        }
+
+        foreach (var (key, value) in table)
+        {
+            AddValue(key);
+            AddValue(value);
+            nilFieldCount--;
+        }
+
+        for (var i = 0; nilFieldCount > 0 && i < slots.Length; i++)
+        {
+            Add(KeyField.GetValue(slots.GetValue(i)));
+        }
+    }
+}

@@ -80,9 +80,10 @@ internal sealed class CommandExecutor(
         var pinnedAtUs = clock.NowUs;
         return runner.StartAsync(mode, () =>
         {
+            var startedAt = clock.Elapsed;
             var result = Run(command, mode, pinned is null ? clock.NowUs : pinnedAtUs, pinned);
             pinned?.Dispose();
-            onFinished(result);
+            onFinished(result with { Duration = clock.Elapsed - startedAt });
             Interlocked.Decrement(ref _offloadedCount);
         });
     }
@@ -100,7 +101,7 @@ internal sealed class CommandExecutor(
         }
         else
         {
-            command.OnExecuted();
+            command.OnExecuted(result.Duration);
             CountExecution(command);
         }
     }

@@ -25,7 +25,7 @@ internal sealed class CommandRunner(ClusterTime clock, INodeThreads threads, Tim
     {
         txn.Budget.IsCacheOnly = mode.IsCacheOnly;
         txn.Budget.MaxSteps = mode.MaxSteps;
-        txn.Budget.Checkpoint = mode.IsOnDedicatedThread ? CreateCheckpoint(txn)
+        txn.Budget.Checkpoint = mode.IsOnDedicatedThread ? CreateCheckpoint(txn, mode)
             : mode == ExecutionMode.Loop ? CreateLoopCheckpoint()
             : null;
         try
@@ -122,11 +122,16 @@ internal sealed class CommandRunner(ClusterTime clock, INodeThreads threads, Tim
         };
     }
 
-    private Action CreateCheckpoint(Transaction txn)
+    private Action CreateCheckpoint(Transaction txn, ExecutionMode mode)
     {
         var deadline = clock.Elapsed + maxRunTime;
         return () =>
         {
+            if (txn.ConflictsWithAllWrites && mode == ExecutionMode.Dedicated)
+            {
+                txn.ThrowIfInconsistent(); // This takes constant time, and saves the rest of a long run.
+            }
+
             if (txn.Caller is { IsKilled: true })
             {
                 throw new ExecutionAbortedException("ERR The client was killed. Nothing was changed.");

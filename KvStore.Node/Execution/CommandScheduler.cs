@@ -14,21 +14,20 @@ namespace KvStore.Node.Execution;
 /// </para>
 /// <para>
 /// During an <i>exclusive</i> execution, all commands wait, so that no write can conflict with it. The loop keeps
-/// replicating and confirming reads. The command takes effect at the time at which its run began, so nothing that it
-/// reads can expire either. If the execution is abandoned, the command is validated like any other.
+/// replicating and confirming reads. The command is <i>backdated</i>: it takes effect at the time at which its run
+/// began, so nothing that it reads can expire either. If the execution is abandoned, the command is validated like any
+/// other. A large write that pauses all others is backdated too.
 /// </para>
 /// </remarks>
+/// <param name="exclusiveTimeout">The longest time for which one exclusive execution holds other commands back.</param>
 internal sealed class CommandScheduler(
-    CommandQueue commands, CommandExecutor executor, ClusterTime clock, INodeThreads threads)
+    CommandQueue commands, CommandExecutor executor, ClusterTime clock, INodeThreads threads, TimeSpan exclusiveTimeout)
 {
-    /// <summary>The longest time for which one exclusive execution holds other commands back.</summary>
-    public static readonly TimeSpan ExclusiveTimeout = TimeSpan.FromSeconds(5);
-
     // Filled by other threads: the commands that have got their worker thread, and those whose run has ended.
     private readonly ConcurrentQueue<(PendingCommand Command, RunResult? Result)> _fromWorkers = new();
     private readonly Queue<PendingCommand> _resumed = new(); // These are older than the commands in the queue.
     private readonly Queue<PendingCommand> _nextExclusive = new(); // Each has its thread.
-    private readonly Queue<Action> _afterExclusive = new();
+    private readonly Queue<Action> _afterBackdated = new();
     private int _heldBackCount; // How many of the queued commands have waited for an exclusive execution.
 
     /// <summary>The command that is executing exclusively; null if there is none.</summary>
@@ -38,7 +37,16 @@ internal sealed class CommandScheduler(
     public TimeSpan ExclusiveDeadline { get; private set; } = TimeSpan.MaxValue;
 
     /// <summary>Whether all commands wait, because a large write must not be interrupted again.</summary>
-    public bool IsPaused { get; set; }
+    public bool IsPaused { get; private set; }
+
+    /// <summary>The large write that is backdated to the start of the pause; null if there is none.</summary>
+    public PendingCommand? BackdatedWrite { get; private set; }
+
+    /// <summary>Whether the log tail may lack a write that takes effect at a time that has passed.</summary>
+    public bool IsBackdating => Exclusive is not null || BackdatedWrite is not null;
+
+    /// <summary>The cluster time before which no command may take effect. See <see cref="TrySettle"/>.</summary>
+    public long SettledMs { get; private set; }
 
     /// <summary>
     /// Sets a dequeued command aside, and with it the later commands of its pipeline, until it is resumed or sequenced.
@@ -53,7 +61,9 @@ internal sealed class CommandScheduler(
             || _resumed.Count > 0
             || _nextExclusive.Count > 0
             || (allowBlocked && commands.Blocked.HasReadyKeys);
-        return (Exclusive is null && ((hasWaiting && !IsPaused) || _afterExclusive.Count > 0)) || !_fromWorkers.IsEmpty;
+        return (hasWaiting && Exclusive is null && !IsPaused)
+            || (_afterBackdated.Count > 0 && !IsBackdating)
+            || !_fromWorkers.IsEmpty;
     }
 
     /// <summary>
@@ -64,7 +74,7 @@ internal sealed class CommandScheduler(
     /// <param name="allowSettingsChange">Whether the command can be a settings change.</param>
     public PendingCommand? Dequeue(bool allowBlocked, bool allowSettingsChange)
     {
-        if (Exclusive is null && _afterExclusive.TryDequeue(out var action))
+        if (!IsBackdating && _afterBackdated.TryDequeue(out var action))
         {
             action();
             return null; // The caller checks its deadline before the next one.
@@ -99,7 +109,7 @@ internal sealed class CommandScheduler(
         if (_nextExclusive.TryDequeue(out var next))
         {
             Exclusive = next;
-            ExclusiveDeadline = clock.Elapsed + ExclusiveTimeout;
+            ExclusiveDeadline = clock.Elapsed + exclusiveTimeout;
             Start(next);
             return null;
         }
@@ -129,30 +139,54 @@ internal sealed class CommandScheduler(
         executor.Reserve(command, () => SendToLoop(command, result: null));
     }
 
-    /// <summary>
-    /// Runs an action now or, during an exclusive execution, after it. Until that ends, the log tail may lack a write
-    /// that takes effect at an earlier time.
-    /// </summary>
-    public void RunOutsideExclusive(Action action)
+    /// <summary>Tries to ensure that the log tail has every write that takes effect before a cluster time.</summary>
+    /// <remarks>
+    /// A backdated command can take effect later if nothing that it has found alive has expired by then. An exclusive
+    /// run may go on to find something, and then has a conflict, so only the first one takes that risk.
+    /// </remarks>
+    /// <returns>False if a read that meets an expiry has to wait for the backdated command.</returns>
+    public bool TrySettle(long timeMs)
     {
-        if (Exclusive is null)
+        if (Exclusive?.ConflictCount > ExecutionPolicy.ConflictsBeforeExclusive
+            || (Exclusive ?? BackdatedWrite)?.Transaction?.Clock.NextExpiryMs <= timeMs)
+        {
+            return false;
+        }
+
+        SettledMs = Math.Max(SettledMs, timeMs);
+        return true;
+    }
+
+    /// <summary>Runs an action now if <see cref="TrySettle"/> allows, or else after the backdated command.</summary>
+    public void RunWhenSettled(Action action)
+    {
+        if (TrySettle(clock.NowMs))
         {
             action();
         }
         else
         {
-            _afterExclusive.Enqueue(action);
+            _afterBackdated.Enqueue(action);
         }
     }
 
     /// <summary>Makes <see cref="Dequeue"/> return a suspended command again.</summary>
     public void Resume(PendingCommand command) => _resumed.Enqueue(command);
 
+    /// <summary>Makes all commands wait for a large write.</summary>
+    /// <param name="backdated">The write, if no other has been logged since it was validated.</param>
+    public void Pause(PendingCommand? backdated = null)
+    {
+        IsPaused = true;
+        BackdatedWrite = backdated?.Transaction!.Clock.NextExpiryMs < long.MaxValue ? backdated : null;
+    }
+
     /// <summary>Ends a pause, if there is one. The commands that it held back go first.</summary>
     public void Unpause()
     {
         _heldBackCount = IsPaused ? commands.QueuedCount : _heldBackCount;
         IsPaused = false;
+        BackdatedWrite = null;
     }
 
     /// <summary>Records that a command is sequenced, and resumes the next command of its pipeline.</summary>
@@ -221,9 +255,9 @@ internal sealed class CommandScheduler(
         {
             _nextExclusive.Enqueue(command);
         }
-        else if (command.Mode.IsPinned)
+        else if (command.Mode.IsPinned && IsBackdating)
         {
-            RunOutsideExclusive(() => Start(command));
+            _afterBackdated.Enqueue(() => Start(command));
         }
         else
         {

@@ -18,7 +18,7 @@ internal static class ExecutionPolicy
 
     /// <summary>
     /// The number of conflicts after which a long-running write is rejected. An exclusive run can have one only if it
-    /// times out, or if a key expires while a large write is being logged.
+    /// times out, or if a read has meanwhile reported an expiry that it would have prevented.
     /// </summary>
     public const int MaxConflicts = 4;
 

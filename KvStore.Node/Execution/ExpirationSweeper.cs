@@ -5,13 +5,15 @@ namespace KvStore.Node.Execution;
 
 /// <summary>
 /// Active expiration: on the leader, finds expired keys and submits a command that deletes them. Reads already treat
-/// an expired key as missing, so correctness does not depend on when the sweep runs.
+/// an expired key as missing, so correctness does not depend on when the sweep runs. It also deletes the rows that
+/// <see cref="LazyFreeing"/> has left.
 /// </summary>
 internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executor, ClusterTime clock)
 {
     private const int MaxKeysPerSweep = 1_000;
 
     private PendingCommand? _deletion; // The most recently submitted deletion.
+    private bool _wasFreeing;
     private volatile bool _hasMoreExpired; // The last deletion hit its batch limit.
 
     /// <summary>Runs one sweep. It reads the disk, and can run on any thread but not concurrently.</summary>
@@ -33,30 +35,40 @@ internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executo
             return false;
         }
 
-        var keys = FindExpired(out var hasMoreKeys);
-        if (keys.Count > 0)
-        {
-            _deletion = new PendingCommand(StoredKey.Decode(keys[0]).ToArray(), arrivedAt: 0)
-            {
-                Execute = txn => _hasMoreExpired = ActiveExpiration.DeleteExpired(txn, keys),
-            };
-            _ = executor.SubmitAsync(_deletion);
-        }
-
-        return hasMoreKeys || (keys.Count > 0 && _hasMoreExpired);
-    }
-
-    private List<byte[]> FindExpired(out bool hasMoreKeys)
-    {
         try
         {
-            return ActiveExpiration.FindExpired(store.State.LogTail, clock.NowMs, MaxKeysPerSweep, out hasMoreKeys);
+            return SubmitDeletion();
         }
         catch (CorruptionException)
         {
             // The store has reported the damage, so another node takes over the leadership and the sweep.
-            hasMoreKeys = false;
-            return [];
+            return false;
         }
+    }
+
+    private bool SubmitDeletion()
+    {
+        var keys = ActiveExpiration.FindExpired(store.State.LogTail, clock.NowMs, MaxKeysPerSweep, out var hasMoreKeys);
+        var freed = LazyFreeing.FindFreed(store.State.LogTail);
+
+        // The two kinds take turns, because only the first can conflict with a client's write.
+        _wasFreeing = freed.Count > 0 && (keys.Count == 0 || !_wasFreeing);
+        if (_wasFreeing)
+        {
+            Submit(key: [], txn => LazyFreeing.DeleteFreed(txn, freed));
+        }
+        else if (keys.Count > 0)
+        {
+            var firstKey = StoredKey.Decode(keys[0]).ToArray();
+            Submit(firstKey, txn => _hasMoreExpired = ActiveExpiration.DeleteExpired(txn, keys));
+        }
+
+        return hasMoreKeys || freed.Count > 0 || (keys.Count > 0 && _hasMoreExpired);
+    }
+
+    private void Submit(byte[] key, Action<Transaction> execute)
+    {
+        _deletion = new PendingCommand(key, arrivedAt: 0) { Execute = execute };
+        _ = executor.SubmitAsync(_deletion);
     }
 }

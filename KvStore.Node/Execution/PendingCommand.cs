@@ -75,6 +75,9 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <summary>Whether <see cref="Transaction"/> holds the reads and writes of a complete run.</summary>
     public bool IsExecuted { get; private set; }
 
+    /// <summary>The <see cref="RunResult.Duration"/> of that run.</summary>
+    public TimeSpan RunTime { get; private set; }
+
     /// <summary>Why the command has to be rejected instead of running again; null if it does not.</summary>
     public string? Failure { get; private set; }
 
@@ -137,8 +140,9 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     }
 
     /// <summary>Records that the handler has returned.</summary>
-    public void OnExecuted()
+    public void OnExecuted(TimeSpan runTime)
     {
+        RunTime = runTime;
         IsExecuted = true;
         _sideEffects = Transaction!.SideEffects;
     }
@@ -147,7 +151,13 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     public void Interrupt(Interruption reason)
     {
         IsExecuted = false;
-        ConflictCount += reason == Interruption.Conflict ? 1 : 0;
+        if (reason == Interruption.Conflict)
+        {
+            // Another optimistic run would succeed only if nobody else wrote anything.
+            var isHopeless = Transaction is { ConflictsWithAllWrites: true };
+            ConflictCount = Math.Max(ConflictCount + 1, isHopeless ? ExecutionPolicy.ConflictsBeforeExclusive : 0);
+        }
+
         if (ExecutionPolicy.GetNextMode(IsReadOnly, Mode, reason, ConflictCount) is { } next)
         {
             Mode = next;

@@ -63,7 +63,7 @@ internal sealed class Replica
         Expiration = new ExpirationSweeper(store, Executor, Clock);
         _writes = new PendingWrites(Raft, Commands, Statistics);
         _reads = new PendingReads(RaftNode, options.WriteTimeout);
-        _scheduler = new CommandScheduler(Commands, Executor, Clock, threads);
+        _scheduler = new CommandScheduler(Commands, Executor, Clock, threads, options.MaxCommandTime);
         Policies = new ReplicaPolicies(options, store, RaftNode, Alarms);
         var appender = new LogAppender(options, store, RaftNode, Commands.Blocked, _writes, Clock);
         _proposer = new Proposer(options, store, Raft, Commands, _scheduler, Executor, appender, _reads, Quota, Clock);
@@ -365,7 +365,7 @@ internal sealed class Replica
         RaftNode.Advance(fsyncTime ?? TimeSpan.Zero);
         Policies.AfterAdvance(fsyncTime);
         Reads.PublishLeaderReads(ready); // The fsync can have advanced the commit index.
-        if (_scheduler.Exclusive is null)
+        if (!_scheduler.IsBackdating)
         {
             Reads.Settle();
         }

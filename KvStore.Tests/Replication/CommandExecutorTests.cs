@@ -225,7 +225,7 @@ public sealed class CommandExecutorTests : IDisposable
     [Fact]
     public async Task The_commands_that_an_exclusive_execution_held_back_go_before_the_next_one()
     {
-        var scheduler = new CommandScheduler(_queue, _executor, _clock, _threads);
+        var scheduler = new CommandScheduler(_queue, _executor, _clock, _threads, TimeSpan.FromSeconds(30));
         var nextExclusive = await SubmitAsync("next exclusive");
         var exclusive = await SubmitAsync("exclusive");
         Assert.Same(nextExclusive, Dequeue());

@@ -43,26 +43,19 @@ public ref struct BulkArrayBuilder
         }
     }
 
-    /// <summary>Returns the strings as an aggregate, or an error if they exceed the size limit of a reply.</summary>
+    /// <summary>Returns the strings as an aggregate.</summary>
     public readonly Reply Build(ReplyKind kind = ReplyKind.Array)
     {
-        var array = _length > Reply.MaxArrayBytes ? Reply.ArrayTooLarge(_length)
-            : _items is null ? CopyEncoded()
-            : Reply.Array(_items.ToArray());
+        var array = _items is null ? CopyEncoded() : _items.ToArray();
         _threadBuffer = _initialBuffer;
         return array.As(kind);
     }
 
     private void AddBeyondBuffer(ReadOnlyMemory<byte> value)
     {
-        if (_length > Reply.MaxArrayBytes)
-        {
-            return; // Build reports it.
-        }
-
         if (_items is null && value.Length <= MaxShortBytes)
         {
-            Array.Resize(ref _buffer, Math.Min(2 * _buffer.Length, Reply.MaxArrayBytes + InitialBufferBytes));
+            Array.Resize(ref _buffer, 2 * _buffer.Length);
             Add(value);
         }
         else

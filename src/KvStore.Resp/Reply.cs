@@ -13,12 +13,6 @@ public readonly record struct Reply(
     /// <summary>The Redis version whose replies are imitated. Clients use it for feature detection.</summary>
     public const string RedisVersion = "8.8.0";
 
-    /// <summary>The most text that an array can hold, counted at every depth.</summary>
-    public const int MaxArrayBytes = 80 << 20;
-
-    private const int MinArrayCapacity = 16;
-    private const int MaxInitialArrayCapacity = 10_000; // A client can ask for far more items than the limit allows.
-
     // Stands in for the items of an aggregate that holds them encoded.
     private static readonly Reply[] EncodedItems = new Reply[1];
 
@@ -75,7 +69,7 @@ public readonly record struct Reply(
     /// <summary>Creates a bulk string in UTF-8.</summary>
     public static implicit operator Reply(string text) => new(ReplyKind.Bulk, Text: Encoding.UTF8.GetBytes(text));
 
-    /// <summary>Creates an array without checking its size.</summary>
+    /// <summary>Creates an array.</summary>
     public static implicit operator Reply(Reply[] items) => new(ReplyKind.Array, Items: items);
 
     /// <summary>Creates a simple string.</summary>
@@ -86,40 +80,8 @@ public readonly record struct Reply(
     public static Reply Error(string text) =>
         new(ReplyKind.Error, Text: Encoding.UTF8.GetBytes(text.ReplaceLineEndings(" ")));
 
-    /// <summary>Collects replies into an array, or returns an error as soon as they exceed the size limit.</summary>
-    public static Reply Array(IEnumerable<Reply> replies)
-    {
-        var capacity = replies.TryGetNonEnumeratedCount(out var expectedCount) ? expectedCount : MinArrayCapacity;
-        var items = new Reply[Math.Min(capacity, MaxInitialArrayCapacity)];
-        var count = 0;
-        var bytes = 0L;
-        foreach (var reply in replies)
-        {
-            bytes += reply.CountTextBytes();
-            if (bytes > MaxArrayBytes)
-            {
-                return ArrayTooLarge(bytes);
-            }
-
-            if (count == items.Length)
-            {
-                System.Array.Resize(ref items, Math.Max(MinArrayCapacity, 2 * count));
-            }
-
-            items[count++] = reply;
-        }
-
-        System.Array.Resize(ref items, count);
-        return items;
-    }
-
-    /// <summary>Wraps replies without copying them, or returns an error if they exceed the size limit.</summary>
-    public static Reply Array(Reply[] items)
-    {
-        Reply array = items;
-        var bytes = array.CountTextBytes();
-        return bytes > MaxArrayBytes ? ArrayTooLarge(bytes) : array;
-    }
+    /// <summary>Collects replies into an array.</summary>
+    public static Reply Array(IEnumerable<Reply> replies) => replies.ToArray();
 
     /// <summary>Creates an array from encoded bulk strings, which are the same in RESP2 and RESP3.</summary>
     internal static Reply EncodedArray(ReadOnlyMemory<byte> bulkStrings, int count) =>
@@ -204,9 +166,6 @@ public readonly record struct Reply(
 
         return this with { Items = items };
     }
-
-    internal static Reply ArrayTooLarge(long bytes) =>
-        Error(CommandException.DescribeLimit("ERR the reply is too large", bytes, MaxArrayBytes, "bytes or more"));
 
     private Reply[] DecodeItems()
     {

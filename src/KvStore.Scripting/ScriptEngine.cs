@@ -86,7 +86,9 @@ public sealed class ScriptEngine
                 var result = functionName is null
                     ? engine.RunChunk(script, context)
                     : engine.CallFunction(script, context, functionName, keys, arguments);
-                return ReplyConverter.ToReply(context, result);
+                var converted = new ResultConverter(context).Convert(result);
+                context.Charge(0); // Settles the CPU time.
+                return converted;
             });
         }
         catch (LuaRuntimeException e)

@@ -14,8 +14,8 @@ namespace KvStore.Storage;
 /// <param name="chunkCount">The number of its chunks.</param>
 public sealed class BackupValidator(long index, int chunkCount)
 {
-    /// <summary>The size limit of what is read into one buffer. No node writes anything nearly as large.</summary>
-    public const int MaxBufferBytes = 256 << 20;
+    /// <summary>The size limit of what is read into one buffer. No node writes anything larger.</summary>
+    public const int MaxBufferBytes = ExecutionBudget.MaxLimitBytes;
 
     private readonly ArrayBufferWriter<byte> _previousKey = new();
     private ArrayBufferWriter<byte>? _block; // The fragments of a large block so far.

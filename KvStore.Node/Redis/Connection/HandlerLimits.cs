@@ -11,22 +11,23 @@ internal static class HandlerLimits
     /// <summary>The reply to a command that has met damaged data.</summary>
     public const string DamagedDataError = $"TRYAGAIN {StoreHealth.DamagedDataMessage}";
 
-    // It fits the largest value twice, as when two strings are combined.
-    private const long MinReadLimitBytes = ExecutionBudget.MaxWrittenBytes;
-
     /// <summary>
     /// Runs a handler. If it exceeds a limit, is aborted or meets damaged data, discards its
     /// writes and returns an error.
     /// </summary>
     public static Reply Run(DataHandler handler, Transaction txn, Arguments request)
     {
-        txn.Budget.RemainingReadBytes = GetReadLimitBytes(txn);
+        var memoryBytes = (txn.Caller as RedisConnection)?.Server.Memory.LimitBytes ?? 0;
+        txn.Budget.LimitBytes =
+            (int)Math.Clamp(memoryBytes / 4 * 3, ExecutionBudget.MinLimitBytes, ExecutionBudget.MaxLimitBytes);
+        txn.Budget.RemainingReadBytes = txn.Budget.LimitBytes;
         string error;
         try
         {
             var reply = handler(txn, request);
             if (!txn.Budget.IsTooLarge)
             {
+                ThrowIfReplyTooLarge(txn, reply.CountTextBytes());
                 return reply;
             }
 
@@ -46,33 +47,29 @@ internal static class HandlerLimits
     }
 
     /// <summary>Returns how many bytes a handler has read within <see cref="Run"/>.</summary>
-    public static long GetReadBytes(Transaction txn) => GetReadLimitBytes(txn) - txn.Budget.RemainingReadBytes;
+    public static long GetReadBytes(Transaction txn) => txn.Budget.LimitBytes - txn.Budget.RemainingReadBytes;
 
-    private static long GetReadLimitBytes(Transaction txn) =>
-        Math.Max(MinReadLimitBytes, ((txn.Caller as RedisConnection)?.Server.Memory.LimitBytes ?? 0) / 4 * 3);
-
-    private static string DescribeViolation(Transaction txn)
+    /// <summary>Ends a handler whose reply has grown beyond the limit.</summary>
+    /// <exception cref="ExecutionAbortedException">It has.</exception>
+    public static void ThrowIfReplyTooLarge(Transaction txn, long bytes)
     {
-        if (txn.Budget.OversizedMemberBytes > 0)
+        if (bytes > txn.Budget.LimitBytes)
         {
-            return CommandException.DescribeLimit(
-                "ERR the member or field name is too long", txn.Budget.OversizedMemberBytes, Limits.MaxMemberBytes);
+            throw new ExecutionAbortedException(DescribeLimit("ERR the reply is too large", bytes, txn));
         }
-
-        // The command stops at a limit, so it is unknown how much more it would have needed.
-        const string TooManyWrites = "ERR the transaction writes too much";
-        if (txn.Budget.WriteCount > ExecutionBudget.MaxWrites)
-        {
-            return CommandException.DescribeLimit(
-                TooManyWrites, txn.Budget.WriteCount, ExecutionBudget.MaxWrites, "rows or more");
-        }
-
-        const string Unit = "bytes or more";
-        return txn.Budget.ExceedsWriteLimit
-            ? CommandException.DescribeLimit(
-                TooManyWrites, txn.Budget.WrittenBytes, ExecutionBudget.MaxWrittenBytes, Unit)
-            : CommandException.DescribeLimit(
-                    "ERR the command reads too much", GetReadBytes(txn), GetReadLimitBytes(txn), Unit)
-                + $", which grows with {MemoryBudget.Setting}";
     }
+
+    private static string DescribeViolation(Transaction txn) => txn.Budget switch
+    {
+        { OversizedMemberBytes: > 0 and var bytes } =>
+            CommandException.DescribeLimit("ERR the member or field name is too long", bytes, Limits.MaxMemberBytes),
+        { ExceedsWriteLimit: true } =>
+            DescribeLimit("ERR the transaction writes too much", txn.Budget.ChargedWriteBytes, txn),
+        _ => DescribeLimit("ERR the command reads too much", GetReadBytes(txn), txn),
+    };
+
+    // The command stops at a limit, so it is unknown how much more it would have needed.
+    private static string DescribeLimit(string problem, long bytes, Transaction txn) =>
+        CommandException.DescribeLimit(problem, bytes, txn.Budget.LimitBytes, "bytes or more")
+        + (txn.Budget.LimitBytes < ExecutionBudget.MaxLimitBytes ? $", which grows with {MemoryBudget.Setting}" : "");
 }

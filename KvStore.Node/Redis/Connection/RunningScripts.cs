@@ -19,8 +19,9 @@ internal sealed class RunningScripts
     /// <exception cref="ExecutionAbortedException">The script was killed, or there is no memory for it.</exception>
     public Reply Run(Transaction txn, bool isFunction, Func<ScriptMemory, Reply> run)
     {
-        var memory = new ScriptMemory(txn);
-        var script = new RunningScript(isFunction, memory, IRedisCaller.Require(txn).Account);
+        var account = IRedisCaller.Require(txn).Account;
+        var memory = new ScriptMemory(txn, account.Budget.LimitBytes - account.Budget.UsedBytes);
+        var script = new RunningScript(isFunction, memory, account);
         var checkpoint = txn.Budget.Checkpoint;
         txn.Budget.Checkpoint += script.Check;
         lock (_lock)

@@ -77,16 +77,18 @@ internal sealed class MultiTransaction(MultiState multi)
     /// <summary>Executes the data commands, and returns the reply to <c>EXEC</c>.</summary>
     public Reply Execute(Transaction txn)
     {
-        var replies = Reply.Array(_dataCommands
-            .TakeWhile(_ => !txn.Budget.ExceedsWriteLimit)
-            .Select(queued => Execute(txn, queued.Command, queued.Request)));
-        if (replies.Kind == ReplyKind.Error)
+        var replies = new Reply[_dataCommands.Count];
+        var bytes = 0L;
+        for (var i = 0; i < replies.Length && !txn.Budget.IsTooLarge; i++)
         {
-            txn.Rollback(); // The reply is too large, so all writes are discarded.
+            replies[i] = Execute(txn, _dataCommands[i].Command, _dataCommands[i].Request);
+            bytes += replies[i].EstimateMemoryBytes();
+            HandlerLimits.ThrowIfReplyTooLarge(txn, bytes);
+            txn.CloseUnwrittenTrees();
         }
 
         // A non-null list makes the pub/sub broker look for publications in the nested replies.
-        return replies with { Publications = [] };
+        return new Reply(ReplyKind.Array, Items: replies) { Publications = [] };
     }
 
     /// <summary>Executes the other commands if the transaction has succeeded, and adds their replies.</summary>

@@ -62,7 +62,7 @@ internal sealed class ReadCoordinator(
     /// <summary>Starts to confirm the reads that other threads have queued since the last iteration.</summary>
     public void StartConfirmation() => _leaderReads?.StartConfirmation(pending, clock);
 
-    /// <summary>Advances <see cref="LeaderReads.SettledMs"/>. No command may be executing exclusively.</summary>
+    /// <summary>Advances <see cref="LeaderReads.SettledMs"/>. No command may be backdated.</summary>
     public void Settle()
     {
         if (raft.VisibleIndex == raft.LastIndex)

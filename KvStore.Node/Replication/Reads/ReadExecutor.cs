@@ -125,9 +125,9 @@ internal sealed class ReadExecutor(
         {
             _ = runner.StartAsync(mode, () => RunOptimistically(read, mode));
         }
-        else if (read.MustAwaitExclusive)
+        else if (read.MustSettle)
         {
-            runner.Reserve(mode, () => post(() => scheduler.RunOutsideExclusive(() => StartOnLoop(read, mode))));
+            runner.Reserve(mode, () => post(() => scheduler.RunWhenSettled(() => StartOnLoop(read, mode))));
         }
         else
         {
@@ -191,7 +191,8 @@ internal sealed class ReadExecutor(
         var ticket = coordinator.BeginRead();
         var readsLogTail = read.Consistency == ReadConsistency.Linearizable
             || (read.Consistency == ReadConsistency.Lease && ticket.IsLeader);
-        var settledMs = readsLogTail ? GetSettledMs(ticket) : long.MaxValue;
+        var isSettled = !readsLogTail || (read.MustSettle && scheduler.TrySettle(ticket.NowUs / 1_000));
+        var settledMs = isSettled ? long.MaxValue : GetSettledMs(ticket);
         var txn = CreateTransaction(readsLogTail ? state.LogTail : state.Visible);
         var pinned = mode.IsPinned ? txn.Source.Pin() : null;
         txn.BeginAt(ticket.NowUs, pinned);
@@ -210,7 +211,7 @@ internal sealed class ReadExecutor(
             pinned?.Dispose();
             if (isCompleted && txn.Clock.LatestExpiryMs > settledMs)
             {
-                read.MustAwaitExclusive = true;
+                read.MustSettle = true;
                 Continue(read, mode);
             }
             else if (isCompleted && read.Consistency == ReadConsistency.Linearizable)
@@ -224,8 +225,8 @@ internal sealed class ReadExecutor(
         }
     }
 
-    // An exclusive command is the only write that can have taken effect without being in the log tail.
-    private long GetSettledMs(in ReadTicket ticket) => scheduler.Exclusive is null ? long.MaxValue : ticket.SettledMs;
+    // A backdated command is the only write that can have taken effect without being in the log tail.
+    private long GetSettledMs(in ReadTicket ticket) => scheduler.IsBackdating ? ticket.SettledMs : long.MaxValue;
 
     private void Confirm(Read read, ReadTicket ticket, Transaction txn)
     {
@@ -264,8 +265,8 @@ internal sealed class ReadExecutor(
         /// <summary>The <see cref="KeySource.Generation"/> in which a session's position has become visible.</summary>
         public object? SessionGeneration { get; set; }
 
-        /// <summary>Whether the read has met an expiry that an exclusive command might be preventing.</summary>
-        public bool MustAwaitExclusive { get; set; }
+        /// <summary>Whether the read has met an expiry that a backdated command might be preventing.</summary>
+        public bool MustSettle { get; set; }
 
         public void Execute(Transaction txn) => Handler(txn);
 

@@ -60,10 +60,13 @@ internal sealed class LargeWrites(
 
         // A run is applied as one batch, in which the deletion of all keys must come first. A write that has read
         // TIME must not be overtaken by one that reads a later time.
-        scheduler.IsPaused = _wasRunCanceled
-            || command.Transaction!.Clock.LastReadUs > 0
-            || command.ConflictCount >= ExecutionPolicy.ConflictsBeforeExclusive
-            || command.Transaction!.Entry!.DeletesAll;
+        if (_wasRunCanceled
+            || command.Transaction is { Clock.LastReadUs: > 0 } or { Entry.DeletesAll: true }
+            || command.Transaction!.ConflictsWithAllWrites
+            || command.ConflictCount >= ExecutionPolicy.ConflictsBeforeExclusive)
+        {
+            scheduler.Pause(backdated: command);
+        }
     }
 
     /// <summary>Proposes the entries of the current run that there is room for, or abandons the run.</summary>
@@ -91,7 +94,8 @@ internal sealed class LargeWrites(
         }
 
         // The time that the command used stays valid, like that of any other write while it is being replicated.
-        if (!command.Transaction!.Validate(clock.NowMs, toleranceMs: long.MaxValue))
+        var nowMs = scheduler.BackdatedWrite is null ? clock.NowMs : command.Transaction!.StartTimeMs;
+        if (!command.Transaction!.Validate(nowMs, toleranceMs: long.MaxValue))
         {
             RestartLargeWrite();
             return;
@@ -118,7 +122,11 @@ internal sealed class LargeWrites(
 
         // Nothing is applied during a run, so the other writes stay in memory.
         run.InterleavedBytes += entry.DataBytes + UnappliedEntryOverheadBytes;
-        scheduler.IsPaused |= run.InterleavedBytes >= options.Limits.MaxPendingBytes;
+        if (run.InterleavedBytes >= options.Limits.MaxPendingBytes)
+        {
+            scheduler.Pause();
+        }
+
         if (entry.DeletesAll)
         {
             appender.ProposeBatch();

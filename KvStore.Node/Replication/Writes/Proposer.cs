@@ -25,9 +25,10 @@ internal sealed class Proposer(
     ClusterTime clock)
 {
     // The maximum age, at validation, of the clock value that a command used. A TTL can be too short by this much.
+    // As in Redis, the time that a long command takes itself comes on top.
     private const int ClockToleranceMs = 10;
     private const int LongRunningClockToleranceMs = 1_000;
-    private static readonly int ExclusiveClockToleranceMs = (int)CommandScheduler.ExclusiveTimeout.TotalMilliseconds;
+    private const int RetriedClockToleranceMs = 5_000;
 
     // Expensive commands must not keep the leader from sending heartbeats.
     private static readonly TimeSpan MaxTimePerIteration = TimeSpan.FromMilliseconds(100);
@@ -125,11 +126,12 @@ internal sealed class Proposer(
         command.CancelBlocking(); // The command might still be queued, and must not block when it is dequeued.
     }
 
-    private static int GetClockToleranceMs(PendingCommand command) => command switch
+    private static long GetClockToleranceMs(PendingCommand command) => command switch
     {
         { Mode.IsOnDedicatedThread: false } => ClockToleranceMs,
-        { ConflictCount: < ExecutionPolicy.ConflictsBeforeExclusive } => LongRunningClockToleranceMs,
-        _ => ExclusiveClockToleranceMs,
+        { ConflictCount: < ExecutionPolicy.ConflictsBeforeExclusive } =>
+            LongRunningClockToleranceMs + (long)command.RunTime.TotalMilliseconds,
+        _ => RetriedClockToleranceMs + (long)command.RunTime.TotalMilliseconds,
     };
 
     private static Verdict.Respond Reject(string reason) => new(new WriteResult.Rejected(reason));
@@ -291,9 +293,10 @@ internal sealed class Proposer(
         var nowMs = clock.NowMs;
         if (command.Mode == ExecutionMode.Exclusive)
         {
-            // This leader's reads have waited for the run, but the previous leader's have not.
+            // Most of this leader's reads have waited for the run, but the previous leader's have not.
             command.EndExclusive(isTimedOut: false);
-            nowMs = Math.Clamp(_previousLeaseEndMs, txn.StartTimeMs, Math.Max(nowMs, txn.StartTimeMs));
+            var settledMs = Math.Max(_previousLeaseEndMs, scheduler.SettledMs);
+            nowMs = Math.Clamp(settledMs, txn.StartTimeMs, Math.Max(nowMs, txn.StartTimeMs));
         }
 
         // TIME increases in the order of the log, so that scripts can derive unique, ordered IDs from it.

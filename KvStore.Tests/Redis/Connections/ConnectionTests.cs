@@ -205,12 +205,12 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     public async Task Reply_size_and_read_volume_are_limited()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        const int Reads = 81;
+        const int Reads = 145;
         await client.ExecuteAsync("DEL b");
         await client.ExecuteAsync($"SET a {new string('x', 1 << 20)}");
 
         Assert.StartsWith(
-            "-ERR the reply is too large: 8",
+            "-ERR the command reads too much: 15",
             await client.ExecuteAsync($"MGET{string.Concat(Enumerable.Repeat(" a", Reads))}"),
             StringComparison.Ordinal);
         foreach (var command in (string[])["MULTI", "SET b 1", .. Enumerable.Repeat("GET a", Reads)])
@@ -219,7 +219,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         }
 
         Assert.StartsWith(
-            "-ERR the reply is too large: 8",
+            "-ERR the command reads too much: 15",
             await client.ExecuteAsync("EXEC"),
             StringComparison.Ordinal);
 
@@ -271,7 +271,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         }
 
         Assert.Matches(
-            @"^-ERR the transaction writes too much: 15\d{7} bytes or more, and the limit is 150994944$",
+            @"^-ERR the transaction writes too much: 15\d{7} bytes or more, and the limit is 150994944, which grows with ",
             await client.ExecuteAsync("EXEC"));
         Assert.Equal("$-1", await client.ExecuteAsync("GET copy0"));
     }

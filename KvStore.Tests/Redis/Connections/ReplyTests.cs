@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
+using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Storage;
 
@@ -9,11 +10,8 @@ namespace KvStore.Tests.Redis;
 public sealed class ReplyTests
 {
     [Fact]
-    public void The_limits_on_replies_are_those_of_the_store()
-    {
-        Assert.Equal(Limits.MaxRequestBytes, Reply.MaxArrayBytes);
+    public void The_limit_on_copied_replies_is_that_of_the_store() =>
         Assert.Equal(Limits.LargeBytes, ReplyWriter.MaxCopiedBytes);
-    }
 
     [Theory]
     [InlineData("0", true)]
@@ -53,11 +51,13 @@ public sealed class ReplyTests
     public void The_size_limit_of_an_array_covers_items_at_every_depth()
     {
         Reply entry = new Reply[] { "1-0", new Reply[] { "field", new byte[1 << 20] } };
-        var entries = Enumerable.Repeat(entry, 81);
+        using var store = new CommandHarness();
 
-        Assert.Equal(ReplyKind.Error, Reply.Array(entries).Kind);
-        Assert.Equal(ReplyKind.Error, Reply.Array(entries.ToArray()).Kind);
-        Assert.Equal(79, Reply.Array(entries.Take(79)).Items!.Length);
+        Assert.StartsWith("ERR the reply is too large", Run(entryCount: 145).ToText(), StringComparison.Ordinal);
+        Assert.Equal(143, Run(entryCount: 143).Items!.Length);
+
+        Reply Run(int entryCount) => HandlerLimits.Run(
+            (_, _) => Reply.Array(Enumerable.Repeat(entry, entryCount)), store.BeginTransaction(), request: default);
     }
 
     [Theory]

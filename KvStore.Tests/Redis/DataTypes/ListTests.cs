@@ -163,17 +163,17 @@ public sealed class ListTests
     {
         using var store = new CommandHarness();
         var value = new string('x', 1 << 20);
-        for (var i = 0; i < 81; i++)
+        for (var i = 0; i < 145; i++)
         {
             store.Run("RPUSH", "l", value);
         }
 
-        foreach (var command in (string[][])[["LPOP", "l", "81"], ["LMPOP", "1", "l", "LEFT", "COUNT", "81"]])
+        foreach (var command in (string[][])[["LPOP", "l", "145"], ["LMPOP", "1", "l", "LEFT", "COUNT", "145"]])
         {
-            Assert.StartsWith("-ERR the reply is too large", store.Run(command), StringComparison.Ordinal);
+            Assert.StartsWith("-ERR the command reads too much", store.Run(command), StringComparison.Ordinal);
         }
 
-        Assert.Equal(":81", store.Run("LLEN", "l"));
+        Assert.Equal(":145", store.Run("LLEN", "l"));
     }
 
     private static string Format(int number) => number.ToString(CultureInfo.InvariantCulture);

@@ -141,9 +141,9 @@ public sealed class ScanTests
 
         store.Run("LRANGE", "list", "0", "-1");
 
-        Assert.InRange(ExecutionBudget.MaxWrittenBytes - store.RemainingReadBytes, 64_000, 100_000);
+        Assert.InRange(ExecutionBudget.MinLimitBytes - store.RemainingReadBytes, 64_000, 100_000);
         store.Run("LPOS", "list", "absent");
-        Assert.InRange(ExecutionBudget.MaxWrittenBytes - store.RemainingReadBytes, 0, 20_000);
+        Assert.InRange(ExecutionBudget.MinLimitBytes - store.RemainingReadBytes, 0, 20_000);
     }
 
     private static CommandHarness CreateCollection(string scanCommand, int seed)

@@ -63,6 +63,43 @@ public sealed class LargeWriteTests
     }
 
     [Fact]
+    public void A_large_write_succeeds_although_keys_that_it_has_read_keep_expiring()
+    {
+        var keys = Enumerable.Range(1, 20).Select(i => $"expiring{i}").ToList();
+        foreach (var (position, key) in keys.Index())
+        {
+            var ttlMs = 10_000 * (position + 1);
+            _cluster.Submit("leader", new SimulatedCommand(++_lastId, [(key, KeyOperation.Put)], ttlMs));
+        }
+
+        _cluster.Wait(5);
+        var leader = _cluster.World.Leader!;
+        var large = new SimulatedCommand(++_lastId, [("large", KeyOperation.ChangeScores)], MemberBytes: 10_000);
+        var write = large.ToPendingCommand();
+        var aliveCount = 0;
+        var command = new PendingCommand([], arrivedAt: 1)
+        {
+            Execute = write.Execute + (txn => aliveCount = CountAlive(txn)),
+            Fingerprint = write.Fingerprint,
+        };
+        leader.Propose(command, result => _results[large.Id] = result);
+        _cluster.Wait(TransferSeconds);
+
+        // It has found the key alive that this read would report as expired.
+        var isAnswered = false;
+        leader.Read(txn => CountAlive(txn), ReadConsistency.Lease, _ => isAnswered = true);
+        _cluster.Wait(1);
+        Assert.False(isAnswered);
+
+        _cluster.Wait(TransferSeconds);
+        Assert.IsType<WriteResult.Success>(_results[large.Id]);
+        Assert.Equal(keys.Count - 1, aliveCount);
+        Assert.True(isAnswered);
+
+        int CountAlive(Transaction txn) => keys.Count(key => txn.Read(KeyName.ToBytes(key)).Value is not null);
+    }
+
+    [Fact]
     public void Large_writes_take_turns_and_survive_the_deletion_of_all_keys()
     {
         ulong[] large = [SubmitLarge("a"), SubmitLarge("b")];

@@ -111,9 +111,9 @@ public sealed class SchedulingTests
     [Fact]
     public void An_exclusive_execution_holds_other_writes_back_for_a_limited_time()
     {
-        StartExclusiveExecution(TimeSpan.FromSeconds(30));
+        StartExclusiveExecution(TimeSpan.FromSeconds(55));
 
-        _cluster.Wait(CommandScheduler.ExclusiveTimeout.TotalSeconds);
+        _cluster.Wait(_cluster.World.Options.MaxCommandTime.TotalSeconds);
         AssertLogOrder("held");
 
         _cluster.Wait(30);
@@ -176,17 +176,77 @@ public sealed class SchedulingTests
         Assert.IsType<WriteResult.Success>(FindResult("exclusive"));
     }
 
+    [Fact]
+    public void A_command_that_reads_very_many_keys_executes_exclusively_after_one_conflict()
+    {
+        var executions = 0;
+        Submit("long", HotKey, prologue: txn =>
+        {
+            ExceedSharedThreadBudget(txn);
+            executions++;
+            for (var i = 0; i <= ReadSet.MaxReads; i++)
+            {
+                txn.Read(Encoding.UTF8.GetBytes($"missing{i}"));
+            }
+        });
+
+        for (var i = 0; i < 30; i++)
+        {
+            Submit("short", "cold");
+            _cluster.Wait(0.1);
+        }
+
+        _cluster.Wait(1);
+        Assert.IsType<WriteResult.Success>(FindResult("long"));
+        Assert.InRange(executions, 1, 2);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_read_of_an_expired_key_does_not_wait_for_an_exclusive_execution(bool readsThatKey)
+    {
+        _cluster.Submit("leader", new SimulatedCommand(++_lastCommandId, [("lock", KeyOperation.Put)], TtlMs: 3_000));
+        var foundAlive = new List<bool>();
+        var startMs = 0L;
+        StartExclusiveExecution(TimeSpan.FromSeconds(4), ReadLock);
+        startMs = _leader.Replica!.NowMs;
+        _cluster.Wait(1);
+
+        var isFoundExpired = false;
+        var isAnswered = false;
+        _leader.Read(
+            txn => isFoundExpired = txn.Read("lock"u8).Value is null, ReadConsistency.Lease, _ => isAnswered = true);
+        _cluster.Wait(0.1);
+
+        Assert.True(isAnswered && isFoundExpired);
+        _cluster.Wait(10);
+        Assert.IsType<WriteResult.Success>(FindResult("exclusive"));
+        Assert.Equal(readsThatKey ? [true, false] : [], foundAlive);
+
+        void ReadLock(Transaction txn)
+        {
+            if (readsThatKey && startMs > 0)
+            {
+                // The simulation calls a handler when its run ends, but a real one has the time at which it began.
+                txn.Begin(foundAlive.Count == 0 ? startMs : txn.StartTimeMs);
+                foundAlive.Add(txn.Read("lock"u8).Value is not null);
+            }
+        }
+    }
+
     private static void ExceedSharedThreadBudget(Transaction txn) =>
         txn.Budget.Steps += ExecutionPolicy.MaxSharedThreadSteps + 1;
 
     // Submits a command whose first execution on a dedicated thread fails validation, and whose second one is
     // interrupted. Once the third one has started, submits another write.
-    private void StartExclusiveExecution(TimeSpan duration)
+    private void StartExclusiveExecution(TimeSpan duration, Action<Transaction>? body = null)
     {
         var executions = 0;
         Submit("exclusive", HotKey, prologue: txn =>
         {
             ExceedSharedThreadBudget(txn);
+            body?.Invoke(txn);
             executions++;
             if (executions == 1)
             {

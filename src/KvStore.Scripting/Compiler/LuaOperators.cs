@@ -26,7 +26,7 @@ internal static class LuaOperators
             // The array part is full, so the sequence may continue in the hash part.
             low = array.Length;
             high = low + 1;
-            while (table.HashMapCount > 0 && table[high].Type != LuaValueType.Nil)
+            while (table[high].Type != LuaValueType.Nil)
             {
                 if (high > int.MaxValue / 4)
                 {

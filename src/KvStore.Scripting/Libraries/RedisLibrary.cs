@@ -97,8 +97,9 @@ internal static class RedisLibrary
     /// <summary>Converts the call's arguments to a request. Returns null if one is not a string or a number.</summary>
     private static Arguments? CreateRequest(LuaCall call)
     {
-        var buffer = new ArrayBufferWriter<byte>(64);
         var ranges = new (int Start, int Length)[call.Count];
+        var texts = new string[call.Count];
+        var length = 0L;
         for (var i = 0; i < ranges.Length; i++)
         {
             var text = LuaConvert.IsNumber(call[i], out var number)
@@ -109,19 +110,25 @@ internal static class RedisLibrary
                 return null;
             }
 
-            ranges[i] = (buffer.WrittenCount, text.Length);
-            if ((long)buffer.WrittenCount + text.Length > Limits.MaxRequestBytes)
-            {
-                throw call.Error(CommandException.DescribeLimit(
-                    "the command is too large", (long)buffer.WrittenCount + text.Length, Limits.MaxRequestBytes));
-            }
-
-            // The spare room keeps the buffer from doubling for the options that follow a large value.
-            buffer.Advance(Encoding.Latin1.GetBytes(text, buffer.GetSpan(text.Length + (text.Length / 64))));
+            texts[i] = text;
+            ranges[i] = ((int)length, text.Length);
+            length += text.Length;
         }
 
-        call.ChargeCopy(buffer.WrittenCount);
-        return new Arguments(buffer.WrittenMemory, ranges, ranges.Length);
+        if (length > Limits.MaxRequestBytes)
+        {
+            throw call.Error(
+                CommandException.DescribeLimit("the command is too large", length, Limits.MaxRequestBytes));
+        }
+
+        var buffer = new byte[length];
+        for (var i = 0; i < ranges.Length; i++)
+        {
+            Encoding.Latin1.GetBytes(texts[i], buffer.AsSpan(ranges[i].Start));
+        }
+
+        call.ChargeCopy(buffer.Length);
+        return new Arguments(buffer, ranges, ranges.Length);
     }
 
     private static int ErrorReply(LuaCall call)

@@ -1,4 +1,5 @@
 using System.Reflection;
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using Lua;
 using Lua.Runtime;
@@ -11,13 +12,13 @@ internal sealed class HeapTracer
     // The sizes of Lua-CSharp's objects on a 64-bit runtime, rounded up.
     private const int ValueBytes = 24;
     private const int StringBytes = 24;
-    private const int TableBytes = 200;
+    private const int TableBytes = 120;
     private const int HashSlotBytes = 56;
     private const int FunctionBytes = 200;
     private const int UpValueBytes = 64;
     private const int InstructionBytes = 8;
 
-    // A shorter string counts once for each reference, which is cheaper than remembering it.
+    // A shorter string is remembered only for a while, which is cheaper, and may then count again.
     private const int MinSharedStringLength = 64;
 
     // Lua-CSharp keeps the slot and the key of a field that has been set to nil, and has no public way to find them.
@@ -27,6 +28,7 @@ internal sealed class HeapTracer
     private static readonly FieldInfo KeyField = FindField(SlotsField.FieldType.GetElementType()!, "keyObject");
 
     private readonly HashSet<object> _seen = new(ReferenceEqualityComparer.Instance);
+    private readonly string?[] _recentStrings = new string?[1 << 10];
     private readonly Stack<object> _pending = new();
     private long _bytes;
 
@@ -62,13 +64,21 @@ internal sealed class HeapTracer
     {
         if (reachable is string text)
         {
-            var isCounted = text.Length < MinSharedStringLength || _seen.Add(text);
+            var isCounted = text.Length < MinSharedStringLength ? TryAddRecent(text) : _seen.Add(text);
             _bytes += isCounted ? StringBytes + ((long)text.Length * sizeof(char)) : 0;
         }
         else if (reachable is not null && _seen.Add(reachable))
         {
             _pending.Push(reachable);
         }
+    }
+
+    private bool TryAddRecent(string text)
+    {
+        ref var recent = ref _recentStrings[RuntimeHelpers.GetHashCode(text) & (_recentStrings.Length - 1)];
+        var isNew = !ReferenceEquals(recent, text);
+        recent = text;
+        return isNew;
     }
 
     private void AddValue(in LuaValue value) => Add(value.Type switch
@@ -133,22 +143,26 @@ internal sealed class HeapTracer
 
     private void TraceTable(LuaTable table)
     {
-        var hashPart = HashPartField.GetValue(table);
-        var slots = SlotsField.GetValue(hashPart) as Array ?? Array.Empty<object>();
-        var arrayPart = table.GetArraySpan();
-        _bytes += TableBytes + ((long)slots.Length * HashSlotBytes) + ((long)arrayPart.Length * ValueBytes);
+        _bytes += TableBytes;
         Add(table.Metatable);
-        var nilFieldCount = (int)UsedSlotsField.GetValue(hashPart)!;
-        foreach (ref readonly var value in arrayPart)
+        AddValues(table.GetArraySpan());
+        var hashPart = HashPartField.GetValue(table);
+        if (SlotsField.GetValue(hashPart) is not Array slots)
         {
-            nilFieldCount += value.Type == LuaValueType.Nil ? 0 : 1; // The enumeration below includes it.
+            return;
         }
 
+        _bytes += (long)slots.Length * HashSlotBytes;
+        var nilFieldCount = (int)UsedSlotsField.GetValue(hashPart)!;
+        var length = table.GetArraySpan().Length;
         foreach (var (key, value) in table)
         {
-            AddValue(key);
-            AddValue(value);
-            nilFieldCount--;
+            if (!(LuaConvert.IsNumber(key, out var index) && double.IsInteger(index) && index > 0 && index <= length))
+            {
+                AddValue(key);
+                AddValue(value);
+                nilFieldCount--;
+            }
         }
 
         for (var i = 0; nilFieldCount > 0 && i < slots.Length; i++)

@@ -4,26 +4,13 @@ using Lua;
 
 namespace KvStore.Scripting;
 
-/// <summary>Converts between Lua values and replies, by the "data type conversion" rules of Redis's Lua API.</summary>
+/// <summary>Converts replies to Lua values, by the "data type conversion" rules of Redis's Lua API.</summary>
 internal static class ReplyConverter
 {
-    private const int MaxDepth = 100;
+    // Replies repeat short strings, such as the names of fields. Like Lua, all scripts share one copy of each.
+    private const int MaxInternedLength = 32;
 
-    /// <summary>Converts the value that a script returns into the reply for its client.</summary>
-    public static Reply ToReply(ScriptContext context, LuaValue value, int depth = 0)
-    {
-        // Tables that refer to one another can expand exponentially, so the limits apply here too.
-        context.Charge(0);
-        return value.Type switch
-        {
-            LuaValueType.String => Encoding.Latin1.GetBytes(value.Read<string>()),
-            LuaValueType.Number => LuaConvert.ToInt64(value.Read<double>()),
-            LuaValueType.Boolean => value.Read<bool>() ? 1 : Reply.Null,
-            LuaValueType.Table when depth == MaxDepth => Reply.Error("ERR reached lua stack limit"),
-            LuaValueType.Table => TableToReply(context, value.Read<LuaTable>(), depth + 1),
-            _ => Reply.Null,
-        };
-    }
+    private static readonly string?[] InternedStrings = new string?[1 << 12];
 
     /// <summary>Converts a command's reply into the result of <c>redis.call</c>.</summary>
     public static LuaValue ToLua(ScriptContext context, Reply reply)
@@ -36,7 +23,7 @@ internal static class ReplyConverter
 
         context.DeclareString(reply.Text.Length);
         var isResp3 = context.IsResp3;
-        var text = Encoding.Latin1.GetString(reply.Text.Span);
+        var text = ToLuaString(reply.Text.Span);
         return reply.Kind switch
         {
             ReplyKind.Status => CreateTaggedTable("ok", text),
@@ -56,47 +43,37 @@ internal static class ReplyConverter
     public static Reply CreateSingleLineReply(ReplyKind kind, string text) =>
         new(kind, Text: Encoding.Latin1.GetBytes(text.Replace('\r', ' ').Replace('\n', ' ')));
 
-    private static Reply TableToReply(ScriptContext context, LuaTable table, int depth)
+    private static string ToLuaString(ReadOnlySpan<byte> bytes)
     {
-        if (table["err"].TryRead<string>(out var error))
+        if (bytes.Length is 0 or > MaxInternedLength)
         {
-            return CreateSingleLineReply(ReplyKind.Error, error);
+            return Encoding.Latin1.GetString(bytes);
         }
 
-        if (table["ok"].TryRead<string>(out var status))
-        {
-            return CreateSingleLineReply(ReplyKind.Status, status);
-        }
-
-        if (LuaConvert.IsNumber(table["double"], out var number))
-        {
-            return Reply.Double(Score.Format(number));
-        }
-
-        if (table["map"].TryRead<LuaTable>(out var map))
-        {
-            return Reply.Map([.. map.SelectMany(pair => new[] { ConvertItem(pair.Key), ConvertItem(pair.Value) })]);
-        }
-
-        if (table["set"].TryRead<LuaTable>(out var set))
-        {
-            return Reply.Set([.. set.Select(pair => ConvertItem(pair.Key))]);
-        }
-
-        // An array ends at its first nil.
-        return Enumerable.Range(1, int.MaxValue)
-            .Select(i => table[i])
-            .TakeWhile(static item => item.Type != LuaValueType.Nil)
-            .Select(ConvertItem)
-            .ToArray();
-
-        Reply ConvertItem(LuaValue value) => ToReply(context, value, depth);
+        var hash = new HashCode();
+        hash.AddBytes(bytes);
+        ref var slot = ref InternedStrings[hash.ToHashCode() & (InternedStrings.Length - 1)];
+        return slot is { } interned && Ascii.Equals(bytes, interned)
+            ? interned
+            : slot = Encoding.Latin1.GetString(bytes);
     }
 
     private static LuaTable AggregateToLua(ScriptContext context, Reply reply)
     {
         var isResp3 = context.IsResp3;
-        var items = reply.Items!.Select(item => ToLua(context, item));
+        var replies = context.DecodeItems(reply);
+        if (reply.Kind == ReplyKind.Array || (!isResp3 && reply.Kind != ReplyKind.MapOrPairs))
+        {
+            var array = new LuaTable(Math.Max(replies.Length, 2), 0); // With less, it would start at 8.
+            for (var i = 0; i < replies.Length; i++)
+            {
+                array[i + 1] = ToLua(context, replies[i]);
+            }
+
+            return array;
+        }
+
+        var items = replies.Select(item => ToLua(context, item));
         return reply.Kind switch
         {
             ReplyKind.Map or ReplyKind.MapOrPairs when isResp3 =>

@@ -35,6 +35,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     private const int MaxLoadBytes = 128 << 20;
 
     private const int PublicationOverheadBytes = 128;
+    private const int RequestBytesPerRow = 64;
 
     // Measured CPU time counts at a quarter of its value, so it only overrides estimates that are far too low.
     private const int CpuMicrosecondsPerStep = 4;
@@ -46,7 +47,6 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
 
     private readonly long _stepsAtStart = txn.Budget.Steps;
     private readonly long _bytesAtStart = memory.Bytes;
-    private long _publicationBytes;
     private bool _isMeasurementScheduled;
     private TimeSpan _chargedCpuTime = ThreadCpuTime.Now;
     private long _estimatedSteps; // Charged since _chargedCpuTime was read.
@@ -157,24 +157,42 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
         }
     }
 
+    /// <summary>Forgets the garbage if that is due. Call it only between two instructions, or after the last.</summary>
+    public void MeasureIfScheduled()
+    {
+        if (_isMeasurementScheduled)
+        {
+            memory.Measure(_state!, Globals);
+            _isMeasurementScheduled = false;
+            _state!.SetHook(Hook, "", _instructionsPerHook);
+        }
+    }
+
+    /// <summary>Returns the items of a command's reply, which count as a part of that command.</summary>
+    public Reply[] DecodeItems(in Reply reply)
+    {
+        memory.BeginCommand();
+        var items = reply.Items!;
+        memory.EndCommand();
+        return items;
+    }
+
+    /// <summary>Counts a part of the script's reply as alive.</summary>
+    public void HoldReply(long bytes) => memory.HostBytes += bytes;
+
     /// <summary>Executes a Redis command for the script. A command's failure is returned as an error reply.</summary>
     /// <exception cref="ScriptLimitException">The script has exceeded a limit.</exception>
     public Reply Execute(Arguments request)
     {
         try
         {
-            var reply = executor(txn, request, IsReadOnly);
+            var reply = ExecuteAndAccount(request);
             if (reply.Publications is { } publications)
             {
                 Publications ??= [];
                 Publications.AddRange(publications);
-                _publicationBytes += publications.Sum(static message => PublicationOverheadBytes + message.SizeInBytes);
+                memory.HostBytes += request.ByteCount + (publications.Count * PublicationOverheadBytes);
                 reply = reply.Number; // Delivery has not happened yet, so these are the current subscribers.
-            }
-
-            if (txn.Budget.IsTooLarge)
-            {
-                throw new ScriptLimitException("ERR script reads or writes too much. Nothing was changed.");
             }
 
             Charge(1);
@@ -207,14 +225,37 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
         Charge(steps);
     }
 
-    private void MeasureIfScheduled()
+    private Reply ExecuteAndAccount(Arguments request)
     {
-        if (_isMeasurementScheduled)
+        // Each command has the whole read limit, because the script is charged for what it keeps of the reply.
+        var remainingReadBytes = txn.Budget.RemainingReadBytes;
+        var (writeCount, writtenBytes) = (txn.Budget.WriteCount, txn.Budget.WrittenBytes);
+        Reply reply;
+        memory.BeginCommand();
+        try
         {
-            memory.Measure(_state!, Globals, _publicationBytes);
-            _isMeasurementScheduled = false;
-            _state!.SetHook(Hook, "", _instructionsPerHook);
+            reply = executor(txn, request, IsReadOnly);
         }
+        finally
+        {
+            memory.EndCommand();
+        }
+
+        if (txn.Budget.IsTooLarge)
+        {
+            throw new ScriptLimitException("ERR script reads or writes too much. Nothing was changed.");
+        }
+
+        // A write may refer to a small part of its request. The row's estimate covers a request of typical size.
+        if (txn.Budget.WriteCount - writeCount is > 0 and var rowCount)
+        {
+            var usedBytes = Math.Max(txn.Budget.WrittenBytes - writtenBytes, 0) + (rowCount * RequestBytesPerRow);
+            memory.HostBytes += Math.Max(request.ByteCount - usedBytes, 0);
+        }
+
+        txn.Budget.RemainingReadBytes = remainingReadBytes;
+        txn.CloseUnwrittenTrees();
+        return reply;
     }
 
     private void ThrowIfLoadIsExcessive(long bytes)

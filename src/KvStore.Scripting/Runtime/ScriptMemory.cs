@@ -5,23 +5,29 @@ namespace KvStore.Scripting;
 
 /// <summary>
 /// Estimates the memory that one run of a script keeps alive: what it could reach when that was last measured, plus all
-/// that its thread has allocated since. It must be created and used on that thread.
+/// that it has allocated since. It must be created and used on the script's thread.
 /// </summary>
 /// <remarks>
 /// The runtime cannot tell what one thread keeps alive, so a measurement traces the Lua values like a garbage
 /// collector. As in Lua, the pause between two grows with the live data, which keeps their cost in proportion.
 /// </remarks>
-public sealed class ScriptMemory(Transaction txn)
+/// <param name="limitBytes">The size at which the script is ended. Pauses get shorter toward it.</param>
+public sealed class ScriptMemory(Transaction txn, long limitBytes = long.MaxValue)
 {
     private const int MinPauseBytes = 4 << 20;
 
-    private long _liveBytes = txn.EstimateMemoryBytes();
+    private long _liveBytes;
     private long _allocatedBytesAtMeasurement = GC.GetAllocatedBytesForCurrentThread();
+    private long? _recentBytesAtCommand;
 
-    /// <summary>The estimate, including the reads and writes of the script's transaction.</summary>
-    public long Bytes => _liveBytes + RecentBytes;
+    /// <summary>The estimate, including the writes of the script's transaction.</summary>
+    public long Bytes => KnownBytes + RecentBytes;
 
-    internal bool IsMeasurementDue => RecentBytes > Math.Max(MinPauseBytes, _liveBytes / 2);
+    /// <summary>What the script holds outside Lua: messages, requests that writes refer to, and its reply.</summary>
+    internal long HostBytes { get; set; }
+
+    internal bool IsMeasurementDue => RecentBytes is > MinPauseBytes and var recentBytes
+        && recentBytes > Math.Min(_liveBytes, limitBytes - KnownBytes) / 2;
 
     /// <summary>
     /// What host functions hold while Lua code runs, and which that code cannot reach: tables, functions, string
@@ -29,13 +35,24 @@ public sealed class ScriptMemory(Transaction txn)
     /// </summary>
     internal Stack<object> HostRoots => field ??= new();
 
-    private long RecentBytes => GC.GetAllocatedBytesForCurrentThread() - _allocatedBytesAtMeasurement;
+    private long KnownBytes => _liveBytes + HostBytes + txn.EstimateMemoryBytes();
 
-    /// <summary>Forgets the garbage so far. Call it only between two instructions.</summary>
-    /// <param name="otherBytes">What the script holds outside Lua and its transaction.</param>
-    internal void Measure(LuaState state, LuaTable globals, long otherBytes)
+    private long RecentBytes =>
+        _recentBytesAtCommand ?? (GC.GetAllocatedBytesForCurrentThread() - _allocatedBytesAtMeasurement);
+
+    /// <summary>Stops counting allocations for a command, of which the transaction knows what remains.</summary>
+    internal void BeginCommand() => _recentBytesAtCommand = RecentBytes;
+
+    internal void EndCommand()
     {
-        _liveBytes = HeapTracer.Measure(state, HostRoots.Append(globals)) + txn.EstimateMemoryBytes() + otherBytes;
+        _allocatedBytesAtMeasurement = GC.GetAllocatedBytesForCurrentThread() - _recentBytesAtCommand!.Value;
+        _recentBytesAtCommand = null;
+    }
+
+    /// <summary>Forgets the garbage so far. Call it only between two instructions, or after the last.</summary>
+    internal void Measure(LuaState state, LuaTable globals)
+    {
+        _liveBytes = HeapTracer.Measure(state, HostRoots.Append(globals));
         _allocatedBytesAtMeasurement = GC.GetAllocatedBytesForCurrentThread();
     }
 }

@@ -31,6 +31,11 @@ internal sealed class CacheWriter(StateCache cache)
             ChangesKeyspace = entry.DeletesAll,
         };
 
+        if (entry.RowCount > 0 || entry.DeletesAll)
+        {
+            _changes.BeginAppend();
+        }
+
         // A reader of the log tail that finds a collection's new metadata must also find its new elements.
         AddCollections(added);
         AddKeys(added);

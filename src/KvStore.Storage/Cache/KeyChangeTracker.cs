@@ -26,6 +26,7 @@ internal sealed class KeyChangeTracker(long cacheBytes)
     private long _sequence;
     private long _changeAllSequence;
     private long _flushSequence;
+    private long _appendSequence;
 
     /// <summary>The sequence number of the last completed change. It is unrelated to log indexes.</summary>
     public long Sequence => Volatile.Read(ref _sequence);
@@ -49,6 +50,16 @@ internal sealed class KeyChangeTracker(long cacheBytes)
 
     /// <summary>Returns whether a deletion of all keys has started after a sequence number.</summary>
     public bool HasFlushed(long since) => Volatile.Read(ref _flushSequence) > since;
+
+    /// <summary>Returns whether any change to the rows of the log tail has started after a sequence number.</summary>
+    public bool HasAppendedWrite(long since)
+    {
+        Volatile.ReadBarrier();
+        return Volatile.Read(ref _appendSequence) > since || Volatile.Read(ref _changeAllSequence) > since;
+    }
+
+    /// <summary>Marks the log tail as changing.</summary>
+    public void BeginAppend() => Volatile.Write(ref _appendSequence, _sequence + 1);
 
     /// <summary>Marks a key as changing. The caller changes it and then calls <see cref="EndChange"/>.</summary>
     public void BeginChange(int hash) => Volatile.Write(ref GetStripe(hash), _sequence + 1);

@@ -27,8 +27,11 @@ public static class ElementRow
     /// <summary>The reserved collection ID under which the <see cref="DatabaseCatalog"/> is stored.</summary>
     internal static readonly ByteString CatalogId = CreateReservedId(3);
 
+    /// <summary>The ID of the list of <see cref="LazyFreeing"/>. Unlike reserved ones, it goes with all keys.</summary>
+    internal static readonly ByteString FreeListId = CreateReservedId(4);
+
     /// <summary>The key after all reserved collections. Real IDs start with a time, so they sort after it.</summary>
-    internal static readonly byte[] ReservedEnd = CreateKey(CreateReservedId(4).Span, default);
+    internal static readonly byte[] ReservedEnd = CreateKey(FreeListId.Span, default);
 
     /// <summary>Returns whether a row's key is that of an element, rather than a top-level key.</summary>
     public static bool IsElementKey(ReadOnlySpan<byte> key) => key is [Marker, ..];
@@ -39,7 +42,7 @@ public static class ElementRow
 
     /// <summary>Returns whether an ID can be that of a client's collection.</summary>
     internal static bool IsCollectionId(ReadOnlySpan<byte> id) =>
-        id.Length == IdBytes && !IsReservedKey([Marker, .. id]);
+        id.Length == IdBytes && id.SequenceCompareTo(FreeListId.Span) > 0;
 
     internal static byte[] CreateKey(ReadOnlySpan<byte> id, ReadOnlySpan<byte> element) => [Marker, .. id, .. element];
 

@@ -106,9 +106,14 @@ internal sealed class ChunkedString(Transaction txn, CollectionMetadata metadata
     {
         var extentCount = (Metadata.ExtentBytes + ExtentBytes - 1) / ExtentBytes;
         var pageCount = Metadata.HasPages ? (Metadata.StringBytes + PageBytes - 1) / PageBytes : 0;
-        if (_rows.IsDetached || extentCount + pageCount > KeyOperations.MaxPointDeletes)
+        if (_txn.TryFreeLazily(_rows))
         {
-            _txn.DeleteRows(_rows, isLarge: true);
+            return;
+        }
+
+        if (extentCount + pageCount > KeyOperations.MaxPointDeletes)
+        {
+            _txn.DropRows(_rows);
             return;
         }
 

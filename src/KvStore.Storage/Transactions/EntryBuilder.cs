@@ -40,7 +40,7 @@ internal struct EntryBuilder
 
     /// <summary>Replaces an earlier write to the same key.</summary>
     /// <returns>False if there is none.</returns>
-    public readonly bool TryOverwrite(in StateRow row)
+    public readonly bool TryOverwrite(in StateRow row, ref ExecutionBudget budget)
     {
         if (!TryFind(row.Key.Span, out var earlier))
         {
@@ -48,6 +48,7 @@ internal struct EntryBuilder
         }
 
         _keyWrites!.Set(earlier with { Row = row });
+        budget.ReleaseWrite(earlier.Key.Length + earlier.Row.Value.Length, isKey: true);
         return true;
     }
 
@@ -163,7 +164,7 @@ internal struct EntryBuilder
         in OpenCollections collections, in ExecutionBudget budget, int minPackedRows)
     {
         var sortedKeys = _keyWrites is null ? default : _keyWrites.GetSorted();
-        var block = RowBlockBuilder.Create(budget.WriteCount, budget.WrittenBytes);
+        var block = RowBlockBuilder.Create(budget.WrittenRowCount, budget.WrittenBytes);
         foreach (ref readonly var write in sortedKeys)
         {
             block.Add(write.Row);

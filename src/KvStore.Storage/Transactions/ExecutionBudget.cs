@@ -8,20 +8,26 @@ namespace KvStore.Storage;
 public struct ExecutionBudget()
 {
     /// <summary>
-    /// The limit on <see cref="WrittenBytes"/>. It fits the largest value twice, as when a job is stored and queued.
+    /// The lowest <see cref="LimitBytes"/>. It fits the largest value twice, as when a job is stored and queued.
     /// </summary>
-    public const int MaxWrittenBytes = Limits.MaxRequestBytes + Limits.MaxValueBytes;
+    public const int MinLimitBytes = Limits.MaxRequestBytes + Limits.MaxValueBytes;
 
-    /// <summary>The limit on <see cref="WriteCount"/>, since a small row takes several times its size.</summary>
-    public const int MaxWrites = 2_000_000;
+    /// <summary>The highest <see cref="LimitBytes"/>. Each node takes in an entry in one step of its loop.</summary>
+    public const int MaxLimitBytes = 512 << 20;
 
     /// <summary>What a scanned element counts for besides its bytes, since it may become an item of a reply.</summary>
     public const int ElementOverheadBytes = 64;
+
+    // What a written row counts for besides its bytes. Every node keeps an object for each key until it is applied.
+    private const int WrittenKeyOverheadBytes = 192;
+    private const int WrittenElementOverheadBytes = 40;
 
     private const int ValueBytesPerStep = 4 << 10;
     private const int LookupsPerStep = 4;
     private const int WritesPerStep = 4;
     private const int StepsPerCheckpoint = 64;
+
+    private int _writtenKeyCount;
 
     /// <summary>The number of <see cref="Steps"/> for which the current thread may be occupied.</summary>
     public long MaxSteps { get; set; } = long.MaxValue;
@@ -70,6 +76,9 @@ public struct ExecutionBudget()
     /// <summary>The number of rows looked up or scanned so far. Finding a rank counts as one lookup.</summary>
     internal long RowsRead { get; private set; }
 
+    /// <summary>The limit on what one command reads, on its reply, and on <see cref="ChargedWriteBytes"/>.</summary>
+    public int LimitBytes { get; set; } = MinLimitBytes;
+
     /// <summary>How many more bytes may be read before the transaction <see cref="IsTooLarge"/>.</summary>
     public long RemainingReadBytes { get; set; }
 
@@ -80,16 +89,24 @@ public struct ExecutionBudget()
     public bool IsSearching { get; set; }
 
     /// <summary>The number of writes to keys and elements, including those that later ones replaced.</summary>
-    public int WriteCount { get; private set; }
+    public long WriteCount { get; private set; }
 
-    /// <summary>The size of all written keys, values and events, including writes that later ones replaced.</summary>
+    /// <summary>An upper bound on the number of rows in the transaction's entry.</summary>
+    public int WrittenRowCount { get; private set; }
+
+    /// <summary>An upper bound on the size of their keys and values, and of the events.</summary>
     public long WrittenBytes { get; private set; }
+
+    /// <summary>What the writes count for toward <see cref="LimitBytes"/>.</summary>
+    public readonly long ChargedWriteBytes => WrittenBytes
+        + ((long)_writtenKeyCount * WrittenKeyOverheadBytes)
+        + ((long)(WrittenRowCount - _writtenKeyCount) * WrittenElementOverheadBytes);
 
     /// <summary>The length of a written member that exceeds <see cref="Limits.MaxMemberBytes"/>; otherwise 0.</summary>
     public int OversizedMemberBytes { get; private set; }
 
-    /// <summary>Whether the writes exceed <see cref="MaxWrittenBytes"/> or <see cref="MaxWrites"/>.</summary>
-    public readonly bool ExceedsWriteLimit => WrittenBytes > MaxWrittenBytes || WriteCount > MaxWrites;
+    /// <summary>Whether the writes exceed <see cref="LimitBytes"/>.</summary>
+    public bool ExceedsWriteLimit { get; private set; }
 
     /// <summary>
     /// Whether the read or the write limit was exceeded. From then on, reads from the store find nothing and writes are
@@ -144,9 +161,11 @@ public struct ExecutionBudget()
 
     /// <summary>Counts a write to a key or an element.</summary>
     /// <returns>False if the write must be dropped, because the transaction <see cref="IsTooLarge"/>.</returns>
-    internal bool TryChargeWrite(int bytes)
+    internal bool TryChargeWrite(int bytes, bool isKey)
     {
         WriteCount++;
+        WrittenRowCount++;
+        _writtenKeyCount += isKey ? 1 : 0;
         if (WriteCount % WritesPerStep == 0)
         {
             Steps++;
@@ -156,6 +175,15 @@ public struct ExecutionBudget()
         return !IsTooLarge;
     }
 
+    /// <summary>Stops counting a write that a later one has replaced, except for the time that it took.</summary>
+    internal void ReleaseWrite(int bytes, bool isKey)
+    {
+        WrittenRowCount--;
+        _writtenKeyCount -= isKey ? 1 : 0;
+        WrittenBytes -= bytes;
+        Steps += bytes / ValueBytesPerStep;
+    }
+
     /// <summary>Counts the deletion of all keys, which has no size.</summary>
     internal void CountDeleteAll() => WriteCount++;
 
@@ -163,6 +191,7 @@ public struct ExecutionBudget()
     internal void ChargeWrittenBytes(int bytes)
     {
         WrittenBytes += bytes;
+        ExceedsWriteLimit |= ChargedWriteBytes > LimitBytes;
         RequireDedicatedThreadIfLarge(WrittenBytes);
     }
 

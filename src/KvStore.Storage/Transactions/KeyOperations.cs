@@ -208,11 +208,16 @@ public static class KeyOperations
     /// <param name="isLarge">Whether there are known to be more than <see cref="MaxPointDeletes"/> rows.</param>
     internal static void DeleteRows(this Transaction txn, OrderedRows rows, bool isLarge)
     {
-        if (rows.IsDetached)
+        if (!txn.TryFreeLazily(rows))
         {
-            rows.Detach(); // Nothing of it is stored yet.
+            txn.DeleteStoredRows(rows, isLarge);
         }
-        else if (isLarge || txn.ListForDeletion(rows) is not { } keys)
+    }
+
+    /// <summary>Deletes rows like <see cref="DeleteRows"/>, but always within the transaction.</summary>
+    internal static void DeleteStoredRows(this Transaction txn, OrderedRows rows, bool isLarge)
+    {
+        if (isLarge || txn.ListForDeletion(rows) is not { } keys)
         {
             txn.DropRows(rows);
         }

@@ -27,6 +27,7 @@ public sealed class OrderedRows
     private readonly Transaction _txn;
     private WriteSet<Row>? _writes;
     private List<Row>? _unmergedWrites; // The writes that _tree lacks.
+    private long _replacedBytes; // An upper bound on how much of them has been overwritten.
     private TreeSnapshot _snapshot;
     private bool _isOpen;
     private bool _isPinned; // Whether _tree comes from the pinned state, because the cache has moved on.
@@ -54,6 +55,9 @@ public sealed class OrderedRows
     internal bool IsDetached { get; private set; }
 
     internal bool HasWrites => _writes is not null;
+
+    /// <summary>The size of the rows that were loaded from disk, and that this object keeps alive.</summary>
+    internal long LoadedBytes { get; private set; }
 
     /// <summary>Adds the transaction's last write to each row to a block.</summary>
     internal void PackWrites(RowBlockBuilder block)
@@ -145,10 +149,14 @@ public sealed class OrderedRows
     /// <summary>Forgets all rows and all writes. The caller is responsible for the rows on disk.</summary>
     internal void Detach()
     {
+        foreach (ref readonly var write in _writes is null ? default : _writes.Items)
+        {
+            Release(write);
+        }
+
         _writes = null;
-        _unmergedWrites = null;
-        _tree = RowTree.CreateEmpty(version: 0);
-        _isOpen = true;
+        _snapshot = default;
+        SetTree(RowTree.CreateEmpty(version: 0));
         IsDetached = true;
     }
 
@@ -172,13 +180,15 @@ public sealed class OrderedRows
         }
     }
 
+    private static int GetStoredBytes(in Row row) => ElementRow.PrefixBytes + row.Key.Length + row.Value.Length;
+
     private void Write(in Row row)
     {
         if (Id.IsCollection)
         {
-            var bytes = ElementRow.PrefixBytes + row.Key.Length + row.Value.Length;
+            var bytes = GetStoredBytes(row);
             _txn.Growth.CountWrite();
-            if (!_txn.Budget.TryChargeWrite(bytes))
+            if (!_txn.Budget.TryChargeWrite(bytes, isKey: false))
             {
                 return;
             }
@@ -191,8 +201,32 @@ public sealed class OrderedRows
         }
 
         _writes ??= new WriteSet<Row>(capacity: 3);
-        _writes.Set(row);
         _unmergedWrites?.Add(row);
+        if (_writes.Set(row) is { } replaced)
+        {
+            Release(replaced);
+
+            // The list must not keep many replaced values alive.
+            _replacedBytes += GetStoredBytes(replaced);
+            if (_replacedBytes > MaxRetainedBytes && _unmergedWrites is not null)
+            {
+                MergeWrites();
+            }
+        }
+    }
+
+    private void Release(in Row write)
+    {
+        if (Id.IsCollection)
+        {
+            _txn.Budget.ReleaseWrite(GetStoredBytes(write), isKey: false);
+        }
+    }
+
+    private void SetLoadedBytes(long bytes)
+    {
+        _txn.LoadedBytes += bytes - LoadedBytes;
+        LoadedBytes = bytes;
     }
 
     private RankWalk Walk(KeyRange range, bool isReverse, long limit)
@@ -254,6 +288,7 @@ public sealed class OrderedRows
 
     private void SetTree(in RowTree tree)
     {
+        SetLoadedBytes(0);
         _tree = tree;
         _treeBeforeLoads = tree;
         _unevictedBytes = 0;
@@ -278,6 +313,7 @@ public sealed class OrderedRows
             _treeBeforeLoads = _tree;
             _unevictedBytes = 0;
             _unmergedWrites.Clear();
+            _replacedBytes = 0;
         }
     }
 
@@ -298,6 +334,7 @@ public sealed class OrderedRows
         }
 
         _txn.Budget.Steps += rowCount.Value;
+        SetLoadedBytes(LoadedBytes + retained.Bytes - _tree.Bytes);
         _tree = retained;
     }
 

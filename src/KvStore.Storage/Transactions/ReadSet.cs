@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
 namespace KvStore.Storage;
@@ -8,9 +7,15 @@ namespace KvStore.Storage;
 /// </summary>
 /// <remarks>
 /// Elements are not recorded. Every write to an element also writes its collection's key, so that key stands for them.
+/// Beyond a limit, keys are not recorded either, and any write counts as a conflict. That loses little: with so many
+/// keys, a few writes to others already tend to share a stripe of the <see cref="KeyChangeTracker"/> with one of them.
 /// </remarks>
 internal sealed class ReadSet(KeySource source)
 {
+    /// <summary>The number of reads of the log tail beyond which the set <see cref="IsIncomplete"/>.</summary>
+    public const int MaxReads = 20_000;
+
+    private const int MaxKeyBytes = 4 << 20;
     private const int MaxReusedReads = 1_000;
 
     // A write that reads more keys than this is loading data, and must not push the working set out of the cache.
@@ -18,6 +23,7 @@ internal sealed class ReadSet(KeySource source)
 
     private List<KeyRead> _reads = [];
     private byte[] _keys = []; // The keys of _reads, back to back.
+    private ReadResult _lastResult;
     private List<int>? _treeHashes;
     private bool _hasKeyspaceAdvanced;
     private long _startAppliedIndex = source.Cache.Entries.AppliedIndex;
@@ -28,8 +34,11 @@ internal sealed class ReadSet(KeySource source)
     /// <summary>The <see cref="StateCache.Identity"/> of the cache when the reads began.</summary>
     public object CacheIdentity { get; private set; } = source.Cache.Identity;
 
+    /// <summary>Whether reads have been forgotten, so that the set stands for all keys.</summary>
+    public bool IsIncomplete { get; private set; }
+
     /// <summary>Whether no more than one key, and nothing else, has been read.</summary>
-    public bool IsSingleKey => _reads.Count <= 1 && _treeHashes is null;
+    public bool IsSingleKey => _reads.Count <= 1 && _treeHashes is null && !IsIncomplete;
 
     /// <summary>Whether no more than one key, or else only one version of the keyspace, has been read.</summary>
     public bool IsOneRead => IsSingleKey
@@ -44,7 +53,9 @@ internal sealed class ReadSet(KeySource source)
         _startAppliedIndex = cache.Entries.AppliedIndex;
         _treeHashes = null;
         _hasKeyspaceAdvanced = false;
-        if (_reads.Count > MaxReusedReads)
+        _lastResult = default;
+        IsIncomplete = false;
+        if (_reads.Capacity > MaxReusedReads)
         {
             _reads = [];
             _keys = [];
@@ -53,13 +64,20 @@ internal sealed class ReadSet(KeySource source)
         _reads.Clear();
     }
 
-    /// <summary>Returns the size of the records and their keys, without the values that they refer to.</summary>
-    public long EstimateMemoryBytes() => ((long)_reads.Capacity * Unsafe.SizeOf<KeyRead>()) + _keys.Length;
-
     /// <summary>Returns whether every read would still give the same result. May be called on any thread.</summary>
     public bool Validate()
     {
         var changes = source.Changes;
+        if (source.IncludesHidden && !changes.HasAppendedWrite(StartSequence))
+        {
+            return true;
+        }
+
+        if (IsIncomplete)
+        {
+            return false;
+        }
+
         foreach (ref readonly var read in CollectionsMarshal.AsSpan(_reads))
         {
             // The tracker has false positives, which a cache lookup usually rules out.
@@ -84,15 +102,24 @@ internal sealed class ReadSet(KeySource source)
             ref readonly var last = ref CollectionsMarshal.AsSpan(_reads)[^1];
             if (key.SequenceEqual(GetKey(last)))
             {
-                return last.Result;
+                return _lastResult;
             }
 
             keyStart = last.KeyStart + last.KeyLength;
         }
 
         var hash = KeyComparer.HashKey(key);
-        var fillCache = !source.IncludesHidden || _reads.Count < MaxCachedWriteReads;
+        var fillCache = !source.IncludesHidden || (_reads.Count < MaxCachedWriteReads && !IsIncomplete);
         var result = source.Read(key, hash, cacheOnly, fillCache);
+
+        // A long read of the visible state is pinned instead, and records nothing.
+        if ((_reads.Count >= MaxReads || keyStart > MaxKeyBytes) && source.IncludesHidden)
+        {
+            IsIncomplete = true;
+            _reads.Clear();
+            keyStart = 0;
+        }
+
         if (_keys.Length < keyStart + key.Length)
         {
             Array.Resize(ref _keys, Math.Max(2 * _keys.Length, keyStart + key.Length));
@@ -104,7 +131,8 @@ internal sealed class ReadSet(KeySource source)
         }
 
         key.CopyTo(_keys.AsSpan(keyStart));
-        _reads.Add(new KeyRead(keyStart, key.Length, hash, result));
+        _reads.Add(new KeyRead(keyStart, key.Length, hash, result.Value.HasValue, result.Position));
+        _lastResult = result;
         return result;
     }
 
@@ -133,10 +161,10 @@ internal sealed class ReadSet(KeySource source)
         }
 
         // Positions alone are not enough: a missing key can be reported at the position of the entry that creates it.
-        return current.Position == read.Result.Position && current.Value.HasValue == read.Result.Value.HasValue;
+        return current.Position == read.Position && current.Value.HasValue == read.Exists;
     }
 
     private ReadOnlySpan<byte> GetKey(in KeyRead read) => _keys.AsSpan(read.KeyStart, read.KeyLength);
 
-    private readonly record struct KeyRead(int KeyStart, int KeyLength, int Hash, ReadResult Result);
+    private readonly record struct KeyRead(int KeyStart, int KeyLength, int Hash, bool Exists, LogPosition Position);
 }

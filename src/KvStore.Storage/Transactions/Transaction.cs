@@ -24,6 +24,7 @@ public sealed class Transaction(KeySource source)
     private TransactionClock _clock;
     private ExecutionBudget _budget = new();
     private DataGrowth _growth;
+    private LazyFreeing? _lazyFreeing;
     private EntryBuilder _writes;
     private OpenCollections _collections;
     private Keyspace? _keyspace;
@@ -88,6 +89,9 @@ public sealed class Transaction(KeySource source)
     public bool IsConsistent =>
         Pinned is not null || (!HasCacheMiss && (_reads.IsOneRead || _reads.Validate()) && IsCatalogCurrent);
 
+    /// <summary>Whether the transaction has read so many keys that it conflicts with every write.</summary>
+    public bool ConflictsWithAllWrites => _reads.IsIncomplete;
+
     /// <summary>Whether a collection has changes that <see cref="SaveCollections"/> has yet to write.</summary>
     public bool HasUnsavedCollections => _modifiedCollections is { Count: > 0 };
 
@@ -135,6 +139,9 @@ public sealed class Transaction(KeySource source)
     /// <summary>The selected database's keys and their counts. The first use adds all keys to the read set.</summary>
     public Keyspace Keyspace => _keyspace ??= OpenKeyspace();
 
+    /// <summary>The sum of the <see cref="OrderedRows.LoadedBytes"/> of the open collections.</summary>
+    internal long LoadedBytes { get; set; }
+
     /// <summary>Whether events need the names of the hash fields that they affect.</summary>
     internal bool RecordsFields => (EventFlags & KeyspaceEventFlags.FieldChannels) != 0;
 
@@ -177,15 +184,15 @@ public sealed class Transaction(KeySource source)
         return !isStale && nowMs < _clock.NextExpiryMs && !HasCacheMiss && _reads.Validate() && IsCatalogCurrent;
     }
 
-    /// <summary>Estimates, in constant time, the memory of the read set and the buffered writes, in bytes.</summary>
+    /// <summary>Estimates, in constant time, the memory of the writes and the open collections, in bytes.</summary>
     public long EstimateMemoryBytes()
     {
-        const int WriteOverheadBytes = 128;
+        const int RowBytes = 128;
         const int CollectionBytes = 512;
-        return _reads.EstimateMemoryBytes()
-            + _budget.WrittenBytes
-            + ((long)_budget.WriteCount * WriteOverheadBytes)
-            + ((long)_collections.Count * CollectionBytes);
+        return _budget.WrittenBytes
+            + ((long)_budget.WrittenRowCount * RowBytes)
+            + ((long)_collections.Count * CollectionBytes)
+            + LoadedBytes;
     }
 
     /// <summary>Interrupts the handler unless the transaction <see cref="IsConsistent"/>.</summary>
@@ -275,7 +282,13 @@ public sealed class Transaction(KeySource source)
     {
         _collections = default;
         _keyspace = null;
+        LoadedBytes = 0;
     }
+
+    /// <summary>
+    /// Lets go of collections that were only read. Call it between two commands, when none of them is in use.
+    /// </summary>
+    public void CloseUnwrittenTrees() => LoadedBytes -= _collections.CloseUnwritten();
 
     /// <summary>Deletes a key's own row, without touching any elements.</summary>
     /// <param name="isExpiration">Whether the row is deleted because it has expired.</param>
@@ -290,6 +303,7 @@ public sealed class Transaction(KeySource source)
         _modifiedCollections?.Clear();
         _keyspace?.OnDeleteAll();
         _budget.CountDeleteAll();
+        _lazyFreeing = null;
         foreach (var rows in _collections.GetAll().Where(rows => !rows.Id.IsReserved))
         {
             rows.Detach();
@@ -429,6 +443,25 @@ public sealed class Transaction(KeySource source)
         _writes.DropCollection(rows.Id.CollectionId);
     }
 
+    /// <summary>Disposes of a deleted collection's rows without reading or writing any, if that is preferable.</summary>
+    /// <returns>False if the caller must delete the rows.</returns>
+    internal bool TryFreeLazily(OrderedRows rows)
+    {
+        // Nothing of a detached collection is stored.
+        if (!rows.IsDetached && !(_lazyFreeing ??= new LazyFreeing(this)).TryAdd(rows.Id.CollectionId))
+        {
+            return false;
+        }
+
+        rows.Detach();
+        _collections.Remove(rows);
+        return true;
+    }
+
+    /// <summary>Opens a collection that no key refers to, as of the log tail. It does not join the read set.</summary>
+    internal OrderedRows OpenUnreferencedRows(ByteString id) => _collections.Find(id) ?? _collections.Add(
+        new OrderedRows(this, TreeId.OfCollection(id), RequireCache().Entries.GetPrefixIndex(source.IncludesHidden)));
+
     /// <summary>Registers a collection whose metadata <see cref="SaveCollections"/> must write.</summary>
     internal void TrackModified(IModifiedCollection collection)
     {
@@ -449,6 +482,7 @@ public sealed class Transaction(KeySource source)
         Entry = null;
         _budget.Reset();
         _growth = default;
+        _lazyFreeing = null;
         _writes = default;
         _modifiedCollections?.Clear();
         CloseTrees();
@@ -492,12 +526,12 @@ public sealed class Transaction(KeySource source)
     private void AddWrite(in StateRow row)
     {
         _growth.CountWrite();
-        if (!_budget.TryChargeWrite(row.Key.Length + row.Value.Length))
+        if (!_budget.TryChargeWrite(row.Key.Length + row.Value.Length, isKey: true))
         {
             return;
         }
 
-        if (!_writes.TryOverwrite(row))
+        if (!_writes.TryOverwrite(row, ref _budget))
         {
             _writes.Add(row, ReadFromSource(row.Key.Span));
         }

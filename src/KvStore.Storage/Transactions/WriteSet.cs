@@ -25,13 +25,15 @@ internal sealed class WriteSet<T>(int capacity)
         return position >= 0;
     }
 
-    public void Set(in T write)
+    /// <returns>The earlier write to the same key, or null if there is none.</returns>
+    public T? Set(in T write)
     {
         var position = IndexOf(write.Key.Span);
         if (position >= 0)
         {
+            var earlier = _items[position];
             _items[position] = write;
-            return;
+            return earlier;
         }
 
         _items.Add(write);
@@ -43,6 +45,8 @@ internal sealed class WriteSet<T>(int capacity)
                 _positions[_items[i].Key] = i;
             }
         }
+
+        return null;
     }
 
     private int IndexOf(ReadOnlySpan<byte> key)

@@ -34,5 +34,5 @@ internal ref struct MemberReplyBuilder(bool withScores)
 
     /// <inheritdoc cref="BulkArrayBuilder.Build"/>
     public readonly Reply Build() =>
-        _pairs is null ? _names.Build() : Reply.Array(_pairs.ToArray()).As(ReplyKind.Pairs);
+        _pairs is null ? _names.Build() : Reply.Array(_pairs).As(ReplyKind.Pairs);
 }

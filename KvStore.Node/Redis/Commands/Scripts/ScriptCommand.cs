@@ -3,8 +3,8 @@ using KvStore.Resp;
 namespace KvStore.Node.Redis;
 
 /// <summary>
-/// A command that runs or manages scripts. The leader submits it to the replication loop even if it only reads,
-/// because the keys that a script accesses are not known in advance. A follower runs a script for as long as it reads.
+/// A command that runs or manages scripts. The leader treats a script as a write unless the command is read-only,
+/// because what a script does is not known in advance. A follower runs a script for as long as it reads.
 /// </summary>
 internal sealed class ScriptCommand : DataCommand
 {
@@ -56,8 +56,12 @@ internal sealed class ScriptCommand : DataCommand
             return connection.ExecuteInOrderAsync(RunAloneAsync, request);
         }
 
-        return connection.SubmitAsync(CreateSubmission(connection, request));
+        return MayWrite(request) || connection.Replies.HasSubmitted
+            ? connection.SubmitAsync(CreateSubmission(connection, request))
+            : connection.Reads.ExecuteAsync(Handler, request);
     }
+
+    private bool MayWrite(Arguments request) => IsWrite && FindSubcommand(request) is not { IsReadOnly: true };
 
     private Task<Reply> RunAloneAsync(RedisConnection connection, Arguments request) =>
         connection.FindRemoteLeader() is { } leaderId && RunsOnFollower(request)
@@ -67,7 +71,7 @@ internal sealed class ScriptCommand : DataCommand
     private SubmittedCommand CreateSubmission(RedisConnection connection, Arguments request)
     {
         var copy = request.Copy();
-        var isWrite = IsWrite && FindSubcommand(copy) is not { IsReadOnly: true };
+        var isWrite = MayWrite(copy);
         var hasKey = copy.Count > FirstKeyIndex && !copy[KeyCountIndex].Span.SequenceEqual("0"u8);
         var key = hasKey ? copy[FirstKeyIndex] : default;
         var bytes = copy.ByteCount + (isWrite ? 0 : ReplyQueue.EstimatedReadBytes);

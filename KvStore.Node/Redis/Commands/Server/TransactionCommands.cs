@@ -103,9 +103,13 @@ internal static class TransactionCommands
             {
                 await connection.ExecuteInOrderAsync(RunAloneAsync, request);
             }
-            else
+            else if (multi.IsWrite || connection.Replies.HasSubmitted)
             {
                 await connection.SubmitAsync(CreateSubmission());
+            }
+            else
+            {
+                await connection.Reads.ExecuteAsync(Execute, request);
             }
 
             SubmittedCommand CreateSubmission() => new(

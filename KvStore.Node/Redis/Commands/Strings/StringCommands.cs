@@ -54,7 +54,7 @@ internal static class StringCommands
             }
         }
 
-        return Reply.Array(values);
+        return values;
     }
 
     /// <summary><c>STRLEN key</c></summary>

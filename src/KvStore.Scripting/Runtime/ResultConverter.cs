@@ -1,0 +1,163 @@
+using System.Buffers;
+using System.Text;
+using KvStore.Resp;
+using KvStore.Storage;
+using Lua;
+
+namespace KvStore.Scripting;
+
+/// <summary>
+/// Converts the value that a script returns into the reply for its client, by the "data type conversion" rules of
+/// Redis's Lua API. It empties long arrays as it goes, so that the script need not have room for both at once.
+/// </summary>
+internal struct ResultConverter(ScriptContext context)
+{
+    private const int MaxDepth = 100;
+    private const int MinEmptiedLength = 1_000;
+    private const int MaxEncodedBytes = 4 << 10;
+    private const int ItemBytes = 48; // The size of a Reply.
+    private const int ArrayBytes = 24;
+
+    private static readonly Reply TooDeep = Reply.Error("ERR reached lua stack limit");
+
+    private Dictionary<LuaTable, Reply>? _emptied; // A result can contain one table many times.
+
+    /// <param name="depth">The number of tables around the value.</param>
+    public Reply Convert(LuaValue value, int depth = 0)
+    {
+        // Tables that refer to one another can expand exponentially, so the limits apply here too.
+        context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
+        switch (value.Type)
+        {
+            case LuaValueType.String:
+                var text = value.Read<string>();
+                Hold(text.Length);
+                return Encoding.Latin1.GetBytes(text);
+            case LuaValueType.Number:
+                return LuaConvert.ToInt64(value.Read<double>());
+            case LuaValueType.Boolean when value.Read<bool>():
+                return 1;
+            case LuaValueType.Table when depth == MaxDepth:
+                return TooDeep;
+            case LuaValueType.Table:
+                var table = value.Read<LuaTable>();
+                using (context.Hold(table))
+                {
+                    context.MeasureIfScheduled();
+                    return ConvertTable(table, depth + 1);
+                }
+
+            default:
+                return Reply.Null;
+        }
+    }
+
+    private Reply ConvertTable(LuaTable table, int depth)
+    {
+        if (table["err"].TryRead<string>(out var error))
+        {
+            Hold(error.Length);
+            return ReplyConverter.CreateSingleLineReply(ReplyKind.Error, error);
+        }
+
+        if (table["ok"].TryRead<string>(out var status))
+        {
+            Hold(status.Length);
+            return ReplyConverter.CreateSingleLineReply(ReplyKind.Status, status);
+        }
+
+        if (LuaConvert.IsNumber(table["double"], out var number))
+        {
+            Hold(Score.MaxTextBytes);
+            return Reply.Double(Score.Format(number));
+        }
+
+        if (table["map"].TryRead<LuaTable>(out var map))
+        {
+            return Reply.Map(ConvertAll([.. map.SelectMany(static pair => new[] { pair.Key, pair.Value })], depth));
+        }
+
+        return table["set"].TryRead<LuaTable>(out var set)
+            ? Reply.Set(ConvertAll([.. set.Select(static pair => pair.Key)], depth))
+            : ConvertArray(table, depth);
+    }
+
+    private Reply[] ConvertAll(LuaValue[] values, int depth)
+    {
+        Hold((long)values.Length * ItemBytes);
+        var items = new Reply[values.Length];
+        for (var i = 0; i < items.Length; i++)
+        {
+            items[i] = Convert(values[i], depth);
+        }
+
+        return items;
+    }
+
+    private Reply ConvertArray(LuaTable table, int depth)
+    {
+        if (_emptied?.TryGetValue(table, out var converted) == true)
+        {
+            Hold(converted.EstimateMemoryBytes());
+            return converted;
+        }
+
+        // An array ends at its first nil.
+        var length = 0;
+        var textBytes = 0L;
+        for (; table[length + 1] is { Type: not LuaValueType.Nil } item; length++)
+        {
+            textBytes += item.Type == LuaValueType.String ? item.Read<string>().Length : MaxEncodedBytes + 1;
+        }
+
+        if (length is > 0 and < MinEmptiedLength && textBytes <= MaxEncodedBytes)
+        {
+            return EncodeStrings(table, length, (int)textBytes);
+        }
+
+        Hold((long)length * ItemBytes);
+        var items = new Reply[length];
+        var isEmptied = length >= MinEmptiedLength;
+        if (isEmptied)
+        {
+            _emptied ??= [];
+            _emptied[table] = TooDeep; // For a table that contains itself.
+        }
+
+        for (var i = 0; i < length; i++)
+        {
+            items[i] = Convert(table[i + 1], depth);
+            if (isEmptied)
+            {
+                table[i + 1] = LuaValue.Nil;
+            }
+        }
+
+        return isEmptied ? _emptied![table] = items : items;
+    }
+
+    // Short strings, such as the fields of a hash, take a fraction of the memory if they are encoded at once.
+    private readonly Reply EncodeStrings(LuaTable table, int length, int textBytes)
+    {
+        context.ChargeNanoseconds((long)length * ScriptContext.NanosecondsPerValue);
+        var strings = new BulkArrayBuilder();
+        var buffer = ArrayPool<byte>.Shared.Rent(textBytes);
+        for (var i = 1; i <= length; i++)
+        {
+            // The array is short enough for the builder to copy each string.
+            strings.Add(buffer.AsMemory(0, Encoding.Latin1.GetBytes(table[i].Read<string>(), buffer)));
+        }
+
+        ArrayPool<byte>.Shared.Return(buffer);
+        var reply = strings.Build();
+        Hold(reply.Text.Length);
+        return reply;
+    }
+
+    // Counts an array of the reply, which is about to be allocated.
+    private readonly void Hold(long bytes)
+    {
+        context.HoldReply(ArrayBytes + bytes);
+        context.ChargeNanoseconds(bytes);
+    }
+}

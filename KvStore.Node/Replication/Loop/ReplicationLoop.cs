@@ -40,9 +40,12 @@ internal sealed class ReplicationLoop(Replica replica)
 
     /// <summary>Waits until a condition is true or a timeout elapses, then evaluates a function on the loop.</summary>
     /// <param name="condition">Evaluated on the loop after each iteration.</param>
+    /// <param name="timeout">It can be <see cref="Timeout.InfiniteTimeSpan"/>.</param>
     public Task<T> ReadWhenAsync<T>(Func<RaftStatus, bool> condition, TimeSpan timeout, Func<Replica, T> read) =>
-        RunOnLoopAsync<T>(
-            (replica, complete) => replica.Reads.WaitUntil(condition, timeout, () => complete(() => read(replica))));
+        RunOnLoopAsync<T>((replica, complete) => replica.Reads.WaitUntil(
+            condition,
+            timeout == Timeout.InfiniteTimeSpan ? NoTimeout : timeout,
+            () => complete(() => read(replica))));
 
     /// <summary>Waits without a timeout until a condition is true, then evaluates a function on the loop.</summary>
     /// <param name="condition">Evaluated on the loop after each iteration.</param>

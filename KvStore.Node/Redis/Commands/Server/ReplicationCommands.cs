@@ -6,15 +6,12 @@ namespace KvStore.Node.Redis;
 /// <summary>The commands that report a node's role and wait for replication.</summary>
 internal static class ReplicationCommands
 {
-    // The upper limit for WAIT and WAITAOF, even if the client asks to wait forever.
-    private static readonly TimeSpan MaxWaitTimeout = TimeSpan.FromMinutes(1);
-
     private delegate (long Followers, TimeSpan Timeout) WaitParser(Arguments request);
 
     public static ExecutableCommand[] All { get; } =
     [
         new ConnectionCommand(
-            "role", arity: 1, NoScript | Loading | Stale | Fast | Sentinel, AclCategories.Admin, Role),
+            "role", arity: 1, NoScript | Loading | Stale | Fast | Sentinel, AclCategories.Admin, GetRole),
         new WaitCommand("wait", arity: 3, ParseWait, static followers => followers),
 
         // A completed write is on the leader's disk, and a follower acknowledges only what is on its own disk. So the
@@ -22,7 +19,7 @@ internal static class ReplicationCommands
         new WaitCommand("waitaof", arity: 4, ParseWaitAof, static followers => new Reply[] { 1, followers }),
     ];
 
-    private static Reply Role(RedisConnection connection, Arguments request)
+    private static Reply GetRole(RedisConnection connection, Arguments request)
     {
         var peers = connection.Server.Peers;
         var status = ReplicationView.GetStatusForClient(connection);
@@ -43,8 +40,7 @@ internal static class ReplicationCommands
         var followers = request.GetInteger(1);
         var timeoutMs = request.GetInteger(2, "ERR timeout is not an integer or out of range");
         CommandException.ThrowIf(timeoutMs < 0, "ERR timeout is negative");
-        var isLimited = timeoutMs == 0 || timeoutMs > MaxWaitTimeout.TotalMilliseconds;
-        return (followers, isLimited ? MaxWaitTimeout : TimeSpan.FromMilliseconds(timeoutMs));
+        return (followers, KeyWait.ToTimeout(timeoutMs / 1e3));
     }
 
     private static (long Followers, TimeSpan Timeout) ParseWaitAof(Arguments request)
@@ -86,10 +82,30 @@ internal static class ReplicationCommands
             }
 
             var index = connection.LastWrite.Index;
-            return _format(await connection.Server.Loop.ReadWhenAsync(
-                raft => raft.CountAcknowledgements(index) >= requiredFollowers,
+            var disconnected = connection.Disconnected;
+            var (count, isInterrupted) = await connection.Server.Loop.ReadWhenAsync(
+                raft => raft.CountAcknowledgements(index) >= requiredFollowers
+                    || IsInterrupted(raft)
+                    || disconnected.IsCancellationRequested,
                 timeout,
-                replica => replica.Raft.CountAcknowledgements(index)));
+                replica => (replica.Raft.CountAcknowledgements(index), IsInterrupted(replica.Raft)));
+            if (disconnected.IsCancellationRequested)
+            {
+                return connection.CloseAfter(_format(count)); // The commands pipelined behind this one are dropped.
+            }
+
+            if (count >= requiredFollowers || !isInterrupted)
+            {
+                return _format(count);
+            }
+
+            return connection.RequiresLeader
+                ? throw new LeadershipLostException()
+                : Reply.Error(
+                    "UNBLOCKED The leader has changed or the connection is closing, and the write may have reached "
+                    + $"only {count} followers.");
+
+            bool IsInterrupted(RaftStatus raft) => raft.Role != Role.Leader || connection.IsCloseRequested;
         }
     }
 }

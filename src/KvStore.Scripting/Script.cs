@@ -50,10 +50,14 @@ public sealed class Script
     /// <exception cref="ScriptLimitException">The compilation takes too long.</exception>
     public static Script GetOrCompile(ReadOnlySpan<byte> source, Transaction txn, bool isLibrary = false)
     {
-        CommandException.ThrowIfOverLimit("ERR the script is too long", source.Length, LuaCompiler.MaxSourceBytes);
         if (CacheBySpan.TryGetValue(source, out var script) && script.IsLibrary == isLibrary)
         {
             return script;
+        }
+
+        if (LuaCompiler.CheckSize(txn, source.Length) is { } error)
+        {
+            throw new CommandException($"ERR {error}");
         }
 
         LuaCompiler.Charge(txn, source.Length);

@@ -217,11 +217,11 @@ public sealed class ScriptEngine
 
     private List<LibraryFunction> RegisterFunctions(Script library, ScriptContext context)
     {
-        List<LibraryFunction> functions = [];
+        var functions = new OrderedDictionary<string, LibraryFunction>(StringComparer.OrdinalIgnoreCase);
         context.RegisteredFunctions = functions;
         RunChunk(library, context);
         context.RegisteredFunctions = null;
-        return functions;
+        return [.. functions.Values];
     }
 
     private LuaValue CallFunction(Script library, ScriptContext context, string name, LuaTable keys, LuaTable arguments)

@@ -78,7 +78,6 @@ public sealed class FunctionTests
     [InlineData("redis.register_function{function_name='f', callback=function() end, flags={'x'}}", "unknown flag")]
     [InlineData("redis.register_function{function_name='f', callback=function() end, x=1}", "unknown argument")]
     [InlineData("for i = 1, 2 do redis.register_function('f', function() end) end", "already exists in the library")]
-    [InlineData("for i = 1, 2000 do redis.register_function('f' .. i, function() end) end", "at most")]
     [InlineData("redis.call('SET', 'a', 1)", "while the library is loading")]
     [InlineData("while true do end", "time limit")]
     [InlineData("x = 1", "readonly")]

@@ -124,8 +124,8 @@ public sealed class ScriptChargingTests
     {
         using var store = new CommandHarness();
         Assert.Contains(
-            "the script is too long: 9000000 bytes",
-            store.Run("EVAL", "return select(2, loadstring((' '):rep(9e6)))", "0"),
+            "the script is too long: 10000000 bytes",
+            store.Run("EVAL", "return select(2, loadstring((' '):rep(1e7)))", "0"),
             StringComparison.Ordinal);
     }
 

@@ -1,3 +1,4 @@
+using KvStore.Resp;
 using KvStore.Storage;
 using Lua;
 using Lua.Runtime;
@@ -7,9 +8,7 @@ namespace KvStore.Scripting;
 /// <summary>Compiles Lua source into the bytecode that scripts run.</summary>
 internal static class LuaCompiler
 {
-    /// <summary>The size limit of a source.</summary>
-    public const int MaxSourceBytes = 8 << 20;
-
+    private const int MemoryPerSourceByte = 16;
     private const int SourceBytesPerStep = 20;
 
     // The size of a source predicts only its usual compile time. Up to this size, the worst case is short too.
@@ -19,6 +18,16 @@ internal static class LuaCompiler
     private const long MaxLabelDelimitersTimesBytes = 20_000_000_000;
 
     private static readonly TimeSpan CompileTimeout = TimeSpan.FromSeconds(5);
+
+    /// <summary>Returns an error if compiling a source would not fit the transaction's read limit, or null.</summary>
+    public static string? CheckSize(Transaction txn, int sourceBytes)
+    {
+        var maxBytes = Math.Max(MaxShortSourceBytes, txn.Budget.RemainingReadBytes / MemoryPerSourceByte);
+        return sourceBytes > maxBytes
+            ? $"{CommandException.DescribeLimit("the script is too long", sourceBytes, maxBytes)}, "
+                + "which grows with CLIENT_MEMORY_MB"
+            : null;
+    }
 
     /// <summary>Charges a compilation in advance, and keeps that of a long source off shared threads.</summary>
     /// <exception cref="ExecutionInterruptedException">The compilation needs a dedicated thread.</exception>
@@ -56,7 +65,9 @@ internal static class LuaCompiler
         }
         catch (Exception) when (timeout.IsCancellationRequested)
         {
-            throw new ScriptLimitException("ERR script exceeded the time limit while compiling. Nothing was changed.");
+            throw new ScriptLimitException(
+                $"ERR script exceeded the time limit of {CompileTimeout.TotalSeconds} s while compiling. "
+                + "Nothing was changed.");
         }
     }
 

@@ -161,10 +161,8 @@ internal static class BaseLibrary
     private static int Load(LuaCall call)
     {
         var source = call.GetString(0);
-        if (source.Length > LuaCompiler.MaxSourceBytes)
+        if (LuaCompiler.CheckSize(call.Context.Transaction, source.Length) is { } error)
         {
-            var error = CommandException.DescribeLimit(
-                "the script is too long", source.Length, LuaCompiler.MaxSourceBytes);
             return call.Return(LuaValue.Nil, error);
         }
 

@@ -9,7 +9,6 @@ namespace KvStore.Scripting;
 /// <summary>The <c>redis</c> library, through which scripts run commands and libraries register functions.</summary>
 internal static class RedisLibrary
 {
-    private const int MaxFunctionsPerLibrary = 1_000;
 
     // As in Redis, a number that is passed to a command is formatted with "%.17g", which loses no precision.
     private const int ArgumentPrecision = 17;
@@ -153,12 +152,12 @@ internal static class RedisLibrary
             },
             _ => throw call.Error("wrong number of arguments to redis.register_function"),
         };
-        if (GetRegistrationError(function, functions) is { } error)
+        if (GetRegistrationError(function) is { } error)
         {
             throw call.Error(error);
         }
 
-        functions.Add(function);
+        call.ThrowIf(!functions.TryAdd(function.Name, function), "Function already exists in the library");
         return call.Return();
     }
 
@@ -195,8 +194,8 @@ internal static class RedisLibrary
         };
     }
 
-    /// <summary>Returns the reason that a function cannot be added to a library, or null if it can.</summary>
-    private static string? GetRegistrationError(LibraryFunction function, List<LibraryFunction> registered)
+    /// <summary>Returns the reason that a function is invalid, or null if it is valid.</summary>
+    private static string? GetRegistrationError(LibraryFunction function)
     {
         if (!ScriptHeader.IsValidName(function.Name))
         {
@@ -208,19 +207,7 @@ internal static class RedisLibrary
             return "redis.register_function must get a callback argument";
         }
 
-        if (function.Flags.Except(ScriptHeader.KnownFlags).Any())
-        {
-            return "unknown flag given";
-        }
-
-        if (registered.Exists(other => other.Name.Equals(function.Name, StringComparison.OrdinalIgnoreCase)))
-        {
-            return "Function already exists in the library";
-        }
-
-        return registered.Count == MaxFunctionsPerLibrary
-            ? $"a library can register at most {MaxFunctionsPerLibrary} functions"
-            : null;
+        return function.Flags.Except(ScriptHeader.KnownFlags).Any() ? "unknown flag given" : null;
     }
 
     private static int Sha1Hex(LuaCall call)

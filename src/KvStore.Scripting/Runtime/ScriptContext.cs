@@ -73,7 +73,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     public bool IsResp3 { get; set; }
 
     /// <summary>The functions registered so far while a library is loading. Null at any other time.</summary>
-    public List<LibraryFunction>? RegisteredFunctions { get; set; }
+    public OrderedDictionary<string, LibraryFunction>? RegisteredFunctions { get; set; }
 
     /// <summary>The current nesting of <see cref="LuaCall.Invoke"/>.</summary>
     public int CallDepth { get; set; }

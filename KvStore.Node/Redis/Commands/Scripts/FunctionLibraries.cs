@@ -10,7 +10,6 @@ namespace KvStore.Node.Redis;
 /// </summary>
 internal static class FunctionLibraries
 {
-    private const int MaxFunctions = 1_000;
     private const int IndexEntriesPerStep = 100;
 
     // The first byte of a row's name. These values are part of the disk format.
@@ -49,7 +48,6 @@ internal static class FunctionLibraries
         var oldIndex = ReadFunctionIndex(txn);
         var newIndex = deleteOthers ? [] : new Dictionary<string, string>(oldIndex);
         var names = sources.ConvertAll(source => AddToIndex(txn, newIndex, source, replace));
-        CommandException.ThrowIfOverLimit("ERR too many functions", newIndex.Count, MaxFunctions, "functions");
         WriteIndex(txn, oldIndex, newIndex);
         foreach (var (name, source) in names.Zip(sources))
         {

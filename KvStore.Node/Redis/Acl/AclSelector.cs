@@ -12,6 +12,7 @@ internal sealed class AclSelector
     public const string SyntaxError = "Syntax error";
 
     private readonly List<CommandRule> _commandRules = [];
+    private readonly HashSet<string> _commandRuleNames = []; // Includes those of rules that were removed.
     private readonly PatternList _keys = new();
     private readonly PatternList _channels = new();
     private bool _allowsByDefault; // Applies to the commands that no rule matches.
@@ -102,7 +103,12 @@ internal sealed class AclSelector
             return error;
         }
 
-        _commandRules.RemoveAll(rule.Supersedes);
+        // There can be any number of rules for first arguments, and a new one supersedes nothing.
+        if (!_commandRuleNames.Add(rule.Name) || !rule.Name.Contains('|', StringComparison.Ordinal))
+        {
+            _commandRules.RemoveAll(rule.Supersedes);
+        }
+
         _commandRules.Add(rule);
         return null;
     }

@@ -47,7 +47,8 @@ internal sealed record CommandRule(bool IsAllowed, string Name, AclCategories Ca
 
     /// <summary>Returns whether this rule makes an earlier one redundant.</summary>
     public bool Supersedes(CommandRule earlier) =>
-        earlier.Name == Name || earlier.Name.StartsWith($"{Name}|", StringComparison.Ordinal);
+        earlier.Name.StartsWith(Name, StringComparison.Ordinal)
+        && (earlier.Name.Length == Name.Length || earlier.Name[Name.Length] == '|');
 
     public override string ToString() => $"{(IsAllowed ? '+' : '-')}{Name}";
 

@@ -4,6 +4,7 @@ namespace KvStore.Node.Redis;
 internal sealed class PatternList
 {
     private readonly List<(byte[] Pattern, KeyAccess Access)> _entries = [];
+    private readonly Dictionary<string, int> _indexes = []; // Of _entries, by pattern.
 
     /// <summary>Whether the list grants full access to every name.</summary>
     public bool AllowsAll { get; private set; }
@@ -15,7 +16,7 @@ internal sealed class PatternList
         var pattern = Encoding.UTF8.GetBytes(text);
         if (text == "*" && access == KeyAccess.ReadWrite)
         {
-            _entries.Clear();
+            Clear();
             _entries.Add((pattern, access));
             AllowsAll = true;
             return null;
@@ -26,13 +27,13 @@ internal sealed class PatternList
             return "An earlier rule already allows all names. Start with 'resetkeys' or 'resetchannels'";
         }
 
-        var index = _entries.FindIndex(entry => entry.Pattern.AsSpan().SequenceEqual(pattern));
-        if (index >= 0)
+        if (_indexes.TryGetValue(text, out var index))
         {
             _entries[index] = (pattern, access | _entries[index].Access);
         }
         else
         {
+            _indexes.Add(text, _entries.Count);
             _entries.Add((pattern, access));
         }
 
@@ -42,6 +43,7 @@ internal sealed class PatternList
     public void Clear()
     {
         _entries.Clear();
+        _indexes.Clear();
         AllowsAll = false;
     }
 

@@ -15,8 +15,9 @@ internal sealed class User(string name, ByteString id)
     public const string DefaultName = "default";
 
     private const int HashLength = 2 * SHA256.HashSizeInBytes;
+    private const int StepsPerRule = 10; // A rule can be compared with all earlier ones.
 
-    private readonly List<string> _passwordHashes = [];
+    private readonly OrderedDictionary<string, bool> _passwordHashes = []; // A set, so the values mean nothing.
     private readonly List<AclSelector> _selectors = [new()];
 
     public string Name => name;
@@ -46,7 +47,7 @@ internal sealed class User(string name, ByteString id)
     public IReadOnlyList<AclSelector> Selectors => _selectors;
 
     /// <summary>The SHA-256 hashes of the passwords, in lower-case hexadecimal.</summary>
-    public IReadOnlyList<string> PasswordHashes => _passwordHashes;
+    public IReadOnlyList<string> PasswordHashes => _passwordHashes.Keys;
 
     /// <summary>The flags, as <c>ACL GETUSER</c> reports them.</summary>
     public string[] Flags
@@ -84,15 +85,17 @@ internal sealed class User(string name, ByteString id)
         ' ',
         [
             .. Flags,
-            .. _passwordHashes.Select(static hash => $"#{hash}"),
+            .. PasswordHashes.Select(static hash => $"#{hash}"),
             _selectors[0].ToString(),
             .. _selectors.Skip(1).Select(static selector => $"({selector})"),
         ]);
 
     /// <summary>Applies one rule of <c>ACL SETUSER</c>.</summary>
+    /// <param name="txn">The transaction that is charged for the work, if any.</param>
     /// <returns>The error message, or null on success.</returns>
-    public string? Apply(string rule, CommandTable commands)
+    public string? Apply(string rule, CommandTable commands, Transaction? txn = null)
     {
+        Charge(txn);
         var lowerCaseRule = rule.ToLowerInvariant();
         switch (lowerCaseRule)
         {
@@ -120,7 +123,7 @@ internal sealed class User(string name, ByteString id)
             case ['!', ..]:
                 return RemovePassword(rule[1..]);
             case ['(', .., ')']:
-                return AddSelector(rule[1..^1], commands);
+                return AddSelector(rule[1..^1], commands, txn);
             default:
                 return _selectors[0].Apply(rule, commands);
         }
@@ -131,7 +134,7 @@ internal sealed class User(string name, ByteString id)
     {
         var hash = Encoding.ASCII.GetBytes(HashPassword(password));
         var isMatch = HasNoPassword;
-        foreach (var storedHash in _passwordHashes)
+        foreach (var storedHash in PasswordHashes)
         {
             isMatch |= CryptographicOperations.FixedTimeEquals(hash, Encoding.ASCII.GetBytes(storedHash));
         }
@@ -166,6 +169,14 @@ internal sealed class User(string name, ByteString id)
     private static string HashPassword(ReadOnlySpan<byte> password) =>
         Convert.ToHexStringLower(SHA256.HashData(password));
 
+    private static void Charge(Transaction? txn)
+    {
+        if (txn is not null)
+        {
+            txn.Budget.Steps += StepsPerRule;
+        }
+    }
+
     private void Reset()
     {
         IsEnabled = false;
@@ -182,11 +193,7 @@ internal sealed class User(string name, ByteString id)
             return "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
         }
 
-        if (!_passwordHashes.Contains(hash))
-        {
-            _passwordHashes.Add(hash);
-        }
-
+        _passwordHashes.TryAdd(hash, true);
         HasNoPassword = false;
         return null;
     }
@@ -194,7 +201,7 @@ internal sealed class User(string name, ByteString id)
     private string? RemovePassword(string hash) =>
         _passwordHashes.Remove(hash) ? null : "The password you are trying to remove from the user does not exist";
 
-    private string? AddSelector(string rules, CommandTable commands)
+    private string? AddSelector(string rules, CommandTable commands, Transaction? txn)
     {
         var selector = new AclSelector();
         _selectors.Add(selector);
@@ -207,6 +214,7 @@ internal sealed class User(string name, ByteString id)
 
         foreach (var rule in rules.Split(' ', StringSplitOptions.RemoveEmptyEntries))
         {
+            Charge(txn);
             if (selector.Apply(rule, commands) is { } error)
             {
                 return error;

@@ -5,6 +5,7 @@ using KvStore.Node.Replication;
 using KvStore.Node.Runtime;
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
@@ -15,11 +16,11 @@ namespace KvStore.Node.Redis;
 internal sealed class UserStore(
     NodeStore store, ClusterTime clock, NodeOptions options, CommandTable commands, NodeStatus node)
 {
-    private const int MaxUsers = 1_000;
-    private const int MaxNameLength = 256;
-    private const int MaxRulesLength = 16 << 10;
-    private const int MaxRequestedRulesLength = 2 * MaxRulesLength; // Rules can cancel or repeat each other.
-    private const int CharacterPairsPerStep = 2_000;
+    // Every node holds all users in memory, where they take many times their stored size.
+    private const int ClientMemoryPerStoredByte = 32;
+    private const int UserOverheadBytes = 256;
+    private const int RuleOverheadBytes = 64;
+    private const int CharactersPerStep = 8;
     private const string AllPermissions = "on sanitize-payload ~* &* +@all";
 
     // Holds the number of users.
@@ -131,37 +132,38 @@ internal sealed class UserStore(
         CommandException.ThrowIf(
             rules.Prepend(name).Any(static text => text.Contains('\uFFFD')),
             "ERR User names and rules must be valid UTF-8. To set a binary password, give its SHA-256 as #<hex>.");
-        CommandException.ThrowIf(
-            name.Length is 0 or > MaxNameLength, $"ERR a user name must have 1 to {MaxNameLength} characters");
+        CommandException.ThrowIf(name.Length == 0, "ERR a user name must not be empty");
+        var rowKey = CreateRowKey(name);
+        CommandException.ThrowIfOverLimit("ERR the user name is too long", rowKey.Length, Limits.MaxNameBytes);
 
         var rows = OpenRows(txn);
-        var rowKey = CreateRowKey(name);
         var row = rows.Find(rowKey)?.Value;
-
-        // Each rule is compared with the earlier ones.
         var requestedLength = rules.Sum(static rule => (long)rule.Length);
-        CommandException.ThrowIfOverLimit(
-            "ERR the rules are too long", requestedLength, MaxRequestedRulesLength, "characters");
-        var totalLength = requestedLength + (row?.Length ?? 0);
-        txn.Budget.Steps += totalLength * totalLength / CharacterPairsPerStep;
+        ThrowIfTooLarge(requestedLength + ((long)rules.Count * RuleOverheadBytes));
+        txn.Budget.Steps += (requestedLength + (row?.Length ?? 0)) / CharactersPerStep;
 
         var user = row is null ? CreateUser(txn, name) : Parse(name, row.Value.Span);
         foreach (var rule in User.MergeSelectorRules(rules))
         {
-            if (user.Apply(rule, commands) is { } error)
+            if (user.Apply(rule, commands, txn) is { } error)
             {
                 throw new CommandException($"ERR Error in ACL SETUSER modifier '{rule}': {error}");
             }
         }
 
-        var count = ReadCount(rows) + (row is null ? 1 : 0);
-        var storedRules = user.ToString();
-        CommandException.ThrowIf(
-            count > MaxUsers || storedRules.Length > MaxRulesLength,
-            $"ERR there can be at most {MaxUsers} users, each with at most {MaxRulesLength} characters of rules");
-        rows.Put(rowKey, new StoredUser { Id = user.Id, Rules = storedRules }.ToByteArray());
-        WriteCount(rows, count);
+        var newRow = new StoredUser { Id = user.Id, Rules = user.ToString() }.ToByteArray();
+        if (newRow.Length - (row?.Length ?? 0) is > 0 and var growthBytes)
+        {
+            var totalBytes = rows.Scan(KeyRange.All).Sum(static other => GetSize(other.Key, other.Value));
+            ThrowIfTooLarge(totalBytes + (row is null ? GetSize(rowKey, newRow) : growthBytes));
+        }
+
+        rows.Put(rowKey, newRow);
+        WriteCount(rows, ReadCount(rows) + (row is null ? 1 : 0));
     }
+
+    private static long GetSize(ReadOnlyMemory<byte> rowKey, ReadOnlyMemory<byte> row) =>
+        UserOverheadBytes + rowKey.Length + row.Length;
 
     private static OrderedRows OpenRows(Transaction txn) => txn.OpenReservedRows(ElementRow.UsersId);
 
@@ -183,6 +185,16 @@ internal sealed class UserStore(
         }
 
         return user;
+    }
+
+    private void ThrowIfTooLarge(long bytes)
+    {
+        var maxBytes = options.ClientMemoryBytes / ClientMemoryPerStoredByte;
+        if (bytes > maxBytes)
+        {
+            var error = CommandException.DescribeLimit("ERR the users and their rules are too large", bytes, maxBytes);
+            throw new CommandException($"{error}, which grows with {MemoryBudget.Setting}");
+        }
     }
 
     private User Parse(string name, ReadOnlySpan<byte> row) => Parse(name, StoredUser.Parser.ParseFrom(row), commands);
@@ -235,7 +247,7 @@ internal sealed class UserStore(
             return previous;
         }
 
-        var users = ParseUsers(rows);
+        var users = ParseUsers(rows, previous);
         var admitsEveryone = users.Count == 0 && options.RedisPassword is null;
         users.TryAdd(User.DefaultName, CreateDefaultUser());
         return new UserSnapshot(users.ToFrozenDictionary(), admitsEveryone, rows)
@@ -244,8 +256,19 @@ internal sealed class UserStore(
         };
     }
 
-    private Dictionary<string, User> ParseUsers(Row[] rows) => rows
-        .Where(row => !row.Key.Span.SequenceEqual(CountRowKey))
-        .Select(row => Parse(Encoding.UTF8.GetString(row.Key.Span), row.Value.Span))
-        .ToDictionary(user => user.Name);
+    // Only the users that have changed are parsed again, because any thread may have to wait for this.
+    private Dictionary<string, User> ParseUsers(Row[] rows, UserSnapshot? previous)
+    {
+        var previousRows = previous?.Rows.ToDictionary(row => Encoding.UTF8.GetString(row.Key.Span), row => row.Value);
+        var users = new Dictionary<string, User>(rows.Length);
+        foreach (var row in rows.Where(row => !row.Key.Span.SequenceEqual(CountRowKey)))
+        {
+            var name = Encoding.UTF8.GetString(row.Key.Span);
+            var isUnchanged =
+                previousRows?.TryGetValue(name, out var stored) == true && stored.Span.SequenceEqual(row.Value.Span);
+            users.Add(name, isUnchanged ? previous!.ByName[name] : Parse(name, row.Value.Span));
+        }
+
+        return users;
+    }
 }

@@ -132,9 +132,10 @@ public sealed class AclTests(FlushableCluster cluster)
     public async Task Too_many_rules_are_refused_even_if_they_repeat_each_other()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        var reply = await client.ExecuteAsync($"ACL SETUSER verbose{string.Concat(Enumerable.Repeat(" ~abc", 9_000))}");
+        var rules = string.Concat(Enumerable.Repeat($" ~{new string('a', 1_000_000)}", 34));
+        var reply = await client.ExecuteAsync($"ACL SETUSER verbose{rules}");
         await client.ExecuteAsync("ACL DELUSER verbose");
-        Assert.Equal("-ERR the rules are too long: 36000 characters, and the limit is 32768", reply);
+        Assert.Matches("^-ERR the users and their rules are too large: 34002210 bytes.*CLIENT_MEMORY_MB$", reply);
     }
 
     [Fact]

@@ -8,9 +8,6 @@ namespace KvStore.Node.Redis;
 /// <seealso cref="PendingEntryCommands"/>
 internal static class ConsumerGroupCommands
 {
-    /// <summary>The most entries that one read delivers or claims, because each one is a write.</summary>
-    public const int MaxDeliveries = 10_000;
-
     private const long UnknownEntriesRead = -1;
 
     private const string NoSuchStream =
@@ -170,8 +167,9 @@ internal static class ConsumerGroupCommands
             positions.Add((key, id.Span is [(byte)'>'] ? StreamId.Max : StreamArguments.ParseId(id)));
         }
 
+        var quota = new DeliveryQuota(read.Group, read.Consumer);
         return StreamReplies.FormatStreams(
-            positions.ConvertAll(position => ReadStream(txn, read, position.Key, position.AfterId)));
+            positions.ConvertAll(position => ReadStream(txn, read, quota, position.Key, position.AfterId)));
     }
 
     private static RedisStream GetStream(Transaction txn, ReadOnlyMemory<byte> key) =>
@@ -190,16 +188,16 @@ internal static class ConsumerGroupCommands
 
     // As in Redis, the maximum ID stands for ">", which reads new entries. Any other ID reads the consumer's history.
     private static (ReadOnlyMemory<byte> Key, Reply Entries, bool IsHistory) ReadStream(
-        Transaction txn, StreamReadRequest read, ReadOnlyMemory<byte> key, StreamId afterId)
+        Transaction txn, StreamReadRequest read, DeliveryQuota quota, ReadOnlyMemory<byte> key, StreamId afterId)
     {
         var (stream, group) = GetStreamAndGroup(txn, key, read.Group);
         var isHistory = afterId != StreamId.Max;
         var entries = read.ClaimMinIdleMs switch
         {
             _ when isHistory =>
-                StreamReplies.FormatEntries(stream, RedeliverPending(stream, group, read, afterId, txn.NowMs)),
-            { } minIdleMs => ClaimIdleThenDeliverNew(stream, group, read, minIdleMs, txn.NowMs),
-            null => StreamReplies.FormatEntries(stream, DeliverNew(stream, group, read, read.Count, txn.NowMs)),
+                StreamReplies.FormatEntries(stream, RedeliverPending(stream, group, read, quota, afterId, txn.NowMs)),
+            { } minIdleMs => ClaimIdleThenDeliverNew(stream, group, read, quota, minIdleMs, txn.NowMs),
+            null => StreamReplies.FormatEntries(stream, DeliverNew(stream, group, read, quota, read.Count, txn.NowMs)),
         };
 
         // The metadata is written now because the request can name the same stream again.
@@ -208,14 +206,19 @@ internal static class ConsumerGroupCommands
     }
 
     private static List<(StreamId Id, ReadOnlyMemory<byte>? Entry)> DeliverNew(
-        RedisStream stream, ConsumerGroup group, StreamReadRequest read, long count, long nowMs)
+        RedisStream stream, ConsumerGroup group, StreamReadRequest read, DeliveryQuota quota, long count, long nowMs)
     {
         var entries = new List<(StreamId Id, ReadOnlyMemory<byte>? Entry)>();
         if (group.LastDeliveredId < StreamId.Max)
         {
             var firstId = group.LastDeliveredId.Next;
-            foreach (var row in stream.Scan(firstId, StreamId.Max, count: Math.Min(count, MaxDeliveries)))
+            foreach (var row in stream.Scan(firstId, StreamId.Max, count: count))
             {
+                if (!quota.TryAdd(row.Value, entries.Count))
+                {
+                    break;
+                }
+
                 entries.Add((StreamRow.GetId(row), row.Value));
             }
         }
@@ -265,12 +268,18 @@ internal static class ConsumerGroupCommands
     // The CLAIM option. The longest-idle entries come first, and each reply item adds the entry's idle time and its
     // previous delivery count.
     private static Reply ClaimIdleThenDeliverNew(
-        RedisStream stream, ConsumerGroup group, StreamReadRequest read, long minIdleMs, long nowMs)
+        RedisStream stream,
+        ConsumerGroup group,
+        StreamReadRequest read,
+        DeliveryQuota quota,
+        long minIdleMs,
+        long nowMs)
     {
         var claimed = group.Pending.ScanDeliveredBy(nowMs - minIdleMs)
             .Select(item => (item.Id, Entry: stream.Get(item.Id), Pending: item.Entry))
             .Where(item => item.Entry is not null)
-            .Take((int)Math.Min(read.Count, MaxDeliveries))
+            .Take(int.CreateSaturating(read.Count))
+            .TakeWhile((item, index) => quota.TryAdd(item.Entry, index))
             .ToList();
         foreach (var (id, _, pending) in claimed)
         {
@@ -282,8 +291,8 @@ internal static class ConsumerGroupCommands
             group.TouchConsumer(read.Consumer, nowMs, isActive: true);
         }
 
-        var remaining = read.Count - claimed.Count;
-        var delivered = remaining > 0 ? DeliverNew(stream, group, read, remaining, nowMs) : [];
+        var remaining = claimed.Count > 0 && quota.IsExhausted ? 0 : read.Count - claimed.Count;
+        var delivered = remaining > 0 ? DeliverNew(stream, group, read, quota, remaining, nowMs) : [];
 
         // A read that is going to block must not write.
         if (read.BlockMs is null || claimed.Count + delivered.Count > 0)
@@ -304,15 +313,21 @@ internal static class ConsumerGroupCommands
 
     // Returns the consumer's own pending entries. An entry that was deleted from the stream is null.
     private static List<(StreamId Id, ReadOnlyMemory<byte>? Entry)> RedeliverPending(
-        RedisStream stream, ConsumerGroup group, StreamReadRequest read, StreamId afterId, long nowMs)
+        RedisStream stream,
+        ConsumerGroup group,
+        StreamReadRequest read,
+        DeliveryQuota quota,
+        StreamId afterId,
+        long nowMs)
     {
         var history = group.Pending.ScanConsumer(read.Consumer, afterId.Next)
-            .Take((int)Math.Min(read.Count, MaxDeliveries))
+            .Take(int.CreateSaturating(read.Count))
+            .Select(item => (item.Id, Entry: stream.Get(item.Id), Pending: item.Entry))
+            .TakeWhile((item, index) => quota.TryAdd(item.Entry, index))
             .ToList();
         var entries = new List<(StreamId Id, ReadOnlyMemory<byte>? Entry)>(history.Count);
-        foreach (var (id, pending) in history)
+        foreach (var (id, entry, pending) in history)
         {
-            var entry = stream.Get(id);
             entries.Add((id, entry));
             if (entry is not null)
             {

@@ -174,9 +174,8 @@ internal static class PendingEntryCommands
         var start = StreamArguments.ParseBound(request, 5, isUpper: false);
         var options = request.ParseOptions(6, "JUSTID", "COUNT 1");
         var justIds = options.Has("JUSTID");
-        var requestedCount = options.GetInteger("COUNT", InvalidCount, min: 1) ?? DefaultAutoClaimCount;
-        CommandException.ThrowIf(requestedCount > MaxAutoClaimCount, InvalidCount);
-        var count = (int)Math.Min(requestedCount, ConsumerGroupCommands.MaxDeliveries);
+        var count = options.GetInteger("COUNT", InvalidCount, min: 1) ?? DefaultAutoClaimCount;
+        CommandException.ThrowIf(count > MaxAutoClaimCount, InvalidCount);
         var (stream, group) = ConsumerGroupCommands.GetStreamAndGroup(txn, request[1], request[2]);
 
         // One extra entry is read to find the next start ID, which stays 0-0 if the scan reaches the end of the list.
@@ -184,15 +183,19 @@ internal static class PendingEntryCommands
         var nextStart = StreamId.Min;
         var claimed = new List<(StreamId Id, ReadOnlyMemory<byte>? Entry)>();
         var deletedIds = new List<Reply>();
+        var quota = new DeliveryQuota(request[2], consumer);
         foreach (var (scanned, (id, pending)) in group.Pending.Scan(start).Index())
         {
-            if (scanned == maxScanned || claimed.Count + deletedIds.Count == count)
+            var resultCount = claimed.Count + deletedIds.Count;
+            var isDone = scanned == maxScanned || resultCount == count;
+            var found = isDone ? null : stream.Get(id);
+            if (isDone || !quota.TryAdd(found, resultCount))
             {
                 nextStart = id;
                 break;
             }
 
-            if (stream.Get(id) is not { } entry)
+            if (found is not { } entry)
             {
                 group.Pending.Remove(id);
                 deletedIds.Add($"{id}");

@@ -6,11 +6,11 @@ namespace KvStore.Node.Redis;
 /// <summary>The options of <c>XADD</c> and <c>XTRIM</c>, and the trimming that they request.</summary>
 internal sealed class StreamWriteOptions
 {
-    // Each trimmed entry is a mutation in the command's log entry. Any excess beyond this is left for the next trim.
-    private const int MaxTrimmedEntries = 100_000;
-
     // Approximate trimming removes multiples of this, the default number of entries in a Redis stream node.
     private const int EntriesPerNode = 100;
+
+    // What an approximate trim removes at most without LIMIT, as in Redis.
+    private const int DefaultLimit = 100 * EntriesPerNode;
 
     private readonly StreamDeletePolicy _policy;
     private readonly long? _limit;
@@ -101,7 +101,7 @@ internal sealed class StreamWriteOptions
             return 0;
         }
 
-        var limit = _limit is null or 0 ? MaxTrimmedEntries : Math.Min(_limit.Value, MaxTrimmedEntries);
+        var limit = !_isApproximate || _limit == 0 ? long.MaxValue : _limit ?? DefaultLimit;
         var maxRemoved = Math.Min(excess, limit);
 
         // With DELREF or ACKED, Redis examines entries one by one, so an approximate trim stops at a node boundary only
@@ -113,13 +113,19 @@ internal sealed class StreamWriteOptions
             return 0;
         }
 
-        var maxScanned = _policy == StreamDeletePolicy.AcknowledgedOnly ? MaxTrimmedEntries : maxRemoved;
         var remover = new StreamEntryRemover(stream, _policy);
         var maxRemovableId = remover.MaxRemovableId;
         var maxId = _minId <= maxRemovableId ? _minId.Value.Previous : maxRemovableId;
+        if (!remover.ChecksGroups)
+        {
+            var count = Round(_minId is null ? maxRemoved : stream.CountEntries(maxId, limit: maxRemoved));
+            stream.TrimOldest(count);
+            return count;
+        }
+
         var removed = new List<StreamId>();
         StreamId? firstRetained = null;
-        foreach (var row in stream.Scan(StreamId.Min, maxId, count: maxScanned))
+        foreach (var row in stream.Scan(StreamId.Min, maxId))
         {
             var id = stream.GetIdOnly(row);
             if (remover.IsStillReferenced(id))
@@ -135,14 +141,13 @@ internal sealed class StreamWriteOptions
             }
         }
 
-        if (trimsWholeNodes && removed.Count < stream.Count)
-        {
-            removed = removed[..(removed.Count / EntriesPerNode * EntriesPerNode)];
-        }
-
+        removed = removed[..(int)Round(removed.Count)];
         removed.ForEach(remover.RemoveReferences);
         stream.Trim(removed, firstRetained);
         return removed.Count;
+
+        long Round(long count) =>
+            trimsWholeNodes && count < stream.Count ? count / EntriesPerNode * EntriesPerNode : count;
     }
 
     private static long ParseNonNegative(Arguments request, int index, string negativeError)

@@ -50,8 +50,9 @@ public sealed class ConsumerGroup(RedisStream stream, ReadOnlyMemory<byte> name,
     public void Delete()
     {
         Collection.RemoveRow(GetGroupKey(Name));
-        stream.RemoveRows(_consumerPrefix);
-        Pending.Clear();
+        byte[] tags =
+            [StreamRow.ConsumerTag, StreamRow.PendingTag, StreamRow.PendingByConsumerTag, StreamRow.PendingByTimeTag];
+        stream.RemoveRows(Array.ConvertAll(tags, tag => StreamRow.CreatePrefix(tag, Name.Span)));
     }
 
     /// <summary>Counts the group's consumers, in O(log n).</summary>

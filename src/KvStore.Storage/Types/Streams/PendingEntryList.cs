@@ -53,7 +53,9 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
 
     /// <summary>Returns the item for an ID, or null if the entry is not pending.</summary>
     public PendingEntry? Find(StreamId id) =>
-        Rows.Find(StreamRow.CreateKey(_prefix, id)) is { } row ? PendingEntry.Parser.ParseFrom(row.Value.Span) : null;
+        stream.Collection.Get(StreamRow.CreateKey(_prefix, id)) is { } stored
+            ? PendingEntry.Parser.ParseFrom(stored.Span)
+            : null;
 
     /// <summary>Lazily enumerates the items in an inclusive ID range.</summary>
     /// <param name="to">The highest ID, or null for no limit.</param>
@@ -120,15 +122,6 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
         RemoveFromIndexes(id, entry);
         stream.Collection.RemoveRow(StreamRow.CreateKey(_prefix, id));
         return true;
-    }
-
-    /// <summary>Removes all items and their index rows.</summary>
-    internal void Clear()
-    {
-        foreach (var tag in (byte[])[StreamRow.PendingTag, StreamRow.PendingByConsumerTag, StreamRow.PendingByTimeTag])
-        {
-            stream.RemoveRows(StreamRow.CreatePrefix(tag, group.Name.Span));
-        }
     }
 
     // An index row lacks its item only if the transaction has become too large, and then the result is discarded.

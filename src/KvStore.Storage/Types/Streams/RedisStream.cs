@@ -7,6 +7,9 @@ namespace KvStore.Storage;
 /// </summary>
 public sealed class RedisStream(StoredCollection collection) : RedisCollection(collection)
 {
+    // Fewer rows than this are always deleted one by one.
+    private const int MinRowsToRewrite = 1_000;
+
     /// <summary>The ID of the last entry ever added, unless <c>XSETID</c> has changed it.</summary>
     public StreamId LastId
     {
@@ -98,6 +101,11 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
         return Metadata.EntriesAdded - Count + (id == firstId ? 1 : 0);
     }
 
+    /// <summary>Counts the entries up to and including an ID, in O(log n).</summary>
+    /// <param name="limit">The count at which to stop.</param>
+    public long CountEntries(StreamId to, long limit) =>
+        LowerBound > to ? 0 : Collection.Rows.Count(StreamRow.GetRange(EntryPrefix, LowerBound, to), limit);
+
     /// <summary>Returns whether the stream is non-empty and an entry at or after an ID was deleted.</summary>
     public bool HasTombstonesFrom(StreamId id) => Count > 0 && MaxDeletedId > StreamId.Min && MaxDeletedId >= id;
 
@@ -153,6 +161,23 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
         }
     }
 
+    /// <summary>Deletes the oldest entries. The cost is the lesser of deleting them and of copying the rest.</summary>
+    /// <param name="count">At most the number of entries.</param>
+    public void TrimOldest(long count)
+    {
+        if (count >= MinRowsToRewrite
+            && Collection.GetByRank(StreamRow.GetRange(EntryPrefix, LowerBound, StreamId.Max), count - 1) is { } row
+            && GetIdOnly(row) is var lastId
+            && TryRewriteWithout([StreamRow.GetRange(EntryPrefix, StreamId.Min, lastId)], count))
+        {
+            Metadata.Count -= count;
+            LowerBound = lastId.Next;
+            return;
+        }
+
+        Trim([.. Scan(StreamId.Min, StreamId.Max, count: count).Select(entry => GetIdOnly(entry))]);
+    }
+
     /// <summary>Returns the ID of a row just read, whose fields then do not count toward the read limit.</summary>
     public StreamId GetIdOnly(in Row row)
     {
@@ -160,16 +185,58 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
         return StreamRow.GetId(row);
     }
 
-    /// <summary>Deletes the rows with a prefix, which must not be entries.</summary>
-    public void RemoveRows(byte[] prefix)
+    /// <summary>Deletes the rows with any of several prefixes, which must not be entries.</summary>
+    /// <param name="prefixes">In ascending order. None starts with another.</param>
+    public void RemoveRows(params byte[][] prefixes)
     {
-        foreach (var row in Collection.Rows.Scan(KeyRange.WithPrefix(prefix)).ToList())
+        var ranges = Array.ConvertAll(prefixes, prefix => KeyRange.WithPrefix(prefix));
+        var rowCount = ranges.Sum(range => Collection.Rows.Count(range));
+        if (rowCount >= MinRowsToRewrite && TryRewriteWithout(ranges, rowCount))
         {
-            Collection.RemoveRow(row.Key);
+            return;
+        }
+
+        foreach (var key in ranges.SelectMany(range => Collection.Rows.Scan(range)).Select(row => row.Key).ToList())
+        {
+            Collection.RemoveRow(key);
         }
     }
 
     private static ByteString ToByteString(StreamId id) => UnsafeByteOperations.UnsafeWrap(id.ToBytes());
+
+    // Moves all rows outside of some ascending ranges to a new ID, unless that would write more than deleting the rows
+    // in them. The log can delete all rows of an ID at once, but not a range of them.
+    private bool TryRewriteWithout(KeyRange[] ranges, long removedCount)
+    {
+        var gaps = new List<KeyRange>();
+        var rest = KeyRange.All;
+        foreach (var range in ranges)
+        {
+            gaps.Add(rest with { End = range.Start.ToArray() });
+            rest = new KeyRange(range.End);
+        }
+
+        // The rest of the transaction keeps at least half of its read limit.
+        var readBytesBefore = Transaction.Budget.RemainingReadBytes;
+        var maxKeptBytes = Math.Min(removedCount * ExecutionBudget.ElementOverheadBytes, readBytesBefore / 2);
+        var kept = new List<Row>();
+        foreach (var row in gaps.Append(rest).SelectMany(gap => Collection.Rows.Scan(gap)))
+        {
+            if (readBytesBefore - Transaction.Budget.RemainingReadBytes > maxKeptBytes)
+            {
+                Transaction.Budget.RemainingReadBytes = readBytesBefore;
+                return false;
+            }
+
+            kept.Add(row);
+        }
+
+        var entryCount = Count;
+        Collection.Clear();
+        Metadata.Count = entryCount;
+        kept.ForEach(row => Collection.PutRow(row.Key, row.Value));
+        return true;
+    }
 
     private Row? FindRow(StreamId id) => Collection.Rows.Find(StreamRow.CreateKey(EntryPrefix, id));
 }

@@ -10,6 +10,9 @@ public sealed class StreamEntryRemover(RedisStream stream, StreamDeletePolicy po
     private readonly List<ConsumerGroup> _groups =
         policy == StreamDeletePolicy.KeepReferences ? [] : [.. ConsumerGroup.GetAll(stream)];
 
+    /// <summary>Whether any group must be consulted about each entry.</summary>
+    public bool ChecksGroups => _groups.Count > 0;
+
     /// <summary>An ID above which the policy keeps every entry, because some group has yet to read it.</summary>
     public StreamId MaxRemovableId => policy == StreamDeletePolicy.AcknowledgedOnly && _groups.Count > 0
         ? _groups.Min(group => group.LastDeliveredId)

@@ -9,9 +9,6 @@ namespace KvStore.Rdb;
 /// </summary>
 public static class RdbPayload
 {
-    /// <summary>The size limit of a payload: a request's, less room for the key and the other arguments.</summary>
-    public const int MaxBytes = Limits.MaxRequestBytes - (1 << 20);
-
     private const ushort BaseVersion = 6; // Redis 2.8.
     private const ushort StreamVersion = 9; // Redis 5.
     private const ushort FunctionVersion = 10; // Redis 7.

@@ -158,7 +158,7 @@ public sealed class BitmapTests
         Assert.Equal(":67108864", store.Run("STRLEN", "a"));
         Assert.StartsWith("-ERR string exceeds", store.Run("SETBIT", "a", $"{MaxBits}", "1"));
         Assert.StartsWith("-ERR string exceeds", store.Run("BITFIELD", "a", "SET", "u8", $"{MaxBits - 7}", "1"));
-        Assert.StartsWith("-ERR LCS inputs are too long", store.Run("LCS", "a", "a"));
+        Assert.StartsWith("-ERR the command reads too much", store.Run("LCS", "a", "a"));
         Assert.Equal($":{MaxBits - 1}", store.Run("BITPOS", "a", "1"));
     }
 }

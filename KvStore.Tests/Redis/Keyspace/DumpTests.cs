@@ -78,14 +78,14 @@ public sealed class DumpTests
         using var store = new CommandHarness();
         var value = new string('x', 1 << 20);
         store.Run("SET", "a", value);
-        for (var i = 0; i < 79; i++)
+        for (var i = 0; i < 80; i++)
         {
             store.Run("RPUSH", "b", value);
         }
 
         Assert.Equal("+OK", store.Run("EVAL", CopyScript, "2", "a", "c", "0"));
         Assert.Equal(":1048576", store.Run("STRLEN", "c"));
-        Assert.StartsWith("-ERR the DUMP payload is too large", store.Run("DUMP", "b"));
+        Assert.StartsWith("-ERR the reply is too large", store.Run("DUMP", "b"));
     }
 
     // The format that DUMP once had: protobuf rows, a version byte and an XXH3 hash. It named internal fields.

@@ -1,4 +1,5 @@
 using KvStore.Rdb;
+using KvStore.Storage;
 
 namespace KvStore.Cli.Import;
 
@@ -8,7 +9,7 @@ namespace KvStore.Cli.Import;
 internal sealed class ReplicationClient : IDisposable
 {
     // A node rejects larger requests, so they are skipped. Verification then finds the affected key.
-    private const int MaxCommandBytes = RdbPayload.MaxBytes;
+    private const int MaxCommandBytes = Limits.MaxRequestBytes;
 
     private const string EofMarkerPrefix = "$EOF:";
 

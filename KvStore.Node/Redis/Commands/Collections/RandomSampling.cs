@@ -6,8 +6,8 @@ namespace KvStore.Node.Redis;
 /// <summary>Uniform sampling for <c>HRANDFIELD</c>, <c>SRANDMEMBER</c>, <c>ZRANDMEMBER</c> and <c>SPOP</c>.</summary>
 internal static class RandomSampling
 {
-    /// <summary>The limit on a negative count, whose reply is not bounded by the size of the collection.</summary>
-    public const int MaxSamplesWithRepetition = 100_000;
+    // A sample is drawn into a list, and then becomes an item of the reply.
+    private const long SampleBytes = 2 * ExecutionBudget.ElementOverheadBytes;
 
     // A sample of more than one element in this many is cheaper to take from a full scan.
     private const int MinElementsPerLookup = 4;
@@ -25,7 +25,7 @@ internal static class RandomSampling
         CommandException.ThrowIf(request.Count > (withValues ? 4 : 3));
         var count = request.GetOptionalInteger(2);
         CommandException.ThrowIf(
-            count is < -MaxSamplesWithRepetition or > long.MaxValue / 2, "ERR value is out of range");
+            count is < -long.MaxValue / 2 or > long.MaxValue / 2, "ERR value is out of range");
         return count;
     }
 
@@ -37,6 +37,14 @@ internal static class RandomSampling
         where T : struct
     {
         var size = int.CreateSaturating(Math.Abs(count));
+
+        // With repetitions, the size of the collection does not bound that of the sample.
+        txn.Budget.RemainingReadBytes -= count < 0 ? size * SampleBytes : 0;
+        if (txn.Budget.IsTooLarge)
+        {
+            return [];
+        }
+
         txn.Budget.Steps += count < 0 ? size : Math.Min(size, population.Count);
         if (size > population.Count / MinElementsPerLookup)
         {

@@ -125,7 +125,7 @@ internal static class SetCommands
             return set?.GetAt(Random.Shared.NextInt64(set.Count));
         }
 
-        CommandException.ThrowIf(count < -RandomSampling.MaxSamplesWithRepetition, "ERR value is out of range");
+        CommandException.ThrowIf(count == long.MinValue, "ERR value is out of range");
         return set is null ? Array.Empty<Reply>() : Reply.Array(Draw(txn, set, count).Select(member => (Reply)member));
     }
 

@@ -11,8 +11,6 @@ namespace KvStore.Node.Redis;
 /// </summary>
 internal static class DumpCommands
 {
-    private const int MaxGroupOrConsumerNameBytes = short.MaxValue;
-
     // Decoding this many payload bytes takes about as long as reading a row; see ExecutionBudget.Steps.
     private const int BytesPerStep = 64;
 
@@ -36,7 +34,7 @@ internal static class DumpCommands
 
         // If the read limit was exceeded, the value is incomplete and the caller replaces this reply with an error.
         var payload = txn.Budget.IsTooLarge ? [] : RdbPayload.Write(value);
-        CommandException.ThrowIfOverLimit("ERR the DUMP payload is too large", payload.Length, RdbPayload.MaxBytes);
+        CommandException.ThrowIfOverLimit("ERR the reply is too large", payload.Length, Reply.MaxArrayBytes);
         return payload;
     }
 
@@ -80,7 +78,7 @@ internal static class DumpCommands
     {
         try
         {
-            var value = RdbPayload.Read(payload, Limits.MaxRequestBytes, txn);
+            var value = RdbPayload.Read(payload, txn.Budget.RemainingReadBytes, txn);
             ValidateSizes(value);
             return value;
         }
@@ -111,8 +109,7 @@ internal static class DumpCommands
             group => group.Consumers.Select(consumer => consumer.Name).Append(group.Name));
         foreach (var name in names)
         {
-            CommandException.ThrowIfOverLimit(
-                "ERR a group or consumer name is too long", name.Length, MaxGroupOrConsumerNameBytes);
+            StreamArguments.ValidateName(name);
         }
     }
 }

@@ -10,7 +10,6 @@ namespace KvStore.Node.Redis;
 /// </summary>
 internal static class SortCommands
 {
-    private const int MaxLookups = 1_000_000;
     private const int KeyBytesPerStep = 1 << 10;
 
     private const AclCategories Categories =
@@ -87,9 +86,15 @@ internal static class SortCommands
         var elements = CollectionElements
             .Enumerate(txn, request[1], isDescending, keepsOrder ? offset : 0, keepsOrder ? limit : long.MaxValue)
             .ToList();
-        var lookups = (long)elements.Count * (getPatterns.Count + (byPattern is null ? 0 : 1));
-        CommandException.ThrowIfOverLimit("ERR SORT would look up too many values", lookups, MaxLookups, "values");
-        txn.Budget.Steps += lookups;
+        var pageCount = keepsOrder ? elements.Count : Math.Clamp(elements.Count - offset, 0, limit);
+        var lookups = (pageCount * getPatterns.Count) + (byPattern is null || keepsOrder ? 0 : elements.Count);
+        txn.Budget.RemainingReadBytes -= lookups * ExecutionBudget.ElementOverheadBytes;
+        if (txn.Budget.IsTooLarge)
+        {
+            return [];
+        }
+
+        txn.Budget.Steps += Math.Max(lookups, elements.Count);
 
         var page = keepsOrder
             ? elements
@@ -153,11 +158,12 @@ internal static class SortCommands
         var arrow = suffix.IndexOf("->"u8);
         var field = arrow < 0 ? [] : suffix[(arrow + 2)..];
         byte[] key = [.. text[..asterisk], .. element.Span, .. field.IsEmpty ? suffix : suffix[..arrow]];
-        if (key.Length > Limits.MaxKeyBytes)
+        if (key.Length > Limits.MaxKeyBytes || txn.Budget.IsTooLarge)
         {
             return null;
         }
 
+        txn.Budget.RemainingReadBytes -= key.Length; // The read set keeps a copy.
         var row = txn.Read(key);
         if (field.IsEmpty)
         {

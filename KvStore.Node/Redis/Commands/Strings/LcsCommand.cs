@@ -7,9 +7,6 @@ namespace KvStore.Node.Redis;
 /// <summary>The <c>LCS</c> command: the longest common subsequence of two strings.</summary>
 internal static class LcsCommand
 {
-    // Bounds the dynamic programming table, which then takes a few tens of milliseconds to fill.
-    private const int MaxCells = 1 << 24;
-
     // Filling this many cells takes about as long as reading a row; see ExecutionBudget.Steps.
     private const int CellsPerStep = 400;
 
@@ -28,11 +25,19 @@ internal static class LcsCommand
         CommandException.ThrowIf(
             options.Has("LEN") && options.Has("IDX"),
             "ERR If you want both the length and indexes, please just use IDX.");
-        var cells = (long)a.Length * b.Length;
-        CommandException.ThrowIfOverLimit("ERR LCS inputs are too long", cells, MaxCells, "pairs of bytes");
-        txn.Budget.Steps += (cells + a.Length + b.Length) / CellsPerStep;
 
-        var matches = FindMatches(a.Span, b.Span);
+        // The table counts toward the read limit while it exists.
+        var tableBytes = ((long)a.Length * b.Length / 8) + ((long)b.Length * sizeof(int));
+        txn.Budget.RemainingReadBytes -= tableBytes;
+        if (txn.Budget.IsTooLarge)
+        {
+            return Reply.Null; // The caller replaces this reply with an error.
+        }
+
+        CommandException.ThrowIfOverLimit("ERR the table of LCS is too large", tableBytes, Array.MaxLength);
+        txn.Budget.RequireDedicatedThreadIfLarge(tableBytes);
+        var matches = FindMatches(txn, a.Span, b.Span);
+        txn.Budget.RemainingReadBytes += tableBytes;
         long totalLength = matches.Sum(match => match.Length);
         if (options.Has("LEN"))
         {
@@ -67,9 +72,9 @@ internal static class LcsCommand
     }
 
     // Returns the contiguous runs of the subsequence from last to first, the order in which Redis lists them.
-    private static List<Match> FindMatches(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b)
+    private static List<Match> FindMatches(Transaction txn, ReadOnlySpan<byte> a, ReadOnlySpan<byte> b)
     {
-        var lengths = ComputePrefixLengths(a, b);
+        var skipsInA = ComputeSkips(txn, a, b);
         var matches = new List<Match>();
         var i = a.Length;
         var j = b.Length;
@@ -81,13 +86,14 @@ internal static class LcsCommand
                 runLength++;
             }
 
+            var cell = ((long)(i - 1) * b.Length) + j - 1;
             if (runLength > 0)
             {
                 i -= runLength;
                 j -= runLength;
                 matches.Add(new Match(i, j, runLength));
             }
-            else if (lengths[i - 1, j] > lengths[i, j - 1])
+            else if ((skipsInA[cell / 8] & (1 << (int)(cell % 8))) != 0)
             {
                 i--;
             }
@@ -100,21 +106,37 @@ internal static class LcsCommand
         return matches;
     }
 
-    // Cell [i, j] is the length of the longest common subsequence of a[..i] and b[..j].
-    private static ushort[,] ComputePrefixLengths(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b)
+    // Returns a bit for each pair of bytes, row by row. Bit [i, j] is set if the prefixes that end with a[i] and b[j]
+    // have a longer common subsequence without a[i] than without b[j].
+    private static byte[] ComputeSkips(Transaction txn, ReadOnlySpan<byte> a, ReadOnlySpan<byte> b)
     {
-        var lengths = new ushort[a.Length + 1, b.Length + 1];
-        for (var i = 0; i < a.Length; i++)
+        var skips = new byte[((long)a.Length * b.Length / 8) + 1];
+        var lengths = new int[b.Length]; // Of the current row before j, and of the previous row from j on.
+        var cell = 0L;
+        var unchargedCells = 0;
+        foreach (var byteOfA in a)
         {
-            for (var j = 0; j < b.Length; j++)
+            var left = 0;
+            var diagonal = 0;
+            for (var j = 0; j < b.Length; j++, cell++)
             {
-                lengths[i + 1, j + 1] = a[i] == b[j]
-                    ? (ushort)(lengths[i, j] + 1)
-                    : Math.Max(lengths[i, j + 1], lengths[i + 1, j]);
+                var above = lengths[j];
+                if (above > left)
+                {
+                    skips[cell / 8] |= (byte)(1 << (int)(cell % 8));
+                }
+
+                left = byteOfA == b[j] ? diagonal + 1 : Math.Max(above, left);
+                lengths[j] = left;
+                diagonal = above;
             }
+
+            unchargedCells += 1 + b.Length;
+            txn.Budget.Steps += unchargedCells / CellsPerStep;
+            unchargedCells %= CellsPerStep;
         }
 
-        return lengths;
+        return skips;
     }
 
     private readonly record struct Match(int StartInA, int StartInB, int Length);

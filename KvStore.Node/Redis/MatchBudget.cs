@@ -12,8 +12,11 @@ internal sealed class MatchBudget
     /// <summary>Some tens of milliseconds of work.</summary>
     public const long BaseOperations = 16_000_000;
 
-    // Enough for a few searches of a channel name of the maximum length, or for hundreds of prefixes.
-    private const long OperationsPerName = 4 * Limits.MaxNameBytes;
+    /// <summary>The length of name for which the limits are sized. A longer one can exhaust them.</summary>
+    public const int LongNameBytes = 1 << 10;
+
+    // Enough for a few searches of a long name, or for hundreds of prefixes.
+    private const long OperationsPerName = 4 * LongNameBytes;
     private const long OperationsPerStep = 400;
 
     private readonly Transaction? _txn;

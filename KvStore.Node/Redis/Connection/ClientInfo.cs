@@ -5,6 +5,11 @@ namespace KvStore.Node.Redis;
 /// <summary>Formats a connection as a line of <c>CLIENT LIST</c>.</summary>
 internal static class ClientInfo
 {
+    private const int MaxListedLength = 4 << 10;
+
+    /// <summary>Cuts a name for a listing or a log, which can hold thousands that no client is charged for.</summary>
+    public static string Shorten(string name) => name.Length > MaxListedLength ? name[..MaxListedLength] : name;
+
     /// <summary>
     /// Returns the line. Fields that are not measured have constant values, as some clients require them.
     /// </summary>
@@ -18,7 +23,8 @@ internal static class ClientInfo
         var multiBytes = connection.Multi?.HeldBytes ?? 0;
         var requestBytes = Math.Max(account.GetBytes(MemoryUse.Request) - multiBytes, 0);
         return $"id={connection.Id} addr={connection.RemoteAddress} laddr={connection.LocalAddress} fd=-1 "
-            + $"name={connection.Name} age={ageSeconds:0} idle={idleSeconds:0} flags={FormatFlags(connection)} "
+            + $"name={Shorten(connection.Name)} "
+            + $"age={ageSeconds:0} idle={idleSeconds:0} flags={FormatFlags(connection)} "
             + $"db={connection.Database} sub={connection.CountSubscriptions(ChannelKind.Plain)} "
             + $"psub={connection.CountSubscriptions(ChannelKind.Pattern)} "
             + $"ssub={connection.CountSubscriptions(ChannelKind.Sharded)} "
@@ -28,9 +34,9 @@ internal static class ClientInfo
             + $"argv-mem={account.GetBytes(MemoryUse.Commands)} multi-mem={multiBytes} obl=0 oll=0 "
             + $"omem={outputBytes} tot-mem={account.Bytes} events=r "
             + $"cmd={connection.Calls.Current?.Name ?? "NULL"} "
-            + $"user={connection.Session.User?.Name ?? User.DefaultName} "
+            + $"user={Shorten(connection.Session.User?.Name ?? User.DefaultName)} "
             + $"redir=-1 resp={(connection.Replies.IsResp3 ? 3 : 2)} "
-            + $"lib-name={connection.LibraryName} lib-ver={connection.LibraryVersion}\n";
+            + $"lib-name={Shorten(connection.LibraryName)} lib-ver={Shorten(connection.LibraryVersion)}\n";
     }
 
     private static string FormatFlags(RedisConnection connection)

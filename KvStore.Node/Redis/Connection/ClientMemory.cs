@@ -12,9 +12,8 @@ internal sealed class ClientMemory(RedisConnection connection)
 {
     private const int TransactionStepBytes = 256 << 10; // What a large transaction reserves ahead.
 
-    // Estimates of the objects that surround a name or a key.
-    private const int NameOverheadBytes = 128;
-    private const int BlockingKeyBytes = 256;
+    private const int BlockingKeyBytes = 256; // An estimate of the objects that surround a key.
+    private const int LargeSessionBytes = 256 << 10; // About a thousand subscriptions.
 
     private readonly MemoryAccount _account = connection.Account;
     private MemoryCharge _request = new(connection.Account, MemoryUse.Request);
@@ -28,6 +27,9 @@ internal sealed class ClientMemory(RedisConnection connection)
     /// <summary>Whether <see cref="SettleAsync"/> must run after the current request.</summary>
     public bool MustSettle => _request.Bytes != 0 || _borrowedBytes != 0 || connection.Multi is not null;
 
+    /// <summary>Whether a pass over the client's subscriptions or prefixes would hold up a socket thread.</summary>
+    public bool HasLargeSession => _account.GetBytes(MemoryUse.State) > LargeSessionBytes;
+
     /// <summary>Returns the error for a command that has found no room.</summary>
     /// <param name="subject">What needed the memory, such as "The request".</param>
     public static string DescribeShortage(MemoryBudget budget, string subject, long bytes) =>
@@ -40,18 +42,8 @@ internal sealed class ClientMemory(RedisConnection connection)
     {
         UpdateBorrowed(_account.GetBytes(MemoryUse.ReadAhead));
         var textLength = connection.Name.Length + connection.LibraryName.Length + connection.LibraryVersion.Length;
-        var bytes = parserBytes + (textLength * sizeof(char));
-        if (connection.WatchedKeys.Count > 0)
-        {
-            bytes += connection.WatchedKeys.Sum(static watched => watched.Key.Key.Length + NameOverheadBytes);
-        }
-
-        if (connection.Tracking?.Prefixes is { } prefixes)
-        {
-            bytes += prefixes.Sum(static prefix => prefix.Length + NameOverheadBytes);
-        }
-
-        _session.Set(bytes);
+        var keyBytes = (connection.WatchedKeys?.Bytes ?? 0) + (connection.Tracking?.Prefixes?.Bytes ?? 0);
+        _session.Set(parserBytes + (textLength * sizeof(char)) + keyBytes);
     }
 
     /// <summary>Notes that the request or transaction has arrived, so that its memory is up to the node.</summary>

@@ -43,7 +43,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         Reads = new ClientReads(this);
         Calls = new CallRecorder(this);
         Memory = new ClientMemory(this);
-        Account.Describe = () => $"the Redis client id={Id} addr={RemoteAddress} name={Name} "
+        Account.Describe = () => $"the Redis client id={Id} addr={RemoteAddress} name={ClientInfo.Shorten(Name)} "
             + $"user={(HasSession ? Session.User?.Name : null)}";
     }
 
@@ -104,7 +104,8 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <summary>The commands queued since <c>MULTI</c>, or null outside a transaction.</summary>
     public MultiState? Multi { get; set; }
 
-    public List<WatchedKey> WatchedKeys { get; set; } = [];
+    /// <summary>The keys that the next <c>EXEC</c> checks, or null if there are none.</summary>
+    public WatchedKeySet? WatchedKeys { get; set; }
 
     /// <summary>The client's pub/sub state, or null if it has never subscribed.</summary>
     public Subscriber? Subscriber { get; private set; }
@@ -437,6 +438,11 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// </summary>
     public async ValueTask DisposeAsync()
     {
+        if (Memory.HasLargeSession)
+        {
+            await Task.Yield();
+        }
+
         Invalidations.Close();
         Subscriber?.Changed = null;
         UnsubscribeAll();

@@ -14,12 +14,15 @@ namespace KvStore.Node.Redis;
 internal readonly record struct WatchedKey(
     DatabaseKey Key, int Namespace, long AssignedIndex, LogPosition? Position, long FieldCount, long Sequence)
 {
+    private const int KeyBytesPerStep = 1 << 10;
+
     /// <summary>Stands for the keys that the client watched on an earlier leader. It counts as changed.</summary>
     public static WatchedKey Lost { get; } = new() { Sequence = -1 };
 
     /// <summary>Captures the current state of a key in the selected database.</summary>
     public static WatchedKey Capture(Transaction txn, ReadOnlySpan<byte> key)
     {
+        txn.Budget.Steps += key.Length / KeyBytesPerStep;
         var copy = key.ToArray();
         var row = txn.Read(key);
         return new WatchedKey(

@@ -63,7 +63,8 @@ internal sealed class RelayAttachment(RedisConnection connection, RelayedSession
         }
         else
         {
-            connection.WatchedKeys = [WatchedKey.Lost];
+            connection.WatchedKeys = new WatchedKeySet();
+            connection.WatchedKeys.Add(WatchedKey.Lost);
         }
 
         return true;
@@ -115,7 +116,7 @@ internal sealed class RelayAttachment(RedisConnection connection, RelayedSession
             ? new SessionSettings.TrackingSettings(
                 tracking.Redirect?.ClientId, tracking.Prefixes, tracking.IsOptIn, tracking.IsOptOut, tracking.IsNoLoop)
             : null,
-        connection.WatchedKeys.Count > 0,
+        connection.WatchedKeys is not null,
         connection.Replies.AreDisabled);
 
     // The replies that are still queued belong to the next leader, so this writes nothing but messages.

@@ -291,6 +291,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     private bool ShouldYieldBefore(Arguments request) =>
         request.Count > RedisConnection.MaxKeysPerYield
         || request.OwnsMemory
+        || _memory.HasLargeSession
         || (Thread.CurrentThread.IsThreadPoolThread
             && ++_threadPoolRequestCount % RedisConnection.MaxKeysPerYield == 0);
 

@@ -255,10 +255,10 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     }
 
     private static long GetMaxOperations(ReadOnlySpan<byte> pattern) =>
-        Glob.GetMaxOperations(pattern, Limits.MaxNameBytes);
+        Glob.GetMaxOperations(pattern, MatchBudget.LongNameBytes);
 
-    // Only the channel of a keyspace event is long enough to exhaust this. The margin is for concurrent subscriptions,
-    // which can exceed the limit together.
+    // Only a channel of several kilobytes can exhaust this. The margin is also for concurrent subscriptions, which can
+    // exceed the limit together.
     private static MatchBudget CreateMessageBudget() => new(4 * MaxPatternOperations);
 
     // The message is serialized once and shared by all subscribers.

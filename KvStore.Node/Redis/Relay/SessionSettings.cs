@@ -48,7 +48,7 @@ internal readonly record struct SessionSettings(
 
     /// <summary>The options of <c>CLIENT TRACKING ON</c>.</summary>
     internal readonly record struct TrackingSettings(
-        long? RedirectId, IReadOnlyList<ByteString>? Prefixes, bool IsOptIn, bool IsOptOut, bool IsNoLoop)
+        long? RedirectId, PrefixSet? Prefixes, bool IsOptIn, bool IsOptOut, bool IsNoLoop)
     {
         public List<Reply> ToOptions()
         {
@@ -56,7 +56,7 @@ internal readonly record struct SessionSettings(
             (string Name, bool IsSet)[] flags =
                 [("BCAST", Prefixes is not null), ("OPTIN", IsOptIn), ("OPTOUT", IsOptOut), ("NOLOOP", IsNoLoop)];
             options.AddRange(flags.Where(flag => flag.IsSet).Select(flag => (Reply)flag.Name));
-            options.AddRange((Prefixes ?? []).SelectMany(prefix => new Reply[] { "PREFIX", prefix.Memory }));
+            options.AddRange((Prefixes?.All ?? []).SelectMany(prefix => new Reply[] { "PREFIX", prefix.Memory }));
             return options;
         }
     }

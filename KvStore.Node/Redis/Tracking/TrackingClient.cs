@@ -16,7 +16,7 @@ internal sealed class TrackingClient(InvalidationQueue ownQueue)
     public InvalidationQueue? Redirect { get; set; }
 
     /// <summary>The key prefixes in broadcast mode, or null in the default mode, which tracks the keys read.</summary>
-    public IReadOnlyList<ByteString>? Prefixes { get; set; }
+    public PrefixSet? Prefixes { get; set; }
 
     /// <summary>Whether only reads that follow <c>CLIENT CACHING YES</c> are tracked.</summary>
     public bool IsOptIn { get; set; }

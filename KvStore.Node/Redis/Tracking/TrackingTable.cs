@@ -151,8 +151,7 @@ internal sealed class TrackingTable
             _charge.Set(_bytes);
         }
 
-        var broadcastClients = _broadcastClients.Where(
-            client => client.Prefixes!.Any(prefix => key.Span.StartsWith(prefix.Span)));
+        var broadcastClients = _broadcastClients.Where(client => client.Prefixes!.Matches(key));
         foreach (var client in broadcastClients.Concat(readers ?? []))
         {
             if (!client.IsNoLoop || client != writer)

@@ -94,7 +94,7 @@ public sealed class PatternLimitTests(LeaderlessNodes nodes) : IClassFixture<Lea
     {
         using var client = await RedisClient.ConnectAsync(nodes.Ports[0]);
         Assert.Equal(
-            "-ERR the client name is too long: 4097 bytes, and the limit is 4096",
-            await client.ExecuteAsync($"CLIENT SETNAME {new string('a', 4_097)}"));
+            "-ERR the client name is too long: 65536 bytes, and the limit is 65535",
+            await client.ExecuteAsync($"CLIENT SETNAME {new string('a', 65_536)}"));
     }
 }

@@ -11,8 +11,11 @@ public static class Limits
     /// <summary>The limit on a text key, which is the only kind that HTTP clients can write.</summary>
     public const int MaxTextKeyBytes = 1024;
 
-    /// <summary>The limit on channel names, tracking prefixes, consumer groups, consumers and producers.</summary>
-    public const int MaxNameBytes = 1024;
+    /// <summary>
+    /// The size limit of other names: of channels, tracking prefixes, clients, users, consumer groups, consumers and
+    /// producers. The rows of a stream store the length of a name in 16 bits.
+    /// </summary>
+    public const int MaxNameBytes = ushort.MaxValue;
 
     /// <summary>The size limit of a string, a list element, and a value in a hash or a stream.</summary>
     public const int MaxValueBytes = 64 << 20;

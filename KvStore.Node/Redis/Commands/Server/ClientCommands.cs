@@ -1,4 +1,5 @@
 using KvStore.Resp;
+using KvStore.Storage;
 using static KvStore.Node.Redis.CommandFlags;
 
 namespace KvStore.Node.Redis;
@@ -6,9 +7,6 @@ namespace KvStore.Node.Redis;
 /// <summary>The <c>CLIENT</c> command, which configures, inspects and closes connections.</summary>
 internal static class ClientCommands
 {
-    private const int MaxLibraryInfoLength = 1_000;
-    private const int MaxNameBytes = 4 << 10; // CLIENT LIST copies every name, and each ACL denial copies one.
-
     private const string KillUsage =
         "KILL <address>\n"
         + "KILL [ID <id>] [TYPE <type>] [ADDR <address>] [USER <name>] [SKIPME YES|NO] [MAXAGE <seconds>]";
@@ -52,7 +50,7 @@ internal static class ClientCommands
     /// <exception cref="CommandException">The name is too long, or is not printable ASCII without spaces.</exception>
     public static void SetClientName(RedisConnection connection, string name)
     {
-        CommandException.ThrowIfOverLimit("ERR the client name is too long", name.Length, MaxNameBytes);
+        CommandException.ThrowIfOverLimit("ERR the client name is too long", name.Length, Limits.MaxNameBytes);
         CommandException.ThrowIf(
             !IsPrintableWord(name), "ERR Client names cannot contain spaces, newlines or special characters.");
         connection.Name = name;
@@ -74,8 +72,9 @@ internal static class ClientCommands
         var attribute = request.GetString(2);
         var value = request.GetString(3);
         var isName = request.GetChoice(2, "LIB-NAME"u8, "LIB-VER"u8, $"ERR Unrecognized option '{attribute}'");
+        CommandException.ThrowIfOverLimit("ERR the value is too long", value.Length, Limits.MaxNameBytes);
         CommandException.ThrowIf(
-            value.Length > MaxLibraryInfoLength || !IsPrintableWord(value),
+            !IsPrintableWord(value),
             $"ERR {attribute.ToLowerInvariant()} cannot contain spaces, newlines or special characters.");
         if (isName)
         {

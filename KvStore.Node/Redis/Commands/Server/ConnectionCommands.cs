@@ -116,7 +116,7 @@ internal static class ConnectionCommands
         connection.UnsubscribeAll();
         connection.StopTracking();
         connection.Multi = null;
-        connection.WatchedKeys = [];
+        connection.WatchedKeys = null;
         connection.Database = 0;
         connection.Name = "";
         connection.Replies.IsResp3 = false;

@@ -8,9 +8,6 @@ namespace KvStore.Node.Redis;
 /// <summary>The pub/sub commands. Messages are relayed between the nodes directly, and never enter the log.</summary>
 internal static class PubSubCommands
 {
-    private const int MaxChannels = 200_000;
-    private const int MaxPatterns = 1_000; // Every message is matched against every pattern.
-
     private const CommandFlags Common = CommandFlags.PubSub | Loading | Stale;
     private const CommandFlags Subscription = Common | NoScript | AllowedWhileSubscribed | Sentinel;
     private const string NameTooLong = "ERR the channel name is too long";
@@ -70,10 +67,6 @@ internal static class PubSubCommands
 
     private static Reply Subscribe(RedisConnection connection, Arguments request, ChannelKind kind)
     {
-        var maxCount = kind == ChannelKind.Pattern ? MaxPatterns : MaxChannels;
-        var newCount = connection.CountSubscriptions(kind) + request.Count - 1;
-        var unit = kind == ChannelKind.Pattern ? "patterns" : "channels";
-        CommandException.ThrowIfOverLimit("ERR too many subscriptions", newCount, maxCount, unit);
         CommandException.ThrowIfOverLimit(NameTooLong, request.Rest.Max(name => name.Length), Limits.MaxNameBytes);
         if (kind == ChannelKind.Pattern)
         {
@@ -82,7 +75,7 @@ internal static class PubSubCommands
 
         var subscriber = connection.GetOrCreateSubscriber();
         var confirmations = new List<Reply>();
-        foreach (var name in CopyNames(request))
+        foreach (var name in CopyNames(request).TakeWhile(_ => !connection.Account.IsEvicted))
         {
             connection.Server.PubSub.Subscribe(kind, name, subscriber);
             confirmations.Add(CreateConfirmation(connection, request, kind, name.Memory));

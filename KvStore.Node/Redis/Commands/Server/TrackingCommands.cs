@@ -6,8 +6,6 @@ namespace KvStore.Node.Redis;
 /// <summary>The handlers of the <c>CLIENT</c> subcommands for client-side caching.</summary>
 internal static class TrackingCommands
 {
-    private const int MaxPrefixes = 1_000; // Every changed key is compared with every prefix.
-
     /// <summary>Handles <c>CLIENT TRACKING</c>.</summary>
     public static Reply SetTracking(RedisConnection connection, Arguments request)
     {
@@ -20,7 +18,7 @@ internal static class TrackingCommands
 
         var redirect = FindRedirectTarget(connection, options);
         ValidateModes(options, connection.Tracking);
-        var existingPrefixes = connection.Tracking?.Prefixes ?? [];
+        var existingPrefixes = connection.Tracking?.Prefixes?.All ?? [];
         var prefixes = options.Has("BCAST") ? MergePrefixes(request, options, existingPrefixes) : null;
 
         connection.Tracking ??= new TrackingClient(connection.Invalidations);
@@ -70,7 +68,7 @@ internal static class TrackingCommands
         return Reply.Map(
             "flags", Reply.Set([.. flags.Where(flag => flag.IsSet).Select(flag => (Reply)flag.Name)]),
             "redirect", GetRedirect(connection, request),
-            "prefixes", (tracking?.Prefixes ?? []).Select(prefix => (Reply)prefix.Memory).ToArray());
+            "prefixes", (tracking?.Prefixes?.All ?? []).Select(prefix => (Reply)prefix.Memory).ToArray());
     }
 
     /// <summary>
@@ -110,39 +108,17 @@ internal static class TrackingCommands
             $"ERR You can't switch OPTIN/OPTOUT mode {SwitchAdvice}");
     }
 
-    // Prefixes must not overlap, so that no change is reported twice.
-    private static List<ByteString> MergePrefixes(
+    private static PrefixSet MergePrefixes(
         Arguments request, RequestOptions options, IReadOnlyList<ByteString> existing)
     {
         var added = options.All
             .Where(option => option.Name == "PREFIX")
-            .Select(option => request[option.ArgumentIndex])
+            .Select(option => ByteString.CopyFrom(request[option.ArgumentIndex].Span))
             .ToList();
-        CommandException.ThrowIfOverLimit(
-            "ERR too many prefixes", existing.Count + added.Count, MaxPrefixes, "prefixes");
         added.ForEach(prefix =>
             CommandException.ThrowIfOverLimit("ERR a prefix is too long", prefix.Length, Limits.MaxNameBytes));
-        if (added.Count == 0 && existing.Count == 0)
-        {
-            return [ByteString.Empty]; // The empty prefix matches every key.
-        }
 
-        List<ByteString> prefixes = [.. existing];
-        foreach (var prefix in added)
-        {
-            if (prefixes.Find(other => Overlap(other.Span, prefix.Span)) is { } overlapping)
-            {
-                throw new CommandException(
-                    $"ERR Prefix '{Encoding.UTF8.GetString(prefix.Span)}' overlaps with an existing prefix "
-                    + $"'{overlapping.ToStringUtf8()}'. Prefixes for a single client must not overlap.");
-            }
-
-            prefixes.Add(ByteString.CopyFrom(prefix.Span));
-        }
-
-        return prefixes;
+        // The empty prefix matches every key.
+        return new PrefixSet(added.Count + existing.Count == 0 ? [ByteString.Empty] : existing.Concat(added));
     }
-
-    private static bool Overlap(ReadOnlySpan<byte> first, ReadOnlySpan<byte> second) =>
-        first.StartsWith(second) || second.StartsWith(first);
 }

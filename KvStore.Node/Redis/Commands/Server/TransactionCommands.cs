@@ -7,7 +7,6 @@ namespace KvStore.Node.Redis;
 /// <summary>The commands of Redis transactions. <see cref="MultiTransaction"/> executes their contents.</summary>
 internal static class TransactionCommands
 {
-    private const int MaxWatchedKeys = 1_000;
     private const CommandFlags Common = NoScript | Loading | Stale;
 
     public static ExecutableCommand[] All { get; } =
@@ -37,8 +36,6 @@ internal static class TransactionCommands
     private static async Task<Reply> WatchAsync(RedisConnection connection, Arguments request)
     {
         CommandException.ThrowIf(connection.Multi is not null, "ERR WATCH inside MULTI is not allowed");
-        CommandException.ThrowIfOverLimit(
-            "ERR too many keys to watch", connection.WatchedKeys.Count + request.Count - 1, MaxWatchedKeys, "keys");
 
         // The handler can run several times, and the command can still fail afterwards. Only the final result counts.
         // The reply reveals nothing about the keys, and EXEC fails if the captured writes are lost.
@@ -46,7 +43,8 @@ internal static class TransactionCommands
         var reply = await connection.Reads.ReadAsync(Capture, request, allowsStale: true);
         if (reply.Kind != ReplyKind.Error)
         {
-            connection.WatchedKeys.AddRange(captured);
+            connection.WatchedKeys ??= new WatchedKeySet();
+            captured.ForEach(connection.WatchedKeys.Add);
         }
 
         return reply;
@@ -60,7 +58,7 @@ internal static class TransactionCommands
 
     private static Reply Unwatch(RedisConnection connection, Arguments request)
     {
-        connection.WatchedKeys = [];
+        connection.WatchedKeys = null;
         return Reply.Ok;
     }
 
@@ -73,7 +71,7 @@ internal static class TransactionCommands
             var queued = connection.Multi ?? throw new CommandException("ERR EXEC without MULTI");
             var watchedKeys = connection.WatchedKeys;
             connection.Multi = null;
-            connection.WatchedKeys = [];
+            connection.WatchedKeys = null;
             if (queued.HasErrors)
             {
                 const string Aborted = "EXECABORT Transaction discarded because of";
@@ -99,7 +97,10 @@ internal static class TransactionCommands
 
             // Scripts consult the connection's state on a follower and for tracking, and other commands change it.
             var hasState = connection.FindRemoteLeader() is not null || connection.Tracking is not null;
-            if (multi.HasConnectionCommands || multi.SelectsDatabase || (hasState && multi.HasScripts))
+
+            // The session is charged for the watched keys only until the client's next request is read.
+            var watchesMany = watchedKeys?.Count > RedisConnection.MaxKeysPerYield;
+            if (multi.HasConnectionCommands || multi.SelectsDatabase || (hasState && multi.HasScripts) || watchesMany)
             {
                 await connection.ExecuteInOrderAsync(RunAloneAsync, request);
             }
@@ -129,7 +130,7 @@ internal static class TransactionCommands
 
             Reply Execute(Transaction txn, Arguments _)
             {
-                var reply = watchedKeys.Exists(key => key.HasChanged(txn)) ? Reply.NullArray : multi.Execute(txn);
+                var reply = watchedKeys?.HasChanged(txn) == true ? Reply.NullArray : multi.Execute(txn);
                 finalDatabase = txn.Database;
                 return reply;
             }

@@ -1,0 +1,23 @@
+using KvStore.Storage;
+
+namespace KvStore.Node.Redis;
+
+/// <summary>The keys that one client watches.</summary>
+internal sealed class WatchedKeySet
+{
+    private const int KeyOverheadBytes = 192; // An estimate of a key's entry and array.
+
+    private readonly Dictionary<DatabaseKey, WatchedKey> _keys = [];
+
+    public int Count => _keys.Count;
+
+    /// <summary>The memory that the keys occupy.</summary>
+    public long Bytes { get; private set; }
+
+    /// <summary>Adds a key. One that is watched already keeps the state in which it was first captured.</summary>
+    public void Add(WatchedKey watched) =>
+        Bytes += _keys.TryAdd(watched.Key, watched) ? watched.Key.Key.Length + KeyOverheadBytes : 0;
+
+    /// <summary>Returns whether any key has been modified since its watch started.</summary>
+    public bool HasChanged(Transaction txn) => _keys.Values.Any(watched => watched.HasChanged(txn));
+}

@@ -1,0 +1,177 @@
+using Google.Protobuf;
+using KvStore.Storage;
+
+namespace KvStore.Tests.Redis;
+
+/// <summary>Tests that only bytes limit how many elements a data command handles.</summary>
+public sealed class LargeCountTests : IDisposable
+{
+    private const string ReadsTooMuch = "-ERR the command reads too much";
+
+    private readonly CommandHarness _store = new(cacheBytes: NodeStore.DefaultCacheBytes);
+
+    public void Dispose() => _store.Dispose();
+
+    [Fact]
+    public void A_consumer_receives_and_claims_as_many_entries_as_it_asks_for()
+    {
+        const int Count = 10_001;
+        CreateStream(Count);
+
+        Assert.Equal(Count, ReadGroup("STREAMS", "s", ">"));
+        Assert.Equal(Count, ReadGroup("STREAMS", "s", "0"));
+        var claimed = _store.Execute("XAUTOCLAIM", "s", "g", "other", "0", "0", "COUNT", "20000", "JUSTID");
+        Assert.Equal(Count, claimed.Items![1].ItemCount);
+        Assert.Equal(Count, ReadGroup("CLAIM", "0", "STREAMS", "s", ">"));
+    }
+
+    [Fact]
+    public void A_backlog_that_exceeds_one_reply_is_delivered_in_several()
+    {
+        CreateStream(count: 90, valueBytes: 1 << 20);
+
+        var firstCount = ReadGroup("STREAMS", "s", ">");
+
+        Assert.InRange(firstCount, 70, 89);
+        Assert.Equal(90 - firstCount, ReadGroup("STREAMS", "s", ">"));
+    }
+
+    [Theory]
+    [InlineData("MAXLEN", "2")]
+    [InlineData("MINID", "100002")]
+    public void An_exact_trim_removes_everything_at_once_and_keeps_the_groups(string strategy, string threshold)
+    {
+        CreateStream(count: 100_003);
+        ReadGroup("COUNT", "2", "STREAMS", "s", ">");
+
+        Assert.Equal(":100001", _store.Run("XTRIM", "s", strategy, threshold));
+
+        Assert.InRange(_store.Changes.Count, 1, 20);
+        _store.Reopen();
+        Assert.Equal(":2", _store.Run("XLEN", "s"));
+        Assert.Equal(
+            "*2 *2 $8 100002-0 *2 $1 f $1 v *2 $8 100003-0 *2 $1 f $1 v", _store.Run("XRANGE", "s", "-", "+"));
+        Assert.Equal("*4 :2 $3 1-0 $3 2-0 *1 *2 $1 c $1 2", _store.Run("XPENDING", "s", "g"));
+        Assert.InRange(_store.CountRows(), 1, 20);
+    }
+
+    [Fact]
+    public void An_approximate_trim_has_the_default_limit_of_Redis()
+    {
+        CreateStream(count: 21_000);
+        Assert.Equal(":10000", _store.Run("XTRIM", "s", "MAXLEN", "~", "0"));
+        Assert.Equal(":11000", _store.Run("XTRIM", "s", "MAXLEN", "~", "0", "LIMIT", "0"));
+    }
+
+    [Fact]
+    public void A_trim_does_not_rewrite_large_entries()
+    {
+        CreateStream(count: 2_000);
+        _store.Run("XADD", "s", "*", "f", new string('v', 1 << 20));
+
+        Assert.Equal(":2000", _store.Run("XTRIM", "s", "MAXLEN", "1"));
+
+        Assert.InRange(_store.EntryBytes, 1, 1 << 19);
+    }
+
+    [Fact]
+    public void Destroying_a_large_group_of_a_short_stream_writes_little_and_keeps_the_other_groups()
+    {
+        CreateStream(count: 2_000);
+        foreach (var group in (string[])["f", "gg"])
+        {
+            _store.Run("XGROUP", "CREATE", "s", group, "0");
+            _store.Run("XREADGROUP", "GROUP", group, "c", "COUNT", "1", "CLAIM", "0", "STREAMS", "s", ">");
+        }
+
+        ReadGroup("CLAIM", "0", "STREAMS", "s", ">");
+        _store.Run("XTRIM", "s", "MAXLEN", "1");
+
+        Assert.Equal(":1", _store.Run("XGROUP", "DESTROY", "s", "g"));
+
+        Assert.InRange(_store.Changes.Count, 1, 20);
+        Assert.Equal(":1", _store.Run("XLEN", "s"));
+        Assert.Equal("*4 :1 $3 1-0 $3 1-0 *1 *2 $1 c $1 1", _store.Run("XPENDING", "s", "f"));
+        Assert.Equal("*4 :1 $3 1-0 $3 1-0 *1 *2 $1 c $1 1", _store.Run("XPENDING", "s", "gg"));
+        _store.Run("XGROUP", "CREATE", "s", "g", "0");
+        Assert.Equal("*4 :0 $-1 $-1 *-1", _store.Run("XPENDING", "s", "g"));
+        Assert.Equal("*0", _store.Run("XINFO", "CONSUMERS", "s", "g"));
+    }
+
+    [Fact]
+    public void Groups_consumers_and_producers_can_have_long_names()
+    {
+        var name = new string('n', ushort.MaxValue);
+        var id = _store.Run("XADD", "s", "IDMP", name, name, "*", "f", "v");
+        Assert.StartsWith("$", id);
+        Assert.Equal(id, _store.Run("XADD", "s", "IDMP", name, name, "*", "f", "v"));
+        Assert.Equal("+OK", _store.Run("XGROUP", "CREATE", "s", name, "0"));
+        Assert.StartsWith("*1", _store.Run("XREADGROUP", "GROUP", name, name, "STREAMS", "s", ">"));
+
+        var payload = _store.Execute("DUMP", "s").Text.ToArray();
+        Assert.Equal("OK", _store.Execute("RESTORE"u8.ToArray(), "t"u8.ToArray(), "0"u8.ToArray(), payload).ToText());
+        Assert.Equal(":1", _store.Run("XGROUP", "DELCONSUMER", "t", name, name));
+        Assert.EndsWith("65536 bytes, and the limit is 65535", _store.Run("XGROUP", "CREATE", "s", $"{name}n", "0"));
+    }
+
+    [Theory]
+    [InlineData("SADD k a", "SRANDMEMBER")]
+    [InlineData("HSET k a 1", "HRANDFIELD")]
+    [InlineData("ZADD k 1 a", "ZRANDMEMBER")]
+    public void Samples_count_toward_the_read_limit(string setup, string command)
+    {
+        _store.Run(setup.Split(' '));
+        Assert.Equal(100_001, _store.Execute(command, "k", "-100001").ItemCount);
+        Assert.StartsWith(ReadsTooMuch, _store.Run(command, "k", "-1000000000000"));
+        Assert.StartsWith("-ERR value is out of range", _store.Run(command, "k", $"{long.MinValue}"));
+    }
+
+    [Fact]
+    public void The_lookups_of_SORT_count_toward_the_read_limit()
+    {
+        _store.Run(["RPUSH", "l", .. Enumerable.Repeat("1", 4_000)]);
+        string[] sort = ["SORT", "l", .. Enumerable.Repeat<string[]>(["GET", "#"], 1_000).SelectMany(get => get)];
+
+        Assert.StartsWith(ReadsTooMuch, _store.Run(sort));
+        Assert.Equal(1_000, _store.Execute([.. sort, "LIMIT", "0", "1"]).ItemCount);
+    }
+
+    [Fact]
+    public void LCS_compares_strings_of_several_kilobytes()
+    {
+        _store.Run("SET", "a", string.Concat(Enumerable.Repeat("ab", 2_100)));
+        _store.Run("SET", "b", string.Concat(Enumerable.Repeat("bc", 2_100)));
+        Assert.Equal(":2100", _store.Run("LCS", "a", "b", "LEN"));
+    }
+
+    [Fact]
+    public void A_library_can_have_thousands_of_functions()
+    {
+        const string Source = """
+            #!lua name=many
+            for i = 1, 3000 do redis.register_function('f' .. i, function() return i end) end
+            """;
+        Assert.Equal("$4 many", _store.Run("FUNCTION", "LOAD", Source));
+        Assert.Equal(":3000", _store.Run("FCALL", "f3000", "0"));
+    }
+
+    private long ReadGroup(params string[] options) =>
+        _store.Execute(["XREADGROUP", "GROUP", "g", "c", .. options]).Items![1].ItemCount;
+
+    // The stream "s" gets the IDs from 1-0 to count-0, and the group "g".
+    private void CreateStream(int count, int valueBytes = 1)
+    {
+        var value = ByteString.CopyFromUtf8(new string('v', valueBytes));
+        var field = ByteString.CopyFromUtf8("f");
+        var entry = new StreamEntry { FieldsAndValues = { field, value } }.ToByteArray();
+        _store.Write(txn =>
+        {
+            var stream = RedisStream.FindOrCreate(txn, "s"u8.ToArray());
+            for (var ms = 1UL; ms <= (ulong)count; ms++)
+            {
+                stream.Add(new StreamId(ms, 0), entry);
+            }
+        });
+        _store.Run("XGROUP", "CREATE", "s", "g", "0");
+    }
+}

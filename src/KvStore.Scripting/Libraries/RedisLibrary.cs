@@ -9,7 +9,6 @@ namespace KvStore.Scripting;
 /// <summary>The <c>redis</c> library, through which scripts run commands and libraries register functions.</summary>
 internal static class RedisLibrary
 {
-
     // As in Redis, a number that is passed to a command is formatted with "%.17g", which loses no precision.
     private const int ArgumentPrecision = 17;
 

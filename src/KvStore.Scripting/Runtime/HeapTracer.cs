@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
@@ -56,6 +57,7 @@ internal sealed class HeapTracer
         return tracer._bytes;
     }
 
+    [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "The interpreter itself uses these fields.")]
     private static FieldInfo FindField(Type type, string name) =>
         type.GetField(name, BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic)
         ?? throw new MissingFieldException(type.Name, name);

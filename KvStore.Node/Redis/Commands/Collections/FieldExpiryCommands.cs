@@ -226,15 +226,10 @@ internal static class FieldExpiryCommands
         }
     }
 
-    // Replies with the fields' values and updates each existing field. Nothing is updated if the reply is too large.
+    // Replies with the fields' values and updates each existing field.
     private static Reply GetAndUpdate(RedisHash? hash, ReadOnlyMemory<byte>[] fields, Action<Row> update)
     {
         var reply = Reply.Array(fields.Select(field => (Reply)hash?.Get(field.Span)));
-        if (reply.Kind == ReplyKind.Error)
-        {
-            return reply;
-        }
-
         for (var i = 0; i < fields.Length; i++)
         {
             if (hash?.FindField(fields[i].Span) is { } field)

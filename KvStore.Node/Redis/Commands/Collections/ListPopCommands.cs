@@ -81,11 +81,8 @@ internal static class ListPopCommands
         var count = options.GetInteger("COUNT", CommandException.InvalidCount, min: 1) ?? 1;
         return KeyWait.PopFromFirst(keys, key => RedisList.Find(txn, key), PopFrom);
 
-        Reply PopFrom(ReadOnlyMemory<byte> key, RedisList list)
-        {
-            var popped = PopElements(list, count, isLeft);
-            return popped.Kind == ReplyKind.Error ? popped : new Reply[] { key, popped };
-        }
+        Reply PopFrom(ReadOnlyMemory<byte> key, RedisList list) =>
+            new Reply[] { key, PopElements(list, count, isLeft) };
     }
 
     private static ReadOnlyMemory<byte> PopElement(RedisList list, bool isLeft)
@@ -97,12 +94,11 @@ internal static class ListPopCommands
 
     private static void NotifyPop(RedisList list, bool isLeft) => list.Collection.Notify(isLeft ? "lpop" : "rpop");
 
-    // Returns the popped elements as an array. If that reply would be too large, returns an error and pops nothing.
     private static Reply PopElements(RedisList list, long count, bool isLeft)
     {
         count = Math.Min(count, list.Count);
         var reply = ListCommands.ReadElements(list, skip: 0, count, isReverse: !isLeft);
-        if (reply.Kind != ReplyKind.Error && count > 0)
+        if (count > 0)
         {
             list.Trim(isLeft ? count : 0, list.Count - count);
             NotifyPop(list, isLeft);

@@ -92,11 +92,6 @@ internal static class SetCommands
 
         var members = Draw(txn, set, count ?? 1);
         var reply = Reply.Array(members.Select(member => (Reply)member));
-        if (reply.Kind == ReplyKind.Error)
-        {
-            return reply;
-        }
-
         if (members.Count == set.Count)
         {
             txn.Notify(KeyspaceEventFlags.Set, "spop", request[1]);

@@ -48,7 +48,7 @@ internal static class SortedSetPopCommands
         var set = RedisSortedSet.Find(txn, request[1]);
         var members = set?.ScanByRank(limit: count ?? 1, isReverse: isMax).ToList() ?? [];
         var reply = SortedSetCommands.ToReply(members, withScores: true);
-        if (set is not null && reply.Kind != ReplyKind.Error)
+        if (set is not null)
         {
             Remove(set, members, isMax);
         }
@@ -90,11 +90,6 @@ internal static class SortedSetPopCommands
             var members = set.ScanByRank(limit: count, isReverse: isMax).ToList();
             var pairs = Reply.Array(
                 members.Select(member => (Reply)new[] { member.Member, SortedSetCommands.ToReply(member.Score) }));
-            if (pairs.Kind == ReplyKind.Error)
-            {
-                return pairs;
-            }
-
             Remove(set, members, isMax);
             return new[] { key, pairs };
         }

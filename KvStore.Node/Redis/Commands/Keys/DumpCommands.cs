@@ -33,9 +33,7 @@ internal static class DumpCommands
         }
 
         // If the read limit was exceeded, the value is incomplete and the caller replaces this reply with an error.
-        var payload = txn.Budget.IsTooLarge ? [] : RdbPayload.Write(value);
-        CommandException.ThrowIfOverLimit("ERR the reply is too large", payload.Length, Reply.MaxArrayBytes);
-        return payload;
+        return txn.Budget.IsTooLarge ? [] : RdbPayload.Write(value);
     }
 
     /// <summary><c>RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]</c></summary>

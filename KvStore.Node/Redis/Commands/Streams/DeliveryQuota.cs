@@ -1,4 +1,3 @@
-using KvStore.Resp;
 using KvStore.Storage;
 
 namespace KvStore.Node.Redis;
@@ -12,7 +11,7 @@ internal sealed class DeliveryQuota(ReadOnlyMemory<byte> group, ReadOnlyMemory<b
     private const int ItemsPerEntry = 4; // Besides its fields and values.
     private const int NameCopiesPerEntry = 4; // In the rows of the pending entries list, so that the writes fit too.
 
-    private long _remainingBytes = Reply.MaxArrayBytes;
+    private long _remainingBytes = Limits.MaxRequestBytes; // This fits every limit on reads, writes and replies.
 
     /// <summary>Whether the reply is full.</summary>
     public bool IsExhausted => _remainingBytes < 0;

@@ -86,18 +86,12 @@ internal static class StreamReplies
     /// <summary>Builds the reply of <c>XREAD</c> or <c>XREADGROUP</c>, which is nil if it has no streams.</summary>
     /// <param name="streams">
     /// The result for each stream. An empty result is omitted, unless it is a consumer's history of pending entries.
-    /// The first error becomes the whole reply.
     /// </param>
     public static Reply FormatStreams(IEnumerable<(ReadOnlyMemory<byte> Key, Reply Entries, bool IsHistory)> streams)
     {
         var items = new List<Reply>();
         foreach (var (key, entries, isHistory) in streams)
         {
-            if (entries.Kind == ReplyKind.Error)
-            {
-                return entries;
-            }
-
             if (isHistory || entries.Items!.Length > 0)
             {
                 items.Add(key);

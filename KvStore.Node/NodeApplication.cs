@@ -87,6 +87,7 @@ internal static class NodeApplication
         services.AddSingleton(BootTimeProvider.Instance);
         services.AddMemoryBudget(options.ClientMemoryBytes);
         services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
+        services.AddSingleton(new TcpKeepAlive(options.KeepAliveSeconds));
         services.AddHttpTransport(options.UsesRuntimeSockets);
         services.AddReplica(options);
         services.AddSingleton<BackupService>();

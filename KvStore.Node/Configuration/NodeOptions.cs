@@ -50,6 +50,12 @@ internal sealed record NodeOptions : ReplicaOptions
     /// <summary><c>LOGIN_TIMEOUT_MS</c>: how long a connection may take to authenticate.</summary>
     public TimeSpan LoginTimeout { get; init; }
 
+    /// <summary><c>TCP_KEEPALIVE_SECONDS</c>: the initial <see cref="TcpKeepAlive.Seconds"/>.</summary>
+    public int KeepAliveSeconds { get; init; }
+
+    /// <summary><c>REDIS_IDLE_TIMEOUT_SECONDS</c>: when an idle Redis client is closed; 0 for never.</summary>
+    public int IdleTimeoutSeconds { get; init; }
+
     /// <summary><c>CLUSTER_SECRET</c>, or the content of <c>CLUSTER_SECRET_FILE</c>; null if neither is set.</summary>
     public string? ClusterSecret { get; init; }
 
@@ -151,6 +157,9 @@ internal sealed record NodeOptions : ReplicaOptions
             RedisPort = GetPort("REDIS_PORT", min: 0, "the port for Redis clients, or 0 for any free port"),
             RedisPublicPort = GetPort("REDIS_PUBLIC_PORT", min: 1, "the port at which Redis clients reach this node"),
             LoginTimeout = settings.GetLoginTimeout(),
+            KeepAliveSeconds = settings.GetKeepAliveSeconds(),
+            IdleTimeoutSeconds = settings.GetInteger(
+                "REDIS_IDLE_TIMEOUT_SECONDS", 0, int.MaxValue, 0, "when an idle client is closed, or 0 for never"),
             RedisPassword = settings.GetString("REDIS_PASSWORD"),
             UsesRuntimeSockets = settings.GetUsesRuntimeSockets(),
             AllowFlush = settings.GetString("ALLOW_FLUSH") != "false",

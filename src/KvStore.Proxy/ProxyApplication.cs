@@ -23,6 +23,7 @@ public static class ProxyApplication
         builder.Services.AddSingleton(TimeProvider.System);
         builder.Services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
         builder.Services.AddMemoryBudget(options.ClientMemoryBytes);
+        builder.Services.AddSingleton(new TcpKeepAlive(options.KeepAliveSeconds));
         builder.Services.AddHttpTransport(options.UsesRuntimeSockets);
         builder.Services.AddAdmission(options.LoginTimeout);
         builder.Services.AddSingleton<ProxyMetrics>();

@@ -152,6 +152,12 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// </summary>
     public bool RequiresLeader => Relay is not null;
 
+    /// <summary>Whether the client has its replies and has sent no more. Any thread may read it.</summary>
+    public bool IsIdle { get; set; }
+
+    /// <summary>The timestamp of the last sweep for idle clients that found this one busy. The sweep sets it.</summary>
+    public long LastBusyAt { get; set; }
+
     /// <summary>Whether one of the client's requests has closed the connection, so that no other executes.</summary>
     public bool IsClosing { get; set; }
 

@@ -30,6 +30,7 @@ internal sealed record RedisServer(
     Admission Admission,
     IInfoReport Info,
     MemoryBudget Memory,
+    TcpKeepAlive KeepAlive,
     IHostApplicationLifetime Lifetime) : IDisposable
 {
     /// <inheritdoc cref="NodeStatus.Current"/>
@@ -40,6 +41,9 @@ internal sealed record RedisServer(
 
     /// <summary>The address at which Redis clients reach this node.</summary>
     public Uri Url => new(Addresses.RedisUrl);
+
+    /// <summary>How long a client may be idle before it is closed; 0 for any time.</summary>
+    public int IdleTimeoutSeconds { get; set; } = Options.IdleTimeoutSeconds;
 
     public SlowLog SlowLog { get; } = new(Clock, Time);
 

@@ -60,6 +60,7 @@ internal sealed class RedisListener(
                 RedisBinding.AcceptAsync(listener, client => StartServing(client, tunnel: null), logger, stopping),
                 new FailoverNotifier(server).RunAsync(stopping),
                 new MembershipNotifier(server).RunAsync(stopping),
+                new IdleClientSweeper(server).RunAsync(stopping),
                 CloseUnauthorizedClientsAsync(stopping),
                 WakeRefusedClientsAsync(stopping),
                 KeyspaceNotifications.RunAsync(server.Loop, server.Store, server.Node.CatchUp, server.PubSub, stopping),

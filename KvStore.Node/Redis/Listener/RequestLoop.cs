@@ -72,7 +72,9 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             await _output.SendReadyAsync();
             _replies.WakeWhenReady();
             _memory.UpdateSession(_requestReader.RangeBytes);
+            connection.IsIdle = !_replies.HasPending && !_output.IsBackedUp;
             var received = await _input.ReadAsync();
+            connection.IsIdle = false;
             var unread = received.Buffer;
             isInputComplete = received.IsCompleted;
             isLastRead = isInputComplete || connection.IsCloseRequested;

@@ -9,18 +9,14 @@ namespace KvStore.Node.Redis;
 /// </summary>
 internal sealed class SlowLog(ClusterTime clock, TimeProvider time)
 {
-    /// <summary>The name of the <c>CONFIG</c> parameter that holds the threshold.</summary>
-    public const string ThresholdParameter = "slowlog-log-slower-than";
+    public const int DefaultThresholdMicroseconds = 10_000;
 
-    /// <summary>The name of the parameter that holds the number of entries that the log retains.</summary>
-    public const string LengthParameter = "slowlog-max-len";
-
+    /// <summary>The default number of entries that the log retains.</summary>
     public const int DefaultLength = 128;
 
     /// <summary>The limit on that number. An entry can take 7 KB.</summary>
     public const int MaxLength = 10_000;
 
-    private const int DefaultThresholdMicroseconds = 10_000;
     private const int MaxArguments = 32;
     private const int MaxArgumentBytes = 128;
 

@@ -36,6 +36,8 @@ public abstract class InProcessHost : NodeEndpoint
         ["REDIS_PORT"] = "",
         ["REDIS_PUBLIC_PORT"] = "",
         ["REDIS_PASSWORD"] = "",
+        ["REDIS_IDLE_TIMEOUT_SECONDS"] = "",
+        ["TCP_KEEPALIVE_SECONDS"] = "",
         ["LOGIN_TIMEOUT_MS"] = "600000", // A busy machine can delay a login for long.
         ["ALLOW_FLUSH"] = "false", // Tests share clusters.
         ["NOTIFY_KEYSPACE_EVENTS"] = "",

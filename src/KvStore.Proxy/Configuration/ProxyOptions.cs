@@ -37,6 +37,9 @@ internal sealed record ProxyOptions
     /// <summary><c>LOGIN_TIMEOUT_MS</c>: how long a connection may take to authenticate.</summary>
     public TimeSpan LoginTimeout { get; init; }
 
+    /// <summary><c>TCP_KEEPALIVE_SECONDS</c>: the initial <see cref="TcpKeepAlive.Seconds"/>.</summary>
+    public int KeepAliveSeconds { get; init; }
+
     /// <summary>The names under which the proxy serves HTTP requests that need no password.</summary>
     public AllowedHosts AllowedHosts { get; init; } = AllowedHosts.Default;
 
@@ -75,6 +78,7 @@ internal sealed record ProxyOptions
             ClusterSecret = secret,
             PeerToken = ServerSettings.CreatePeerToken(secret, settings.GetString("REDIS_PASSWORD")),
             LoginTimeout = settings.GetLoginTimeout(),
+            KeepAliveSeconds = settings.GetKeepAliveSeconds(),
             Certificates = Certificates.FromEnvironment(settings, TimeProvider.System),
             UsesRuntimeSockets = settings.GetUsesRuntimeSockets(),
         };

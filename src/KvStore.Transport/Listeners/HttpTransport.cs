@@ -12,6 +12,7 @@ internal sealed class HttpTransport(
     SocketThreads socketThreads,
     IMemoryPoolFactory<byte> memoryPools,
     MemoryBudget budget,
+    TcpKeepAlive keepAlive,
     ILoggerFactory loggerFactory) : IConnectionListenerFactory
 {
     private const int MaxUnsentBytes = 64 << 10;
@@ -27,7 +28,7 @@ internal sealed class HttpTransport(
         IConnectionListenerFactory transport = isLayered
             ? new SocketTransportFactory(new OptionsWrapper<SocketTransportOptions>(socketOptions), loggerFactory)
             : epoll;
-        return new LayeredListener(await transport.BindAsync(endpoint, cancellationToken), Prepare);
+        return new LayeredListener(await transport.BindAsync(endpoint, cancellationToken), keepAlive, Prepare);
 
         ConnectionContext Prepare(ConnectionContext connection)
         {

@@ -5,10 +5,11 @@ using Microsoft.AspNetCore.Connections.Features;
 namespace KvStore.Transport;
 
 /// <summary>
-/// A listener that passes each accepted connection through a function, which may wrap it. It slows down when file
-/// descriptors run short, because displaced connections take a moment to close.
+/// A listener that enables keepalive on each accepted connection, and passes it through a function, which may wrap it.
+/// It slows down when file descriptors run short, because displaced connections take a moment to close.
 /// </summary>
-internal sealed class LayeredListener(IConnectionListener inner, Func<ConnectionContext, ConnectionContext> addLayer)
+internal sealed class LayeredListener(
+    IConnectionListener inner, TcpKeepAlive keepAlive, Func<ConnectionContext, ConnectionContext> addLayer)
     : IConnectionListener
 {
     // The runtime never retries an assembly that it has once failed to open.
@@ -32,9 +33,15 @@ internal sealed class LayeredListener(IConnectionListener inner, Func<Connection
             return null;
         }
 
+        var socket = (connection as SocketConnection)?.Socket
+            ?? connection.Features.Get<IConnectionSocketFeature>()?.Socket;
+        if (socket is not null)
+        {
+            TcpKeepAlive.Enable(socket, keepAlive.Seconds);
+        }
+
         // A new descriptor has the lowest number that is free.
-        var descriptor = (connection as SocketConnection)?.FileDescriptor
-            ?? connection.Features.Get<IConnectionSocketFeature>()?.Socket.Handle;
+        var descriptor = (connection as SocketConnection)?.FileDescriptor ?? socket?.Handle;
         _isShortOfFiles = descriptor >= ClientLimits.MaxOpenFiles - MinFreeFiles;
         return addLayer(connection);
     }

@@ -12,6 +12,7 @@ public sealed class RedisBinding(
     SocketThreads socketThreads,
     IMemoryPoolFactory<byte> memoryPools,
     MemoryBudget budget,
+    TcpKeepAlive keepAlive,
     IConfiguration configuration,
     ILoggerFactory loggerFactory)
 {
@@ -71,7 +72,7 @@ public sealed class RedisBinding(
         try
         {
             var listener = await transport.BindAsync(new IPEndPoint(GetBindAddress(), port), cancellationToken);
-            return new LayeredListener(listener, isLayered ? AddLayer : static connection => connection);
+            return new LayeredListener(listener, keepAlive, isLayered ? AddLayer : static connection => connection);
         }
         catch (Exception e) when (e is AddressInUseException or SocketException)
         {

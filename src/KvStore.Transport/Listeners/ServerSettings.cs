@@ -51,6 +51,14 @@ public static class ServerSettings
     public static TimeSpan GetLoginTimeout(this SettingsReader settings) => TimeSpan.FromMilliseconds(
         settings.GetInteger(Admission.TimeoutSetting, 100, 3_600_000, 30_000, "how long a client may take to log in"));
 
+    /// <summary>Reads <c>TCP_KEEPALIVE_SECONDS</c>.</summary>
+    public static int GetKeepAliveSeconds(this SettingsReader settings) => settings.GetInteger(
+        "TCP_KEEPALIVE_SECONDS",
+        min: 0,
+        int.MaxValue,
+        TcpKeepAlive.DefaultSeconds,
+        "the silence after which a client's connection is probed, or 0 for never");
+
     /// <summary>
     /// Returns what nodes and proxies present to a node: the secret, or else the password in Base64, or else null.
     /// </summary>

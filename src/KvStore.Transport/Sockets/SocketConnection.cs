@@ -34,9 +34,6 @@ internal sealed class SocketConnection
         _poller = poller;
         FileDescriptor = (int)socket.Handle;
         socket.NoDelay = true;
-
-        // TCP keep-alive detects a client that vanished while its connection was idle.
-        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
         LocalEndPoint = socket.LocalEndPoint;
         RemoteEndPoint = socket.RemoteEndPoint;
         ConnectionClosed = _closed.Token;
@@ -58,6 +55,8 @@ internal sealed class SocketConnection
     public PipeWriter Output => _output;
 
     public long SentBytes => _output.SentBytes;
+
+    public Socket Socket => _socket;
 
     public int FileDescriptor { get; }
 

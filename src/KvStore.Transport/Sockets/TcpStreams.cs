@@ -20,6 +20,7 @@ public static class TcpStreams
             if (poller is null)
             {
                 await socket.ConnectAsync(endpoint, cancellationToken);
+                TcpKeepAlive.Enable(socket, TcpKeepAlive.DefaultSeconds);
                 return new NetworkStream(socket, ownsSocket: true);
             }
 
@@ -31,6 +32,7 @@ public static class TcpStreams
                 CancellationToken.None,
                 TaskCreationOptions.LongRunning,
                 TaskScheduler.Default);
+            TcpKeepAlive.Enable(socket, TcpKeepAlive.DefaultSeconds);
             return new ConnectionStream(new SocketConnection(socket, poller, MaxUnsentBytes));
         }
         catch

@@ -1,3 +1,4 @@
+using KvStore.Node.Configuration;
 using KvStore.Resp;
 using KvStore.Storage;
 using static KvStore.Node.Redis.AsyncCommand;
@@ -22,10 +23,24 @@ internal static class ConfigCommands
         ["replica-read-only"] = "yes",
         ["save"] = "",
         ["slave-read-only"] = "yes",
-        ["timeout"] = "0",
     };
 
-    // The defaults of the parameters that clients may set per node. Only those of the slow log have any effect.
+    // The parameters that take effect on the node where a client sets them.
+    private static readonly Dictionary<string, NodeParameter> NodeParameters = new()
+    {
+        ["slowlog-log-slower-than"] = new(
+            _ => SlowLog.DefaultThresholdMicroseconds,
+            (server, microseconds) => server.SlowLog.SetThreshold(microseconds),
+            Min: int.MinValue),
+        ["slowlog-max-len"] = new(
+            _ => SlowLog.DefaultLength, (server, length) => server.SlowLog.SetLength(length), Max: SlowLog.MaxLength),
+        ["tcp-keepalive"] = new(
+            options => options.KeepAliveSeconds, (server, seconds) => server.KeepAlive.Seconds = seconds),
+        ["timeout"] = new(
+            options => options.IdleTimeoutSeconds, (server, seconds) => server.IdleTimeoutSeconds = seconds),
+    };
+
+    // The defaults of the parameters that clients may set per node, and that have no effect.
     private static readonly Dictionary<string, string> MutableParameters = new()
     {
         ["active-expire-effort"] = "1",
@@ -50,8 +65,6 @@ internal static class ConfigCommands
         ["set-max-intset-entries"] = "512",
         ["set-max-listpack-entries"] = "128",
         ["set-max-listpack-value"] = "64",
-        [SlowLog.ThresholdParameter] = "10000",
-        [SlowLog.LengthParameter] = $"{SlowLog.DefaultLength}",
         ["stream-node-max-bytes"] = "4096",
         ["stream-node-max-entries"] = "100",
         ["tracking-table-max-keys"] = "1000000",
@@ -86,6 +99,8 @@ internal static class ConfigCommands
         var fields = new List<Reply>();
         var parameters = GetImmutableParameters(connection)
             .Concat(MutableParameters)
+            .Concat(NodeParameters.ToDictionary(
+                parameter => parameter.Key, parameter => $"{parameter.Value.GetDefault(connection.Server.Options)}"))
             .Append(new(KeyspaceEventsParameter, KeyspaceEventSetting.Format(GetKeyspaceEvents(connection))));
         var budget = new MatchBudget(MatchBudget.BaseOperations);
         foreach (var (name, defaultValue) in parameters)
@@ -135,16 +150,8 @@ internal static class ConfigCommands
         foreach (var (name, value) in parameters)
         {
             connection.Server.ConfigOverrides[name] = value;
-        }
-
-        if (parameters.TryGetValue(SlowLog.ThresholdParameter, out var microseconds))
-        {
-            connection.Server.SlowLog.SetThreshold(int.Parse(microseconds, CultureInfo.InvariantCulture));
-        }
-
-        if (parameters.TryGetValue(SlowLog.LengthParameter, out var length))
-        {
-            connection.Server.SlowLog.SetLength(int.Parse(length, CultureInfo.InvariantCulture));
+            NodeParameters.GetValueOrDefault(name)
+                ?.Apply(connection.Server, int.Parse(value, CultureInfo.InvariantCulture));
         }
 
         return Reply.Ok;
@@ -185,7 +192,8 @@ internal static class ConfigCommands
                 : null;
         }
 
-        if (!MutableParameters.TryGetValue(name, out var defaultValue))
+        var parameter = NodeParameters.GetValueOrDefault(name);
+        if (!MutableParameters.TryGetValue(name, out var defaultValue) && parameter is null)
         {
             throw new CommandException($"ERR Unknown option or number of arguments for CONFIG SET - '{name}'");
         }
@@ -196,10 +204,10 @@ internal static class ConfigCommands
         }
 
         var isInteger =
-            int.TryParse(value, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out var number);
-        if (isInteger && name == SlowLog.LengthParameter && number is < 0 or > SlowLog.MaxLength)
+            long.TryParse(value, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out var number);
+        if (isInteger && parameter is not null && (number < parameter.Min || number > parameter.Max))
         {
-            return $"argument must be between 0 and {SlowLog.MaxLength} inclusive";
+            return $"argument must be between {parameter.Min} and {parameter.Max} inclusive";
         }
 
         return isInteger ? null : "argument couldn't be parsed into an integer";
@@ -213,4 +221,7 @@ internal static class ConfigCommands
 
     private static Reply Rewrite(RedisConnection connection, Arguments request) =>
         Reply.Error("ERR The server is running without a config file");
+
+    private sealed record NodeParameter(
+        Func<NodeOptions, int> GetDefault, Action<RedisServer, int> Apply, int Min = 0, int Max = int.MaxValue);
 }

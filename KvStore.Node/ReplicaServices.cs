@@ -126,6 +126,7 @@ internal static class ReplicaServices
         metrics.ObserveDisk(provider.GetRequiredService<DirectorySize>(), provider.GetRequiredService<Volume>());
         metrics.ObserveQuota(() => (quota.Status.UsedBytes, quota.Status.LimitBytes), () => quota.RejectionCount);
         metrics.ObserveCache(() => replica.Store.State.CacheUsage);
+        metrics.ObserveKeys(() => replica.Store.State.CountKeys());
         metrics.CreateExecutionCounters(() => executor.WriteExecutions, () => executor.WriteReexecutions);
         metrics.ObserveRebuilds(() => supervisor.RebuildCount);
     }

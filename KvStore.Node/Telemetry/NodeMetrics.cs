@@ -147,6 +147,18 @@ internal sealed class NodeMetrics(IMeterFactory factory)
             "Keys and groups of elements that were dropped from memory to stay within the budget.");
     }
 
+    /// <summary>Creates the gauge of the number of keys.</summary>
+    public void ObserveKeys(Func<long> getCount) => _meter.CreateObservableGauge(
+        "kvstore.keys", getCount, "{key}", "Keys in all databases, including expired ones that await deletion.");
+
+    /// <summary>Creates the instruments that report on Redis clients, including those of proxies.</summary>
+    public void ObserveRedis(Func<int> getClients, Func<long> getCommands)
+    {
+        _meter.CreateObservableGauge("kvstore.redis.clients", getClients, "{client}", "Connected Redis clients.");
+        _meter.CreateObservableCounter(
+            "kvstore.redis.commands", getCommands, "{command}", "Commands that were executed for Redis clients.");
+    }
+
     /// <summary>Creates the counter of rebuilt stores.</summary>
     public void ObserveRebuilds(Func<long> getCount) => _meter.CreateObservableCounter(
         "kvstore.rebuilds", getCount, "{rebuild}", "Number of times that the node has replaced a damaged store.");

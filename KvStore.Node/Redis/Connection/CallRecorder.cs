@@ -4,13 +4,15 @@ namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Times the commands of one connection, and reports them to the statistics, the slow log and <c>MONITOR</c>.
-/// Consecutive calls of the same command are batched, so that a pipeline updates the shared counters only once.
+/// Consecutive calls of one command that take equally long are batched, so a pipeline rarely updates shared counters.
 /// </summary>
 internal sealed class CallRecorder(RedisConnection connection)
 {
     private readonly RedisServer _server = connection.Server;
+    private readonly double _microsecondsPerTick = 1e6 / connection.Server.Time.TimestampFrequency;
 
     private Command? _batchCommand;
+    private int? _batchBucket;
     private long _batchCalls;
     private long _batchTicks;
     private (int Hits, int Misses) _batchLookups;
@@ -51,12 +53,21 @@ internal sealed class CallRecorder(RedisConnection connection)
             return;
         }
 
-        _server.Statistics.RecordCalls(_batchCommand, _batchCalls, _batchTicks);
+        _server.Statistics.RecordCalls(_batchCommand, _batchCalls, _batchTicks, _batchBucket);
         _server.Statistics.RecordLookups(_batchLookups);
         _batchCommand = null;
         _batchCalls = 0;
         _batchTicks = 0;
         _batchLookups = default;
+    }
+
+    /// <summary>Records a request that has failed as rejected, if its command exists and had not started.</summary>
+    public void RecordIfRejected(Arguments request)
+    {
+        if (Current is null && _server.Commands.Find(request[0].Span) is { } command)
+        {
+            _server.Statistics.RecordRejection(command);
+        }
     }
 
     /// <summary>Records the current command, and starts timing the next one.</summary>
@@ -68,12 +79,15 @@ internal sealed class CallRecorder(RedisConnection connection)
         }
 
         var now = _server.Time.GetTimestamp();
-        var ticks = command.Has(CommandFlags.Blocking) ? 0 : now - StartedAt;
+        var isTimed = !command.Has(CommandFlags.Blocking);
+        var ticks = isTimed ? now - StartedAt : 0;
+        int? bucket = isTimed ? LatencyHistogram.GetBucket((long)(ticks * _microsecondsPerTick)) : null;
         StartedAt = now;
-        if (!ReferenceEquals(_batchCommand, command))
+        if (!ReferenceEquals(_batchCommand, command) || bucket != _batchBucket)
         {
             ReportBatch();
             _batchCommand = command;
+            _batchBucket = bucket;
         }
 
         _batchCalls++;

@@ -103,6 +103,7 @@ internal sealed class ClientOutput(RedisConnection connection)
         }
 
         _statistics.Add(Counter.BytesOut, bytes);
+        _statistics.Add(Counter.Writes);
         var sending = _replies.Output.FlushAsync();
         OnWritten();
         if ((await sending).IsCompleted)

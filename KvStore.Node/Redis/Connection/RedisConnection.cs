@@ -38,10 +38,11 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         ConnectedAt = server.Time.GetTimestamp();
         KnowsNodeIsLeader = server.Status.IsLeader;
         Account = transport.GetAccount();
-        Replies = new ReplyQueue(pipe.Output, Account, server.PubSub, server.Statistics, pipe.Input.CancelPendingRead);
+        Calls = new CallRecorder(this);
+        Replies = new ReplyQueue(
+            pipe.Output, Account, server.PubSub, server.Statistics, Calls, pipe.Input.CancelPendingRead);
         Output = new ClientOutput(this);
         Reads = new ClientReads(this);
-        Calls = new CallRecorder(this);
         Memory = new ClientMemory(this);
         Account.Describe = () => $"the Redis client id={Id} addr={RemoteAddress} name={Name} "
             + $"user={(HasSession ? Session.User?.Name : null)}";

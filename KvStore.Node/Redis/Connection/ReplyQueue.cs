@@ -10,9 +10,15 @@ namespace KvStore.Node.Redis;
 /// still in flight, and otherwise goes straight to the output. Only the owning connection may use an instance.
 /// </summary>
 /// <param name="broker">Publishes the messages attached to a reply, just before the reply is written.</param>
+/// <param name="calls">Tells which command a reply that is added belongs to.</param>
 /// <param name="wakeConnection">Makes the connection write the replies that are ready. Called on any thread.</param>
 internal sealed class ReplyQueue(
-    PipeWriter output, MemoryAccount account, PubSubBroker broker, ServerStatistics statistics, Action wakeConnection)
+    PipeWriter output,
+    MemoryAccount account,
+    PubSubBroker broker,
+    ServerStatistics statistics,
+    CallRecorder calls,
+    Action wakeConnection)
 {
     /// <summary>
     /// The size assumed for the reply to an in-flight read, which can be far larger than the request.
@@ -117,17 +123,17 @@ internal sealed class ReplyQueue(
         var isSuppressed = _suppressedCommands > 0 && reply.Kind is not (ReplyKind.Push or ReplyKind.Sequence);
         if (_pending.Count == 0)
         {
-            Write(reply, isSuppressed);
+            Write(reply, isSuppressed, calls.Current);
         }
         else
         {
-            Enqueue(new PendingReply(Command: null, reply, isSuppressed, reply.EstimateMemoryBytes()));
+            Enqueue(new PendingReply(Command: null, reply, isSuppressed, reply.EstimateMemoryBytes(), calls.Current));
         }
     }
 
     /// <summary>Reserves the position of a reply that is not ready.</summary>
     public void Add(IPendingReply pending) =>
-        Enqueue(new PendingReply(pending, Reply: default, IsSuppressed: _suppressedCommands > 0, pending.Bytes));
+        Enqueue(new PendingReply(pending, Reply: default, _suppressedCommands > 0, pending.Bytes, calls.Current));
 
     /// <summary>Submits a command to the replication loop, and reserves the position of its reply.</summary>
     /// <returns>A task that completes when the client's next command may start.</returns>
@@ -144,7 +150,7 @@ internal sealed class ReplyQueue(
     public async ValueTask WriteOldestAsync()
     {
         var oldest = _pending.Dequeue();
-        var (command, reply, isSuppressed, bytes) = oldest;
+        var (command, reply, isSuppressed, bytes, call) = oldest;
         _pendingBytes -= bytes;
         _heldBytes -= oldest.HeldBytes;
         UpdateCharge();
@@ -174,7 +180,7 @@ internal sealed class ReplyQueue(
                 : Reply.Error("TRYAGAIN The leader changed while the command was in progress. Nothing was written.");
         }
 
-        Write(reply, isSuppressed);
+        Write(reply, isSuppressed, call);
         DequeuedTotal++;
     }
 
@@ -194,12 +200,12 @@ internal sealed class ReplyQueue(
         }
     }
 
-    private void Write(in Reply reply, bool isSuppressed)
+    private void Write(in Reply reply, bool isSuppressed, Command? call)
     {
         var finalReply = reply.Publications is null ? reply : broker.Publish(reply);
         if (finalReply.Kind == ReplyKind.Error)
         {
-            statistics.RecordError(finalReply);
+            statistics.RecordError(finalReply, call);
         }
 
         if (_relay?.OnReply(finalReply) != false && !isSuppressed)
@@ -221,7 +227,8 @@ internal sealed class ReplyQueue(
     private void UpdateCharge() => _charge.Set(_heldBytes - (_heldBytes % MemoryBudget.ConnectionBytes));
 
     // Holds either an in-flight command or a reply that is ready.
-    private readonly record struct PendingReply(IPendingReply? Command, Reply Reply, bool IsSuppressed, long Bytes)
+    private readonly record struct PendingReply(
+        IPendingReply? Command, Reply Reply, bool IsSuppressed, long Bytes, Command? Call)
     {
         public long HeldBytes => PendingOverheadBytes + (Command?.HeldBytes ?? Bytes);
     }

@@ -28,6 +28,7 @@ internal sealed class RedisListener(
     /// <exception cref="IOException">The port cannot be bound.</exception>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
+        server.Metrics.ObserveRedis(() => server.ServingTasks.Count, server.Statistics.GetCallsSinceStart);
         if (options.RedisPort is not { } port)
         {
             return;

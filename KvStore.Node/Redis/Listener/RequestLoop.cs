@@ -96,6 +96,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 }
 
                 _calls.RestartTimer();
+                _server.Statistics.Add(Counter.Reads);
             }
 
             for (var count = 0; AcceptsRequests; count++)
@@ -146,6 +147,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 }
                 catch (CommandException e)
                 {
+                    _calls.RecordIfRejected(request);
                     _replies.Add(e.Reply);
                 }
                 catch (CorruptionException)
@@ -176,6 +178,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
             if (_requestReader.Error is { } error)
             {
+                _calls.Current = null;
                 _replies.Add(connection.CloseAfter(Reply.Error($"ERR Protocol error: {error}")));
             }
 
@@ -224,6 +227,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         if (_requestReader.Rejection is { } rejection)
         {
             _requestReader.Rejection = null;
+            _calls.Current = null;
             connection.Multi?.OnRejected();
             _replies.Add(Reply.Error(rejection));
             _replies.EndCommand();
@@ -333,7 +337,6 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         }
 
         command.ValidateArguments(request);
-        _calls.Current = command;
         if (connection.IsInSubscribedMode && !command.Has(CommandFlags.AllowedWhileSubscribed))
         {
             throw new CommandException(
@@ -341,6 +344,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 + "are allowed in this context");
         }
 
+        _calls.Current = command;
         return command.ExecuteAsync(connection, request);
     }
 

@@ -7,6 +7,8 @@ internal enum Counter
     RejectedConnections,
     BytesIn,
     BytesOut,
+    Reads,
+    Writes,
     KeyspaceHits,
     KeyspaceMisses,
 }

@@ -10,12 +10,19 @@ internal sealed class ServerStatistics : IDisposable
 {
     private const int MaxErrorCodes = 128; // Scripts can return arbitrary error codes.
 
-    // Each copy has one slot per Counter, followed by two slots per command: its calls and its total duration.
+    // Each copy has one slot per Counter, followed by these slots for each command.
+    private const int CallsSlot = 0;
+    private const int TicksSlot = 1;
+    private const int RejectedSlot = 2;
+    private const int FailedSlot = 3;
+    private const int SlotsPerCommand = 4;
+
     private static readonly int CounterCount = Enum.GetValues<Counter>().Length;
     private static readonly TimeSpan RateInterval = TimeSpan.FromSeconds(1);
 
     private readonly CommandTable _commands;
     private readonly long[][] _slotsByProcessor;
+    private readonly long[]?[][] _latenciesByProcessor; // By command, and allocated at its first call.
     private readonly ConcurrentDictionary<string, long> _errors = [];
     private readonly ITimer _rateTimer;
     private long[] _baseline; // The sums at the last reset.
@@ -23,9 +30,10 @@ internal sealed class ServerStatistics : IDisposable
 
     public ServerStatistics(TimeProvider time, CommandTable commands)
     {
-        var slotCount = CounterCount + (2 * commands.All.Count);
+        var slotCount = CounterCount + (SlotsPerCommand * commands.All.Count);
         _commands = commands;
         _slotsByProcessor = [.. Enumerable.Range(0, Environment.ProcessorCount).Select(_ => new long[slotCount])];
+        _latenciesByProcessor = Array.ConvertAll(_slotsByProcessor, _ => new long[]?[commands.All.Count]);
         _baseline = new long[slotCount];
         _rateTimer = time.CreateTimer(_ => UpdateRates(), null, RateInterval, RateInterval);
     }
@@ -38,15 +46,42 @@ internal sealed class ServerStatistics : IDisposable
 
     public long this[Counter counter] => GetTotal((int)counter);
 
-    /// <summary>Returns the commands that have been called, with their total duration in timestamp ticks.</summary>
-    public IEnumerable<(Command Command, long Calls, long Ticks)> GetCommandCalls() =>
+    /// <summary>Returns the commands that have been requested, with their total duration in timestamp ticks.</summary>
+    public IEnumerable<(Command Command, long Calls, long Ticks, long Rejected, long Failed)> GetCommandCalls() =>
         from command in _commands.All
-        let calls = GetTotal(GetSlot(command))
-        where calls > 0
-        select (command, calls, GetTotal(GetSlot(command) + 1));
+        let slot = GetSlot(command)
+        let calls = GetTotal(slot + CallsSlot)
+        let rejected = GetTotal(slot + RejectedSlot)
+        where calls > 0 || rejected > 0
+        select (command, calls, GetTotal(slot + TicksSlot), rejected, GetTotal(slot + FailedSlot));
+
+    /// <summary>Returns the commands that have been timed, with the distribution of their durations.</summary>
+    public IEnumerable<(Command Command, LatencyHistogram Histogram)> GetLatencies()
+    {
+        foreach (var command in _commands.All)
+        {
+            long[]? sums = null;
+            foreach (var counts in _latenciesByProcessor.Select(latencies => latencies[command.Id]).OfType<long[]>())
+            {
+                sums ??= new long[counts.Length];
+                for (var bucket = 0; bucket < counts.Length; bucket++)
+                {
+                    sums[bucket] += counts[bucket];
+                }
+            }
+
+            if (sums is not null && new LatencyHistogram(sums) is { Count: > 0 } histogram)
+            {
+                yield return (command, histogram);
+            }
+        }
+    }
 
     /// <summary>Returns the number of calls of all commands.</summary>
-    public long GetTotalCalls() => GetCommandCalls().Sum(command => command.Calls);
+    public long GetTotalCalls() => _commands.All.Sum(command => GetTotal(GetSlot(command) + CallsSlot));
+
+    /// <summary>Returns the number of calls of all commands, including those before a <see cref="Reset"/>.</summary>
+    public long GetCallsSinceStart() => _commands.All.Sum(command => Sum(GetSlot(command) + CallsSlot));
 
     public void Add(Counter counter, long count = 1) => Interlocked.Add(ref GetLocalSlots()[(int)counter], count);
 
@@ -65,17 +100,35 @@ internal sealed class ServerStatistics : IDisposable
     }
 
     /// <summary>Records calls of a command and their total duration in timestamp ticks.</summary>
-    public void RecordCalls(Command command, long calls, long ticks)
+    /// <param name="bucket">The <see cref="LatencyHistogram"/> bucket of each call; null if they are untimed.</param>
+    public void RecordCalls(Command command, long calls, long ticks, int? bucket)
     {
-        var slots = GetLocalSlots();
+        var processor = GetProcessor();
+        var slots = _slotsByProcessor[processor];
         var slot = GetSlot(command);
-        Interlocked.Add(ref slots[slot], calls);
-        Interlocked.Add(ref slots[slot + 1], ticks);
+        Interlocked.Add(ref slots[slot + CallsSlot], calls);
+        Interlocked.Add(ref slots[slot + TicksSlot], ticks);
+        if (bucket is { } index)
+        {
+            var counts = LazyInitializer.EnsureInitialized(
+                ref _latenciesByProcessor[processor][command.Id], static () => new long[LatencyHistogram.BucketCount]);
+            Interlocked.Add(ref counts[index], calls);
+        }
     }
 
+    /// <summary>Records a request that was refused before its command could start.</summary>
+    public void RecordRejection(Command command) =>
+        Interlocked.Increment(ref GetLocalSlots()[GetSlot(command) + RejectedSlot]);
+
     /// <summary>Records an error reply.</summary>
-    public void RecordError(in Reply error)
+    /// <param name="failed">The command that failed; null if none had started.</param>
+    public void RecordError(in Reply error, Command? failed)
     {
+        if (failed is not null)
+        {
+            Interlocked.Increment(ref GetLocalSlots()[GetSlot(failed) + FailedSlot]);
+        }
+
         var message = error.Text.Span;
         var space = message.IndexOf((byte)' ');
         var code = Encoding.UTF8.GetString(space > 0 ? message[..space] : message);
@@ -90,13 +143,16 @@ internal sealed class ServerStatistics : IDisposable
     {
         _baseline = [.. Enumerable.Range(0, _baseline.Length).Select(Sum)];
         _errors.Clear();
+        Array.ForEach(_latenciesByProcessor, Array.Clear);
     }
 
     public void Dispose() => _rateTimer.Dispose();
 
-    private static int GetSlot(Command command) => CounterCount + (2 * command.Id);
+    private static int GetSlot(Command command) => CounterCount + (SlotsPerCommand * command.Id);
 
-    private long[] GetLocalSlots() => _slotsByProcessor[Thread.GetCurrentProcessorId() % _slotsByProcessor.Length];
+    private int GetProcessor() => Thread.GetCurrentProcessorId() % _slotsByProcessor.Length;
+
+    private long[] GetLocalSlots() => _slotsByProcessor[GetProcessor()];
 
     private long Sum(int slot) => _slotsByProcessor.Sum(slots => Volatile.Read(ref slots[slot]));
 

@@ -28,7 +28,14 @@ internal sealed class InfoReport(
     ClusterTime clock,
     TimeProvider time) : IInfoReport
 {
+    // Counting scripts loads them, so a larger number is not reported.
+    private const int MaxCountedScripts = 10_000;
+
+    // The other rows of the script cache sort before the hexadecimal digits.
+    private static readonly KeyRange ScriptRows = new("0"u8.ToArray());
+
     private readonly long _startedAt = time.GetTimestamp();
+    private readonly long _startupBytes = Environment.WorkingSet;
 
     public string Format(Transaction txn, IReadOnlySet<string> requested, RedisConnection connection)
     {
@@ -37,15 +44,16 @@ internal sealed class InfoReport(
         var text = new StringBuilder();
         AppendSection("Server", () => GetServerSection(connection.Calls.IsSentinelClient == true));
         AppendSection("Clients", () => GetClientsSection(connection.Server.Connections));
-        AppendSection("Memory", GetMemorySection);
+        AppendSection("Memory", () => GetMemorySection(txn));
         AppendSection("Cache", GetCacheSection);
         AppendSection("Disk", GetDiskSection);
         AppendSection("Persistence", GetPersistenceSection);
-        AppendSection("Stats", GetStatsSection);
+        AppendSection("Stats", () => GetStatsSection(connection.Server.Tracking));
         AppendSection("Replication", () => ReplicationView.GetInfoSection(connection));
         AppendSection("CPU", GetCpuSection);
         AppendSection("Commandstats", GetCommandStatsSection, isDefault: false);
         AppendSection("Errorstats", GetErrorStatsSection);
+        AppendSection("Latencystats", GetLatencyStatsSection, isDefault: false);
         AppendSection("Cluster", () => ["cluster_enabled:0"]);
         AppendSection("Keyspace", () => GetKeyspaceSection(txn));
         return text.ToString();
@@ -92,14 +100,20 @@ internal sealed class InfoReport(
             + $"subexpiry={counts.HashesWithFieldExpiry}";
     }
 
-    private IEnumerable<string> GetMemorySection()
+    private IEnumerable<string> GetMemorySection(Transaction txn)
     {
         using var process = Process.GetCurrentProcess();
+        var datasetBytes = store.State.CacheUsage.UsedBytes;
+        var scriptCount = txn.OpenReservedRows(ElementRow.ScriptsId).Count(ScriptRows, MaxCountedScripts);
         return
         [
             .. FormatSize("used_memory", process.WorkingSet64),
             .. FormatSize("used_memory_rss", process.WorkingSet64),
             .. FormatSize("used_memory_peak", process.PeakWorkingSet64),
+            $"used_memory_overhead:{Math.Max(process.WorkingSet64 - datasetBytes, 0)}",
+            $"used_memory_startup:{_startupBytes}",
+            $"used_memory_dataset:{datasetBytes}",
+            scriptCount < MaxCountedScripts ? $"number_of_cached_scripts:{scriptCount}" : "",
             .. FormatSize("total_system_memory", GC.GetGCMemoryInfo().TotalAvailableMemoryBytes),
             "maxmemory:0",
             "maxmemory_human:0B",
@@ -156,10 +170,15 @@ internal sealed class InfoReport(
         [
             $"connected_clients:{connections.Count}",
             $"maxclients:{admission.MaxClients}",
+            $"client_recent_max_input_buffer:{GetMaxBytes(MemoryUse.Input, MemoryUse.ReadAhead, MemoryUse.Request)}",
+            $"client_recent_max_output_buffer:{GetMaxBytes(MemoryUse.Output, MemoryUse.Messages)}",
             $"blocked_clients:{commands.Blocked.Count}",
             $"tracking_clients:{connections.Count(connection => connection.Tracking is not null)}",
             $"pubsub_clients:{connections.Count(connection => connection.HasSubscriptions)}",
         ];
+
+        long GetMaxBytes(params MemoryUse[] uses) =>
+            connections.Select(connection => uses.Sum(connection.Account.GetBytes)).DefaultIfEmpty().Max();
     }
 
     // Redis has no such section. An eviction only drops a copy of what is on disk, so evicted_keys stays 0.
@@ -207,8 +226,9 @@ internal sealed class InfoReport(
         "aof_last_write_status:ok",
     ];
 
-    private IEnumerable<string> GetStatsSection()
+    private IEnumerable<string> GetStatsSection(TrackingTable tracking)
     {
+        var tracked = tracking.Count();
         var rates = statistics.Rates;
         return
         [
@@ -229,6 +249,11 @@ internal sealed class InfoReport(
             $"pubsub_patterns:{pubSub.GetActiveNames(ChannelKind.Pattern).Count}",
             $"pubsubshard_channels:{pubSub.GetActiveNames(ChannelKind.Sharded).Count}",
             "latest_fork_usec:0",
+            $"tracking_total_keys:{tracked.Keys}",
+            $"tracking_total_items:{tracked.Registrations}",
+            $"tracking_total_prefixes:{tracked.Prefixes}",
+            $"total_reads_processed:{statistics[Counter.Reads]}",
+            $"total_writes_processed:{statistics[Counter.Writes]}",
             $"total_error_replies:{statistics.Errors.Sum(error => error.Value)}",
             $"total_write_executions:{executor.WriteExecutions}",
             $"total_write_reexecutions:{executor.WriteReexecutions}",
@@ -237,11 +262,21 @@ internal sealed class InfoReport(
 
     private IEnumerable<string> GetCommandStatsSection()
     {
-        foreach (var (command, calls, ticks) in statistics.GetCommandCalls())
+        foreach (var (command, calls, ticks, rejected, failed) in statistics.GetCommandCalls())
         {
             var microseconds = time.GetElapsedTime(0, ticks).TotalMicroseconds;
             yield return $"cmdstat_{command.Name}:calls={calls},usec={microseconds:0},"
-                + $"usec_per_call={microseconds / calls:0.00}";
+                + $"usec_per_call={microseconds / Math.Max(calls, 1):0.00},"
+                + $"rejected_calls={rejected},failed_calls={failed}";
+        }
+    }
+
+    private IEnumerable<string> GetLatencyStatsSection()
+    {
+        foreach (var (command, histogram) in statistics.GetLatencies())
+        {
+            yield return $"latency_percentiles_usec_{command.Name}:p50={histogram.GetPercentile(50):0.000},"
+                + $"p99={histogram.GetPercentile(99):0.000},p99.9={histogram.GetPercentile(99.9):0.000}";
         }
     }
 

@@ -57,7 +57,16 @@ internal static class ReplicationView
         var roleLines = status.IsWritableLeader
             ? DescribeAsMaster(GetConnectedVoters(peers, status))
             : DescribeAsReplica(FindLeaderUrl(peers, status), status);
-        return [.. roleLines, $"master_replid:{status.ClusterId}", $"master_repl_offset:{status.LastIndex}"];
+
+        // The log takes the place of the backlog, and an offset is a log index.
+        return
+        [
+            .. roleLines,
+            $"master_replid:{status.ClusterId}",
+            $"master_repl_offset:{status.LastIndex}",
+            "repl_backlog_active:1",
+            $"repl_backlog_first_byte_offset:{status.FirstIndex}",
+        ];
     }
 
     private static IEnumerable<string> DescribeAsMaster(List<(Uri Url, PeerStatus Status)> followers) =>
@@ -75,6 +84,9 @@ internal static class ReplicationView
         $"master_host:{leaderUrl?.IdnHost}",
         $"master_port:{leaderUrl?.Port ?? 0}",
         $"master_link_status:{(leaderUrl is null ? "down" : "up")}",
+        status.Peers.FirstOrDefault(peer => peer.NodeId == status.LeaderId).SinceContact is { } silence
+            ? $"master_last_io_seconds_ago:{silence.TotalSeconds:0}"
+            : "master_last_io_seconds_ago:-1",
         $"slave_repl_offset:{status.LastIndex}",
         "slave_read_only:1",
         "connected_slaves:0",

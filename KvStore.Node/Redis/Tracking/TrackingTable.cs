@@ -28,6 +28,7 @@ internal sealed class TrackingTable
     private volatile int _clientCount;
     private volatile bool _hasDroppedEntries;
     private long _bytes;
+    private long _registrationCount;
     private MemoryAccount? _account; // Null while the table is empty.
     private MemoryCharge _charge;
 
@@ -95,9 +96,19 @@ internal sealed class TrackingTable
 
             if (readers.Add(client))
             {
+                _registrationCount++;
                 _bytes += key.Length + RegistrationOverheadBytes;
                 _charge.Set(_bytes);
             }
+        }
+    }
+
+    /// <summary>Counts the tracked keys, the pairs of a key and a client, and the prefixes of all clients.</summary>
+    public (int Keys, long Registrations, int Prefixes) Count()
+    {
+        lock (_lock)
+        {
+            return (_clientsByKey.Count, _registrationCount, _broadcastClients.Sum(client => client.Prefixes!.Count));
         }
     }
 
@@ -147,6 +158,7 @@ internal sealed class TrackingTable
     {
         if (_clientsByKey.Remove(key, out var readers))
         {
+            _registrationCount -= readers.Count;
             _bytes -= readers.Count * (key.Length + RegistrationOverheadBytes);
             _charge.Set(_bytes);
         }
@@ -175,6 +187,7 @@ internal sealed class TrackingTable
         _clientsByKey.Clear();
         _clientsByKey.TrimExcess();
         _bytes = 0;
+        _registrationCount = 0;
         _account?.Dispose();
         _account = null;
         foreach (var client in _clients)

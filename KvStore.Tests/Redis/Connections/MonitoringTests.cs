@@ -15,10 +15,7 @@ public sealed class MonitoringTests(FlushableCluster cluster)
             await client.ExecuteAsync(command);
         }
 
-        var info = (await client.ExecuteAsync("INFO all"))
-            .Split("\r\n")
-            .Where(line => line.Contains(':', StringComparison.Ordinal))
-            .Select(line => line.Split(':', 2)).ToDictionary(line => line[0], line => line[1]);
+        var info = await GetInfoAsync(client);
 
         Assert.Matches("^keys=2,expires=1,avg_ttl=(1000000000|99[0-9]{7}),subexpiry=0$", info["db0"]);
         Assert.Equal(("2", "1"), (info["keyspace_hits"], info["keyspace_misses"]));
@@ -28,6 +25,101 @@ public sealed class MonitoringTests(FlushableCluster cluster)
             (info["errorstat_ERR"], info["errorstat_WRONGTYPE"], info["total_error_replies"]));
         Assert.True(long.Parse(info["total_net_input_bytes"]) > 100 && long.Parse(info["total_net_output_bytes"]) > 50);
         Assert.Equal("standalone", info["redis_mode"]);
+    }
+
+    [Fact]
+    public async Task INFO_tells_rejected_calls_from_failed_ones()
+    {
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await client.ExecuteAsync("CONFIG RESETSTAT");
+
+        // The failure of INCR is known only after the later commands have started.
+        await client.ExecutePipelineAsync("SET text a", "INCR text", "STRLEN", "ECHO a", "SELECT 99", "NOSUCH");
+
+        var info = await GetInfoAsync(client);
+        Assert.Matches("^calls=1,.*,rejected_calls=0,failed_calls=1$", info["cmdstat_incr"]);
+        Assert.Matches("^calls=1,.*,rejected_calls=0,failed_calls=1$", info["cmdstat_select"]);
+        Assert.Matches("^calls=1,.*,rejected_calls=0,failed_calls=0$", info["cmdstat_echo"]);
+        Assert.Equal("calls=0,usec=0,usec_per_call=0.00,rejected_calls=1,failed_calls=0", info["cmdstat_strlen"]);
+    }
+
+    [Fact]
+    public async Task Each_command_has_a_latency_distribution_until_the_statistics_are_reset()
+    {
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await client.ExecuteAsync("CONFIG RESETSTAT");
+        await client.ExecutePipelineAsync("ECHO a", "ECHO b", "ECHO c");
+
+        Assert.Matches(
+            @"^p50=[1-9]\d*\.000,p99=(\d+\.000),p99\.9=\1$",
+            (await GetInfoAsync(client))["latency_percentiles_usec_echo"]);
+        Assert.Matches(
+            @"^\*2 \$4 echo \*4 \$5 calls :3 \$14 histogram_usec \*\d+ (:\d+ :[12] )*:\d+ :3$",
+            await client.ExecuteAsync("LATENCY HISTOGRAM ECHO nosuch lolwut"));
+        await client.ExecuteAsync("CONFIG RESETSTAT");
+        Assert.Equal("*0", await client.ExecuteAsync("LATENCY HISTOGRAM echo"));
+    }
+
+    [Fact]
+    public async Task INFO_reports_on_scripts_and_tracked_keys()
+    {
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var broadcast = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await broadcast.ExecuteAsync("CLIENT TRACKING ON BCAST PREFIX x PREFIX y");
+        foreach (var command in (string[])[
+            "SCRIPT FLUSH", "SCRIPT LOAD return", "EVAL \"return 1\" 0", "CLIENT TRACKING ON", "MGET t1 t2 t3"])
+        {
+            await client.ExecuteAsync(command);
+        }
+
+        var info = await GetInfoAsync(client);
+
+        Assert.Equal("2", info["number_of_cached_scripts"]);
+        Assert.Equal(
+            ("3", "3", "2"),
+            (info["tracking_total_keys"], info["tracking_total_items"], info["tracking_total_prefixes"]));
+    }
+
+    [Fact]
+    public async Task The_metrics_count_keys_commands_and_clients()
+    {
+        await using var single = await TestCluster.StartAsync(new() { Size = 1 });
+        using var client = await RedisClient.ConnectAsync(single.Leader.RedisPort);
+        await client.ExecutePipelineAsync("MSET a 1 b 2", "SELECT 1", "SET c 3", "CONFIG RESETSTAT");
+
+        var metrics = await single.Client.GetStringAsync(new Uri("/metrics", UriKind.Relative));
+
+        Assert.Matches(@"\nkvstore_keys(\{.*\})? 3\b", metrics);
+        Assert.Matches(@"\nkvstore_redis_commands_total(\{.*\})? 4\b", metrics);
+        Assert.Matches(@"\nkvstore_redis_clients(\{.*\})? 1\b", metrics);
+    }
+
+    [Fact]
+    public async Task The_slow_log_keeps_as_many_entries_as_configured()
+    {
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await client.ExecuteAsync("CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 2");
+        await client.ExecutePipelineAsync("ECHO a", "ECHO b", "ECHO c");
+
+        var replies = await client.ExecutePipelineAsync(
+            "SLOWLOG LEN", "CONFIG GET slowlog-max-len", "CONFIG SET slowlog-log-slower-than -1 slowlog-max-len 128");
+
+        Assert.Equal([":2", "*2 $15 slowlog-max-len $1 2", "+OK"], replies);
+        Assert.StartsWith("-ERR", await client.ExecuteAsync("CONFIG SET slowlog-max-len -1"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task The_Lua_time_limit_can_be_set_and_ends_no_script()
+    {
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+
+        var replies = await client.ExecutePipelineAsync(
+            "CONFIG SET lua-time-limit 1",
+            "CONFIG GET lua-time-limit",
+            "EVAL \"for i = 1, 1e6 do end return 1\" 0",
+            "CONFIG SET lua-time-limit 5000");
+
+        Assert.Equal(["+OK", "*2 $14 lua-time-limit $1 1", ":1", "+OK"], replies);
     }
 
     [Fact]
@@ -100,4 +192,11 @@ public sealed class MonitoringTests(FlushableCluster cluster)
         await client.ExecuteAsync("GET slow");
         Assert.Equal(":0", await client.ExecuteAsync("SLOWLOG LEN"));
     }
+
+    private static async Task<Dictionary<string, string>> GetInfoAsync(RedisClient client) =>
+        (await client.ExecuteAsync("INFO all"))
+            .Split("\r\n")
+            .Where(line => line.Contains(':', StringComparison.Ordinal))
+            .Select(line => line.Split(':', 2))
+            .ToDictionary(line => line[0], line => line[1]);
 }

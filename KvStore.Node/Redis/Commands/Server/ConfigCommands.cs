@@ -17,6 +17,8 @@ internal static class ConfigCommands
         ["appendonly"] = "yes",
         ["databases"] = $"{DatabaseCatalog.DatabaseCount}",
         ["latency-monitor-threshold"] = "0",
+        ["latency-tracking"] = "yes",
+        ["latency-tracking-info-percentiles"] = "50 99 99.9",
         ["maxmemory"] = "0",
         ["maxmemory-policy"] = "noeviction",
         ["proto-max-bulk-len"] = $"{Limits.MaxValueBytes}",

@@ -19,11 +19,11 @@ internal static class MonitoringCommands
             new("reset", arity: 2, AclCategories.Admin, "RESET", ResetSlowLog),
         ]),
 
-        // These reply as Redis does when its latency monitor is disabled.
+        // Apart from HISTOGRAM, these reply as Redis does when its latency monitor is disabled.
         new ConnectionCommand("latency", arity: -2, NoScript | Loading | Stale, AclCategories.None,
         [
             new("doctor", arity: -2, AclCategories.Admin, "DOCTOR", LatencyDoctor),
-            new("histogram", arity: -2, AclCategories.Admin, "HISTOGRAM", (_, _) => Reply.Map()),
+            new("histogram", arity: -2, AclCategories.Admin, "HISTOGRAM [<command> ...]", GetLatencyHistograms),
             new("history", arity: -2, AclCategories.Admin, "HISTORY", (_, _) => Array.Empty<Reply>()),
             new("latest", arity: -2, AclCategories.Admin, "LATEST", (_, _) => Array.Empty<Reply>()),
             new("reset", arity: -2, AclCategories.Admin, "RESET", (_, _) => 0),
@@ -50,6 +50,27 @@ internal static class MonitoringCommands
     {
         connection.Server.SlowLog.Clear();
         return Reply.Ok;
+    }
+
+    private static Reply GetLatencyHistograms(RedisConnection connection, Arguments request)
+    {
+        var server = connection.Server;
+        var named = Enumerable.Range(2, request.Count - 2)
+            .Select(i => server.Commands.Find(request[i].Span))
+            .ToHashSet();
+        var fields = new List<Reply>();
+        foreach (var (command, histogram) in server.Statistics.GetLatencies())
+        {
+            if (named.Count == 0 || named.Contains(command))
+            {
+                var buckets = histogram.GetCumulativeCounts()
+                    .SelectMany(bucket => new Reply[] { bucket.Microseconds, bucket.Count });
+                fields.Add(command.Name);
+                fields.Add(Reply.Map("calls", histogram.Count, "histogram_usec", Reply.Map([.. buckets])));
+            }
+        }
+
+        return Reply.Map([.. fields]);
     }
 
     private static Reply LatencyDoctor(RedisConnection connection, Arguments request) => Reply.Verbatim(

@@ -42,6 +42,40 @@ public sealed class MigrationTests(FlushableCluster cluster)
     ];
 
     [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_stream_keeps_its_idempotent_IDs_and_their_settings(bool isFromRedis)
+    {
+        await using var server = await RedisServer.StartAsync(Prerequisites.FindProgram("redis-server"));
+        var port = cluster.GetRedisPort("leader");
+        await using var from = await ConnectionMultiplexer.ConnectAsync(
+            $"127.0.0.1:{(isFromRedis ? server.Port : port)},asyncTimeout=60000");
+        await using var to = await ConnectionMultiplexer.ConnectAsync(
+            $"127.0.0.1:{(isFromRedis ? port : server.Port)},asyncTimeout=60000");
+        var source = from.GetDatabase();
+        var target = to.GetDatabase();
+        await source.KeyDeleteAsync("idmp");
+        await target.KeyDeleteAsync("idmp");
+        await source.StreamCreateConsumerGroupAsync("idmp", "readers");
+        await source.ExecuteAsync("XCFGSET", "idmp", "IDMP-DURATION", 5_000, "IDMP-MAXSIZE", 7);
+        var ids = await AddAsync(source);
+        await source.StreamReadGroupAsync("idmp", "readers", "ana", count: 1);
+
+        await target.KeyRestoreAsync("idmp", (await source.KeyDumpAsync("idmp"))!);
+
+        Assert.Equal(ids, await AddAsync(target));
+        var info = (await target.ExecuteAsync("XINFO", "STREAM", "idmp")).ToDictionary();
+        string[] fields = ["length", "idmp-duration", "idmp-maxsize", "iids-tracked", "iids-added", "groups"];
+        Assert.Equal([2, 5_000, 7, 2, 2, 1], fields.Select(field => (int)info[field]));
+
+        static async Task<string[]> AddAsync(IDatabase database) =>
+        [
+            $"{await database.ExecuteAsync("XADD", "idmp", "IDMP", "p", "first", "*", "a", 1)}",
+            $"{await database.ExecuteAsync("XADD", "idmp", "IDMPAUTO", "q", "*", "a", 1, "field", "value")}",
+        ];
+    }
+
+    [Theory]
     [InlineData("redis-server")]
     [InlineData("valkey-server")]
     public async Task Values_migrate_from_a_real_server_and_back(string program)

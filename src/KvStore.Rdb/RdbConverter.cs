@@ -77,7 +77,19 @@ public static class RdbConverter
         stream.LastId,
         stream.MaxDeletedId,
         stream.Collection.Metadata.EntriesAdded,
-        [.. ConsumerGroup.GetAll(stream).Select(DumpGroup)]);
+        [.. ConsumerGroup.GetAll(stream).Select(DumpGroup)],
+        DumpIdempotency(stream));
+
+    // Null keeps the payload readable by servers that lack XADD IDMP.
+    private static RdbIdempotency? DumpIdempotency(RedisStream stream)
+    {
+        var metadata = stream.Collection.Metadata;
+        var producers = new IdempotentProducers(stream);
+        var ids = producers.GetAll();
+        return ids.Count == 0 && producers.HasDefaultSettings
+            ? null
+            : new(producers.DurationSeconds, producers.MaxSize, ids, metadata.IdmpAdded, metadata.IdmpDuplicates);
+    }
 
     private static RdbConsumerGroup DumpGroup(ConsumerGroup group)
     {
@@ -104,6 +116,16 @@ public static class RdbConverter
         stream.LastId = value.LastId;
         stream.MaxDeletedId = value.MaxDeletedId;
         stream.Collection.Metadata.EntriesAdded = value.EntriesAdded ?? value.Entries.Count;
+        if (value.Idempotency is { } idempotency)
+        {
+            var metadata = stream.Collection.Metadata;
+            metadata.IdmpDurationSeconds = (int)idempotency.DurationSeconds;
+            metadata.IdmpMaxSize = (int)idempotency.MaxSize;
+            metadata.IdmpAdded = idempotency.AddedCount;
+            metadata.IdmpDuplicates = idempotency.DuplicateCount;
+            new IdempotentProducers(stream).Restore(idempotency.Ids);
+        }
+
         stream.Collection.MarkModified();
         foreach (var (name, state, pending, consumers) in value.Groups)
         {

@@ -16,6 +16,7 @@ public static class RdbPayload
     private const ushort StreamVersion = 9; // Redis 5.
     private const ushort FunctionVersion = 10; // Redis 7.
     private const ushort FieldExpiryVersion = 12; // Redis 7.4. Valkey uses a different encoding.
+    private const ushort IdempotencyVersion = 13; // Redis 8.6.
     private const int StreamEntriesPerListPack = 100;
     private const int FooterBytes = sizeof(ushort) + sizeof(ulong);
 
@@ -52,7 +53,9 @@ public static class RdbPayload
         if (value.Stream is { } stream)
         {
             WriteStream(output, stream);
-            return Wrap(RdbType.Stream, output.WrittenSpan, StreamVersion);
+            return stream.Idempotency is null
+                ? Wrap(RdbType.Stream, output.WrittenSpan, StreamVersion)
+                : Wrap(RdbType.Stream4, output.WrittenSpan, IdempotencyVersion);
         }
 
         if (value.Elements.Exists(field => field.ExpiresAtMs > 0))
@@ -213,11 +216,47 @@ public static class RdbPayload
 
         WriteLength(output, (ulong)stream.Entries.Count);
         WriteStreamId(output, stream.LastId);
+
+        // The encoding that has the state of XADD IDMP also has the fields that Redis 7 added.
+        var hasRedis7Fields = stream.Idempotency is not null;
+        if (hasRedis7Fields)
+        {
+            WriteStreamId(output, stream.Entries.Count > 0 ? stream.Entries[0].Id : StreamId.Min);
+            WriteStreamId(output, stream.MaxDeletedId);
+            WriteLength(output, (ulong)(stream.EntriesAdded ?? stream.Entries.Count));
+        }
+
         WriteLength(output, (ulong)stream.Groups.Count);
         foreach (var group in stream.Groups)
         {
-            WriteConsumerGroup(output, group);
+            WriteConsumerGroup(output, group, hasRedis7Fields);
         }
+
+        if (stream.Idempotency is { } idempotency)
+        {
+            WriteIdempotency(output, idempotency);
+        }
+    }
+
+    private static void WriteIdempotency(ArrayBufferWriter<byte> output, RdbIdempotency idempotency)
+    {
+        var producers = idempotency.GroupByProducer();
+        WriteLength(output, (ulong)idempotency.DurationSeconds);
+        WriteLength(output, (ulong)idempotency.MaxSize);
+        WriteLength(output, (ulong)producers.Count);
+        foreach (var producer in producers)
+        {
+            WriteString(output, producer.Key.Span);
+            WriteLength(output, (ulong)producer.Count());
+            foreach (var id in producer)
+            {
+                WriteString(output, id.Id.Span);
+                WriteStreamId(output, id.EntryId);
+            }
+        }
+
+        WriteLength(output, (ulong)idempotency.AddedCount);
+        WriteLength(output, (ulong)idempotency.DuplicateCount);
     }
 
     private static void WriteStreamNode(ArrayBufferWriter<byte> output, (StreamId Id, StreamEntry Entry)[] entries)
@@ -246,10 +285,14 @@ public static class RdbPayload
         WriteString(output, pack.ToBytes());
     }
 
-    private static void WriteConsumerGroup(ArrayBufferWriter<byte> output, RdbConsumerGroup group)
+    private static void WriteConsumerGroup(ArrayBufferWriter<byte> output, RdbConsumerGroup group, bool hasRedis7Fields)
     {
         WriteString(output, group.Name.Span);
         WriteStreamId(output, StreamId.Read(group.State.LastDeliveredId.Span));
+        if (hasRedis7Fields)
+        {
+            WriteLength(output, (ulong)group.State.EntriesRead);
+        }
 
         // Entries released by XNACK have no owner. This encoding requires one, so they go to the first consumer.
         var owners = group.Consumers.ConvertAll(consumer => UnsafeByteOperations.UnsafeWrap(consumer.Name));
@@ -270,6 +313,11 @@ public static class RdbPayload
         {
             WriteString(output, name.Span);
             WriteTime(output, state.SeenTimeMs);
+            if (hasRedis7Fields)
+            {
+                WriteTime(output, state.ActiveTimeMs == 0 ? -1 : state.ActiveTimeMs);
+            }
+
             var ownPending = pendingByOwner[UnsafeByteOperations.UnsafeWrap(name)].ToList();
             WriteLength(output, (ulong)ownPending.Count);
             ownPending.ForEach(pending => output.Write(pending.Key.ToBytes()));

@@ -5,13 +5,15 @@ namespace KvStore.Rdb;
 
 /// <summary>A whole stream in memory, as it is read from or written to RDB.</summary>
 /// <param name="EntriesAdded">The number of entries ever added, or null if the encoding does not record it.</param>
+/// <param name="Idempotency">The state of <c>XADD IDMP</c>, or null if there is none.</param>
 [SuppressMessage("Naming", "CA1711", Justification = "Stream is the name of the Redis data type.")]
 public sealed record RdbStream(
     List<(StreamId Id, StreamEntry Entry)> Entries,
     StreamId LastId,
     StreamId MaxDeletedId,
     long? EntriesAdded,
-    List<RdbConsumerGroup> Groups)
+    List<RdbConsumerGroup> Groups,
+    RdbIdempotency? Idempotency)
 {
     private const int DeletedFlag = 1;
     private const int SameFieldsFlag = 2;
@@ -45,10 +47,7 @@ public sealed record RdbStream(
             groups.Add(ReadGroup(input, version));
         }
 
-        if (version >= 4)
-        {
-            SkipIdempotentProducers(input);
-        }
+        var idempotency = version >= 4 ? ReadIdempotency(input) : null;
 
         // These checks come last, so that a file can be read on after an inconsistent stream.
         InvalidRdbValueException.ThrowIfBroken(
@@ -62,7 +61,8 @@ public sealed record RdbStream(
             RdbValue.HasDuplicates(groups.Select(group => group.Name))
                 || groups.Exists(group => RdbValue.HasDuplicates(group.Consumers.Select(consumer => consumer.Name))),
             "a group or consumer occurs twice");
-        return new RdbStream(entries, lastId, maxDeletedId, entriesAdded, groups);
+        InvalidRdbValueException.ThrowIfBroken(idempotency is { IsValid: false }, "the state of XADD IDMP is invalid");
+        return new RdbStream(entries, lastId, maxDeletedId, entriesAdded, groups, idempotency);
     }
 
     // A node is a master ID and a listpack. The listpack starts with a master entry, which counts the entries and lists
@@ -168,22 +168,20 @@ public sealed record RdbStream(
         return (name, new ConsumerState { SeenTimeMs = seenTimeMs, ActiveTimeMs = activeTimeMs });
     }
 
-    // The deduplication state of XADD IDMP is not imported.
-    private static void SkipIdempotentProducers(RdbReader input)
+    private static RdbIdempotency ReadIdempotency(RdbReader input)
     {
-        input.ReadLength(); // IDMP-DURATION.
-        input.ReadLength(); // IDMP-MAXSIZE.
-        for (var producerCount = input.ReadLength(); producerCount > 0; producerCount--)
+        var durationSeconds = (long)input.ReadLength();
+        var maxSize = (long)input.ReadLength();
+        var ids = new List<IdempotentId>();
+        foreach (var producer in input.ReadElements(static input => input.ReadString()))
         {
-            input.ReadString();
-            for (var idCount = input.ReadLength(); idCount > 0; idCount--)
+            foreach (var id in input.ReadElements(static input => input.ReadString()))
             {
-                input.ReadString();
-                ReadId(input);
+                input.ChargeBytes(2L * producer.Length); // The name is encoded once, but stored twice with every ID.
+                ids.Add(new IdempotentId(producer, id, ReadId(input)));
             }
         }
 
-        input.ReadLength(); // The number of idempotent IDs ever added.
-        input.ReadLength(); // The number of duplicates detected.
+        return new RdbIdempotency(durationSeconds, maxSize, ids, (long)input.ReadLength(), (long)input.ReadLength());
     }
 }

@@ -16,6 +16,10 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
     private const byte NaNScore = 253;
     private const int PlainQuickListNode = 1;
 
+    /// <summary>Returns the value without a stream's state of <c>XADD IDMP</c>.</summary>
+    public RdbValue WithoutIdempotency() =>
+        Stream is null ? this : this with { Stream = Stream with { Idempotency = null } };
+
     /// <summary>Parses a value in any encoding of Redis 2.4 or later, or of Valkey.</summary>
     /// <param name="type">The <see cref="RdbType"/>, which has already been read.</param>
     /// <exception cref="UnsupportedRdbTypeException">The value was skipped because its type is unsupported.</exception>

@@ -73,6 +73,43 @@ public sealed class DumpTests
     }
 
     [Fact]
+    public void A_restored_stream_remembers_its_idempotent_IDs_for_the_rest_of_their_time()
+    {
+        using var store = new CommandHarness();
+        store.Run("XGROUP", "CREATE", "a", "readers", "0", "MKSTREAM");
+        store.Run("XCFGSET", "a", "IDMP-DURATION", "50", "IDMP-MAXSIZE", "7");
+        var first = store.Run("XADD", "a", "IDMP", "p", "1", "*", "f", "v");
+        store.Run("XREADGROUP", "GROUP", "readers", "me", "STREAMS", "a", ">");
+        store.NowMs += 30_000;
+        var second = store.Run("XADD", "a", "IDMPAUTO", "q", "*", "f", "v");
+
+        Assert.Equal("+OK", store.Run("EVAL", CopyScript, "2", "a", "b", "0"));
+
+        Assert.Equal(store.Run("XINFO", "STREAM", "a", "FULL"), store.Run("XINFO", "STREAM", "b", "FULL"));
+        Assert.Equal(first, store.Run("XADD", "b", "IDMP", "p", "1", "*", "f", "v"));
+        store.NowMs += 30_000;
+        Assert.Equal(second, store.Run("XADD", "b", "IDMPAUTO", "q", "*", "f", "v"));
+        Assert.NotEqual(first, store.Run("XADD", "b", "IDMP", "p", "1", "*", "f", "v"));
+    }
+
+    // The first is the ID that Redis 8.8 derives from the entry.
+    [Theory]
+    [InlineData("C5B282935F77A53123E1FF7A302A11F2")]
+    [InlineData(null)]
+    public void IDMPAUTO_recognizes_the_IDs_of_Redis_and_of_the_previous_release(string? hex)
+    {
+        using var store = new CommandHarness();
+        store.Run("XADD", "s", "1-1", "a", "1", "b", "2");
+        var pairs = new[] { Hash('a', '1'), Hash('b', '2') }.OrderBy(Convert.ToHexString, StringComparer.Ordinal);
+        var id = hex is null ? XxHash128.Hash([.. pairs.SelectMany(hash => hash)]) : Convert.FromHexString(hex);
+        store.Execute("XIDMPRECORD"u8.ToArray(), "s"u8.ToArray(), "p"u8.ToArray(), id, "1-1"u8.ToArray());
+
+        Assert.Equal("$3 1-1", store.Run("XADD", "s", "IDMPAUTO", "p", "*", "b", "2", "a", "1"));
+
+        static byte[] Hash(char field, char value) => XxHash128.Hash([.. XxHash128.Hash([(byte)field]), (byte)value]);
+    }
+
+    [Fact]
     public void Dump_rejects_a_value_that_exceeds_the_reply_size_limit()
     {
         using var store = new CommandHarness();

@@ -91,6 +91,8 @@ internal static class KeyComparison
         }
 
         value.Stream?.Groups.Sort(static (a, b) => a.Name.Span.SequenceCompareTo(b.Name.Span));
-        return RdbPayload.Write(value);
+
+        // Idempotent IDs expire while the keys are compared, and Redis does not replicate its count of duplicates.
+        return RdbPayload.Write(value.WithoutIdempotency());
     }
 }

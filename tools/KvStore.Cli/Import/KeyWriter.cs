@@ -79,7 +79,10 @@ internal static class KeyWriter
             return;
         }
 
-        var retryErrors = Write(target, indexes.ConvertAll(i => keys[i] with { Payload = null }));
+        // Such a target may lack the commands of XADD IDMP.
+        var retryErrors = Write(
+            target,
+            indexes.ConvertAll(i => keys[i] with { Payload = null, Value = keys[i].Value!.WithoutIdempotency() }));
         foreach (var (index, error) in indexes.Zip(retryErrors))
         {
             errors[index] = error;

@@ -108,7 +108,32 @@ internal static class RebuildCommands
             }
         }
 
+        if (stream is { Entries.Count: 0, Groups.Count: 0 })
+        {
+            // No other command creates a stream without using up an ID.
+            yield return [Encode("XGROUP"), Encode("CREATE"), key, Encode("import"), Encode(0), Encode("MKSTREAM")];
+            yield return [Encode("XGROUP"), Encode("DESTROY"), key, Encode("import")];
+        }
+
         yield return [Encode("XSETID"), key, Encode(stream.LastId)];
+        if (stream.Idempotency is not { } idempotency)
+        {
+            yield break;
+        }
+
+        yield return
+        [
+            Encode("XCFGSET"), key,
+            Encode("IDMP-DURATION"), Encode(idempotency.DurationSeconds),
+            Encode("IDMP-MAXSIZE"), Encode(idempotency.MaxSize),
+        ];
+
+        // XIDMPRECORD refuses an ID whose entry has been deleted.
+        var entryIds = stream.Entries.Select(entry => entry.Id).ToHashSet();
+        foreach (var id in idempotency.Ids.Where(id => entryIds.Contains(id.EntryId)))
+        {
+            yield return [Encode("XIDMPRECORD"), key, id.Producer, id.Id, Encode(id.EntryId)];
+        }
     }
 
     private static ReadOnlyMemory<byte> Encode(object argument) =>

@@ -7,8 +7,8 @@ namespace KvStore.Node.Redis;
 /// <summary>The commands that manage the deduplication behind <c>XADD</c>'s <see cref="IdempotencyOption"/>.</summary>
 internal static class IdempotencyCommands
 {
-    private const int MaxDurationSeconds = 86_400;
-    private const int MaxIdsPerProducer = 10_000;
+    private const int MaxDurationSeconds = IdempotentProducers.DurationLimitSeconds;
+    private const int MaxIdsPerProducer = IdempotentProducers.MaxSizeLimit;
 
     public static DataCommand[] All { get; } =
     [

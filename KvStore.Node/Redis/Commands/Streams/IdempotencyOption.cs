@@ -1,4 +1,5 @@
 using System.IO.Hashing;
+using System.Numerics;
 using KvStore.Resp;
 using KvStore.Storage;
 
@@ -30,14 +31,53 @@ internal readonly record struct IdempotencyOption(ReadOnlyMemory<byte> ProducerI
         return new IdempotencyOption(producerId, idempotentId);
     }
 
-    /// <summary>Returns the explicit ID, or else a hash of the encoded entry that ignores its field order.</summary>
-    public ReadOnlyMemory<byte> GetIdempotentId(ReadOnlySpan<byte> entry)
+    /// <summary>Returns the entry that an earlier attempt added, or else records this one and returns null.</summary>
+    /// <param name="entry">The encoded entry.</param>
+    /// <param name="id">The ID that the entry gets if it is new.</param>
+    public StreamId? FindOrAdd(IdempotentProducers producers, ReadOnlySpan<byte> entry, StreamId id)
     {
-        if (IdempotentId is { } explicitId)
+        var idempotentId = IdempotentId ?? Hash(entry);
+        var originalId = producers.Find(ProducerId, idempotentId)
+            ?? (IdempotentId is null ? producers.Find(ProducerId, HashAsPreviousRelease(entry)) : null);
+        if (originalId is null)
         {
-            return explicitId;
+            producers.Add(ProducerId, idempotentId, id);
         }
 
+        return originalId;
+    }
+
+    // The hash ignores the order of the fields. It equals that of Redis, because DUMP carries it there and back.
+    private static byte[] Hash(ReadOnlySpan<byte> entry)
+    {
+        var hasher = new XxHash128();
+        Span<byte> fieldLength = stackalloc byte[sizeof(long)];
+        var lowSum = 0UL;
+        var highSum = 0UL;
+        var xor = UInt128.Zero;
+        foreach (var pair in StreamEntry.Parser.ParseFrom(entry).FieldsAndValues.Chunk(2))
+        {
+            BinaryPrimitives.WriteInt64LittleEndian(fieldLength, pair[0].Length);
+            hasher.Reset();
+            hasher.Append(pair[0].Span);
+            hasher.Append(fieldLength);
+            hasher.Append(pair[1].Span);
+            var hash = hasher.GetCurrentHashAsUInt128();
+            lowSum += (ulong)hash;
+            highSum += (ulong)(hash >> 64);
+            xor ^= hash;
+        }
+
+        var low = lowSum ^ BitOperations.RotateLeft((ulong)(xor >> 64), 1);
+        var high = highSum ^ BitOperations.RotateLeft((ulong)xor, 1);
+        var bytes = new byte[2 * sizeof(ulong)];
+        BinaryPrimitives.WriteUInt128LittleEndian(bytes, new UInt128(high, low));
+        return bytes;
+    }
+
+    // A retry can span a rolling upgrade.
+    private static byte[] HashAsPreviousRelease(ReadOnlySpan<byte> entry)
+    {
         var fieldHashes = StreamEntry.Parser.ParseFrom(entry).FieldsAndValues
             .Chunk(2)
             .Select(pair => XxHash128.Hash([.. XxHash128.Hash(pair[0].Span), .. pair[1].Span]))

@@ -41,19 +41,12 @@ internal static class StreamCommands
 
         var stream = RedisStream.FindOrCreate(txn, request[1]);
         var id = requestedId.Resolve(stream.LastId);
-        if (options.Idempotency is { } idempotency)
+        if (options.Idempotency?.FindOrAdd(new IdempotentProducers(stream), entry, id) is { } originalId)
         {
-            var producers = new IdempotentProducers(stream);
-            var idempotentId = idempotency.GetIdempotentId(entry);
-            if (producers.Find(idempotency.ProducerId, idempotentId) is { } originalId)
-            {
-                txn.Growth.IsAddingData = false; // The entry is stored, so its retry must not be refused.
-                stream.Collection.Metadata.IdmpDuplicates++;
-                stream.Collection.MarkModified();
-                return StreamReplies.FormatId(originalId);
-            }
-
-            producers.Add(idempotency.ProducerId, idempotentId, id);
+            txn.Growth.IsAddingData = false; // The entry is stored, so its retry must not be refused.
+            stream.Collection.Metadata.IdmpDuplicates++;
+            stream.Collection.MarkModified();
+            return StreamReplies.FormatId(originalId);
         }
 
         stream.Add(id, entry);

@@ -10,15 +10,21 @@ namespace KvStore.Storage;
 /// </remarks>
 public sealed class IdempotentProducers(RedisStream stream)
 {
+    /// <summary>The highest <c>IDMP-DURATION</c> that Redis accepts.</summary>
+    public const int DurationLimitSeconds = 86_400;
+
+    /// <summary>The highest <c>IDMP-MAXSIZE</c> that Redis accepts.</summary>
+    public const int MaxSizeLimit = 10_000;
+
     private const int MaxEvictionsPerAdd = 10; // More than the one row that an add creates, so eviction catches up.
     private const int DefaultDurationSeconds = 100;
     private const int DefaultMaxSize = 100;
-    private const int MaxSizeLimit = 10_000; // The highest IDMP-MAXSIZE that Redis accepts.
 
+    private static readonly KeyRange LookupRows = KeyRange.WithPrefix((byte[])[StreamRow.IdempotentLookupTag]);
     private static readonly KeyRange EvictionRows = KeyRange.WithPrefix((byte[])[StreamRow.IdempotentEvictionTag]);
 
     private readonly StoredCollection _collection = stream.Collection;
-    private readonly long _nowMs = stream.Transaction.NowMs;
+    private readonly Transaction _txn = stream.Transaction;
 
     /// <summary>How long an idempotent ID is remembered.</summary>
     public int DurationSeconds =>
@@ -26,6 +32,41 @@ public sealed class IdempotentProducers(RedisStream stream)
 
     /// <summary>How many idempotent IDs are remembered per producer.</summary>
     public int MaxSize => _collection.Metadata.IdmpMaxSize is > 0 and var size ? size : DefaultMaxSize;
+
+    /// <summary>Whether both settings have their defaults.</summary>
+    public bool HasDefaultSettings => DurationSeconds == DefaultDurationSeconds && MaxSize == DefaultMaxSize;
+
+    /// <summary>Returns the idempotent IDs that <see cref="Restore"/> would keep, oldest first.</summary>
+    public List<IdempotentId> GetAll()
+    {
+        const int NameOffset = 1 + sizeof(ushort);
+        var ids = new List<IdempotentId>();
+        foreach (var (key, value, _) in _collection.Rows.Scan(LookupRows))
+        {
+            if (GetTimeMs(value) >= GetOldestMs(_txn.StartTimeMs))
+            {
+                var nameEnd = NameOffset + BinaryPrimitives.ReadUInt16BigEndian(key.Span[1..]);
+                var entryId = StreamId.Read(value.Span[sizeof(long)..]);
+                ids.Add(new IdempotentId(key[NameOffset..nameEnd], key[nameEnd..], entryId));
+            }
+        }
+
+        return [.. SelectRestorable(ids)];
+    }
+
+    /// <summary>Fills the table of a new stream, whose settings are in place.</summary>
+    /// <param name="ids">Distinct idempotent IDs. Those that have expired, or are too long, are left out.</param>
+    public void Restore(IEnumerable<IdempotentId> ids)
+    {
+        foreach (var producer in SelectRestorable(ids).GroupBy(id => id.Producer, KeyComparer.Instance))
+        {
+            var prefix = StreamRow.CreatePrefix(StreamRow.IdempotentEvictionTag, producer.Key.Span);
+            foreach (var (index, id) in producer.TakeLast(MaxSize).Index())
+            {
+                PutRows(prefix, index + 1, id, (long)Math.Min(id.EntryId.Ms, (ulong)_txn.StartTimeMs));
+            }
+        }
+    }
 
     /// <summary>Counts the unexpired idempotent IDs and their producers, with a few searches per producer.</summary>
     public (long Producers, long IdempotentIds) CountTracked()
@@ -62,9 +103,7 @@ public sealed class IdempotentProducers(RedisStream stream)
         var ownRows = KeyRange.WithPrefix(prefix);
         var newest = rows.Scan(ownRows, isReverse: true, limit: 1);
         var sequence = newest.MoveNext() ? GetSequence(newest.Current.Key) + 1 : 1;
-        var time = BigEndian.Encode(_nowMs);
-        _collection.PutRow(BigEndian.Encode(sequence, prefix), (byte[])[.. time, .. idempotentId.Span]);
-        _collection.PutRow(GetLookupKey(producer, idempotentId), StreamRow.CreateKey(time, id));
+        PutRows(prefix, sequence, new IdempotentId(producer, idempotentId, id), _txn.NowMs);
 
         // Start at the oldest sequence number that can still exist, so that a load skips the tombstones before it.
         var oldestSequence = Math.Max(0, sequence - MaxSizeLimit - MaxEvictionsPerAdd);
@@ -90,7 +129,22 @@ public sealed class IdempotentProducers(RedisStream stream)
 
     private static long GetTimeMs(ReadOnlyMemory<byte> value) => BinaryPrimitives.ReadInt64BigEndian(value.Span);
 
-    private bool IsExpired(ReadOnlyMemory<byte> value) => GetTimeMs(value) < _nowMs - (1_000L * DurationSeconds);
+    private bool IsExpired(ReadOnlyMemory<byte> value) => GetTimeMs(value) < GetOldestMs(_txn.NowMs);
+
+    private long GetOldestMs(long nowMs) => Math.Max(nowMs - (1_000L * DurationSeconds), 0);
+
+    // Redis's format has no times, so there an idempotent ID is as old as the ID of its entry says.
+    private IEnumerable<IdempotentId> SelectRestorable(IEnumerable<IdempotentId> ids) => ids
+        .Where(id => id.EntryId.Ms >= (ulong)GetOldestMs(_txn.StartTimeMs))
+        .Where(id => Math.Max(id.Producer.Length, id.Id.Length) <= Limits.MaxNameBytes)
+        .OrderBy(id => id.EntryId);
+
+    private void PutRows(byte[] evictionPrefix, long sequence, IdempotentId id, long timeMs)
+    {
+        var time = BigEndian.Encode(timeMs);
+        _collection.PutRow(BigEndian.Encode(sequence, evictionPrefix), (byte[])[.. time, .. id.Id.Span]);
+        _collection.PutRow(GetLookupKey(id.Producer, id.Id), StreamRow.CreateKey(time, id.EntryId));
+    }
 
     private Row? FindAt(KeyRange range, long rank)
     {

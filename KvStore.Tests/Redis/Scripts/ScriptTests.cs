@@ -401,6 +401,24 @@ public sealed class ScriptTests
         Assert.Empty(store.Changes);
     }
 
+    [Theory]
+    [InlineData("return cjson.encode(cjson.decode('[[],{}]'))", "$7 [[],{}]")]
+    [InlineData("cjson.decode_array_with_array_mt('off') return cjson.encode(cjson.decode('[]'))", "$2 {}")]
+    [InlineData("return cjson.decode_array_with_array_mt(nil)", ":1")]
+    [InlineData("local t = cjson.decode('[1]') t.a = 2 return cjson.encode(t)", "$3 [1]")]
+    [InlineData("return getmetatable(cjson.decode('[]')).__is_cjson_array", ":1")]
+    [InlineData("return cjson.encode(setmetatable(cjson.decode('[]'), nil))", "$2 {}")]
+    [InlineData("return cjson.encode(setmetatable({}, {__is_cjson_array = true}))", "$2 []")]
+    [InlineData("return (pcall(function() getmetatable(cjson.decode('[]')).x = 1 end))", "$-1")]
+    [InlineData("return (pcall(rawset, getmetatable(cjson.decode('[]')), 'x', 1))", "$-1")]
+    [InlineData("return (pcall(cjson.decode_array_with_array_mt, 1))", "$-1")]
+    public void Cjson_can_mark_decoded_arrays(string script, string expected)
+    {
+        using var store = new CommandHarness();
+
+        Assert.Equal(expected, store.Run("EVAL", $"cjson.decode_array_with_array_mt(true) {script}", "0"));
+    }
+
     [Fact]
     public void No_state_leaks_into_the_next_script()
     {

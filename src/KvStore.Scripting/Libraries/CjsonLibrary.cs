@@ -8,6 +8,8 @@ namespace KvStore.Scripting;
 internal static class CjsonLibrary
 {
     private const int MaxNumberPrecision = 17;
+    private const string ArrayMarker = "__is_cjson_array";
+    private const int MaxIndexChain = 100; // As in Lua.
 
     /// <summary><c>cjson.null</c>, which represents JSON's null because a table cannot hold nil.</summary>
     public static readonly LuaValue Null = LuaValue.FromObject(new object());
@@ -27,9 +29,22 @@ internal static class CjsonLibrary
                 ConfigureLimit(call, ref call.Context.CjsonOptions.MaxDecodeDepth, CjsonOptions.MaxDepth)),
             ("encode_invalid_numbers", static call =>
                 call.Return(ConfigureFlag(call, ref call.Context.CjsonOptions.EncodeInvalidNumbers))),
+            ("decode_array_with_array_mt", ConfigureArrayMetatable),
             ("encode_keep_buffer", IgnoreSetting),
             ("decode_invalid_numbers", IgnoreSetting)),
     ];
+
+    // Marks a decoded array, so that it is encoded as one even if it is empty. All scripts share this table.
+    private static readonly LuaTable ArrayMetatable = new(0, 0)
+    {
+        Metatable = ReadOnlyTable.CreateMetatable(new LuaTable(0, 1) { [ArrayMarker] = true }),
+    };
+
+    private static int ConfigureArrayMetatable(LuaCall call)
+    {
+        call.ThrowIf(call.Count > 1, "bad argument #2 to 'decode_array_with_array_mt' (found too many arguments)");
+        return call.Return(ConfigureFlag(call, ref call.Context.CjsonOptions.MarkDecodedArrays));
+    }
 
     private static int ConfigureSparseArrays(LuaCall call)
     {
@@ -50,7 +65,18 @@ internal static class CjsonLibrary
 
     private static bool ConfigureFlag(LuaCall call, ref bool setting)
     {
-        setting = call.Count > 0 ? call[0].ToBoolean() : setting;
+        setting = call[0].Type switch
+        {
+            LuaValueType.Nil => setting,
+            LuaValueType.Boolean => call[0].ToBoolean(),
+            _ => call.GetString(0) switch
+            {
+                "off" => false,
+                "on" => true,
+                "null" when call.FunctionName.EndsWith("invalid_numbers", StringComparison.Ordinal) => true,
+                _ => throw call.Error($"bad argument #1 to '{call.FunctionName}' (invalid option)"),
+            },
+        };
         return setting;
     }
 
@@ -119,20 +145,39 @@ internal static class CjsonLibrary
 
         RuntimeHelpers.EnsureSufficientExecutionStack();
         call.Context.Charge(1);
-        var arrayLength = GetArrayLength(call, table);
-        if (arrayLength == 0)
+        var isMarked = IsMarkedAsArray(table);
+        var arrayLength = isMarked ? table.ArrayLength : GetArrayLength(call, table);
+        if (arrayLength == 0 && !isMarked)
         {
             EncodeObject(call, output, table, depth);
             return;
         }
 
+        output.Append('[');
         for (var i = 1; i <= arrayLength; i++)
         {
-            output.Append(i == 1 ? '[' : ',');
+            output.Append(i == 1 ? "" : ",");
             EncodeValue(call, output, table[i], depth);
         }
 
         output.Append(']');
+    }
+
+    // The metatable can inherit the marker, as the read-only one of decoded arrays does.
+    private static bool IsMarkedAsArray(LuaTable table)
+    {
+        var source = table.Metatable;
+        for (var depth = 0; source is not null && depth < MaxIndexChain; depth++)
+        {
+            if (source[ArrayMarker] is { Type: not LuaValueType.Nil } marker)
+            {
+                return marker.ToBoolean();
+            }
+
+            source = source.Metatable?["__index"] is { Type: LuaValueType.Table } next ? next.Read<LuaTable>() : null;
+        }
+
+        return false;
     }
 
     private static void EncodeObject(LuaCall call, StringBuilder output, LuaTable table, int depth)
@@ -232,7 +277,7 @@ internal static class CjsonLibrary
 
     private static LuaTable DecodeArray(ScriptContext context, ref Utf8JsonReader reader)
     {
-        var array = new LuaTable(0, 0);
+        var array = new LuaTable(0, 0) { Metatable = context.CjsonOptions.MarkDecodedArrays ? ArrayMetatable : null };
         for (var i = 1; reader.Read() && reader.TokenType != JsonTokenType.EndArray; i++)
         {
             context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);

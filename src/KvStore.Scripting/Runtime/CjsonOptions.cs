@@ -13,6 +13,9 @@ internal sealed class CjsonOptions
 
     public int MaxDecodeDepth = MaxDepth;
 
+    /// <summary>Whether a decoded array gets a metatable, with which it is always encoded as an array.</summary>
+    public bool MarkDecodedArrays;
+
     /// <summary>Whether NaN and infinity are encoded instead of raising an error.</summary>
     public bool EncodeInvalidNumbers;
 

@@ -285,7 +285,8 @@ public static class RdbPayload
         WriteString(output, pack.ToBytes());
     }
 
-    private static void WriteConsumerGroup(ArrayBufferWriter<byte> output, RdbConsumerGroup group, bool hasRedis7Fields)
+    private static void WriteConsumerGroup(
+        ArrayBufferWriter<byte> output, RdbConsumerGroup group, bool hasRedis7Fields)
     {
         WriteString(output, group.Name.Span);
         WriteStreamId(output, StreamId.Read(group.State.LastDeliveredId.Span));

@@ -156,7 +156,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <summary>Whether the client has its replies and has sent no more. Any thread may read it.</summary>
     public bool IsIdle { get; set; }
 
-    /// <summary>The timestamp of the last sweep for idle clients that found this one busy. The sweep sets it.</summary>
+    /// <summary>The timestamp at which the sweep for idle clients last found this one busy.</summary>
     public long LastBusyAt { get; set; }
 
     /// <summary>Whether one of the client's requests has closed the connection, so that no other executes.</summary>

@@ -105,7 +105,7 @@ public sealed class MonitoringTests(FlushableCluster cluster)
             "SLOWLOG LEN", "CONFIG GET slowlog-max-len", "CONFIG SET slowlog-log-slower-than -1 slowlog-max-len 128");
 
         Assert.Equal([":2", "*2 $15 slowlog-max-len $1 2", "+OK"], replies);
-        Assert.StartsWith("-ERR", await client.ExecuteAsync("CONFIG SET slowlog-max-len -1"), StringComparison.Ordinal);
+        Assert.Matches("^-ERR", await client.ExecuteAsync("CONFIG SET slowlog-max-len -1"));
     }
 
     [Fact]

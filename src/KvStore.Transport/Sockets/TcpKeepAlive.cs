@@ -3,8 +3,8 @@ using System.Net.Sockets;
 namespace KvStore.Transport;
 
 /// <summary>
-/// TCP keepalive for the connections that a process accepts. It detects a client that vanished while its connection was
-/// idle, and keeps firewalls from forgetting that connection. Thread-safe.
+/// TCP keepalive for the connections that a process accepts. It detects a client that vanished while its connection
+/// was idle, and keeps firewalls from forgetting that connection. Thread-safe.
 /// </summary>
 /// <param name="seconds">The initial <see cref="Seconds"/>.</param>
 public sealed class TcpKeepAlive(int seconds)

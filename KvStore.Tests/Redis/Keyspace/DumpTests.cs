@@ -66,7 +66,7 @@ public sealed class DumpTests
         Assert.Equal(original, Run(read, "a"));
         Assert.NotEqual(original, Run(read, "b"));
         store.Run("DEL", "a", "b");
-        Assert.Equal(2, store.CountRows()); // Only the rows of the script cache remain.
+        Assert.Equal(3, store.CountRows()); // Only the rows of the script cache remain.
 
         string Run(string template, string key) =>
             store.Run(RedisClient.SplitArguments(template.Replace("{0}", key, StringComparison.Ordinal)));

@@ -38,10 +38,11 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         ConnectedAt = server.Time.GetTimestamp();
         KnowsNodeIsLeader = server.Status.IsLeader;
         Account = transport.GetAccount();
-        Replies = new ReplyQueue(pipe.Output, Account, server.PubSub, server.Statistics, pipe.Input.CancelPendingRead);
+        Calls = new CallRecorder(this);
+        Replies = new ReplyQueue(
+            pipe.Output, Account, server.PubSub, server.Statistics, Calls, pipe.Input.CancelPendingRead);
         Output = new ClientOutput(this);
         Reads = new ClientReads(this);
-        Calls = new CallRecorder(this);
         Memory = new ClientMemory(this);
         Account.Describe = () => $"the Redis client id={Id} addr={RemoteAddress} name={ClientInfo.Shorten(Name)} "
             + $"user={(HasSession ? Session.User?.Name : null)}";
@@ -152,6 +153,12 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <see cref="LeadershipLostException"/> rather than return an error or a stale value.
     /// </summary>
     public bool RequiresLeader => Relay is not null;
+
+    /// <summary>Whether the client has its replies and has sent no more. Any thread may read it.</summary>
+    public bool IsIdle { get; set; }
+
+    /// <summary>The timestamp at which the sweep for idle clients last found this one busy.</summary>
+    public long LastBusyAt { get; set; }
 
     /// <summary>Whether one of the client's requests has closed the connection, so that no other executes.</summary>
     public bool IsClosing { get; set; }

@@ -28,6 +28,7 @@ internal sealed class RedisListener(
     /// <exception cref="IOException">The port cannot be bound.</exception>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
+        server.Metrics.ObserveRedis(() => server.ServingTasks.Count, server.Statistics.GetCallsSinceStart);
         if (options.RedisPort is not { } port)
         {
             return;
@@ -60,6 +61,7 @@ internal sealed class RedisListener(
                 RedisBinding.AcceptAsync(listener, client => StartServing(client, tunnel: null), logger, stopping),
                 new FailoverNotifier(server).RunAsync(stopping),
                 new MembershipNotifier(server).RunAsync(stopping),
+                new IdleClientSweeper(server).RunAsync(stopping),
                 CloseUnauthorizedClientsAsync(stopping),
                 WakeRefusedClientsAsync(stopping),
                 KeyspaceNotifications.RunAsync(server.Loop, server.Store, server.Node.CatchUp, server.PubSub, stopping),

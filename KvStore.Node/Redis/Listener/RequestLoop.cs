@@ -72,7 +72,9 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             await _output.SendReadyAsync();
             _replies.WakeWhenReady();
             _memory.UpdateSession(_requestReader.RangeBytes);
+            connection.IsIdle = !_replies.HasPending && !_output.IsBackedUp;
             var received = await _input.ReadAsync();
+            connection.IsIdle = false;
             var unread = received.Buffer;
             isInputComplete = received.IsCompleted;
             isLastRead = isInputComplete || connection.IsCloseRequested;
@@ -94,6 +96,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 }
 
                 _calls.RestartTimer();
+                _server.Statistics.Add(Counter.Reads);
             }
 
             for (var count = 0; AcceptsRequests; count++)
@@ -144,6 +147,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 }
                 catch (CommandException e)
                 {
+                    _calls.RecordIfRejected(request);
                     _replies.Add(e.Reply);
                 }
                 catch (CorruptionException)
@@ -174,6 +178,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
             if (_requestReader.Error is { } error)
             {
+                _calls.Current = null;
                 _replies.Add(connection.CloseAfter(Reply.Error($"ERR Protocol error: {error}")));
             }
 
@@ -222,6 +227,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         if (_requestReader.Rejection is { } rejection)
         {
             _requestReader.Rejection = null;
+            _calls.Current = null;
             connection.Multi?.OnRejected();
             _replies.Add(Reply.Error(rejection));
             _replies.EndCommand();
@@ -332,7 +338,6 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         }
 
         command.ValidateArguments(request);
-        _calls.Current = command;
         if (connection.IsInSubscribedMode && !command.Has(CommandFlags.AllowedWhileSubscribed))
         {
             throw new CommandException(
@@ -340,6 +345,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 + "are allowed in this context");
         }
 
+        _calls.Current = command;
         return command.ExecuteAsync(connection, request);
     }
 

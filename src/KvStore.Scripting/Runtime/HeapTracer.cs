@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Runtime.InteropServices;
 using Lua;
@@ -54,6 +55,9 @@ internal sealed class HeapTracer
         return tracer._bytes;
     }
 
+    [DynamicDependency(DynamicallyAccessedMemberTypes.NonPublicFields, typeof(LuaTable))]
+    [DynamicDependency(DynamicallyAccessedMemberTypes.All, "Lua.Internal.LuaValueDictionary", "Lua")]
+    [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "The dependencies keep the fields.")]
     private static FieldInfo FindField(Type type, string name) =>
         type.GetField(name, BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic)
         ?? throw new MissingFieldException(type.Name, name);

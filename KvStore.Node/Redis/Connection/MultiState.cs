@@ -7,6 +7,8 @@ namespace KvStore.Node.Redis;
 internal sealed class MultiState
 {
     private const int LongRunningThreshold = 1_000;
+    private const int QueuedScriptBytes = 400;
+    private const int ArgumentRangeBytes = 2 * sizeof(int);
 
     private readonly List<(Command Command, Arguments Request)> _queued = [];
     private long _receivedCount;
@@ -55,7 +57,13 @@ internal sealed class MultiState
         if (_receivedCount == Count + 1)
         {
             _queued.Add((command, request.Copy()));
-            HeldBytes += request.ByteCount + ((long)request.Count * Arguments.OverheadBytes);
+            HeldBytes += request.ByteCount + EstimateOverheadBytes(command, request);
         }
     }
+
+    // A script is charged for its reads and its reply when it runs. Until then, an argument takes only its range.
+    private static long EstimateOverheadBytes(Command command, Arguments request) =>
+        command is ScriptCommand && command.FindSubcommand(request) is null
+            ? QueuedScriptBytes + ((long)request.Count * ArgumentRangeBytes)
+            : (long)request.Count * Arguments.OverheadBytes;
 }

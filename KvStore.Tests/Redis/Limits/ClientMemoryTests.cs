@@ -185,7 +185,24 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
         }
 
         Assert.StartsWith("*120000 ", await client.ExecuteAsync("KEYS *"), StringComparison.Ordinal);
-        Assert.Equal(":120000", await client.ExecuteAsync($"DEL {string.Join(' ', keys)}"));
+        var arguments = string.Join(' ', keys);
+        Assert.StartsWith("*120000 $1 v ", await client.ExecuteAsync($"MGET {arguments}"), StringComparison.Ordinal);
+        Assert.Equal(":120000", await client.ExecuteAsync($"DEL {arguments}"));
+    }
+
+    // Together, the scripts allocate more than the budget, and have more arguments than it allows other commands.
+    [Fact]
+    public async Task A_transaction_of_many_scripts_is_charged_only_for_what_it_keeps()
+    {
+        const int Count = 11_000;
+        var client = await StartAsync();
+        var script = "EVAL \"return redis.call('incrby', 'sum', #string.rep('x', 5000))\" 0"
+            + string.Concat(Enumerable.Repeat(" argument", 20));
+
+        var replies = await client.ExecutePipelineAsync(["MULTI", .. Enumerable.Repeat(script, Count), "EXEC"]);
+
+        Assert.StartsWith($"*{Count} :5000 ", replies[^1], StringComparison.Ordinal);
+        Assert.EndsWith($" :{Count * 5_000}", replies[^1], StringComparison.Ordinal);
     }
 
     // The requests are small, but each argument would become an item of the reply.

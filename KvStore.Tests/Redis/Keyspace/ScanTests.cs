@@ -93,6 +93,31 @@ public sealed class ScanTests
         Assert.Equal(Names, found.Distinct());
     }
 
+    // Without its next name, a scan depends on the node remembering its cursor.
+    [Fact]
+    public void Other_scans_do_not_make_a_scan_start_over()
+    {
+        using var store = CreateCollection("SSCAN", seed: 2);
+        var found = new List<string>();
+        var cursor = ReadPage(store.Execute("SSCAN", "c", "0", "COUNT", $"{PageSize}"), found);
+        var deleted = new List<string>();
+        var otherCursor = "0";
+
+        while (cursor != "0")
+        {
+            deleted.Add(Names[Array.IndexOf(Names, found[^1]) + 1]);
+            store.Run("SREM", "c", deleted[^1]);
+            for (var call = 0; call < 1_000; call++)
+            {
+                otherCursor = ReadPage(store.Execute("SSCAN", "c", otherCursor, "COUNT", "1"), names: []);
+            }
+
+            cursor = ReadPage(store.Execute("SSCAN", "c", cursor, "COUNT", $"{PageSize}"), found);
+        }
+
+        Assert.Equal(Names.Except(deleted), found);
+    }
+
     [Fact]
     public void A_scan_continues_without_repeats_after_its_next_key_is_deleted()
     {

@@ -335,6 +335,27 @@ public sealed class ScriptTests
         Assert.Equal(reply, store.Run("EVAL", script, "0"));
     }
 
+    [Fact]
+    public void A_script_may_decode_more_JSON_than_fits_in_memory_at_once()
+    {
+        using var store = new CommandHarness();
+        const string Source = "local n = 0 for i = 1, 50000 do n = n + #cjson.decode(ARGV[1]).body end return n";
+        Assert.Equal(":250000000", store.Run("EVAL", Source, "0", $$"""{"body": "{{new string('x', 5_000)}}"}"""));
+    }
+
+    [Fact]
+    public void A_script_may_return_tens_of_thousands_of_hashes()
+    {
+        using var store = new CommandHarness(cacheBytes: 1 << 20);
+        store.Run("HSET", "job", "data", new string('x', 1_000), "delay", "0", "name", "send", "priority", "0");
+        const string Source = "local t = {} for i = 1, 30000 do t[i] = redis.call('hgetall', 'job') end return t";
+
+        var reply = store.Run("EVAL", Source, "0");
+
+        var job = store.Run("HGETALL", "job");
+        Assert.Equal($"*30000 {string.Join(' ', Enumerable.Repeat(job, 30_000))}", reply);
+    }
+
     // Each way keeps 100 strings of 100,000 characters alive. Garbage of more than that size follows.
     [Theory]
     [InlineData("kept[i] = s")]

@@ -10,12 +10,14 @@ namespace KvStore.Node.Execution;
 /// <param name="maxRunTime">How long one run on a dedicated thread may take.</param>
 internal sealed class CommandRunner(ClusterTime clock, INodeThreads threads, TimeSpan maxRunTime)
 {
-    /// <summary>The number of dedicated threads, which also bounds the memory of large commands.</summary>
-    public const int MaxDedicatedThreads = 3;
+    /// <summary>
+    /// The number of dedicated threads for writes, and of those for reads, which so never wait for a write. It also
+    /// bounds the memory of large commands.
+    /// </summary>
+    public const int MaxDedicatedThreads = 2;
 
-    private readonly Lock _lock = new();
-    private readonly Queue<Action> _waiting = new();
-    private int _reservedCount;
+    private readonly Reservations _forWrites = new();
+    private readonly Reservations _forReads = new();
 
     /// <summary>Runs a handler once, on the calling thread, and creates the entry for its writes.</summary>
     /// <param name="txn">A transaction that has just begun.</param>
@@ -60,21 +62,10 @@ internal sealed class CommandRunner(ClusterTime clock, INodeThreads threads, Tim
     /// <param name="onReserved">Called on this thread or on any other. It must not block.</param>
     public void Reserve(ExecutionMode mode, Action onReserved)
     {
-        if (mode.IsOnDedicatedThread)
+        if (!mode.IsOnDedicatedThread || GetReservations(mode).TryReserve(onReserved))
         {
-            lock (_lock)
-            {
-                if (_reservedCount == MaxDedicatedThreads)
-                {
-                    _waiting.Enqueue(onReserved);
-                    return;
-                }
-
-                _reservedCount++;
-            }
+            onReserved();
         }
-
-        onReserved();
     }
 
     /// <summary>Runs work on the kind of worker thread that the mode calls for, and ends the reservation.</summary>
@@ -95,19 +86,13 @@ internal sealed class CommandRunner(ClusterTime clock, INodeThreads threads, Tim
     /// <summary>Ends a reservation, and passes its thread to the command that has waited longest.</summary>
     public void Release(ExecutionMode mode)
     {
-        if (!mode.IsOnDedicatedThread)
+        if (mode.IsOnDedicatedThread)
         {
-            return;
+            GetReservations(mode).Release()?.Invoke();
         }
-
-        Action? next;
-        lock (_lock)
-        {
-            _reservedCount -= _waiting.TryDequeue(out next) ? 0 : 1;
-        }
-
-        next?.Invoke();
     }
+
+    private Reservations GetReservations(ExecutionMode mode) => mode.IsPinned ? _forReads : _forWrites;
 
     // Steps do not tell how long the disk takes.
     private Action CreateLoopCheckpoint()
@@ -144,5 +129,38 @@ internal sealed class CommandRunner(ClusterTime clock, INodeThreads threads, Tim
                     + "Nothing was changed. Split it into smaller ones, for example with SCAN.");
             }
         };
+    }
+
+    private sealed class Reservations
+    {
+        private readonly Lock _lock = new();
+        private readonly Queue<Action> _waiting = new();
+        private int _count;
+
+        // Returns false if the callback has to wait.
+        public bool TryReserve(Action onReserved)
+        {
+            lock (_lock)
+            {
+                if (_count == MaxDedicatedThreads)
+                {
+                    _waiting.Enqueue(onReserved);
+                    return false;
+                }
+
+                _count++;
+                return true;
+            }
+        }
+
+        // Returns the callback that takes the reservation over, if any.
+        public Action? Release()
+        {
+            lock (_lock)
+            {
+                _count -= _waiting.TryDequeue(out var next) ? 0 : 1;
+                return next;
+            }
+        }
     }
 }

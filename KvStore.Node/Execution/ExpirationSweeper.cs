@@ -49,13 +49,13 @@ internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executo
     private bool SubmitDeletion()
     {
         var keys = ActiveExpiration.FindExpired(store.State.LogTail, clock.NowMs, MaxKeysPerSweep, out var hasMoreKeys);
-        var freed = LazyFreeing.FindFreed(store.State.LogTail);
+        var hasFreed = LazyFreeing.HasFreed(store.State.LogTail);
 
         // The two kinds take turns, because only the first can conflict with a client's write.
-        _wasFreeing = freed.Count > 0 && (keys.Count == 0 || !_wasFreeing);
+        _wasFreeing = hasFreed && (keys.Count == 0 || !_wasFreeing);
         if (_wasFreeing)
         {
-            Submit(key: [], txn => LazyFreeing.DeleteFreed(txn, freed));
+            Submit(key: [], LazyFreeing.DeleteFreed);
         }
         else if (keys.Count > 0)
         {
@@ -63,7 +63,7 @@ internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executo
             Submit(firstKey, txn => _hasMoreExpired = ActiveExpiration.DeleteExpired(txn, keys));
         }
 
-        return hasMoreKeys || freed.Count > 0 || (keys.Count > 0 && _hasMoreExpired);
+        return hasMoreKeys || hasFreed || (keys.Count > 0 && _hasMoreExpired);
     }
 
     private void Submit(byte[] key, Action<Transaction> execute)

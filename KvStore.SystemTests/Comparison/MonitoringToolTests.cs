@@ -17,7 +17,7 @@ public sealed class MonitoringToolTests(FlushableCluster cluster)
         io_threaded_reads_processed io_threaded_writes_processed io_threads_active lazyfree_pending_objects
         mem_clients_slaves mem_fragmentation_bytes mem_not_counted_for_eviction_bytes memory_used_lua_bytes
         memory_used_scripts_bytes migrate_cached_sockets_total module_fork_in_progress module_fork_last_cow_size
-        rdb_current_bgsave_duration_sec rdb_last_bgsave_duration_sec rdb_last_cow_size_bytes
+        number_of_cached_scripts rdb_current_bgsave_duration_sec rdb_last_bgsave_duration_sec rdb_last_cow_size_bytes
         repl_backlog_history_bytes replica_partial_resync_accepted replica_partial_resync_denied replica_resyncs_full
         replication_backlog_bytes second_repl_offset slave_expires_tracked_keys unexpected_error_replies
         """;

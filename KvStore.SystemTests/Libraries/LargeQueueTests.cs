@@ -31,8 +31,10 @@ public sealed class LargeQueueTests(BacklogCluster cluster, ITestOutputHelper ou
             cluster.Nodes.Log.MoveTo(output);
         }
 
-        await using var redis =
-            await RedisServer.StartAsync(Prerequisites.RedisServer, "--appendonly", "yes", "--appendfsync", "always");
+        // By default, Redis would answer the other client with BUSY once a script has taken 5 s.
+        await using var redis = await RedisServer.StartAsync(
+            Prerequisites.RedisServer,
+            ["--appendonly", "yes", "--appendfsync", "always", "--busy-reply-threshold", "600000"]);
         output.WriteLine("| Step | Seconds | On Redis | Longest read, ms | On Redis | Longest write, ms | On Redis |");
         foreach (var (ours, theirs) in steps.Zip(await RunAsync($"127.0.0.1:{redis.Port}")))
         {

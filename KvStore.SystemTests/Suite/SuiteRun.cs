@@ -19,8 +19,11 @@ internal sealed partial record SuiteRun(string File, int PassedCount, List<(stri
     /// <param name="skipped">The patterns of the tests to leave out.</param>
     public static async Task<SuiteRun> RunAsync(string source, string file, IEnumerable<string> skipped)
     {
-        var cluster = await TestCluster.StartAsync(
-            new TestCluster { Size = 3, Settings = new() { ["ALLOW_FLUSH"] = "true" } });
+        var cluster = await TestCluster.StartAsync(new TestCluster
+        {
+            Size = 3,
+            Settings = new() { ["ALLOW_FLUSH"] = "true", ["COMMAND_TIMEOUT_MS"] = "2000" }, // Some scripts never end.
+        });
         try
         {
             string[] arguments =

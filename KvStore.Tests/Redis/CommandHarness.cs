@@ -164,10 +164,10 @@ internal sealed class CommandHarness : IDisposable
         var txn = BeginTransaction();
         var keys = ActiveExpiration.FindExpired(_store.State.LogTail, NowMs, MaxKeysPerSweep, out var hasMoreKeys);
         var hasMoreFields = ActiveExpiration.DeleteExpired(txn, keys);
-        var freed = LazyFreeing.FindFreed(_store.State.LogTail);
-        LazyFreeing.DeleteFreed(txn, freed);
+        var hasFreed = LazyFreeing.HasFreed(_store.State.LogTail);
+        LazyFreeing.DeleteFreed(txn);
         AppendToLog(txn);
-        return hasMoreFields || hasMoreKeys || freed.Count > 0;
+        return hasMoreFields || hasMoreKeys || hasFreed;
     }
 
     /// <summary>Sets <c>notify-keyspace-events</c>.</summary>

@@ -55,7 +55,7 @@ public sealed class Script
             return script;
         }
 
-        if (LuaCompiler.CheckSize(txn, source.Length) is { } error)
+        if (LuaCompiler.CheckSize(txn, source.Length, source.Count((byte)'#')) is { } error)
         {
             throw new CommandException($"ERR {error}");
         }

@@ -25,6 +25,8 @@ public sealed class ScriptEngine
 
     private readonly LuaState _state = LuaState.Create();
 
+    static ScriptEngine() => HeapTracer.DisableInterpreterPool();
+
     private ScriptEngine()
     {
         // Method calls such as ("text"):upper() use the table that OpenStringLibrary creates, so its contents are
@@ -61,6 +63,7 @@ public sealed class ScriptEngine
         ScriptMemory? memory = null)
     {
         txn.Budget.RequireDedicatedThreadIfLarge(request.ByteCount);
+        txn.CopiesSlices = txn.Budget.MaxSteps == long.MaxValue; // A shared thread ends the script soon enough.
         var firstArgumentIndex = FirstKeyIndex + keyCount;
         var keys = ToLuaArray(request, FirstKeyIndex, keyCount);
         var arguments = ToLuaArray(request, firstArgumentIndex, request.Count - firstArgumentIndex);
@@ -181,8 +184,7 @@ public sealed class ScriptEngine
         }
         finally
         {
-            // Lua-CSharp's pools keep the last closure alive, and through its globals a possibly large ARGV.
-            context.Globals.Clear();
+            context.Globals.Clear(); // The pooled state can still refer to them, and so to a possibly large ARGV.
         }
     }
 

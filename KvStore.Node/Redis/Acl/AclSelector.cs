@@ -11,8 +11,10 @@ internal sealed class AclSelector
     /// <summary>The error for a rule that cannot be parsed.</summary>
     public const string SyntaxError = "Syntax error";
 
+    private const int OperationsPerRule = 16;
+
     private readonly List<CommandRule> _commandRules = [];
-    private readonly HashSet<string> _commandRuleNames = []; // Includes those of rules that were removed.
+    private readonly HashSet<string> _commandRuleNames = []; // Also their commands, and those of removed rules.
     private readonly PatternList _keys = new();
     private readonly PatternList _channels = new();
     private bool _allowsByDefault; // Applies to the commands that no rule matches.
@@ -85,7 +87,8 @@ internal sealed class AclSelector
     }
 
     /// <summary>Returns why the selector denies a request, or null if it allows the request.</summary>
-    public AclDenial? Check(Command command, Arguments request, MatchBudget budget) => CheckCommand(command, request)
+    public AclDenial? Check(Command command, Arguments request, MatchBudget budget) =>
+        CheckCommand(command, request, budget)
         ?? CheckKeys(command, request, budget)
         ?? CheckChannels(command, request, budget);
 
@@ -103,19 +106,21 @@ internal sealed class AclSelector
             return error;
         }
 
-        // There can be any number of rules for first arguments, and a new one supersedes nothing.
-        if (!_commandRuleNames.Add(rule.Name) || !rule.Name.Contains('|', StringComparison.Ordinal))
+        // There can be any number of rules for first arguments, so they are searched only if one may be superseded.
+        if (!_commandRuleNames.Add(rule.Name))
         {
             _commandRules.RemoveAll(rule.Supersedes);
         }
 
+        _commandRuleNames.Add(rule.Name.Split('|')[0]);
         _commandRules.Add(rule);
         return null;
     }
 
-    private AclDenial? CheckCommand(Command command, Arguments request)
+    private AclDenial? CheckCommand(Command command, Arguments request, MatchBudget budget)
     {
-        var isAllowed = _commandRules.FindLast(rule => rule.Matches(command, request))?.IsAllowed ?? _allowsByDefault;
+        var isAllowed = budget.TryCharge(OperationsPerRule * (1L + _commandRules.Count))
+            && (_commandRules.FindLast(rule => rule.Matches(command, request))?.IsAllowed ?? _allowsByDefault);
         if (isAllowed || command.Has(CommandFlags.NoAuth))
         {
             return null;

@@ -104,7 +104,7 @@ internal sealed class CallRecorder(RedisConnection connection)
 
         if (ticks > _server.SlowLog.ThresholdTicks)
         {
-            _server.SlowLog.Add(request, ticks, connection.RemoteAddress, ClientInfo.Shorten(connection.Name));
+            _server.SlowLog.Add(request, ticks, connection.RemoteAddress, connection.Name);
         }
 
         if (_server.PubSub.HasMonitors)

@@ -23,7 +23,7 @@ internal sealed class LocalScriptCache
         Use(sha1) is { } script ? script.Source : (ReadOnlyMemory<byte>?)null;
 
     /// <summary>Caches a script. If the cache is full, the least recently used scripts make room.</summary>
-    /// <param name="isEvictable">False for <c>SCRIPT LOAD</c>, whose scripts go only after all others.</param>
+    /// <param name="isEvictable">False for <c>SCRIPT LOAD</c>, whose scripts make room only for each other.</param>
     public void Add(string sha1, ReadOnlyMemory<byte> source, bool isEvictable)
     {
         if (Use(sha1) is { } cached)
@@ -37,15 +37,21 @@ internal sealed class LocalScriptCache
             var script = new CachedScript(source.ToArray()) { IsLoaded = !isEvictable, LastUse = ++_addCount };
             if (_chargedBytes + script.ChargedBytes > MaxTotalBytes)
             {
-                var victims = _scripts.OrderBy(pair => (pair.Value.IsLoaded, pair.Value.LastUse)).ToList();
-                foreach (var victim in victims.TakeWhile(_ => _chargedBytes + script.ChargedBytes > MaxTotalBytes))
+                // A quarter of the cache goes at once, so that few calls have to sort it.
+                var victims = _scripts
+                    .Where(pair => !pair.Value.IsLoaded || script.IsLoaded)
+                    .OrderBy(pair => (pair.Value.IsLoaded, pair.Value.LastUse))
+                    .ToList();
+                var targetBytes = (MaxTotalBytes / 4 * 3) - script.ChargedBytes;
+                foreach (var victim in victims.TakeWhile(_ => _chargedBytes > targetBytes))
                 {
                     _scripts.TryRemove(victim);
                     _chargedBytes -= victim.Value.ChargedBytes;
                 }
             }
 
-            _chargedBytes += _scripts.TryAdd(sha1, script) ? script.ChargedBytes : 0;
+            var fits = script.IsLoaded || _chargedBytes + script.ChargedBytes <= MaxTotalBytes;
+            _chargedBytes += fits && _scripts.TryAdd(sha1, script) ? script.ChargedBytes : 0;
         }
     }
 

@@ -105,6 +105,9 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <summary>The commands queued since <c>MULTI</c>, or null outside a transaction.</summary>
     public MultiState? Multi { get; set; }
 
+    /// <summary>Ends the client's latest <c>WAIT</c> for <c>CLIENT UNBLOCK</c>; completed once that is over.</summary>
+    public TaskCompletionSource<Reply>? WaitUnblocking { get; set; }
+
     /// <summary>The keys that the next <c>EXEC</c> checks, or null if there are none.</summary>
     public WatchedKeySet? WatchedKeys { get; set; }
 

@@ -14,6 +14,7 @@ namespace KvStore.Node.Redis;
 internal sealed class MultiTransaction(MultiState multi)
 {
     private const int MaxReplyBytes = 8 << 20;
+    private const int StepsPerError = 20; // Most are exceptions.
 
     private static readonly string TooManyReplyBytes =
         $"ERR the command was skipped, because the transaction's server commands have returned {MaxReplyBytes} bytes";
@@ -82,6 +83,7 @@ internal sealed class MultiTransaction(MultiState multi)
         for (var i = 0; i < replies.Length && !txn.Budget.IsTooLarge; i++)
         {
             replies[i] = Execute(txn, _dataCommands[i].Command, _dataCommands[i].Request);
+            txn.Budget.Steps += replies[i].Kind == ReplyKind.Error ? StepsPerError : 1;
             bytes += replies[i].EstimateMemoryBytes();
             HandlerLimits.ThrowIfReplyTooLarge(txn, bytes);
             txn.CloseUnwrittenTrees();

@@ -42,6 +42,11 @@ internal sealed class RelayAttachment(RedisConnection connection, RelayedSession
         var session = new RelayedSession(output, handshake, connection.Ticket, () => connection.Multi is not null);
         var isTrusted = connection.Server.Options.PeerToken is not null; // Then the tunnel has presented it.
         connection.RelayThrough(session, handshake.ClientId, isTrusted ? handshake.ClientAddress : null);
+        if (handshake.AnsweredPosition > 0)
+        {
+            connection.LastWrite = (connection.Server.Status.LastIndex, 0); // For WAIT: its own one is no later.
+        }
+
         return new RelayAttachment(connection, session, handover);
     }
 

@@ -297,7 +297,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     private bool ShouldYieldBefore(Arguments request) =>
         request.Count > RedisConnection.MaxKeysPerYield
         || request.OwnsMemory
-        || _memory.HasLargeSession
+        || (_memory.HasLargeSession && _server.Commands.Find(request[0].Span) is not DataCommand)
         || (Thread.CurrentThread.IsThreadPoolThread
             && ++_threadPoolRequestCount % RedisConnection.MaxKeysPerYield == 0);
 

@@ -28,23 +28,21 @@ internal sealed class InfoReport(
     ClusterTime clock,
     TimeProvider time) : IInfoReport
 {
-    // Counting scripts loads them, so a larger number is not reported.
-    private const int MaxCountedScripts = 10_000;
-
-    // The other rows of the script cache sort before the hexadecimal digits.
-    private static readonly KeyRange ScriptRows = new("0"u8.ToArray());
+    private const int Steps = 200; // Besides those for the clients.
+    private const int ClientsPerStep = 4;
 
     private readonly long _startedAt = time.GetTimestamp();
     private readonly long _startupBytes = Environment.WorkingSet;
 
     public string Format(Transaction txn, IReadOnlySet<string> requested, RedisConnection connection)
     {
+        txn.Budget.Steps += Steps + (connection.Server.Connections.Count / ClientsPerStep);
         var includesAll = requested.Contains("all") || requested.Contains("everything");
         var includesDefaults = requested.Count == 0 || requested.Contains("default");
         var text = new StringBuilder();
         AppendSection("Server", () => GetServerSection(connection.Calls.IsSentinelClient == true));
         AppendSection("Clients", () => GetClientsSection(connection.Server.Connections));
-        AppendSection("Memory", () => GetMemorySection(txn));
+        AppendSection("Memory", GetMemorySection);
         AppendSection("Cache", GetCacheSection);
         AppendSection("Disk", GetDiskSection);
         AppendSection("Persistence", GetPersistenceSection);
@@ -100,11 +98,10 @@ internal sealed class InfoReport(
             + $"subexpiry={counts.HashesWithFieldExpiry}";
     }
 
-    private IEnumerable<string> GetMemorySection(Transaction txn)
+    private IEnumerable<string> GetMemorySection()
     {
         using var process = Process.GetCurrentProcess();
         var datasetBytes = store.State.CacheUsage.UsedBytes;
-        var scriptCount = txn.OpenReservedRows(ElementRow.ScriptsId).Count(ScriptRows, MaxCountedScripts);
         return
         [
             .. FormatSize("used_memory", process.WorkingSet64),
@@ -113,7 +110,6 @@ internal sealed class InfoReport(
             $"used_memory_overhead:{Math.Max(process.WorkingSet64 - datasetBytes, 0)}",
             $"used_memory_startup:{_startupBytes}",
             $"used_memory_dataset:{datasetBytes}",
-            scriptCount < MaxCountedScripts ? $"number_of_cached_scripts:{scriptCount}" : "",
             .. FormatSize("total_system_memory", GC.GetGCMemoryInfo().TotalAvailableMemoryBytes),
             "maxmemory:0",
             "maxmemory_human:0B",

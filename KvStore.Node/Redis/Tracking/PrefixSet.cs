@@ -14,26 +14,13 @@ internal sealed class PrefixSet
 
     private readonly ByteString[] _sorted;
 
-    /// <summary>Creates the set in O(n log n).</summary>
-    /// <exception cref="CommandException">One prefix starts with another.</exception>
-    public PrefixSet(IEnumerable<ByteString> prefixes)
+    private PrefixSet(ByteString[] sorted, long bytes)
     {
-        // If any prefixes overlap, then two neighbors do.
-        var sorted = prefixes.Index().OrderBy(static prefix => prefix.Item, ByteOrder).ToList();
-        foreach (var (first, second) in sorted.Zip(sorted.Skip(1)))
-        {
-            if (second.Item.Span.StartsWith(first.Item.Span))
-            {
-                var (earlier, later) = first.Index < second.Index ? (first, second) : (second, first);
-                throw new CommandException(
-                    $"ERR Prefix '{later.Item.ToStringUtf8()}' overlaps with an existing prefix "
-                    + $"'{earlier.Item.ToStringUtf8()}'. Prefixes for a single client must not overlap.");
-            }
-        }
-
-        _sorted = [.. sorted.Select(static prefix => prefix.Item)];
-        Bytes = _sorted.Sum(static prefix => (long)prefix.Length + PrefixOverheadBytes);
+        _sorted = sorted;
+        Bytes = bytes;
     }
+
+    public static PrefixSet Empty { get; } = new([], bytes: 0);
 
     /// <summary>The prefixes, in byte order.</summary>
     public IReadOnlyList<ByteString> All => _sorted;
@@ -41,11 +28,53 @@ internal sealed class PrefixSet
     /// <summary>The memory that the prefixes occupy.</summary>
     public long Bytes { get; }
 
+    /// <summary>Returns a set with further prefixes. It compares each with O(log n) others.</summary>
+    /// <exception cref="CommandException">One prefix starts with another.</exception>
+    public PrefixSet Add(IReadOnlyList<ByteString> prefixes)
+    {
+        // If any prefixes overlap, then two neighbors do.
+        var added = prefixes.Index().OrderBy(static prefix => prefix.Item, ByteOrder).ToList();
+        foreach (var (first, second) in added.Zip(added.Skip(1)))
+        {
+            var (earlier, later) = first.Index < second.Index ? (first, second) : (second, first);
+            ThrowIfOverlapping(later.Item, earlier.Item);
+        }
+
+        var merged = new List<ByteString>(_sorted.Length + added.Count);
+        var copiedCount = 0;
+        foreach (var (_, prefix) in added)
+        {
+            var index = Array.BinarySearch(_sorted, prefix, ByteOrder);
+            index = index < 0 ? ~index : index;
+            foreach (var neighbor in _sorted[Math.Max(index - 1, 0)..Math.Min(index + 1, _sorted.Length)])
+            {
+                ThrowIfOverlapping(prefix, neighbor);
+            }
+
+            merged.AddRange(_sorted.AsSpan(copiedCount..index));
+            merged.Add(prefix);
+            copiedCount = index;
+        }
+
+        var bytes = Bytes + prefixes.Sum(static prefix => (long)prefix.Length + PrefixOverheadBytes);
+        return added.Count == 0 ? this : new PrefixSet([.. merged, .. _sorted.AsSpan(copiedCount)], bytes);
+    }
+
     /// <summary>Returns whether a key starts with one of the prefixes, in O(log n).</summary>
     public bool Matches(ByteString key)
     {
         // Only the last prefix that does not sort after the key can match.
         var index = Array.BinarySearch(_sorted, key, ByteOrder);
         return index >= 0 || (~index > 0 && key.Span.StartsWith(_sorted[~index - 1].Span));
+    }
+
+    private static void ThrowIfOverlapping(ByteString added, ByteString existing)
+    {
+        if (added.Span.StartsWith(existing.Span) || existing.Span.StartsWith(added.Span))
+        {
+            throw new CommandException(
+                $"ERR Prefix '{added.ToStringUtf8()}' overlaps with an existing prefix "
+                + $"'{existing.ToStringUtf8()}'. Prefixes for a single client must not overlap.");
+        }
     }
 }

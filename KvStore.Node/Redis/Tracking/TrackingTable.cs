@@ -108,7 +108,8 @@ internal sealed class TrackingTable
     {
         lock (_lock)
         {
-            return (_clientsByKey.Count, _registrationCount, _broadcastClients.Sum(client => client.Prefixes!.Count));
+            var prefixCount = _broadcastClients.Sum(client => client.Prefixes!.All.Count);
+            return (_clientsByKey.Count, _registrationCount, prefixCount);
         }
     }
 

@@ -11,7 +11,7 @@ internal sealed class NodeThreads(LoopSignal signal, SocketThreads threads) : IN
 {
     // Disk reads block thread-pool threads, and the pool must stay available for sending replies.
     private const int MaxConcurrentDiskReads = 16;
-    private const int MaxDedicatedThreads = CommandRunner.MaxDedicatedThreads;
+    private const int MaxDedicatedThreads = 2 * CommandRunner.MaxDedicatedThreads; // For reads and for writes.
 
     private readonly SemaphoreSlim _diskReads = new(MaxConcurrentDiskReads);
     private readonly SemaphoreSlim _dedicatedThreads = new(MaxDedicatedThreads);

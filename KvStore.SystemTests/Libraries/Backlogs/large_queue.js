@@ -1,7 +1,7 @@
 // BullMQ: all kinds of maintenance on one large queue, while another client reads and writes other keys.
 // The argument is the number of jobs. Prints a line for each step: name|seconds|longest read in ms|longest write in ms.
 const assert = require('node:assert/strict');
-const { once } = require('node:events');
+const { EventEmitter, once } = require('node:events');
 const { setTimeout: sleep } = require('node:timers/promises');
 const threads = require('node:worker_threads');
 const { Queue, Worker } = require('bullmq');
@@ -12,6 +12,7 @@ const connect = () => new Redis(process.env.KVSTORE_URL, { maxRetriesPerRequest:
 
 // It has a thread of its own, so that the time which BullMQ spends on a large reply does not count as its latency.
 function runOtherClient() {
+  const progress = new EventEmitter();
   let longest = { read: 0, write: 0 };
   const repeat = async (kind, request) => {
     const redis = connect();
@@ -19,12 +20,14 @@ function runOtherClient() {
       const start = performance.now();
       await request(redis, i);
       longest[kind] = Math.max(longest[kind], Math.round(performance.now() - start));
+      progress.emit(kind);
       await sleep(10);
     }
   };
   repeat('write', async (redis, i) => assert.equal(await redis.set(`other:${i % 1_000}`, i, 'PX', 500), 'OK'));
   repeat('read', (redis, i) => redis.get(`other:${(7 * i) % 1_000}`));
-  threads.parentPort.on('message', () => {
+  threads.parentPort.on('message', async () => {
+    await Promise.all([once(progress, 'read'), once(progress, 'write')]); // A request that waits counts for the step.
     threads.parentPort.postMessage(longest);
     longest = { read: 0, write: 0 };
   });
@@ -40,7 +43,6 @@ async function maintain(count) {
     const seconds = ((performance.now() - start) / 1_000).toFixed(1);
     const counts = Object.entries(await queue.getJobCounts()).filter(([, number]) => number > 0);
     assert.deepEqual(Object.fromEntries(counts), expectedCounts, name);
-    await sleep(100); // A request that has waited for the step counts toward it.
     other.postMessage('report');
     const [longest] = await once(other, 'message');
     console.log([name, seconds, longest.read, longest.write].join('|'));

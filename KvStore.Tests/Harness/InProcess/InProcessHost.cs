@@ -37,6 +37,7 @@ public abstract class InProcessHost : NodeEndpoint
         ["REDIS_PUBLIC_PORT"] = "",
         ["REDIS_PASSWORD"] = "",
         ["REDIS_IDLE_TIMEOUT_SECONDS"] = "",
+        ["COMMAND_TIMEOUT_MS"] = "",
         ["TCP_KEEPALIVE_SECONDS"] = "",
         ["LOGIN_TIMEOUT_MS"] = "600000", // A busy machine can delay a login for long.
         ["ALLOW_FLUSH"] = "false", // Tests share clusters.

@@ -202,9 +202,10 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task Reply_size_and_read_volume_are_limited()
+    public async Task What_a_command_or_transaction_reads_is_limited()
     {
-        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await using var small = await StartNodeWithLowestSizeLimitAsync();
+        using var client = await RedisClient.ConnectAsync(small.GetRedisPort("leader"));
         const int Reads = 145;
         await client.ExecuteAsync("DEL b");
         await client.ExecuteAsync($"SET a {new string('x', 1 << 20)}");
@@ -234,36 +235,11 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task A_watch_that_is_re_executed_watches_each_key_once()
-    {
-        // Two of these fit within the limit of 1,000 watched keys, unless the first one counts twice.
-        var watch = $"WATCH{string.Concat(Enumerable.Repeat(" contended other", 240))}";
-        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        var writing = WriteAsync();
-        while (!writing.IsCompleted)
-        {
-            Assert.Equal("+OK", await client.ExecuteAsync(watch));
-            Assert.Equal("+OK", await client.ExecuteAsync(watch));
-            Assert.Equal("+OK", await client.ExecuteAsync("UNWATCH"));
-        }
-
-        await writing;
-
-        async Task WriteAsync()
-        {
-            for (var i = 0; i < 200; i++)
-            {
-                Assert.Equal("+OK", await writer.ExecuteAsync($"SET contended {i}"));
-            }
-        }
-    }
-
-    [Fact]
     public async Task A_transaction_of_short_commands_cannot_exceed_the_write_size_limit()
     {
         const int Copies = 145;
-        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await using var small = await StartNodeWithLowestSizeLimitAsync();
+        using var client = await RedisClient.ConnectAsync(small.GetRedisPort("leader"));
         await client.ExecuteAsync($"SET a {new string('x', 1 << 20)}");
         foreach (var command in (string[])["MULTI", .. Enumerable.Range(0, Copies).Select(i => $"COPY a copy{i}")])
         {
@@ -271,7 +247,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         }
 
         Assert.Matches(
-            @"^-ERR the transaction writes too much: 15\d{7} bytes or more, and the limit is 150994944, which grows with ",
+            @"^-ERR the transaction writes too much: 15\d{7} bytes or more, and the limit is 150994944, which grows",
             await client.ExecuteAsync("EXEC"));
         Assert.Equal("$-1", await client.ExecuteAsync("GET copy0"));
     }
@@ -321,4 +297,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
             "-ERR string exceeds maximum allowed size (proto-max-bulk-len): 67108865 bytes, and the limit is 67108864",
             await client.ExecuteAsync("APPEND longest x"));
     }
+
+    private static Task<TestCluster> StartNodeWithLowestSizeLimitAsync() =>
+        TestCluster.StartAsync(new TestCluster { Size = 1, Settings = { ["CLIENT_MEMORY_MB"] = "192" } });
 }

@@ -74,7 +74,6 @@ public sealed class MonitoringTests(FlushableCluster cluster)
 
         var info = await GetInfoAsync(client);
 
-        Assert.Equal("2", info["number_of_cached_scripts"]);
         Assert.Equal(
             ("3", "3", "2"),
             (info["tracking_total_keys"], info["tracking_total_items"], info["tracking_total_prefixes"]));

@@ -7,6 +7,7 @@ public sealed class LargeTransactionTests
 {
     private const int HashCount = 3 * LazyFreeing.MaxEagerCount;
 
+    private static readonly string[] DeleteRequest = ["DEL", .. Enumerable.Range(1, HashCount).Select(i => $"{i}")];
     private static readonly string DeleteHashes = ForEachHash("redis.call('hget', i, 'a') redis.call('del', i)");
 
     [Theory]
@@ -18,7 +19,7 @@ public sealed class LargeTransactionTests
         using var store = CreateHashes(seed);
         var rowCount = store.CountRows() - (HashCount * 4);
 
-        store.Run(["DEL", .. Enumerable.Range(1, HashCount).Select(i => $"{i}")]);
+        store.Run(DeleteRequest);
 
         Assert.InRange(store.Changes.Count, HashCount, HashCount + (4 * LazyFreeing.MaxEagerCount));
         Assert.Equal(":0", store.Run("DBSIZE"));
@@ -49,13 +50,76 @@ public sealed class LargeTransactionTests
     {
         using var store = CreateHashes(seed: 2);
         store.Run("EVAL", DeleteHashes, "0");
-        Assert.NotEmpty(LazyFreeing.FindFreed(store.Store.State.LogTail));
+        Assert.True(LazyFreeing.HasFreed(store.Store.State.LogTail));
 
         store.Run("FLUSHALL");
 
         store.Run("SCRIPT", "FLUSH");
         Assert.Equal(0, store.CountRows());
         Assert.False(store.SweepExpired());
+    }
+
+    [Fact]
+    public void A_sweep_deletes_nothing_once_the_deletion_has_left_the_log()
+    {
+        using var store = CreateHashes(seed: 2);
+        var rowCount = store.CountRows();
+        var state = store.Store.State;
+        var deletion = store.Prepare(DeleteRequest);
+        deletion.CreateEntry();
+        deletion.Entry!.SetPosition(term: 1, state.LastIndex + 1);
+        state.Add(deletion.Entry);
+        var sweep = store.BeginTransaction();
+        LazyFreeing.DeleteFreed(sweep);
+        Assert.True(sweep.Budget.WriteCount > 0 && sweep.Validate(store.NowMs));
+
+        state.Truncate(state.LastIndex - 1);
+
+        Assert.False(sweep.Validate(store.NowMs));
+        SweepAll(store);
+        Assert.Equal(rowCount, store.CountRows());
+    }
+
+    [Fact]
+    public void The_quota_lets_a_transaction_delete_very_many_collections_and_add_a_key()
+    {
+        using var store = CreateHashes(seed: 2);
+
+        store.ExecuteTransaction([DeleteRequest, ["SET", "cleaned", "1"]]);
+
+        Assert.False(store.GrowsData);
+    }
+
+    // With so small a cache, the keys of the entry share a stripe with most collections.
+    [Fact]
+    public void An_earlier_entry_that_becomes_visible_does_not_interrupt_a_transaction()
+    {
+        using var store = CreateHashes(seed: 1);
+        store.Reopen();
+        var earlier = store.Prepare(["MSET", .. Enumerable.Range(0, 2_000).Select(i => $"other{i}")]);
+        earlier.CreateEntry();
+        earlier.Entry!.SetPosition(term: 1, store.Store.State.LastIndex + 1);
+        store.Store.State.Add(earlier.Entry);
+        var txn = store.BeginTransaction();
+
+        store.Store.State.MakeVisible(earlier.Entry.Index);
+
+        for (var i = 1; i <= 100; i++)
+        {
+            Assert.NotNull(RedisHash.Find(txn, Encoding.ASCII.GetBytes($"{i}"))!.Get("a"u8));
+        }
+
+        Assert.True(txn.Validate(store.NowMs));
+    }
+
+    [Fact]
+    public void Each_command_of_a_transaction_counts_toward_its_time()
+    {
+        using var store = new CommandHarness();
+
+        store.ExecuteTransaction(Enumerable.Repeat<string[]>(["PING"], 100));
+
+        Assert.InRange(store.Steps, 100, 200);
     }
 
     [Fact]
@@ -98,9 +162,10 @@ public sealed class LargeTransactionTests
     {
         using var store = new CommandHarness();
 
-        var reply = store.Execute("EVAL", "local t = {} for i = 1, 2000 do t[i] = {'a', i} end return {t, t}", "0");
+        var reply = store.Execute(
+            "EVAL", "local t = {} for i = 1, 2000 do t[i] = {'a', i} end return {t, t, {map = t}}", "0");
 
-        Assert.All(reply.Items!, array => Assert.Equal(2_000, array.Items![^1].Items![1].Number));
+        Assert.All(reply.Items!, aggregate => Assert.Equal(2_000, aggregate.Items![^1].Items![1].Number));
     }
 
     private static string ForEachHash(string body) => $"for i = 1, {HashCount} do {body} end ";

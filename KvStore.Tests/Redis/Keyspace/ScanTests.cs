@@ -93,6 +93,20 @@ public sealed class ScanTests
         Assert.Equal(Names, found.Distinct());
     }
 
+    [Fact]
+    public void A_scan_that_deletes_what_it_finds_keeps_its_page_size()
+    {
+        using var store = CreateCollection("SSCAN", seed: 2);
+        var cursor = "0";
+
+        for (var call = 0; call < (Names.Length / PageSize) - 1; call++)
+        {
+            var page = new List<string>();
+            cursor = ReadPage(store.Execute("SSCAN", "c", cursor, "COUNT", $"{PageSize}"), page);
+            Assert.Equal($":{PageSize}", store.Run(["SREM", "c", .. page]));
+        }
+    }
+
     // Without its next name, a scan depends on the node remembering its cursor.
     [Fact]
     public void Other_scans_do_not_make_a_scan_start_over()

@@ -155,6 +155,19 @@ public sealed class LargeCountTests : IDisposable
         Assert.Equal(":3000", _store.Run("FCALL", "f3000", "0"));
     }
 
+    [Fact]
+    public void Loading_a_library_does_not_read_the_functions_of_the_others()
+    {
+        const string Register = "redis.register_function('f' .. i, function() end)";
+        _store.Run("FUNCTION", "LOAD", $"#!lua name=many\nfor i = 1, 3000 do {Register} end");
+
+        Assert.Equal("$3 one", _store.Run("FUNCTION", "LOAD", $"#!lua name=one\nlocal i = 0 {Register}"));
+
+        Assert.InRange(_store.RowsRead, 1, 10);
+        var duplicate = _store.Run("FUNCTION", "LOAD", $"#!lua name=other\nlocal i = 7 {Register}");
+        Assert.Equal("-ERR Function f7 already exists", duplicate);
+    }
+
     private long ReadGroup(params string[] options) =>
         _store.Execute(["XREADGROUP", "GROUP", "g", "c", .. options]).Items![1].ItemCount;
 

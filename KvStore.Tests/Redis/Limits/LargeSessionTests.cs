@@ -96,6 +96,20 @@ public sealed class LargeSessionTests(FlushableCluster cluster)
     }
 
     [Fact]
+    public async Task CLIENT_UNBLOCK_ends_an_endless_WAIT()
+    {
+        using var observer = await ConnectAsync();
+        using var client = await ConnectAsync();
+        var unblock = $"CLIENT UNBLOCK {(await client.ExecuteAsync("CLIENT ID"))[1..]} ERROR";
+        await client.SendPipelineAsync("WAIT 9 0");
+
+        await Eventually.IsTrueAsync("the client to wait", async () => await observer.ExecuteAsync(unblock) == ":1");
+
+        Assert.StartsWith("-UNBLOCKED", await client.ReadReplyAsync());
+        Assert.Equal(":0", await observer.ExecuteAsync(unblock));
+    }
+
+    [Fact]
     public async Task An_endless_WAIT_fails_when_the_leader_changes()
     {
         await using var own = await TestCluster.StartAsync(new() { Size = 3 });

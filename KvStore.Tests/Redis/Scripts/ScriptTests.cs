@@ -366,7 +366,8 @@ public sealed class ScriptTests
     [InlineData("kept[i] = setmetatable({}, {s})")]
     [InlineData("kept[i] = loadstring('return [[' .. s .. ']]')")]
     [InlineData("redis.call('set', i, s) redis.call('set', -i, s)")]
-    [InlineData("redis.call('hset', i, 'f', s, 'f', s, 'f', 1)")] // The name of the field refers to the request.
+    [InlineData("kept[i] = loadstring('local ' .. s .. ' return function() return ' .. s .. ' end')()")]
+    [InlineData("kept[i] = s for j = 1, 3 do redis.call('set', 'k', s) redis.call('hset', i, 'f', s, 'f', 1) end")]
     public void A_script_is_charged_for_what_it_keeps_alive_and_not_for_its_garbage(string keep)
     {
         using var store = new CommandHarness();

@@ -235,6 +235,24 @@ public sealed class SchedulingTests
         }
     }
 
+    [Fact]
+    public void A_long_read_does_not_wait_for_the_threads_of_long_writes()
+    {
+        _leader.LongRunningTime = TimeSpan.FromSeconds(20);
+        for (var i = 0; i < 2 * CommandRunner.MaxDedicatedThreads; i++)
+        {
+            Submit($"slow {i}", $"key{i}", prologue: ExceedSharedThreadBudget);
+        }
+
+        _cluster.Wait(0.1);
+        _leader.LongRunningTime = TimeSpan.FromSeconds(1);
+        var isAnswered = false;
+        _leader.Read(ExceedSharedThreadBudget, ReadConsistency.Lease, _ => isAnswered = true);
+        _cluster.Wait(2);
+
+        Assert.True(isAnswered);
+    }
+
     private static void ExceedSharedThreadBudget(Transaction txn) =>
         txn.Budget.Steps += ExecutionPolicy.MaxSharedThreadSteps + 1;
 

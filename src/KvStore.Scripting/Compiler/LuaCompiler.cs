@@ -9,6 +9,7 @@ namespace KvStore.Scripting;
 internal static class LuaCompiler
 {
     private const int MemoryPerSourceByte = 16;
+    private const int MemoryPerLengthOperator = 128;
     private const int SourceBytesPerStep = 20;
 
     // The size of a source predicts only its usual compile time. Up to this size, the worst case is short too.
@@ -20,11 +21,13 @@ internal static class LuaCompiler
     private static readonly TimeSpan CompileTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>Returns an error if compiling a source would not fit the transaction's read limit, or null.</summary>
-    public static string? CheckSize(Transaction txn, int sourceBytes)
+    /// <param name="lengthOperatorCount">The number of <c>#</c>, each of which becomes several instructions.</param>
+    public static string? CheckSize(Transaction txn, int sourceBytes, int lengthOperatorCount)
     {
-        var maxBytes = Math.Max(MaxShortSourceBytes, txn.Budget.RemainingReadBytes / MemoryPerSourceByte);
-        return sourceBytes > maxBytes
-            ? $"{CommandException.DescribeLimit("the script is too long", sourceBytes, maxBytes)}, "
+        var bytes = ((long)sourceBytes * MemoryPerSourceByte) + ((long)lengthOperatorCount * MemoryPerLengthOperator);
+        var maxBytes = txn.Budget.RemainingReadBytes;
+        return sourceBytes > MaxShortSourceBytes && bytes > maxBytes
+            ? $"{CommandException.DescribeLimit("the script is too long to compile", bytes, maxBytes)}, "
                 + "which grows with CLIENT_MEMORY_MB"
             : null;
     }

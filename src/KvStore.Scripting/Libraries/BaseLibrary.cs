@@ -11,6 +11,8 @@ internal static class BaseLibrary
     /// <summary>The most values that a library function returns from one call.</summary>
     public const int MaxResults = 7_999;
 
+    private const int StepsPerError = 10;
+
     private static readonly LuaFunction PairsIterator = GetBuiltIn("next");
     private static readonly LuaFunction IpairsIterator = LuaFactory.CreateFunction("ipairs", NextArrayItem);
 
@@ -161,7 +163,7 @@ internal static class BaseLibrary
     private static int Load(LuaCall call)
     {
         var source = call.GetString(0);
-        if (LuaCompiler.CheckSize(call.Context.Transaction, source.Length) is { } error)
+        if (LuaCompiler.CheckSize(call.Context.Transaction, source.Length, source.AsSpan().Count('#')) is { } error)
         {
             return call.Return(LuaValue.Nil, error);
         }
@@ -187,6 +189,7 @@ internal static class BaseLibrary
         }
         catch (LuaRuntimeException e)
         {
+            call.Context.Charge(StepsPerError);
             var error = GetErrorValue(e);
             if (errorHandler.Type != LuaValueType.Nil)
             {

@@ -146,7 +146,7 @@ internal static class CjsonLibrary
         RuntimeHelpers.EnsureSufficientExecutionStack();
         call.Context.Charge(1);
         var isMarked = IsMarkedAsArray(table);
-        var arrayLength = isMarked ? table.ArrayLength : GetArrayLength(call, table);
+        var arrayLength = isMarked ? LuaOperators.GetLength(table) : GetArrayLength(call, table);
         if (arrayLength == 0 && !isMarked)
         {
             EncodeObject(call, output, table, depth);

@@ -57,6 +57,20 @@ internal sealed class HeapTracer
         return tracer._bytes;
     }
 
+    /// <summary>
+    /// Keeps the interpreter from reusing its call contexts, which hold on to their last function where no measurement
+    /// finds it. Call it before any script runs.
+    /// </summary>
+    public static void DisableInterpreterPool()
+    {
+        var contextType = Type.GetType("Lua.Runtime.LuaVirtualMachine+VirtualMachineExecutionContext, Lua")!;
+        var poolField = contextType.GetField("pool", BindingFlags.Static | BindingFlags.NonPublic)!;
+        var pool = poolField.GetValue(obj: null);
+        FindField(poolField.FieldType, "size").SetValue(pool, int.MaxValue); // It takes itself for full.
+        poolField.SetValue(obj: null, pool);
+    }
+
+    [DynamicDependency(DynamicallyAccessedMemberTypes.All, "Lua.Internal.LinkedPool`1", "Lua")]
     [DynamicDependency(DynamicallyAccessedMemberTypes.NonPublicFields, typeof(LuaTable))]
     [DynamicDependency(DynamicallyAccessedMemberTypes.All, "Lua.Internal.LuaValueDictionary", "Lua")]
     [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "The dependencies keep the fields.")]
@@ -130,6 +144,12 @@ internal sealed class HeapTracer
                     Add(local.Name);
                 }
 
+                foreach (var upValue in code.UpValues)
+                {
+                    Add(upValue.Name);
+                }
+
+                _bytes += (long)(code.LocalVariables.Length + code.UpValues.Length) * ValueBytes;
                 foreach (var child in code.ChildPrototypes)
                 {
                     Add(child);

@@ -97,14 +97,18 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
             context.Charge(0);
         }
 
+        ThrowIf(context.CallDepth == MaxCallDepth, "stack overflow");
         context.CallDepth++;
-        ThrowIf(context.CallDepth > MaxCallDepth, "stack overflow");
+        var top = State.Stack.Count;
         try
         {
+            // The caller keeps the arguments alive whatever the function does, so a measurement must find them.
+            State.Stack.PushRange(arguments);
             return GetResult(State.CallAsync(function, arguments));
         }
         finally
         {
+            State.Stack.PopUntil(top);
             context.CallDepth--;
         }
     }

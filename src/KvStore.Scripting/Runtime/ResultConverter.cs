@@ -43,7 +43,6 @@ internal struct ResultConverter(ScriptContext context)
                 var table = value.Read<LuaTable>();
                 using (context.Hold(table))
                 {
-                    context.MeasureIfScheduled();
                     return ConvertTable(table, depth + 1);
                 }
 
@@ -51,6 +50,9 @@ internal struct ResultConverter(ScriptContext context)
                 return Reply.Null;
         }
     }
+
+    private static int GetHeight(Reply reply) =>
+        reply.HasEncodedItems ? 1 : reply.Items is { } items ? 1 + items.Select(GetHeight).DefaultIfEmpty().Max() : 0;
 
     private Reply ConvertTable(LuaTable table, int depth)
     {
@@ -74,12 +76,30 @@ internal struct ResultConverter(ScriptContext context)
 
         if (table["map"].TryRead<LuaTable>(out var map))
         {
-            return Reply.Map(ConvertAll([.. map.SelectMany(static pair => new[] { pair.Key, pair.Value })], depth));
+            var emptiedPairs = FindEmptied(map, depth)?.Items?.SelectMany(static (item, i) => new[] { i + 1, item });
+            LuaValue[] pairs = [.. map.SelectMany(static pair => new[] { pair.Key, pair.Value })];
+            return Reply.Map([.. emptiedPairs ?? [], .. ConvertAll(pairs, depth)]);
         }
 
-        return table["set"].TryRead<LuaTable>(out var set)
-            ? Reply.Set(ConvertAll([.. set.Select(static pair => pair.Key)], depth))
-            : ConvertArray(table, depth);
+        if (table["set"].TryRead<LuaTable>(out var set))
+        {
+            var emptiedKeys = FindEmptied(set, depth)?.Items?.Select(static (_, i) => (Reply)(i + 1));
+            return Reply.Set([.. emptiedKeys ?? [], .. ConvertAll([.. set.Select(static pair => pair.Key)], depth)]);
+        }
+
+        return FindEmptied(table, depth) ?? ConvertArray(table, depth);
+    }
+
+    // Returns what the array part of a table was converted to, or null if the table still has it.
+    private readonly Reply? FindEmptied(LuaTable table, int depth)
+    {
+        if (_emptied is null || !_emptied.TryGetValue(table, out var converted))
+        {
+            return null;
+        }
+
+        Hold(converted.EstimateMemoryBytes()); // It is going to be sent again.
+        return depth + GetHeight(converted) > MaxDepth + 1 ? TooDeep : converted;
     }
 
     private Reply[] ConvertAll(LuaValue[] values, int depth)
@@ -96,12 +116,6 @@ internal struct ResultConverter(ScriptContext context)
 
     private Reply ConvertArray(LuaTable table, int depth)
     {
-        if (_emptied?.TryGetValue(table, out var converted) == true)
-        {
-            Hold(converted.EstimateMemoryBytes());
-            return converted;
-        }
-
         // An array ends at its first nil.
         var length = 0;
         var textBytes = 0L;
@@ -126,6 +140,7 @@ internal struct ResultConverter(ScriptContext context)
 
         for (var i = 0; i < length; i++)
         {
+            context.MeasureIfScheduled();
             items[i] = Convert(table[i + 1], depth);
             if (isEmptied)
             {

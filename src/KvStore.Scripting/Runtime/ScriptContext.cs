@@ -35,7 +35,6 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     private const int MaxLoadBytes = 128 << 20;
 
     private const int PublicationOverheadBytes = 128;
-    private const int RequestBytesPerRow = 64;
 
     // Measured CPU time counts at a quarter of its value, so it only overrides estimates that are far too low.
     private const int CpuMicrosecondsPerStep = 4;
@@ -178,7 +177,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     }
 
     /// <summary>Counts a part of the script's reply as alive.</summary>
-    public void HoldReply(long bytes) => memory.HostBytes += bytes;
+    public void HoldReply(long bytes) => memory.Hold(bytes);
 
     /// <summary>Executes a Redis command for the script. A command's failure is returned as an error reply.</summary>
     /// <exception cref="ScriptLimitException">The script has exceeded a limit.</exception>
@@ -191,7 +190,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
             {
                 Publications ??= [];
                 Publications.AddRange(publications);
-                memory.HostBytes += request.ByteCount + (publications.Count * PublicationOverheadBytes);
+                memory.Hold(request.ByteCount + (publications.Count * PublicationOverheadBytes));
                 reply = reply.Number; // Delivery has not happened yet, so these are the current subscribers.
             }
 
@@ -212,7 +211,16 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     private static int ChargeInstructions(LuaCall call)
     {
         var context = call.Context;
-        context.MeasureIfScheduled();
+        try
+        {
+            context.MeasureIfScheduled();
+        }
+        catch (OutOfMemoryException)
+        {
+            // The script must not catch an error from the hook.
+            throw new ScriptLimitException("OOM The node has no memory left for the script. Nothing was changed.");
+        }
+
         context._pendingNanoseconds += context._instructionsPerHook * NanosecondsPerInstruction;
         context.ChargePending();
         return call.Return();
@@ -229,7 +237,6 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     {
         // Each command has the whole read limit, because the script is charged for what it keeps of the reply.
         var remainingReadBytes = txn.Budget.RemainingReadBytes;
-        var (writeCount, writtenBytes) = (txn.Budget.WriteCount, txn.Budget.WrittenBytes);
         Reply reply;
         memory.BeginCommand();
         try
@@ -244,13 +251,6 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
         if (txn.Budget.IsTooLarge)
         {
             throw new ScriptLimitException("ERR script reads or writes too much. Nothing was changed.");
-        }
-
-        // A write may refer to a small part of its request. The row's estimate covers a request of typical size.
-        if (txn.Budget.WriteCount - writeCount is > 0 and var rowCount)
-        {
-            var usedBytes = Math.Max(txn.Budget.WrittenBytes - writtenBytes, 0) + (rowCount * RequestBytesPerRow);
-            memory.HostBytes += Math.Max(request.ByteCount - usedBytes, 0);
         }
 
         txn.Budget.RemainingReadBytes = remainingReadBytes;

@@ -17,14 +17,12 @@ public sealed class ScriptMemory(Transaction txn, long limitBytes = long.MaxValu
     private const int MinPauseBytes = 4 << 20;
 
     private long _liveBytes;
+    private long _hostBytes;
     private long _allocatedBytesAtMeasurement = GC.GetAllocatedBytesForCurrentThread();
     private long? _recentBytesAtCommand;
 
     /// <summary>The estimate, including the writes of the script's transaction.</summary>
     public long Bytes => KnownBytes + RecentBytes;
-
-    /// <summary>What the script holds outside Lua: messages, requests that writes refer to, and its reply.</summary>
-    internal long HostBytes { get; set; }
 
     internal bool IsMeasurementDue => RecentBytes is > MinPauseBytes and var recentBytes
         && recentBytes > Math.Min(_liveBytes, limitBytes - KnownBytes) / 2;
@@ -35,10 +33,17 @@ public sealed class ScriptMemory(Transaction txn, long limitBytes = long.MaxValu
     /// </summary>
     internal Stack<object> HostRoots => field ??= new();
 
-    private long KnownBytes => _liveBytes + HostBytes + txn.EstimateMemoryBytes();
+    private long KnownBytes => _liveBytes + _hostBytes + txn.EstimateMemoryBytes();
 
     private long RecentBytes =>
-        _recentBytesAtCommand ?? (GC.GetAllocatedBytesForCurrentThread() - _allocatedBytesAtMeasurement);
+        _recentBytesAtCommand ?? Math.Max(GC.GetAllocatedBytesForCurrentThread() - _allocatedBytesAtMeasurement, 0);
+
+    /// <summary>Counts an allocation that stays alive outside Lua: a message, or a part of the reply.</summary>
+    internal void Hold(long bytes)
+    {
+        _hostBytes += bytes;
+        _allocatedBytesAtMeasurement += bytes;
+    }
 
     /// <summary>Stops counting allocations for a command, of which the transaction knows what remains.</summary>
     internal void BeginCommand() => _recentBytesAtCommand = RecentBytes;

@@ -112,11 +112,10 @@ internal sealed class StateCache(
     }
 
     /// <summary>Returns a tree as of a log index, which for a collection is that of its key.</summary>
-    /// <param name="sequence">The <see cref="KeyChangeTracker.Sequence"/> from before that index was read.</param>
     /// <returns>Null if the disk may have moved past the index.</returns>
-    public TreeSnapshot? OpenTree(TreeId id, long index, long sequence)
+    public TreeSnapshot? OpenTree(TreeId id, long index, ReadStart start)
     {
-        var snapshot = GetTrustedTree(id, sequence)?.Open(Table, index, Entries.VisibleIndex);
+        var snapshot = GetTrustedTree(id, start)?.Open(Table, index, Entries.VisibleIndex);
         return snapshot is { } opened && id.IsCollection ? opened with { Version = index } : snapshot;
     }
 
@@ -133,11 +132,10 @@ internal sealed class StateCache(
     }
 
     /// <summary>Loads rows from disk into a reader's tree and into the cache.</summary>
-    /// <param name="sequence">The sequence number with which the snapshot was opened.</param>
     /// <returns>The number of rows, or null if the disk may have moved past the snapshot.</returns>
     /// <exception cref="ExecutionInterruptedException">A cache-only read needs the disk.</exception>
     public int? Load(
-        TreeId id, in TreeSnapshot snapshot, long sequence, in LoadRequest request, bool cacheOnly, ref RowTree tree)
+        TreeId id, in TreeSnapshot snapshot, ReadStart start, in LoadRequest request, bool cacheOnly, ref RowTree tree)
     {
         var before = CachedTree.GetOrAdd(Table, id, Changes);
         var appliedVersion = before.AppliedVersion;
@@ -145,7 +143,7 @@ internal sealed class StateCache(
         Table.Counters.AddMiss(rows.Count);
 
         var isFlushed = id.IsCollection && !id.IsReserved && Entries.ApplyingFlushIndex > snapshot.Version;
-        if (IsRetired || isFlushed || GetTrustedTree(id, sequence) is not { } cached)
+        if (IsRetired || isFlushed || GetTrustedTree(id, start) is not { } cached)
         {
             return null;
         }
@@ -183,11 +181,16 @@ internal sealed class StateCache(
         Table.Trim();
     }
 
-    // Returns null if changes since the sequence number may have been applied before the CachedTree was created.
-    private CachedTree? GetTrustedTree(TreeId id, long sequence)
+    // Returns null if changes since the start may have been applied before the CachedTree was created.
+    private CachedTree? GetTrustedTree(TreeId id, ReadStart start)
     {
         var tree = CachedTree.GetOrAdd(Table, id, Changes);
-        var knowsAllChanges = !id.IsCollection || tree.CreatedSequence <= sequence;
-        return knowsAllChanges || Changes.IsUnchanged(id.Hash, sequence) ? tree : null;
+        var knowsAllChanges = !id.IsCollection || tree.CreatedSequence <= start.Sequence;
+
+        // An entry also marks its stripes when it becomes visible, which must not interrupt an exclusive run.
+        var isTrusted = knowsAllChanges
+            || Changes.IsUnchanged(id.Hash, start.Sequence)
+            || (start.IncludesHidden && !Changes.HasAppendedWrite(start.Sequence));
+        return isTrusted ? tree : null;
     }
 }

@@ -24,6 +24,8 @@ internal readonly struct TreeId(byte[] prefix)
 
     public bool IsReserved => ElementRow.IsReservedKey(Prefix);
 
+    public bool HoldsClientData => IsCollection && ElementRow.IsCollectionId(CollectionId);
+
     public ReadOnlySpan<byte> CollectionId => Prefix.AsSpan(1);
 
     public static TreeId OfCollection(ByteString id) => new(ElementRow.CreateKey(id.Span, default));

@@ -27,7 +27,7 @@ public static class Limits
     public const int MaxMemberBytes = 8 << 20;
 
     /// <summary>
-    /// The size limit of a Redis request or reply. It leaves room for other arguments beside the largest value.
+    /// The size limit of a Redis request. It leaves room for other arguments beside the largest value.
     /// </summary>
     public const int MaxRequestBytes = MaxValueBytes + (16 << 20);
 

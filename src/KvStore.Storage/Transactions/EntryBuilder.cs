@@ -76,11 +76,12 @@ internal struct EntryBuilder
         IEnumerable<ReadOnlyMemory<byte>> fields,
         ref ExecutionBudget budget)
     {
-        budget.ChargeWrittenBytes(EventOverheadBytes + added.Name.Length + added.Key.Length);
+        // Until the entry is built, an event takes about as much memory as a write.
+        budget.ChargeRow(EventOverheadBytes + added.Name.Length + added.Key.Length, isKey: true);
         foreach (var field in fields)
         {
             added.Fields.Add(UnsafeByteOperations.UnsafeWrap(field));
-            budget.ChargeWrittenBytes(FieldOverheadBytes + field.Length);
+            budget.ChargeRow(FieldOverheadBytes + field.Length, isKey: false);
         }
 
         _events ??= new KeyspaceEventList { Flags = (int)flags };

@@ -91,7 +91,7 @@ public struct ExecutionBudget()
     /// <summary>The number of writes to keys and elements, including those that later ones replaced.</summary>
     public long WriteCount { get; private set; }
 
-    /// <summary>An upper bound on the number of rows in the transaction's entry.</summary>
+    /// <summary>An upper bound on the number of rows and events in the transaction's entry.</summary>
     public int WrittenRowCount { get; private set; }
 
     /// <summary>An upper bound on the size of their keys and values, and of the events.</summary>
@@ -164,14 +164,12 @@ public struct ExecutionBudget()
     internal bool TryChargeWrite(int bytes, bool isKey)
     {
         WriteCount++;
-        WrittenRowCount++;
-        _writtenKeyCount += isKey ? 1 : 0;
         if (WriteCount % WritesPerStep == 0)
         {
             Steps++;
         }
 
-        ChargeWrittenBytes(bytes);
+        ChargeRow(bytes, isKey);
         return !IsTooLarge;
     }
 
@@ -187,9 +185,11 @@ public struct ExecutionBudget()
     /// <summary>Counts the deletion of all keys, which has no size.</summary>
     internal void CountDeleteAll() => WriteCount++;
 
-    /// <summary>Counts bytes that the log entry will hold.</summary>
-    internal void ChargeWrittenBytes(int bytes)
+    /// <summary>Counts a row or an event that the log entry will hold.</summary>
+    internal void ChargeRow(int bytes, bool isKey)
     {
+        WrittenRowCount++;
+        _writtenKeyCount += isKey ? 1 : 0;
         WrittenBytes += bytes;
         ExceedsWriteLimit |= ChargedWriteBytes > LimitBytes;
         RequireDedicatedThreadIfLarge(WrittenBytes);

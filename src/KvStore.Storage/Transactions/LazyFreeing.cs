@@ -25,26 +25,29 @@ public sealed class LazyFreeing(Transaction txn)
     private byte[] _ids = []; // The value of the row that is being filled.
     private int _count;
 
-    /// <summary>Returns the first rows of the free list. This may read the disk.</summary>
-    public static List<Row> FindFreed(KeySource logTail)
+    /// <summary>Returns whether the free list of the log tail has any row. This may read the disk.</summary>
+    public static bool HasFreed(KeySource logTail)
     {
-        // This transaction is never validated, because deleting the rows twice does no harm.
         var txn = new Transaction(logTail);
         txn.Begin(nowMs: 0);
         try
         {
-            return [.. txn.OpenUnreferencedRows(ElementRow.FreeListId).Scan(KeyRange.All, limit: RowsPerSweep)];
+            return txn.OpenUnreferencedRows(ElementRow.FreeListId).Count(KeyRange.All, limit: 1) > 0;
         }
         catch (ExecutionInterruptedException)
         {
-            return []; // The list has changed meanwhile.
+            return false; // The list has changed meanwhile.
         }
     }
 
-    /// <summary>Deletes the collections that rows from <see cref="FindFreed"/> name, or the first of them.</summary>
-    public static void DeleteFreed(Transaction txn, List<Row> freed)
+    /// <summary>Deletes the rows of the first collections in the free list.</summary>
+    public static void DeleteFreed(Transaction txn)
     {
-        foreach (var row in freed.TakeWhile(_ => txn.Budget.WrittenBytes < MaxBytesPerSweep))
+        // The entry that has listed a collection may not be committed. If it is lost, the collection is alive again.
+        var list = txn.OpenUnreferencedRows(ElementRow.FreeListId);
+        txn.AddToReadSet(list);
+        var rows = list.Scan(KeyRange.All, limit: RowsPerSweep).ToList();
+        foreach (var row in rows.TakeWhile(_ => txn.Budget.WrittenBytes < MaxBytesPerSweep))
         {
             for (var ids = row.Value; ids.Length >= ElementRow.IdBytes; ids = ids[ElementRow.IdBytes..])
             {
@@ -56,7 +59,7 @@ public sealed class LazyFreeing(Transaction txn)
                 }
             }
 
-            txn.OpenUnreferencedRows(ElementRow.FreeListId).Delete(row.Key);
+            list.Delete(row.Key);
         }
     }
 

@@ -59,6 +59,8 @@ public sealed class OrderedRows
     /// <summary>The size of the rows that were loaded from disk, and that this object keeps alive.</summary>
     internal long LoadedBytes { get; private set; }
 
+    private ReadStart Start => new(_txn.StartSequence, _txn.Source.IncludesHidden);
+
     /// <summary>Adds the transaction's last write to each row to a block.</summary>
     internal void PackWrites(RowBlockBuilder block)
     {
@@ -182,8 +184,9 @@ public sealed class OrderedRows
 
     private static int GetStoredBytes(in Row row) => ElementRow.PrefixBytes + row.Key.Length + row.Value.Length;
 
-    private void Write(in Row row)
+    private void Write(Row row)
     {
+        row = _txn.CopiesSlices ? row with { Key = _txn.Keep(row.Key), Value = _txn.Keep(row.Value) } : row;
         if (Id.IsCollection)
         {
             var bytes = GetStoredBytes(row);
@@ -193,8 +196,8 @@ public sealed class OrderedRows
                 return;
             }
 
-            // Reserved rows are left out: the first EVAL of a script stores its source, even above the quota.
-            if (!Id.IsReserved)
+            // Even above the quota, the first EVAL of a script stores its source, and a deletion lists its IDs.
+            if (Id.HoldsClientData)
             {
                 _txn.Growth.CountElementWrite(bytes, row.IsDeleted);
             }
@@ -254,7 +257,7 @@ public sealed class OrderedRows
 
     private bool TryOpenCached(long version)
     {
-        if (_txn.Cache?.OpenTree(Id, version, _txn.StartSequence) is not { } snapshot)
+        if (_txn.Cache?.OpenTree(Id, version, Start) is not { } snapshot)
         {
             return false;
         }
@@ -326,7 +329,7 @@ public sealed class OrderedRows
         _loadBytes = Math.Min(2 * _loadBytes, MaxLoadBytes);
         var rowCount = _isPinned
             ? _txn.Pinned!.Load(Id, request, ref retained)
-            : _txn.Cache?.Load(Id, _snapshot, _txn.StartSequence, request, _txn.Budget.IsCacheOnly, ref retained);
+            : _txn.Cache?.Load(Id, _snapshot, Start, request, _txn.Budget.IsCacheOnly, ref retained);
         if (rowCount is null)
         {
             Reopen();

@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+
 namespace KvStore.Storage;
 
 /// <summary>
@@ -91,6 +93,12 @@ public sealed class Transaction(KeySource source)
 
     /// <summary>Whether the transaction has read so many keys that it conflicts with every write.</summary>
     public bool ConflictsWithAllWrites => _reads.IsIncomplete;
+
+    /// <summary>
+    /// Whether writes copy each key and value that is only a part of an array. A long script needs that, because its
+    /// writes would keep all of its requests alive.
+    /// </summary>
+    public bool CopiesSlices { get; set; }
 
     /// <summary>Whether a collection has changes that <see cref="SaveCollections"/> has yet to write.</summary>
     public bool HasUnsavedCollections => _modifiedCollections is { Count: > 0 };
@@ -304,9 +312,18 @@ public sealed class Transaction(KeySource source)
         _keyspace?.OnDeleteAll();
         _budget.CountDeleteAll();
         _lazyFreeing = null;
-        foreach (var rows in _collections.GetAll().Where(rows => !rows.Id.IsReserved))
+        var open = _collections;
+        _collections = default;
+        foreach (var rows in open.GetAll())
         {
-            rows.Detach();
+            if (rows.Id.IsReserved)
+            {
+                _collections.Add(rows);
+            }
+            else
+            {
+                rows.Detach();
+            }
         }
     }
 
@@ -329,9 +346,9 @@ public sealed class Transaction(KeySource source)
         // The keys of an abandoned namespace were deleted by FLUSHDB, which has no events.
         if (Records(eventClass) && !_budget.IsTooLarge && Namespace == Catalog.GetNamespace(Database))
         {
-            var keyBytes = UnsafeByteOperations.UnsafeWrap(key);
+            var keyBytes = UnsafeByteOperations.UnsafeWrap(Keep(key));
             var added = new KeyspaceEvent { Database = Database, Name = name, Key = keyBytes };
-            _writes.AddEvent(EventFlags, added, RecordsFields ? fields ?? [] : [], ref _budget);
+            _writes.AddEvent(EventFlags, added, RecordsFields ? fields?.Select(Keep) ?? [] : [], ref _budget);
         }
     }
 
@@ -443,7 +460,7 @@ public sealed class Transaction(KeySource source)
         _writes.DropCollection(rows.Id.CollectionId);
     }
 
-    /// <summary>Disposes of a deleted collection's rows without reading or writing any, if that is preferable.</summary>
+    /// <summary>Disposes of a deleted collection's rows without touching any, if that is preferable.</summary>
     /// <returns>False if the caller must delete the rows.</returns>
     internal bool TryFreeLazily(OrderedRows rows)
     {
@@ -459,8 +476,17 @@ public sealed class Transaction(KeySource source)
     }
 
     /// <summary>Opens a collection that no key refers to, as of the log tail. It does not join the read set.</summary>
-    internal OrderedRows OpenUnreferencedRows(ByteString id) => _collections.Find(id) ?? _collections.Add(
-        new OrderedRows(this, TreeId.OfCollection(id), RequireCache().Entries.GetPrefixIndex(source.IncludesHidden)));
+    internal OrderedRows OpenUnreferencedRows(ByteString id) => _collections.Find(id)
+        ?? _collections.Add(new OrderedRows(this, TreeId.OfCollection(id), RequireCache().Entries.Tail.Index));
+
+    /// <summary>Makes the transaction conflict with any change to such a collection.</summary>
+    internal void AddToReadSet(OrderedRows rows) => _reads.AddTree(rows.Id.Hash);
+
+    /// <summary>Returns bytes that a write may keep; see <see cref="CopiesSlices"/>.</summary>
+    internal ReadOnlyMemory<byte> Keep(ReadOnlyMemory<byte> bytes) =>
+        CopiesSlices && MemoryMarshal.TryGetArray(bytes, out var slice) && slice.Array!.Length > slice.Count
+            ? bytes.ToArray()
+            : bytes;
 
     /// <summary>Registers a collection whose metadata <see cref="SaveCollections"/> must write.</summary>
     internal void TrackModified(IModifiedCollection collection)
@@ -482,6 +508,7 @@ public sealed class Transaction(KeySource source)
         Entry = null;
         _budget.Reset();
         _growth = default;
+        CopiesSlices = false;
         _lazyFreeing = null;
         _writes = default;
         _modifiedCollections?.Clear();
@@ -523,8 +550,9 @@ public sealed class Transaction(KeySource source)
         return isFound;
     }
 
-    private void AddWrite(in StateRow row)
+    private void AddWrite(StateRow row)
     {
+        row = CopiesSlices ? row with { Key = Keep(row.Key), Value = Keep(row.Value) } : row;
         _growth.CountWrite();
         if (!_budget.TryChargeWrite(row.Key.Length + row.Value.Length, isKey: true))
         {

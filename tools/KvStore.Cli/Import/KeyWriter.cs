@@ -9,6 +9,7 @@ internal static class KeyWriter
     // A rejected batch is halved until it has at most this many keys, and is then sent without a transaction.
     private const int MaxKeysWithoutTransaction = 50;
 
+    private const string UnknownCommandError = "ERR unknown command";
     private const string PayloadVersionError = "ERR DUMP payload version";
 
     private static readonly byte[] Restore = "RESTORE"u8.ToArray();
@@ -64,15 +65,18 @@ internal static class KeyWriter
     private static string? GetError(RdbKey key, Reply[] replies) => GetReasonNotToSend(key)
         ?? replies.Where(reply => reply.Kind == ReplyKind.Error).Select(reply => reply.ToText()).FirstOrDefault();
 
+    private static bool IsTooNew(RdbKey key, string error) => key.Payload is null
+        ? key.Value?.Stream?.Idempotency is not null && error.StartsWith(UnknownCommandError, StringComparison.Ordinal)
+        : key.Value is not null && error.StartsWith(PayloadVersionError, StringComparison.Ordinal);
+
     /// <summary>
-    /// Rewrites with ordinary commands the keys whose RDB version is too new for the target, and updates their errors.
+    /// Rewrites with ordinary commands the keys that are too new for the target, and updates their errors.
     /// </summary>
     private static void RebuildUnsupportedPayloads(
         TargetConnection target, IReadOnlyList<RdbKey> keys, List<string?> errors)
     {
         var indexes = Enumerable.Range(0, keys.Count)
-            .Where(i => errors[i]?.StartsWith(PayloadVersionError, StringComparison.Ordinal) == true)
-            .Where(i => keys[i] is { Payload: not null, Value: not null })
+            .Where(i => errors[i] is { } error && IsTooNew(keys[i], error))
             .ToList();
         if (indexes.Count == 0)
         {

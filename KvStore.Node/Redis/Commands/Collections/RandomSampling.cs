@@ -6,8 +6,8 @@ namespace KvStore.Node.Redis;
 /// <summary>Uniform sampling for <c>HRANDFIELD</c>, <c>SRANDMEMBER</c>, <c>ZRANDMEMBER</c> and <c>SPOP</c>.</summary>
 internal static class RandomSampling
 {
-    // A sample is drawn into a list, and then becomes an item of the reply.
-    private const long SampleBytes = 2 * ExecutionBudget.ElementOverheadBytes;
+    // A sample is drawn into a list, and then becomes up to two items of a growing reply.
+    private const long SampleBytes = 8 * ExecutionBudget.ElementOverheadBytes;
 
     // A sample of more than one element in this many is cheaper to take from a full scan.
     private const int MinElementsPerLookup = 4;

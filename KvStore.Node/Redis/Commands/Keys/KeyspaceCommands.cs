@@ -46,7 +46,7 @@ internal static class KeyspaceCommands
     {
         var scan = ScanRequest.Parse(txn, request, cursorIndex: 1);
         var keyspace = txn.Keyspace;
-        return scan.ReadPage(keyspace.Rows, GetCandidateRange(txn, scan.Pattern), keyspace.RowCount, Format);
+        return scan.ReadPage(txn, keyspace.Rows, GetCandidateRange(txn, scan.Pattern), keyspace.RowCount, Format);
 
         Reply[] Format(Row row)
         {

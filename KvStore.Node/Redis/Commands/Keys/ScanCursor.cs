@@ -15,8 +15,9 @@ namespace KvStore.Node.Redis;
 /// been deleted or has moved too far, the scan starts over. That repeats elements, as Redis allows, but skips none.
 /// </para>
 /// <para>
-/// The cursor also has a <i>level</i>, which rises whenever the scan starts over, or has passed as many names as there
-/// are because new ones keep appearing ahead of it. Each level makes the pages larger, so every scan ends.
+/// The cursor also has a <i>level</i>, which rises whenever the scan starts over, or has passed twice as many names
+/// as there ever were because new ones keep appearing ahead of it. Each level makes the pages larger, so every scan
+/// ends. A scan that keeps missing the cache cannot count, and rises by chance instead.
 /// </para>
 /// </remarks>
 internal static class ScanCursor
@@ -37,9 +38,12 @@ internal static class ScanCursor
     private const int GenerationBytes = 4 << 20;
     private const int CachedCursorOverheadBytes = 128;
 
+    // On average, a scan that has to search for every cursor rises after this many passes over the names.
+    private const int PassesPerLevelWithoutCache = 16;
+
     private static readonly Lock Gate = new();
-    private static Dictionary<(long Cursor, int TreeHash), (byte[] Name, long Rank)> _recent = [];
-    private static Dictionary<(long Cursor, int TreeHash), (byte[] Name, long Rank)> _older = [];
+    private static Dictionary<(long Cursor, int TreeHash), Position> _recent = [];
+    private static Dictionary<(long Cursor, int TreeHash), Position> _older = [];
     private static long _recentBytes;
 
     /// <summary>Parses a cursor argument.</summary>
@@ -50,13 +54,18 @@ internal static class ScanCursor
     public static long GetPageSize(int count, int level) =>
         level < MaxLevel ? (long)count << (3 * level) : int.MaxValue;
 
-    /// <summary>Returns the cursor that resumes at a name. It is never 0.</summary>
-    /// <param name="rank">The number of names that the scan has passed at its level, an estimate of the rank.</param>
-    /// <param name="size">The number of names that there are.</param>
-    public static long Create(OrderedRows rows, ReadOnlyMemory<byte> name, long rank, int level, long size)
+    /// <summary>Returns the cursor that resumes at a position. It is never 0.</summary>
+    public static long Create(OrderedRows rows, Position next)
     {
-        (rank, level) = rank > size ? (0, Math.Min(level + 1, MaxLevel)) : (rank, level);
-        var cursor = Encode(name.Span, ((long)level << RankBits) | Math.Min(rank / RankUnit, (1 << RankBits) - 1));
+        next = next.Rank > 2 * next.MaxSize ? next with { Rank = 0, Level = Raise(next.Level) } : next;
+        var rankInUnits = Math.Min(next.Rank / RankUnit, (1 << RankBits) - 1);
+        var cursor = Encode(next.Name.Span, ((long)next.Level << RankBits) | rankInUnits);
+        if (next.Name.Length > Limits.MaxKeyBytes)
+        {
+            return cursor;
+        }
+
+        next = next with { Name = next.Name.ToArray() };
         lock (Gate)
         {
             if (_recentBytes > GenerationBytes)
@@ -64,8 +73,8 @@ internal static class ScanCursor
                 (_older, _recent, _recentBytes) = (_recent, [], 0);
             }
 
-            _recent[(cursor, rows.IdHash)] = (name.ToArray(), rank);
-            _recentBytes += CachedCursorOverheadBytes + name.Length;
+            _recent[(cursor, rows.IdHash)] = next;
+            _recentBytes += CachedCursorOverheadBytes + next.Name.Length;
         }
 
         return cursor;
@@ -73,20 +82,22 @@ internal static class ScanCursor
 
     /// <summary>Finds where a cursor resumes. An unknown cursor starts the scan over.</summary>
     /// <param name="range">The whole range of the scan.</param>
-    /// <returns>The rest of the range, an estimate of the rank at which it starts, and the scan's level.</returns>
-    public static (KeyRange Remaining, long Rank, int Level) Resolve(long cursor, OrderedRows rows, KeyRange range)
+    /// <param name="size">The number of names that there are, or an upper bound.</param>
+    /// <param name="count">The <c>COUNT</c> option.</param>
+    public static Position Resolve(long cursor, OrderedRows rows, KeyRange range, long size, int count)
     {
+        var level = (int)(cursor >> (RankBits + HashBits)) & MaxLevel;
+        var start = new Position(range.Start, Rank: 0, level, size);
         if (cursor == 0)
         {
-            return (range, 0, 0);
+            return start;
         }
 
-        var level = (int)(cursor >> (RankBits + HashBits)) & MaxLevel;
-        if (FindCached((cursor, rows.IdHash)) is var (cachedName, cachedRank))
+        if (FindCached((cursor, rows.IdHash)) is { } cached)
         {
             // The range depends on the pattern, which a client can change between two calls.
-            var isInRange = cachedName.AsSpan().SequenceCompareTo(range.Start.Span) >= 0;
-            return isInRange ? (range with { Start = cachedName }, cachedRank, level) : (range, 0, level);
+            var isInRange = cached.Name.Span.SequenceCompareTo(range.Start.Span) >= 0;
+            return isInRange ? cached with { MaxSize = Math.Max(cached.MaxSize, size) } : start;
         }
 
         var rankInUnits = (cursor >> HashBits) & ((1 << RankBits) - 1);
@@ -95,16 +106,19 @@ internal static class ScanCursor
         {
             if (Encode(name.Span, cursor >> HashBits) == cursor)
             {
-                return (range with { Start = name }, rank, level);
+                var rises = cursor % (PassesPerLevelWithoutCache * (1 + (size / GetPageSize(count, level)))) == 0;
+                return new Position(name, rank, rises ? Raise(level) : level, size);
             }
 
             rank++;
         }
 
-        return (range, 0, Math.Min(level + 1, MaxLevel));
+        return start with { Level = Raise(level) };
     }
 
-    private static (byte[] Name, long Rank)? FindCached((long, int) key)
+    private static int Raise(int level) => Math.Min(level + 1, MaxLevel);
+
+    private static Position? FindCached((long, int) key)
     {
         lock (Gate)
         {
@@ -114,4 +128,10 @@ internal static class ScanCursor
 
     private static long Encode(ReadOnlySpan<byte> name, long levelAndRank) =>
         Math.Max(1, (levelAndRank << HashBits) | (long)(XxHash3.HashToUInt64(name) >> (64 - HashBits)));
+
+    /// <summary>Where a scan stands.</summary>
+    /// <param name="Name">The next name, or a lower bound of it.</param>
+    /// <param name="Rank">The number of names that the scan has passed at its level, an estimate of the rank.</param>
+    /// <param name="MaxSize">The highest number of names that the scan has seen.</param>
+    internal readonly record struct Position(ReadOnlyMemory<byte> Name, long Rank, int Level, long MaxSize);
 }

@@ -53,6 +53,7 @@ internal readonly record struct ScanRequest(
         }
 
         return scan.ReadPage(
+            txn,
             source.Collection.Rows,
             KeyRange.WithPrefix(source.RowPrefix),
             source.Collection.Metadata.Count,
@@ -77,25 +78,25 @@ internal readonly record struct ScanRequest(
     /// <param name="size">The number of rows in the range, or an upper bound.</param>
     /// <param name="format">Converts a row to reply items. An empty result filters the row out.</param>
     /// <returns>The reply: the next cursor, and the items.</returns>
-    public Reply ReadPage(OrderedRows rows, KeyRange range, long size, Func<Row, Reply[]> format)
+    public Reply ReadPage(Transaction txn, OrderedRows rows, KeyRange range, long size, Func<Row, Reply[]> format)
     {
-        var (remaining, rank, level) = ScanCursor.Resolve(Cursor, rows, range);
-        var pageSize = ScanCursor.GetPageSize(Count, level);
+        var position = ScanCursor.Resolve(Cursor, rows, range, size, Count);
+        var pageSize = ScanCursor.GetPageSize(Count, position.Level);
         var items = new List<Reply>();
         var examined = 0;
         var nextCursor = 0L;
 
-        // One extra row is read to find where the next page starts.
-        foreach (var row in rows.Scan(remaining, limit: pageSize + 1))
+        // One extra row is read to find where the next page starts. A page ends early rather than be too large.
+        foreach (var row in rows.Scan(range with { Start = position.Name }, limit: pageSize + 1))
         {
-            if (examined++ < pageSize)
+            if (examined == pageSize || (examined > 0 && txn.Budget.RemainingReadBytes < txn.Budget.LimitBytes / 2))
             {
-                items.AddRange(format(row));
+                nextCursor = ScanCursor.Create(rows, position with { Name = row.Key, Rank = position.Rank + examined });
+                break;
             }
-            else
-            {
-                nextCursor = ScanCursor.Create(rows, row.Key, rank + pageSize, level, size);
-            }
+
+            items.AddRange(format(row));
+            examined++;
         }
 
         return new Reply[] { $"{nextCursor}", items.ToArray() };

@@ -163,7 +163,6 @@ internal static class SortCommands
             return null;
         }
 
-        txn.Budget.RemainingReadBytes -= key.Length; // The read set keeps a copy.
         var row = txn.Read(key);
         if (field.IsEmpty)
         {

@@ -45,13 +45,24 @@ internal static class FunctionLibraries
     public static List<string> Add(
         Transaction txn, List<ReadOnlyMemory<byte>> sources, bool replace, bool deleteOthers = false)
     {
-        var oldIndex = ReadFunctionIndex(txn);
+        // Only the removal of a library needs the whole index, which has no order by library.
+        var rows = OpenRows(txn);
+        var libraries = sources.ConvertAll(source => Script.GetOrCompile(source.Span, txn, isLibrary: true));
+        var removesAny = deleteOthers
+            || libraries.Exists(library => rows.Find(CreateRowKey(LibraryTag, library.Name)) is not null);
+        var oldIndex = removesAny ? ReadFunctionIndex(txn) : [];
         var newIndex = deleteOthers ? [] : new Dictionary<string, string>(oldIndex);
-        var names = sources.ConvertAll(source => AddToIndex(txn, newIndex, source, replace));
+        var names = libraries.ConvertAll(library => AddToIndex(txn, newIndex, library, replace));
+        foreach (var functionName in removesAny ? [] : newIndex.Keys.AsEnumerable())
+        {
+            var exists = rows.Find(CreateRowKey(FunctionTag, functionName)) is not null;
+            CommandException.ThrowIf(exists, $"ERR Function {functionName} already exists");
+        }
+
         WriteIndex(txn, oldIndex, newIndex);
         foreach (var (name, source) in names.Zip(sources))
         {
-            OpenRows(txn).Put(CreateRowKey(LibraryTag, name), source);
+            rows.Put(CreateRowKey(LibraryTag, name), source);
         }
 
         return names;
@@ -74,10 +85,8 @@ internal static class FunctionLibraries
     public static void Clear(Transaction txn) => WriteIndex(txn, ReadFunctionIndex(txn), []);
 
     // Runs the library's source to learn which functions it registers. Returns the library's name.
-    private static string AddToIndex(
-        Transaction txn, Dictionary<string, string> index, ReadOnlyMemory<byte> source, bool replace)
+    private static string AddToIndex(Transaction txn, Dictionary<string, string> index, Script library, bool replace)
     {
-        var library = Script.GetOrCompile(source.Span, txn, isLibrary: true);
         txn.Budget.Steps += 1 + (index.Count / IndexEntriesPerStep);
         var existed = RemoveFromIndex(index, library.Name);
         CommandException.ThrowIf(existed && !replace, $"ERR Library '{library.Name}' already exists");
@@ -103,7 +112,7 @@ internal static class FunctionLibraries
         return functionNames.Count > 0;
     }
 
-    // Writes the difference between two indexes, and deletes the source of each library that has no functions left.
+    // Writes the difference between two parts of the index, and deletes each library that has no functions left.
     private static void WriteIndex(
         Transaction txn, Dictionary<string, string> oldIndex, Dictionary<string, string> newIndex)
     {
@@ -123,7 +132,8 @@ internal static class FunctionLibraries
             rows.Put(CreateRowKey(FunctionTag, functionName), Encoding.UTF8.GetBytes(libraryName));
         }
 
-        rows.Put(CountRowKey, Encoding.ASCII.GetBytes($"{newIndex.Count}"));
+        var oldCount = rows.Find(CountRowKey) is { } row ? Arguments.ParseInteger(row.Value.Span) : 0;
+        rows.Put(CountRowKey, Encoding.ASCII.GetBytes($"{oldCount + newIndex.Count - oldIndex.Count}"));
     }
 
     private static IEnumerable<(string Name, ReadOnlyMemory<byte> Value)> Scan(Transaction txn, byte tag) =>

@@ -15,6 +15,10 @@ internal static class ScriptCache
 {
     private const int Sha1HexLength = 40;
 
+    // One SCRIPT FLUSH must be able to delete all loaded scripts.
+    private const int MinLoadedBytes = 512;
+    private const int MaxLoadedBytes = 512 << 20;
+
     // A script's row is named by its SHA-1 in lower case. The first byte of the other rows is part of the disk format.
     private const byte EvictableTag = 0; // Followed by a SHA-1. Holds what the script is charged, and when it came.
     private static readonly byte[] EvictableBytesKey = [1];
@@ -77,11 +81,12 @@ internal static class ScriptCache
                 AddToCounter(rows, EvictableBytesKey, -chargedBytes);
             }
 
+            var loadedBytes = AddToCounter(rows, LoadedBytesKey, Math.Max(source.Length, MinLoadedBytes));
+            CommandException.ThrowIfOverLimit(
+                "ERR the loaded scripts are too large, so call SCRIPT FLUSH", loadedBytes, MaxLoadedBytes);
+
             // The first scripts are exempt from the quota, because a client may need them to delete data.
-            if (AddToCounter(rows, LoadedBytesKey, source.Length + Sha1HexLength) > LocalScriptCache.MaxTotalBytes)
-            {
-                txn.Growth.HasAddedData = true;
-            }
+            txn.Growth.HasAddedData |= loadedBytes > LocalScriptCache.MaxTotalBytes;
         }
 
         if (!isCached)
@@ -96,7 +101,7 @@ internal static class ScriptCache
         var rows = OpenRows(txn);
         foreach (var key in rows.ScanKeys(KeyRange.All))
         {
-            rows.Delete(key);
+            rows.Delete(key.ToArray()); // A slice would keep the source in memory.
         }
     }
 

@@ -66,7 +66,8 @@ internal sealed class ScriptCommand : DataCommand
     private Task<Reply> RunAloneAsync(RedisConnection connection, Arguments request) =>
         connection.FindRemoteLeader() is { } leaderId && RunsOnFollower(request)
             ? connection.Reads.RunOnFollowerAsync(Handler, request, leaderId)
-            : CreateSubmission(connection, request).RunAsync();
+            : MayWrite(request) ? CreateSubmission(connection, request).RunAsync()
+            : connection.Reads.ReadAsync(Handler, request);
 
     private SubmittedCommand CreateSubmission(RedisConnection connection, Arguments request)
     {

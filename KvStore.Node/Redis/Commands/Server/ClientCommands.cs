@@ -119,12 +119,13 @@ internal static class ClientCommands
         var isError = request.Count == 4
             && request.GetChoice(3, "ERROR"u8, "TIMEOUT"u8, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
         var target = connection.Server.Connections.FirstOrDefault(client => client.Id == id);
+        var reply = isError ? Reply.Error("UNBLOCKED client unblocked via CLIENT UNBLOCK") : Reply.NullArray;
         if (target?.BlockedCommand is not { } blocked)
         {
-            return 0;
+            return target?.WaitUnblocking?.TrySetResult(reply) == true ? 1 : 0;
         }
 
-        blocked.Unblock(isError ? Reply.Error("UNBLOCKED client unblocked via CLIENT UNBLOCK") : Reply.NullArray);
+        blocked.Unblock(reply);
         return 1;
     }
 

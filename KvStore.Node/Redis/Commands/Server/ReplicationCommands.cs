@@ -83,12 +83,19 @@ internal static class ReplicationCommands
 
             var index = connection.LastWrite.Index;
             var disconnected = connection.Disconnected;
+            var unblocking = connection.WaitUnblocking = new TaskCompletionSource<Reply>();
             var (count, isInterrupted) = await connection.Server.Loop.ReadWhenAsync(
                 raft => raft.CountAcknowledgements(index) >= requiredFollowers
                     || IsInterrupted(raft)
+                    || unblocking.Task.IsCompleted
                     || disconnected.IsCancellationRequested,
                 timeout,
                 replica => (replica.Raft.CountAcknowledgements(index), IsInterrupted(replica.Raft)));
+            if (!unblocking.TrySetResult(default) && await unblocking.Task is { Kind: ReplyKind.Error } error)
+            {
+                return error;
+            }
+
             if (disconnected.IsCancellationRequested)
             {
                 return connection.CloseAfter(_format(count)); // The commands pipelined behind this one are dropped.

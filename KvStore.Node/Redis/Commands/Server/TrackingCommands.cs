@@ -18,7 +18,7 @@ internal static class TrackingCommands
 
         var redirect = FindRedirectTarget(connection, options);
         ValidateModes(options, connection.Tracking);
-        var existingPrefixes = connection.Tracking?.Prefixes?.All ?? [];
+        var existingPrefixes = connection.Tracking?.Prefixes ?? PrefixSet.Empty;
         var prefixes = options.Has("BCAST") ? MergePrefixes(request, options, existingPrefixes) : null;
 
         connection.Tracking ??= new TrackingClient(connection.Invalidations);
@@ -108,8 +108,7 @@ internal static class TrackingCommands
             $"ERR You can't switch OPTIN/OPTOUT mode {SwitchAdvice}");
     }
 
-    private static PrefixSet MergePrefixes(
-        Arguments request, RequestOptions options, IReadOnlyList<ByteString> existing)
+    private static PrefixSet MergePrefixes(Arguments request, RequestOptions options, PrefixSet existing)
     {
         var added = options.All
             .Where(option => option.Name == "PREFIX")
@@ -119,6 +118,6 @@ internal static class TrackingCommands
             CommandException.ThrowIfOverLimit("ERR a prefix is too long", prefix.Length, Limits.MaxNameBytes));
 
         // The empty prefix matches every key.
-        return new PrefixSet(added.Count + existing.Count == 0 ? [ByteString.Empty] : existing.Concat(added));
+        return existing.Add(added.Count + existing.All.Count == 0 ? [ByteString.Empty] : added);
     }
 }

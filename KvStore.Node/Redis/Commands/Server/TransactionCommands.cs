@@ -1,3 +1,4 @@
+using KvStore.Node.Execution;
 using KvStore.Resp;
 using KvStore.Storage;
 using static KvStore.Node.Redis.CommandFlags;
@@ -100,7 +101,11 @@ internal static class TransactionCommands
 
             // The session is charged for the watched keys only until the client's next request is read.
             var watchesMany = watchedKeys?.Count > RedisConnection.MaxKeysPerYield;
-            if (multi.HasConnectionCommands || multi.SelectsDatabase || (hasState && multi.HasScripts) || watchesMany)
+            if (multi.HasConnectionCommands
+                || multi.SelectsDatabase
+                || (hasState && multi.HasScripts)
+                || watchesMany
+                || (queued.IsExpensive && !multi.IsWrite))
             {
                 await connection.ExecuteInOrderAsync(RunAloneAsync, request);
             }
@@ -121,9 +126,11 @@ internal static class TransactionCommands
 
             async Task<Reply> RunAloneAsync(RedisConnection connection, Arguments request)
             {
+                var firstMode = queued.IsExpensive ? ExecutionMode.PinnedDedicated : ExecutionMode.Inline;
                 var reply = connection.FindRemoteLeader() is { } leaderId && multi.RunsOnFollower
                     ? await connection.Reads.RunOnFollowerAsync(Execute, request, leaderId)
-                    : await CreateSubmission().RunAsync();
+                    : multi.IsWrite ? await CreateSubmission().RunAsync()
+                    : await connection.Reads.ReadAsync(Execute, request, firstMode);
                 if (reply.Kind != ReplyKind.Error)
                 {
                     connection.Database = finalDatabase;

@@ -167,7 +167,7 @@ internal static class ConsumerGroupCommands
             positions.Add((key, id.Span is [(byte)'>'] ? StreamId.Max : StreamArguments.ParseId(id)));
         }
 
-        var quota = new DeliveryQuota(read.Group, read.Consumer);
+        var quota = new DeliveryQuota(txn, read.Group, read.Consumer);
         return StreamReplies.FormatStreams(
             positions.ConvertAll(position => ReadStream(txn, read, quota, position.Key, position.AfterId)));
     }

@@ -6,12 +6,14 @@ namespace KvStore.Node.Redis;
 /// Ends a delivery of stream entries when its reply is full. A consumer that asks for a whole backlog thus gets it in
 /// several replies, where an error would leave it stuck.
 /// </summary>
-internal sealed class DeliveryQuota(ReadOnlyMemory<byte> group, ReadOnlyMemory<byte> consumer)
+internal sealed class DeliveryQuota(Transaction txn, ReadOnlyMemory<byte> group, ReadOnlyMemory<byte> consumer)
 {
     private const int ItemsPerEntry = 4; // Besides its fields and values.
     private const int NameCopiesPerEntry = 4; // In the rows of the pending entries list, so that the writes fit too.
 
-    private long _remainingBytes = Limits.MaxRequestBytes; // This fits every limit on reads, writes and replies.
+    // The reply cannot wait for memory, so several consumers must have room at once.
+    private long _remainingBytes =
+        Math.Min(Limits.MaxRequestBytes, HandlerLimits.GetClientMemoryBytes(txn) / 8 ?? long.MaxValue);
 
     /// <summary>Whether the reply is full.</summary>
     public bool IsExhausted => _remainingBytes < 0;

@@ -183,13 +183,13 @@ internal static class PendingEntryCommands
         var nextStart = StreamId.Min;
         var claimed = new List<(StreamId Id, ReadOnlyMemory<byte>? Entry)>();
         var deletedIds = new List<Reply>();
-        var quota = new DeliveryQuota(request[2], consumer);
+        var quota = new DeliveryQuota(txn, request[2], consumer);
         foreach (var (scanned, (id, pending)) in group.Pending.Scan(start).Index())
         {
             var resultCount = claimed.Count + deletedIds.Count;
             var isDone = scanned == maxScanned || resultCount == count;
             var found = isDone ? null : stream.Get(id);
-            if (isDone || !quota.TryAdd(found, resultCount))
+            if (isDone || !quota.TryAdd(found, scanned))
             {
                 nextStart = id;
                 break;

@@ -50,7 +50,7 @@ internal static class StreamCommands
         }
 
         stream.Add(id, entry);
-        var trimmed = options.Trim(stream);
+        var trimmed = options.Trim(txn, stream);
         stream.Collection.Notify(trimmed > 0 ? ["xadd", "xtrim"] : ["xadd"]);
         return StreamReplies.FormatId(id);
     }
@@ -62,7 +62,7 @@ internal static class StreamCommands
     private static Reply XTrim(Transaction txn, Arguments request)
     {
         var options = new StreamWriteOptions(request, isXAdd: false);
-        var trimmed = RedisStream.Find(txn, request[1]) is { } stream ? options.Trim(stream) : 0;
+        var trimmed = RedisStream.Find(txn, request[1]) is { } stream ? options.Trim(txn, stream) : 0;
         if (trimmed > 0)
         {
             txn.Notify(KeyspaceEventFlags.Stream, "xtrim", request[1]);

@@ -69,7 +69,7 @@ internal static class StreamReplies
         }
 
         Array.Resize(ref items, itemCount);
-        return Reply.Array(items);
+        return items;
     }
 
     /// <summary>

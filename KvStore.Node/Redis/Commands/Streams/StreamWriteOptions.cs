@@ -91,7 +91,7 @@ internal sealed class StreamWriteOptions
     /// <see cref="EntriesPerNode"/> entries, unless it empties the stream, so most appends trim nothing.
     /// </summary>
     /// <returns>The number of entries removed.</returns>
-    public long Trim(RedisStream stream)
+    public long Trim(Transaction txn, RedisStream stream)
     {
         // With MINID, any entry can be in excess; the ID range below selects them.
         var excessOverMaxLength = _maxLength is { } maxLength ? stream.Count - maxLength : 0;
@@ -118,9 +118,8 @@ internal sealed class StreamWriteOptions
         var maxId = _minId <= maxRemovableId ? _minId.Value.Previous : maxRemovableId;
         if (!remover.ChecksGroups)
         {
-            var count = Round(_minId is null ? maxRemoved : stream.CountEntries(maxId, limit: maxRemoved));
-            stream.TrimOldest(count);
-            return count;
+            var count = _minId is null ? maxRemoved : stream.CountEntries(maxId, limit: maxRemoved);
+            return stream.TrimOldest(Round(count));
         }
 
         var removed = new List<StreamId>();
@@ -128,6 +127,11 @@ internal sealed class StreamWriteOptions
         foreach (var row in stream.Scan(StreamId.Min, maxId))
         {
             var id = stream.GetIdOnly(row);
+            if (removed.Count == stream.MaxTrimmedCount || txn.Budget.RemainingReadBytes < txn.Budget.LimitBytes / 4)
+            {
+                break; // The next trim continues.
+            }
+
             if (remover.IsStillReferenced(id))
             {
                 firstRetained ??= id;

@@ -34,7 +34,6 @@ internal static class LcsCommand
             return Reply.Null; // The caller replaces this reply with an error.
         }
 
-        CommandException.ThrowIfOverLimit("ERR the table of LCS is too large", tableBytes, Array.MaxLength);
         txn.Budget.RequireDedicatedThreadIfLarge(tableBytes);
         var matches = FindMatches(txn, a.Span, b.Span);
         txn.Budget.RemainingReadBytes += tableBytes;

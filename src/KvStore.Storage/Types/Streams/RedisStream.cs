@@ -10,6 +10,13 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
     // Fewer rows than this are always deleted one by one.
     private const int MinRowsToRewrite = 1_000;
 
+    private const int BytesPerTrimmedEntry = 512; // Enough for the row, and for those of a few groups that refer to it.
+
+    /// <summary>
+    /// How many entries a trim deletes one by one. An error in its place would make every later <c>XADD</c> fail too.
+    /// </summary>
+    public long MaxTrimmedCount => Transaction.Budget.LimitBytes / BytesPerTrimmedEntry;
+
     /// <summary>The ID of the last entry ever added, unless <c>XSETID</c> has changed it.</summary>
     public StreamId LastId
     {
@@ -163,7 +170,8 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
 
     /// <summary>Deletes the oldest entries. The cost is the lesser of deleting them and of copying the rest.</summary>
     /// <param name="count">At most the number of entries.</param>
-    public void TrimOldest(long count)
+    /// <returns>The number of deleted entries, which is lower if neither way fits into one transaction.</returns>
+    public long TrimOldest(long count)
     {
         if (count >= MinRowsToRewrite
             && Collection.GetByRank(StreamRow.GetRange(EntryPrefix, LowerBound, StreamId.Max), count - 1) is { } row
@@ -172,10 +180,12 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
         {
             Metadata.Count -= count;
             LowerBound = lastId.Next;
-            return;
+            return count;
         }
 
+        count = Math.Min(count, MaxTrimmedCount);
         Trim([.. Scan(StreamId.Min, StreamId.Max, count: count).Select(entry => GetIdOnly(entry))]);
+        return count;
     }
 
     /// <summary>Returns the ID of a row just read, whose fields then do not count toward the read limit.</summary>

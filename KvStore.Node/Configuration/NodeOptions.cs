@@ -139,7 +139,7 @@ internal sealed record NodeOptions : ReplicaOptions
             WriteTimeout = TimeSpan.FromMilliseconds(
                 GetInteger("WRITE_TIMEOUT_MS", 1, MaxDurationMs, 5000, "how long a write waits for its quorum")),
             MaxCommandTime = TimeSpan.FromMilliseconds(
-                GetInteger("COMMAND_TIMEOUT_MS", 100, MaxDurationMs, 30_000, "how long a command or script may run")),
+                GetInteger("COMMAND_TIMEOUT_MS", 100, MaxDurationMs, 60_000, "how long a command or script may run")),
             DataDirectory = Path.GetFullPath(settings.GetString("DATA_DIR") ?? Path.Combine("data", nodeId)),
             CacheBytes = BytesPerMb
                 * GetInteger("CACHE_SIZE_MB", MinCacheMb, MaxCacheMb, defaultCacheMb, "the size of the cache in MiB"),

@@ -37,5 +37,5 @@ internal record ReplicaOptions : RaftOptions
     /// <c>COMMAND_TIMEOUT_MS</c>: how long a command or a script may run on a dedicated thread. A higher value lets a
     /// few commands keep all other large ones waiting for longer; a lower one fails large reads from a slow disk.
     /// </summary>
-    public TimeSpan MaxCommandTime { get; init; } = TimeSpan.FromSeconds(30);
+    public TimeSpan MaxCommandTime { get; init; } = TimeSpan.FromMinutes(1);
 }

@@ -63,7 +63,7 @@ internal sealed class MultiState
 
     // A script is charged for its reads and its reply when it runs. Until then, an argument takes only its range.
     private static long EstimateOverheadBytes(Command command, Arguments request) =>
-        command is ScriptCommand && command.FindSubcommand(request) is null
+        command.Categories.HasFlag(AclCategories.Scripting) && command.FindSubcommand(request) is null
             ? QueuedScriptBytes + ((long)request.Count * ArgumentRangeBytes)
             : (long)request.Count * Arguments.OverheadBytes;
 }

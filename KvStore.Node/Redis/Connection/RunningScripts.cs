@@ -21,7 +21,7 @@ internal sealed class RunningScripts
     {
         var account = IRedisCaller.Require(txn).Account;
         var memory = new ScriptMemory(txn, account.Budget.LimitBytes - account.Budget.UsedBytes);
-        var script = new RunningScript(isFunction, memory, account);
+        var script = new RunningScript(txn, isFunction, memory, account);
         var checkpoint = txn.Budget.Checkpoint;
         txn.Budget.Checkpoint += script.Check;
         lock (_lock)
@@ -59,9 +59,11 @@ internal sealed class RunningScripts
         }
     }
 
-    private sealed class RunningScript(bool isFunction, ScriptMemory memory, MemoryAccount account)
+    private sealed class RunningScript(Transaction txn, bool isFunction, ScriptMemory memory, MemoryAccount account)
     {
         public volatile bool IsKilled;
+
+        private const int MaxStepsWhileStopping = 1_000_000; // About a second, for which a shutdown can wait.
 
         private MemoryCharge _charge = new(account, MemoryUse.Commands);
 
@@ -71,6 +73,11 @@ internal sealed class RunningScripts
         public void Check()
         {
             ThrowIfKilled();
+            if (txn is { Budget.Steps: > MaxStepsWhileStopping, Caller: RedisConnection { Server.IsStopping: true } })
+            {
+                throw new ExecutionAbortedException("TRYAGAIN The node is stopping. Nothing was changed.");
+            }
+
             var bytes = memory.Bytes;
             if (!_charge.TrySet(bytes))
             {

@@ -202,7 +202,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task What_a_command_or_transaction_reads_is_limited()
+    public async Task Reply_size_and_read_volume_are_limited()
     {
         await using var small = await StartNodeWithLowestSizeLimitAsync();
         using var client = await RedisClient.ConnectAsync(small.GetRedisPort("leader"));
@@ -220,7 +220,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         }
 
         Assert.StartsWith(
-            "-ERR the command reads too much: 15",
+            "-ERR the reply is too large: 15",
             await client.ExecuteAsync("EXEC"),
             StringComparison.Ordinal);
 

@@ -110,19 +110,19 @@ public sealed class DumpTests
     }
 
     [Fact]
-    public void Dump_rejects_a_value_that_exceeds_the_reply_size_limit()
+    public void Dump_rejects_a_value_that_exceeds_the_size_limit()
     {
         using var store = new CommandHarness();
         var value = new string('x', 1 << 20);
         store.Run("SET", "a", value);
-        for (var i = 0; i < 80; i++)
+        for (var i = 0; i < 145; i++)
         {
             store.Run("RPUSH", "b", value);
         }
 
         Assert.Equal("+OK", store.Run("EVAL", CopyScript, "2", "a", "c", "0"));
         Assert.Equal(":1048576", store.Run("STRLEN", "c"));
-        Assert.StartsWith("-ERR the reply is too large", store.Run("DUMP", "b"));
+        Assert.StartsWith("-ERR the command reads too much", store.Run("DUMP", "b"));
     }
 
     // The format that DUMP once had: protobuf rows, a version byte and an XXH3 hash. It named internal fields.

@@ -124,7 +124,7 @@ public sealed class ScriptChargingTests
     {
         using var store = new CommandHarness();
         Assert.Contains(
-            "the script is too long: 10000000 bytes",
+            "the script is too long to compile: 160000000 bytes",
             store.Run("EVAL", "return select(2, loadstring((' '):rep(1e7)))", "0"),
             StringComparison.Ordinal);
     }

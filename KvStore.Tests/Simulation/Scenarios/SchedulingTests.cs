@@ -111,7 +111,7 @@ public sealed class SchedulingTests
     [Fact]
     public void An_exclusive_execution_holds_other_writes_back_for_a_limited_time()
     {
-        StartExclusiveExecution(TimeSpan.FromSeconds(55));
+        StartExclusiveExecution(TimeSpan.FromSeconds(85));
 
         _cluster.Wait(_cluster.World.Options.MaxCommandTime.TotalSeconds);
         AssertLogOrder("held");

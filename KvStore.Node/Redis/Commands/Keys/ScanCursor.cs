@@ -39,7 +39,7 @@ internal static class ScanCursor
     private const int CachedCursorOverheadBytes = 128;
 
     // On average, a scan that has to search for every cursor rises after this many passes over the names.
-    private const int PassesPerLevelWithoutCache = 16;
+    private const int PassesPerLevelWithoutCache = 50;
 
     private static readonly Lock Gate = new();
     private static Dictionary<(long Cursor, int TreeHash), Position> _recent = [];

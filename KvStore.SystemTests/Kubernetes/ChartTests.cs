@@ -114,6 +114,7 @@ public sealed class ChartTests
         Assert.Equal(replicas, options.Nodes.Count);
         Assert.Equal(writeQuorum, options.WriteQuorum);
         Assert.Equal(0, options.MaxDelayMs);
+        Assert.False(options.AllowFlush);
         Assert.Equal("", options.PreferredLeader);
         Assert.Equal(2L << 30, options.CacheBytes);
         Assert.Equal(10L << 40, options.QuotaBytes);

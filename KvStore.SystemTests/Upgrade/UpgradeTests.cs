@@ -35,6 +35,8 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
         SET @fragmented {new string('x', 3_000_000)} → +OK
         SET @nul{'\0'} v → +OK
         GEOADD @places 28.86 47.01 chisinau → :1
+        EVAL "for i = 1, 1100 do redis.call('HSET', ARGV[1] .. i, 'f', 1) end" 0 @many → $-1
+        SCRIPT LOAD "return 1" → $40 e0e1f9fabfc9d4800c877a703b823ac0578ff8db
         SELECT 3; SET @other three → +OK
         """;
 
@@ -58,6 +60,7 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
         RENAME @renamed @moved → +OK
         DEL @deleted → :1
         APPEND @fragmented ! → :3000001
+        EVAL "for i = 1, 1100 do redis.call('DEL', ARGV[1] .. i) end" 0 @many → $-1
         SELECT 3; MOVE @other 4 → :1
         """;
 
@@ -77,7 +80,8 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
         XPENDING @stream g → *4 :2 $3 2-1 $3 3-1 *1 *2 $1 c $1 2
         PFCOUNT @estimate → :4
         SMEMBERS @moved → *1 $1 x
-        EXISTS @renamed @deleted → :0
+        EXISTS @renamed @deleted @many1 @many1100 → :0
+        EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0 → :1
         ACL DRYRUN @user GET k → +OK
         GETRANGE @fragmented -2 -1 → $2 x!
         EVAL "return redis.call('GET', ARGV[1] .. string.char(0))" 0 @nul → $1 v

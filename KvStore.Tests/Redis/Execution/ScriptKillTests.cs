@@ -1,3 +1,6 @@
+using KvStore.Transport;
+using Microsoft.Extensions.DependencyInjection;
+
 namespace KvStore.Tests.Redis;
 
 /// <summary><c>SCRIPT KILL</c>, <c>FUNCTION KILL</c> and <c>CLIENT KILL</c> end a running script.</summary>
@@ -91,6 +94,21 @@ public sealed class ScriptKillTests(ScriptKillTests.ImpatientCluster cluster)
         await killer.ExecuteAsync($"EVAL \"{Compute}\" 0");
         await killer.ExecuteAsync($"EVAL \"{Compute}\" 0");
         Assert.Equal(":0", await killer.ExecuteAsync("EXISTS late"));
+    }
+
+    [Fact]
+    public async Task A_node_that_stops_ends_a_long_script()
+    {
+        await using var own = await TestCluster.StartAsync(new TestCluster { Size = 1 });
+        var node = own.Leader;
+        using var client = await node.ConnectRedisAsync();
+        var budget = node.Services.GetRequiredService<MemoryBudget>();
+        await client.SendPipelineAsync("EVAL \"local kept = ('x'):rep(2e6) while true do end\" 0");
+        await Eventually.IsTrueAsync("the script to run", () => Task.FromResult(budget.UsedBytes > 4_000_000));
+
+        await own.StopNodeAsync("leader");
+
+        Assert.StartsWith("-TRYAGAIN The node is stopping", await client.ReadReplyAsync(), StringComparison.Ordinal);
     }
 
     private static async Task<(string Reply, List<string> KillReplies)> KillUntilDoneAsync(

@@ -117,11 +117,7 @@ internal sealed class CommandRunner(ClusterTime clock, INodeThreads threads, Tim
                 txn.ThrowIfInconsistent(); // This takes constant time, and saves the rest of a long run.
             }
 
-            if (txn.Caller is { IsKilled: true })
-            {
-                throw new ExecutionAbortedException("ERR The client was killed. Nothing was changed.");
-            }
-
+            txn.Caller?.ThrowIfAborted(txn.Budget.Steps);
             if (clock.Elapsed >= deadline)
             {
                 throw new ExecutionAbortedException(

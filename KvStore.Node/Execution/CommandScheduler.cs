@@ -136,7 +136,7 @@ internal sealed class CommandScheduler(
     {
         Suspend(command);
         command.OnOffloaded(term);
-        executor.Reserve(command, () => SendToLoop(command, result: null));
+        Reserve(command);
     }
 
     /// <summary>Tries to ensure that the log tail has every write that takes effect before a cluster time.</summary>
@@ -257,13 +257,16 @@ internal sealed class CommandScheduler(
         }
         else if (command.Mode.IsPinned && IsBackdating)
         {
-            _afterBackdated.Enqueue(() => Start(command));
+            executor.Release(command); // Other reads need not wait.
+            _afterBackdated.Enqueue(() => Reserve(command));
         }
         else
         {
             Start(command);
         }
     }
+
+    private void Reserve(PendingCommand command) => executor.Reserve(command, () => SendToLoop(command, result: null));
 
     private void Start(PendingCommand command) =>
         _ = executor.StartAsync(command, result => SendToLoop(command, result));

@@ -51,7 +51,7 @@ internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executo
         var keys = ActiveExpiration.FindExpired(store.State.LogTail, clock.NowMs, MaxKeysPerSweep, out var hasMoreKeys);
         var hasFreed = LazyFreeing.HasFreed(store.State.LogTail);
 
-        // The two kinds take turns, because only the first can conflict with a client's write.
+        // The two kinds take turns, so that a conflict in one does not waste the work of the other.
         _wasFreeing = hasFreed && (keys.Count == 0 || !_wasFreeing);
         if (_wasFreeing)
         {

@@ -1,6 +1,7 @@
 using System.Net.Security;
 using KvStore.Node.Redis;
 using KvStore.Node.Replication;
+using KvStore.Transport;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
 
@@ -48,6 +49,38 @@ public sealed class RedisFailoverTests
         Assert.Equal($":{targetId}", await redirecting.ExecuteAsync("CLIENT GETREDIR"));
         Assert.Equal("*3 $7 message $20 __redis__:invalidate $-1", await target.ReadReplyAsync());
         Assert.Equal("$1 1", await reset.ExecuteAsync("GET cached"));
+    }
+
+    [Fact]
+    public async Task Wait_after_a_failover_still_waits_for_the_earlier_write()
+    {
+        await using var test = await RelayScenario.StartAsync();
+        await test.Cluster.StopNodeAsync("follower2");
+        var client = await test.ConnectAsync("SET key 1");
+
+        await test.TransferLeadershipAsync("follower1");
+
+        Assert.Equal(":1", await client.ExecuteAsync("WAIT 1 0"));
+        Assert.Equal(":1", await client.ExecuteAsync("WAIT 2 100"));
+    }
+
+    [Theory]
+    [InlineData("EVAL", true)]
+    [InlineData("EVAL", false)]
+    [InlineData("EVAL_RO", false)]
+    public async Task A_long_script_is_repeated_on_the_next_leader_after_a_transfer(string command, bool stops)
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var client = await test.ConnectAsync();
+        var budget = test.Cluster.Leader.Services.GetRequiredService<MemoryBudget>();
+        var isFirstLeader = $"redis.call('INFO', 'server'):find('tcp_port:{test.Cluster.Leader.RedisPort}')";
+        await client.SendPipelineAsync(
+            $"{command} \"if {isFirstLeader} then local kept = ('x'):rep(2e6) while true do end end return 7\" 0");
+        await Eventually.IsTrueAsync("the script to run", () => Task.FromResult(budget.UsedBytes > 4_000_000));
+
+        await (stops ? test.Cluster.StopNodeAsync("leader") : test.TransferLeadershipAsync("follower1"));
+
+        Assert.Equal(":7", await client.ReadReplyAsync());
     }
 
     [Fact]

@@ -82,6 +82,11 @@ public sealed class Script
         return script;
     }
 
+    /// <summary>Returns the name in a library's shebang line, without compiling it.</summary>
+    /// <exception cref="CommandException">The line is missing or invalid.</exception>
+    public static string GetLibraryName(ReadOnlySpan<byte> source) => ScriptHeader.ParseLibraryName(
+        Encoding.Latin1.GetString(source.IndexOf((byte)'\n') is >= 0 and var end ? source[..end] : source));
+
     private static int GetMaxConstantLength(Prototype function)
     {
         var length = 0;
@@ -112,8 +117,8 @@ public sealed class Script
 
     private static Script CompileLibrary(ReadOnlySpan<byte> source)
     {
-        var text = Encoding.Latin1.GetString(source);
-        var name = ScriptHeader.ParseLibraryName(text);
-        return new Script(name, LuaCompiler.Compile(text, "@user_function")) { IsLibrary = true };
+        var name = GetLibraryName(source);
+        var code = LuaCompiler.Compile(Encoding.Latin1.GetString(source), "@user_function");
+        return new Script(name, code) { IsLibrary = true };
     }
 }

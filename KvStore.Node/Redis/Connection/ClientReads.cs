@@ -77,6 +77,7 @@ internal sealed class ClientReads(RedisConnection connection)
                 bytes = run.Reply.EstimateMemoryBytes();
             }
 
+            connection.Aborts.ThrowIfHandedOver(run.Reply);
             charge.Set(bytes);
             _server.Statistics.RecordLookups(run.Lookups);
             var confirmation = allowsStale || run.Position is not { } position ? null : Confirm(run.Ticket, position);

@@ -38,15 +38,11 @@ internal sealed class LocalScriptCache
             if (_chargedBytes + script.ChargedBytes > MaxTotalBytes)
             {
                 // A quarter of the cache goes at once, so that few calls have to sort it.
-                var victims = _scripts
-                    .Where(pair => !pair.Value.IsLoaded || script.IsLoaded)
-                    .OrderBy(pair => (pair.Value.IsLoaded, pair.Value.LastUse))
-                    .ToList();
                 var targetBytes = (MaxTotalBytes / 4 * 3) - script.ChargedBytes;
-                foreach (var victim in victims.TakeWhile(_ => _chargedBytes > targetBytes))
+                Evict(isLoaded: false, targetBytes);
+                if (script.IsLoaded && _chargedBytes + script.ChargedBytes > MaxTotalBytes)
                 {
-                    _scripts.TryRemove(victim);
-                    _chargedBytes -= victim.Value.ChargedBytes;
+                    Evict(isLoaded: true, targetBytes);
                 }
             }
 
@@ -61,6 +57,16 @@ internal sealed class LocalScriptCache
         {
             _scripts.Clear();
             _chargedBytes = 0;
+        }
+    }
+
+    private void Evict(bool isLoaded, long targetBytes)
+    {
+        var victims = _scripts.Where(pair => pair.Value.IsLoaded == isLoaded).OrderBy(pair => pair.Value.LastUse);
+        foreach (var victim in victims.TakeWhile(_ => _chargedBytes > targetBytes))
+        {
+            _scripts.TryRemove(victim);
+            _chargedBytes -= victim.Value.ChargedBytes;
         }
     }
 

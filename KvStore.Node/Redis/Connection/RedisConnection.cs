@@ -43,6 +43,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
             pipe.Output, Account, server.PubSub, server.Statistics, Calls, pipe.Input.CancelPendingRead);
         Output = new ClientOutput(this);
         Reads = new ClientReads(this);
+        Aborts = new CommandAborts(this);
         Memory = new ClientMemory(this);
         Account.Describe = () => $"the Redis client id={Id} addr={RemoteAddress} name={ClientInfo.Shorten(Name)} "
             + $"user={(HasSession ? Session.User?.Name : null)}";
@@ -57,6 +58,8 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     public ClientOutput Output { get; }
 
     public ClientReads Reads { get; }
+
+    public CommandAborts Aborts { get; }
 
     public CallRecorder Calls { get; }
 
@@ -194,6 +197,8 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
 
     int IRedisCaller.CountReceivers(Publication publication, Transaction txn) =>
         Server.PubSub.CountReceivers(publication, txn);
+
+    void ICommandCaller.ThrowIfAborted(long steps) => Aborts.ThrowIfAborted(steps);
 
     string ICommandCaller.GetInfo(Transaction txn, IReadOnlySet<string> sections) =>
         Server.Info.Format(txn, sections, this);

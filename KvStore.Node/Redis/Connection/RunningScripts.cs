@@ -20,7 +20,7 @@ internal sealed class RunningScripts
     public Reply Run(Transaction txn, bool isFunction, Func<ScriptMemory, Reply> run)
     {
         var account = IRedisCaller.Require(txn).Account;
-        var memory = new ScriptMemory(txn, account.Budget.LimitBytes - account.Budget.UsedBytes);
+        var memory = new ScriptMemory(txn);
         var script = new RunningScript(txn, isFunction, memory, account);
         var checkpoint = txn.Budget.Checkpoint;
         txn.Budget.Checkpoint += script.Check;
@@ -63,9 +63,8 @@ internal sealed class RunningScripts
     {
         public volatile bool IsKilled;
 
-        private const int MaxStepsWhileStopping = 1_000_000; // About a second, for which a shutdown can wait.
-
         private MemoryCharge _charge = new(account, MemoryUse.Commands);
+        private long _borrowedBytes;
 
         public bool IsFunction => isFunction;
 
@@ -73,20 +72,26 @@ internal sealed class RunningScripts
         public void Check()
         {
             ThrowIfKilled();
-            if (txn is { Budget.Steps: > MaxStepsWhileStopping, Caller: RedisConnection { Server.IsStopping: true } })
-            {
-                throw new ExecutionAbortedException("TRYAGAIN The node is stopping. Nothing was changed.");
-            }
 
+            // What would make memory scarce for other clients comes from the cache, as far as that can spare it.
+            var budget = account.Budget;
             var bytes = memory.Bytes;
-            if (!_charge.TrySet(bytes))
+            var wantedBytes = Math.Clamp(bytes - (budget.LimitBytes / 2), 0, budget.LimitBytes);
+            _borrowedBytes = txn.Source.ResizeCacheLoan(_borrowedBytes, wantedBytes);
+            if (!_charge.TrySet(bytes - _borrowedBytes))
             {
                 throw new ExecutionAbortedException(
-                    ClientMemory.DescribeShortage(account.Budget, "The script", bytes));
+                    ClientMemory.DescribeShortage(budget, "The script", bytes - _borrowedBytes));
             }
+
+            memory.LimitBytes = bytes + budget.LimitBytes - budget.UsedBytes;
         }
 
-        public void ReleaseMemory() => _charge.Set(0);
+        public void ReleaseMemory()
+        {
+            _charge.Set(0);
+            txn.Source.ResizeCacheLoan(_borrowedBytes, wantedBytes: 0);
+        }
 
         public void ThrowIfKilled()
         {

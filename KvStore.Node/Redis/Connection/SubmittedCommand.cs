@@ -219,6 +219,11 @@ internal sealed class SubmittedCommand : IPendingReply
         {
             throw new LeadershipLostException();
         }
+
+        if (result is WriteResult.Unchanged)
+        {
+            _connection.Aborts.ThrowIfHandedOver(_reply);
+        }
     }
 
     private void RecordWrite(WriteResult result)

@@ -61,16 +61,12 @@ public sealed class MonitoringTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task INFO_reports_on_scripts_and_tracked_keys()
+    public async Task INFO_reports_on_tracked_keys()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         using var broadcast = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await broadcast.ExecuteAsync("CLIENT TRACKING ON BCAST PREFIX x PREFIX y");
-        foreach (var command in (string[])[
-            "SCRIPT FLUSH", "SCRIPT LOAD return", "EVAL \"return 1\" 0", "CLIENT TRACKING ON", "MGET t1 t2 t3"])
-        {
-            await client.ExecuteAsync(command);
-        }
+        await client.ExecutePipelineAsync("CLIENT TRACKING ON", "MGET t1 t2 t3");
 
         var info = await GetInfoAsync(client);
 

@@ -385,6 +385,39 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task A_script_borrows_from_the_cache_what_the_budget_lacks_and_gives_it_back()
+    {
+        var client = await StartAsync(cacheMb: 48);
+        var value = new string('x', 50_000);
+        await client.ExecutePipelineAsync([.. Enumerable.Range(0, 300).Select(i => $"SET key{i} {value}")]);
+        await Eventually.IsTrueAsync("the keys to be cached", async () => await ReadAllAsync() == 0);
+
+        // It keeps 40 MB alive, as UTF-16, and the cache can lend 27 MB once.
+        for (var i = 0; i < 3; i++)
+        {
+            Assert.Equal(
+                ":200",
+                await client.ExecuteAsync(
+                    "EVAL \"local t = {} for i = 1, 200 do t[i] = string.rep('x', 1e5) end return #t\" 0"));
+        }
+
+        Assert.InRange(await ReadAllAsync(), 100, long.MaxValue);
+        await Eventually.IsTrueAsync("the keys to be cached again", async () => await ReadAllAsync() == 0);
+
+        // Returns the number of misses.
+        async Task<long> ReadAllAsync()
+        {
+            var before = await CountMissesAsync();
+            await client.ExecutePipelineAsync([.. Enumerable.Range(0, 300).Select(i => $"GETRANGE key{i} 0 0")]);
+            return await CountMissesAsync() - before;
+        }
+
+        async Task<long> CountMissesAsync() => long.Parse(
+            (await client.ExecuteAsync("INFO cache")).Split("cache_misses:")[1].Split('\r')[0],
+            CultureInfo.InvariantCulture);
+    }
+
+    [Fact]
     public async Task Tracked_keys_are_invalidated_when_they_take_too_much()
     {
         var client = await StartAsync();
@@ -413,7 +446,7 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
         }
     }
 
-    private async Task<RedisClient> StartAsync(string sockets = "")
+    private async Task<RedisClient> StartAsync(string sockets = "", int? cacheMb = null)
     {
         _cluster = await TestCluster.StartAsync(new TestCluster
         {
@@ -421,6 +454,7 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
             Settings =
             {
                 ["CLIENT_MEMORY_MB"] = $"{LimitMb}",
+                ["CACHE_SIZE_MB"] = $"{cacheMb}",
                 ["SOCKETS"] = sockets,
                 ["Logging:LogLevel:KvStore.Transport"] = "Warning",
             },

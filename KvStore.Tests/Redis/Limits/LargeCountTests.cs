@@ -1,4 +1,6 @@
 using Google.Protobuf;
+using KvStore.Node.Redis;
+using KvStore.Resp;
 using KvStore.Storage;
 
 namespace KvStore.Tests.Redis;
@@ -53,6 +55,42 @@ public sealed class LargeCountTests : IDisposable
             "*2 *2 $8 100002-0 *2 $1 f $1 v *2 $8 100003-0 *2 $1 f $1 v", _store.Run("XRANGE", "s", "-", "+"));
         Assert.Equal("*4 :2 $3 1-0 $3 2-0 *1 *2 $1 c $1 2", _store.Run("XPENDING", "s", "g"));
         Assert.InRange(_store.CountRows(), 1, 20);
+    }
+
+    [Theory]
+    [InlineData("KEEPREF", 6_000, 6_000, 6_000)]
+    [InlineData("KEEPREF", 12_000, 7_000, 11_999)]
+    [InlineData("DELREF", 12_000, 1_000, 11_999)]
+    public void A_trim_deletes_as_much_as_fits_into_its_transaction(string policy, int excess, int min, int max)
+    {
+        CreateStream(count: 30_000);
+        ReadGroup("STREAMS", "s", ">");
+
+        var removed = ExecuteWithLimit(1 << 20, "XTRIM", "s", "MAXLEN", $"{30_000 - excess}", policy).Number;
+
+        Assert.InRange(removed, min, max);
+        Assert.Equal($":{30_000 - removed}", _store.Run("XLEN", "s"));
+    }
+
+    [Fact]
+    public void A_trim_reaches_an_acknowledged_entry_behind_any_number_of_pending_ones()
+    {
+        CreateStream(count: 30_000);
+        ReadGroup("STREAMS", "s", ">");
+        _store.Run("XACK", "s", "g", "30000-0");
+
+        Assert.Equal(1, ExecuteWithLimit(1 << 20, "XTRIM", "s", "MAXLEN", "0", "ACKED").Number);
+    }
+
+    [Fact]
+    public void A_page_of_a_scan_ends_before_it_exceeds_the_size_limit()
+    {
+        _store.Run(["HSET", "h", .. Enumerable.Range(0, 200).Select(i => $"{i}{new string('x', 10_000)}")]);
+
+        var page = ExecuteWithLimit(1 << 20, "HSCAN", "h", "0", "COUNT", "1000").Items!;
+
+        Assert.NotEqual("0", page[0].ToText());
+        Assert.InRange(page[1].ItemCount, 2, 100);
     }
 
     [Fact]
@@ -158,14 +196,27 @@ public sealed class LargeCountTests : IDisposable
     [Fact]
     public void Loading_a_library_does_not_read_the_functions_of_the_others()
     {
-        const string Register = "redis.register_function('f' .. i, function() end)";
+        const string Register = "redis.register_function('F' .. i, function() end)";
         _store.Run("FUNCTION", "LOAD", $"#!lua name=many\nfor i = 1, 3000 do {Register} end");
 
         Assert.Equal("$3 one", _store.Run("FUNCTION", "LOAD", $"#!lua name=one\nlocal i = 0 {Register}"));
 
         Assert.InRange(_store.RowsRead, 1, 10);
         var duplicate = _store.Run("FUNCTION", "LOAD", $"#!lua name=other\nlocal i = 7 {Register}");
-        Assert.Equal("-ERR Function f7 already exists", duplicate);
+        Assert.Equal("-ERR Function F7 already exists", duplicate);
+    }
+
+    private Reply ExecuteWithLimit(int limitBytes, params string[] arguments)
+    {
+        var request = Arguments.Create([.. arguments.Select(Encoding.UTF8.GetBytes)]);
+        Reply reply = default;
+        _store.Write(txn =>
+        {
+            txn.Budget.RemainingReadBytes = txn.Budget.LimitBytes = limitBytes;
+            reply = ((DataCommand)UnrestrictedCaller.Resolve(request)).Handler(txn, request);
+            Assert.False(txn.Budget.IsTooLarge);
+        });
+        return reply;
     }
 
     private long ReadGroup(params string[] options) =>

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Scripting;
@@ -383,6 +384,62 @@ public sealed class ScriptTests
 
         Assert.Equal(ReplyKind.Null, reply.Kind);
         Assert.InRange(memory.Bytes, 20_000_000, 35_000_000);
+    }
+
+    [Theory]
+    [InlineData("return select(2, xpcall(run, function() local a, b, c, d, e = 1, 2, 3, 4, 5 return get() end))")]
+    [InlineData("pcall(run) local a, b, c, d, e = 1, 2, 3, 4, 5 return get()")]
+    public void A_closure_keeps_its_variables_after_an_error_has_unwound_their_function(string body)
+    {
+        using var store = new CommandHarness();
+        const string Setup = "local get local function fail() error('x') end "
+            + "local function run() local n = 42 get = function() return n end fail() end ";
+
+        Assert.Equal(":42", store.Run("EVAL", Setup + body, "0"));
+    }
+
+    [Fact]
+    public void A_script_needs_no_room_for_both_its_result_and_its_reply()
+    {
+        using var store = new CommandHarness();
+        var txn = store.BeginTransaction();
+        var script = Script.GetOrCompile("local t = {} for i = 1, 2e4 do t[i] = ('x'):rep(1e3) end return t"u8, txn);
+        var memory = new ScriptMemory(txn) { LimitBytes = 50_000_000 };
+        var request = Arguments.Create("EVAL"u8.ToArray(), "script"u8.ToArray(), "0"u8.ToArray());
+        var peakBytes = 0L;
+        txn.Budget.Checkpoint = () => peakBytes = Math.Max(peakBytes, memory.Bytes);
+
+        ScriptEngine.Run(
+            script, ScriptCommands.ExecuteFromScript, txn, request, keyCount: 0, isReadOnly: false, memory: memory);
+
+        Assert.InRange(peakBytes, 40_000_000, memory.LimitBytes);
+    }
+
+    [Fact]
+    public void A_full_local_cache_gives_up_no_loaded_script_while_it_has_others()
+    {
+        var cache = new LocalScriptCache();
+        for (var i = 0; i < LocalScriptCache.MaxTotalBytes / LocalScriptCache.MinChargedBytes; i++)
+        {
+            cache.Add($"{i}", "return"u8.ToArray(), isEvictable: i >= 900);
+        }
+
+        cache.Add("new", "return"u8.ToArray(), isEvictable: false);
+
+        Assert.All(Enumerable.Range(0, 900), i => Assert.NotNull(cache.Find($"{i}")));
+    }
+
+    [Fact]
+    public void A_write_of_a_long_script_does_not_keep_the_rest_of_its_request_alive()
+    {
+        using var store = new CommandHarness();
+
+        var txn = store.Prepare("EVAL", "redis.call('hset', 'h', 'a', ('x'):rep(1e5), 'a', 'short')", "0");
+
+        txn.CreateEntry();
+        var field = Assert.Single(txn.Entry!.GetMutations(), row => row.Value.Span.EndsWith("short"u8));
+        Assert.True(MemoryMarshal.TryGetArray(field.Value.Memory, out var kept));
+        Assert.InRange(kept.Array!.Length, 1, 100);
     }
 
     [Fact]

@@ -253,6 +253,47 @@ public sealed class SchedulingTests
         Assert.True(isAnswered);
     }
 
+    [Fact]
+    public void Long_reads_that_wait_for_an_exclusive_execution_leave_their_threads_to_others()
+    {
+        _cluster.Submit("leader", new SimulatedCommand(++_lastCommandId, [("lock", KeyOperation.Put)], TtlMs: 8_000));
+        var executions = 0;
+        Submit("exclusive", HotKey, prologue: txn =>
+        {
+            ExceedSharedThreadBudget(txn);
+            if (++executions <= ExecutionPolicy.ConflictsBeforeExclusive + 1)
+            {
+                var isNextLast = executions > ExecutionPolicy.ConflictsBeforeExclusive;
+                _leader.LongRunningTime = TimeSpan.FromSeconds(isNextLast ? 30 : 1);
+                throw new ExecutionInterruptedException(Interruption.Conflict); // No expiry may disturb the last run.
+            }
+        });
+        _cluster.Wait(9);
+        _leader.LongRunningTime = TimeSpan.FromSeconds(1);
+        var answered = new List<string>();
+        for (var i = 0; i < CommandRunner.MaxDedicatedThreads; i++)
+        {
+            ReadSlowly("lock");
+        }
+
+        _cluster.Wait(3);
+        ReadSlowly("cold");
+        _cluster.Wait(3);
+        Assert.Equal(["cold"], answered);
+
+        _cluster.Wait(30);
+        Assert.Equal(1 + CommandRunner.MaxDedicatedThreads, answered.Count);
+
+        void ReadSlowly(string key) => _leader.Read(
+            txn =>
+            {
+                ExceedSharedThreadBudget(txn);
+                txn.Read(Encoding.UTF8.GetBytes(key));
+            },
+            ReadConsistency.Lease,
+            _ => answered.Add(key));
+    }
+
     private static void ExceedSharedThreadBudget(Transaction txn) =>
         txn.Budget.Steps += ExecutionPolicy.MaxSharedThreadSteps + 1;
 

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using KvStore.Storage;
 using Lua;
 using Lua.Runtime;
@@ -108,6 +109,7 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
         }
         finally
         {
+            CloseUpValues(State, top); // After an error, Lua-CSharp has closed only those of the innermost call.
             State.Stack.PopUntil(top);
             context.CallDepth--;
         }
@@ -175,4 +177,7 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
 
     /// <summary>Creates a Lua error, which the script can catch with <c>pcall</c>.</summary>
     public LuaRuntimeException Error(string message) => new(State, message);
+
+    [UnsafeAccessor(UnsafeAccessorKind.Method)]
+    private static extern void CloseUpValues(LuaState state, int frameBase);
 }

@@ -8,7 +8,7 @@ namespace KvStore.Scripting;
 internal static class ReplyConverter
 {
     // Replies repeat short strings, such as the names of fields. Like Lua, all scripts share one copy of each.
-    private const int MaxInternedLength = 32;
+    private const int MaxInternedLength = 63;
 
     private static readonly string?[] InternedStrings = new string?[1 << 12];
 

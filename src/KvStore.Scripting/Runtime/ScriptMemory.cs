@@ -11,21 +11,26 @@ namespace KvStore.Scripting;
 /// The runtime cannot tell what one thread keeps alive, so a measurement traces the Lua values like a garbage
 /// collector. As in Lua, the pause between two grows with the live data, which keeps their cost in proportion.
 /// </remarks>
-/// <param name="limitBytes">The size at which the script is ended. Pauses get shorter toward it.</param>
-public sealed class ScriptMemory(Transaction txn, long limitBytes = long.MaxValue)
+public sealed class ScriptMemory(Transaction txn)
 {
     private const int MinPauseBytes = 4 << 20;
 
     private long _liveBytes;
     private long _hostBytes;
+    private long _hostBytesAtMeasurement;
     private long _allocatedBytesAtMeasurement = GC.GetAllocatedBytesForCurrentThread();
     private long? _recentBytesAtCommand;
 
     /// <summary>The estimate, including the writes of the script's transaction.</summary>
     public long Bytes => KnownBytes + RecentBytes;
 
-    internal bool IsMeasurementDue => RecentBytes is > MinPauseBytes and var recentBytes
-        && recentBytes > Math.Min(_liveBytes, limitBytes - KnownBytes) / 2;
+    /// <summary>The size up to which the script has room. Pauses get shorter toward it.</summary>
+    public long LimitBytes { get; set; } = long.MaxValue;
+
+    // A growing reply counts too, because the values that it was made of are garbage.
+    internal bool IsMeasurementDue =>
+        RecentBytes + _hostBytes - _hostBytesAtMeasurement is > MinPauseBytes and var addedBytes
+        && addedBytes > Math.Min(_liveBytes, LimitBytes - KnownBytes) / 2;
 
     /// <summary>
     /// What host functions hold while Lua code runs, and which that code cannot reach: tables, functions, string
@@ -58,6 +63,7 @@ public sealed class ScriptMemory(Transaction txn, long limitBytes = long.MaxValu
     internal void Measure(LuaState state, LuaTable globals)
     {
         _liveBytes = HeapTracer.Measure(state, HostRoots.Append(globals));
+        _hostBytesAtMeasurement = _hostBytes;
         _allocatedBytesAtMeasurement = GC.GetAllocatedBytesForCurrentThread();
     }
 }

@@ -11,7 +11,7 @@ namespace KvStore.Storage;
 /// The table uses open addressing and stores the items themselves, which saves the node and the key object that a
 /// <see cref="ConcurrentDictionary{TKey, TValue}"/> would need for each, and lets the slots serve as the clock's ring.
 /// </remarks>
-internal sealed class CacheTable(long budgetBytes, CacheCounters counters)
+internal sealed class CacheTable(CacheBudget budget, CacheCounters counters)
 {
     /// <summary>The maximum number of hashes that <see cref="Prefetch"/> accepts.</summary>
     public const int MaxPrefetchCount = 16;
@@ -27,7 +27,7 @@ internal sealed class CacheTable(long budgetBytes, CacheCounters counters)
 
     private static readonly CacheItem Tombstone = new KeyVersion(default, -1, default, null);
 
-    private readonly Shard[] _shards = CreateShards(budgetBytes);
+    private readonly Shard[] _shards = CreateShards(budget.TotalBytes / CacheBudget.HeapOverheadFactor);
     private readonly Lock _sweepLock = new();
     private long _usedBytes;
     private int _handShard;
@@ -35,12 +35,12 @@ internal sealed class CacheTable(long budgetBytes, CacheCounters counters)
 
     public CacheCounters Counters => counters;
 
-    public long BudgetBytes => budgetBytes;
+    public long BudgetBytes => budget.RowBytes;
 
     public long UsedBytes => Volatile.Read(ref _usedBytes);
 
     /// <summary>Whether the budget is nearly used up, so that adding an item soon evicts another.</summary>
-    public bool IsFull => UsedBytes > budgetBytes - (2 * SweepBytes);
+    public bool IsFull => UsedBytes > BudgetBytes - (2 * SweepBytes);
 
     /// <summary>All items, for a caller that tolerates concurrent changes.</summary>
     public IEnumerable<CacheItem> Items => _shards
@@ -49,7 +49,7 @@ internal sealed class CacheTable(long budgetBytes, CacheCounters counters)
         .OfType<CacheItem>()
         .Where(item => item != Tombstone);
 
-    private long SweepBytes => Math.Min(budgetBytes / 32, MaxSweepBytes);
+    private long SweepBytes => Math.Min(BudgetBytes / 32, MaxSweepBytes);
 
     /// <summary>Returns the lock that must be held to <see cref="Set"/> an item with this hash.</summary>
     public Lock GetLock(int hash) => GetShard(hash).Lock;
@@ -156,14 +156,14 @@ internal sealed class CacheTable(long budgetBytes, CacheCounters counters)
     /// <remarks>The caller must hold no lock, because a sweep takes those of the items and the shards.</remarks>
     public void Trim()
     {
-        if (UsedBytes <= budgetBytes || !_sweepLock.TryEnter())
+        if (UsedBytes <= BudgetBytes || !_sweepLock.TryEnter())
         {
             return;
         }
 
         try
         {
-            var targetBytes = budgetBytes - SweepBytes;
+            var targetBytes = BudgetBytes - SweepBytes;
             for (var shardsPassed = 0; UsedBytes > targetBytes && shardsPassed <= MaxRevolutions * _shards.Length;)
             {
                 var slots = _shards[_handShard].Slots;
@@ -189,6 +189,15 @@ internal sealed class CacheTable(long budgetBytes, CacheCounters counters)
         {
             _sweepLock.Exit();
         }
+    }
+
+    /// <summary>Like <see cref="CacheBudget.ResizeLoan"/>, and evicts what no longer fits.</summary>
+    /// <inheritdoc cref="Trim" path="/remarks"/>
+    public long ResizeLoan(long currentBytes, long wantedBytes)
+    {
+        var bytes = budget.ResizeLoan(currentBytes, wantedBytes);
+        Trim();
+        return bytes;
     }
 
     private static Shard[] CreateShards(long budgetBytes)

@@ -46,6 +46,13 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// <param name="hashes">The <see cref="StoredKey.Hash"/> of each key.</param>
     public void Prefetch(ReadOnlySpan<int> hashes) => Cache.Table.Prefetch(hashes);
 
+    /// <summary>Borrows memory from the cache, which evicts rows to free it, or gives memory back.</summary>
+    /// <param name="currentBytes">The result of the previous call for this loan; 0 for a new one.</param>
+    /// <param name="wantedBytes">The new size of the loan; 0 to end it.</param>
+    /// <returns>The size of the loan, which is less than was wanted if the cache cannot spare more.</returns>
+    public long ResizeCacheLoan(long currentBytes, long wantedBytes) =>
+        currentBytes == wantedBytes ? currentBytes : Cache.Table.ResizeLoan(currentBytes, wantedBytes);
+
     /// <summary>Reads one <see cref="StoredKey"/>, even if it has expired.</summary>
     /// <param name="cacheOnly">
     /// True to return <see cref="ReadResult.NotCached"/> instead of blocking on a disk read.

@@ -14,10 +14,6 @@ namespace KvStore.Storage;
 [SuppressMessage("Design", "CA1001", Justification = "Only the store may close it, and does so through Close.")]
 public sealed class StateMachine
 {
-    // A cached row costs the process about twice its size, because the rows that were replaced or evicted stay on the
-    // heap until a full garbage collection, and leave gaps after it.
-    private const int HeapOverheadFactor = 2;
-
     // A batch takes several times its size in memory, and a regular one blocks the loop while it is committed.
     private const int MaxBatchBytes = 4 << 20;
     private const int MaxInlineRows = 2_000; // A batch with more rows is prepared off the replication loop.
@@ -28,7 +24,7 @@ public sealed class StateMachine
     private readonly IStorageEngine _engine;
     private readonly PendingBatch _batch;
     private readonly LogStore _log;
-    private readonly long _cacheBytes;
+    private readonly CacheBudget _cacheBudget;
     private readonly CacheCounters _cacheCounters = new();
     private volatile StateCache _cache;
     private CacheWriter _writer; // Of _cache, or of an installed snapshot's cache until that is durable.
@@ -41,7 +37,7 @@ public sealed class StateMachine
         _engine = engine;
         _batch = batch;
         _log = log;
-        _cacheBytes = cacheBytes;
+        _cacheBudget = new CacheBudget(cacheBytes);
         Changes = new KeyChangeTracker(cacheBytes);
         Visible = new KeySource(this, includesHidden: false, random);
         LogTail = new KeySource(this, includesHidden: true, random);
@@ -81,8 +77,8 @@ public sealed class StateMachine
 
     /// <summary>The size and the counters of the cache. Thread-safe.</summary>
     public CacheUsage CacheUsage => _cacheCounters.GetUsage(
-        _cacheBytes + _engine.BlockCache.CapacityBytes,
-        (_cache.Table.UsedBytes * HeapOverheadFactor) + _engine.BlockCache.UsedBytes);
+        _cacheBudget.TotalBytes + _engine.BlockCache.CapacityBytes,
+        (_cache.Table.UsedBytes * CacheBudget.HeapOverheadFactor) + _engine.BlockCache.UsedBytes);
 
     /// <summary>The idempotency keys of recent entries.</summary>
     public IdempotencyKeys Idempotency { get; } = new();
@@ -439,7 +435,7 @@ public sealed class StateMachine
             ? DatabaseCatalog.Decode(StateRow.Decode(key: default, row))
             : DatabaseCatalog.Initial;
         var entries = new UnappliedEntries(appliedIndex, counts, catalog, () => _log.Terms);
-        var table = new CacheTable(_cacheBytes / HeapOverheadFactor, _cacheCounters);
+        var table = new CacheTable(_cacheBudget, _cacheCounters);
         return new CacheWriter(new StateCache(_engine, family, entries, table, Changes));
     }
 

@@ -5,8 +5,12 @@ namespace KvStore.Storage;
 /// </summary>
 public interface ICommandCaller
 {
-    /// <summary>Whether the client has been killed, so that its long-running command must end. Thread-safe.</summary>
-    bool IsKilled => false;
+    /// <summary>Ends the client's long-running command if it is no longer wanted. Thread-safe.</summary>
+    /// <param name="steps">The <see cref="ExecutionBudget.Steps"/> that it has taken.</param>
+    /// <exception cref="ExecutionAbortedException">It must end.</exception>
+    void ThrowIfAborted(long steps)
+    {
+    }
 
     /// <summary>Returns the text of <c>INFO</c> for this client.</summary>
     /// <param name="sections">The section names in lower case; empty for the default sections.</param>

@@ -12,13 +12,9 @@ internal static class FunctionLibraries
 {
     private const int IndexEntriesPerStep = 100;
 
-    // The first byte of a row's name. These values are part of the disk format.
+    // The first byte of a row's name. These values are part of the disk format, which can have an unused row at 2.
     private const byte LibraryTag = 0;
     private const byte FunctionTag = 1;
-    private const byte CountTag = 2;
-
-    // Holds the number of functions.
-    private static readonly byte[] CountRowKey = CreateRowKey(CountTag, "");
 
     public static IEnumerable<(string Name, ReadOnlyMemory<byte> Source)> GetAll(Transaction txn) =>
         Scan(txn, LibraryTag);
@@ -47,16 +43,14 @@ internal static class FunctionLibraries
     {
         // Only the removal of a library needs the whole index, which has no order by library.
         var rows = OpenRows(txn);
-        var libraries = sources.ConvertAll(source => Script.GetOrCompile(source.Span, txn, isLibrary: true));
-        var removesAny = deleteOthers
-            || libraries.Exists(library => rows.Find(CreateRowKey(LibraryTag, library.Name)) is not null);
+        var names = sources.ConvertAll(source => Script.GetLibraryName(source.Span));
+        var removesAny = deleteOthers || names.Exists(name => rows.Find(CreateRowKey(LibraryTag, name)) is not null);
         var oldIndex = removesAny ? ReadFunctionIndex(txn) : [];
         var newIndex = deleteOthers ? [] : new Dictionary<string, string>(oldIndex);
-        var names = libraries.ConvertAll(library => AddToIndex(txn, newIndex, library, replace));
-        foreach (var functionName in removesAny ? [] : newIndex.Keys.AsEnumerable())
+        foreach (var source in sources)
         {
-            var exists = rows.Find(CreateRowKey(FunctionTag, functionName)) is not null;
-            CommandException.ThrowIf(exists, $"ERR Function {functionName} already exists");
+            var library = Script.GetOrCompile(source.Span, txn, isLibrary: true);
+            AddToIndex(txn, newIndex, library, replace, isWholeIndex: removesAny);
         }
 
         WriteIndex(txn, oldIndex, newIndex);
@@ -84,8 +78,9 @@ internal static class FunctionLibraries
 
     public static void Clear(Transaction txn) => WriteIndex(txn, ReadFunctionIndex(txn), []);
 
-    // Runs the library's source to learn which functions it registers. Returns the library's name.
-    private static string AddToIndex(Transaction txn, Dictionary<string, string> index, Script library, bool replace)
+    // Runs the library's source to learn which functions it registers.
+    private static void AddToIndex(
+        Transaction txn, Dictionary<string, string> index, Script library, bool replace, bool isWholeIndex)
     {
         txn.Budget.Steps += 1 + (index.Count / IndexEntriesPerStep);
         var existed = RemoveFromIndex(index, library.Name);
@@ -95,13 +90,13 @@ internal static class FunctionLibraries
         CommandException.ThrowIf(functions.Count == 0, "ERR No functions registered");
         foreach (var function in functions)
         {
-            if (!index.TryAdd(function.Name.ToLowerInvariant(), library.Name))
+            var name = function.Name.ToLowerInvariant();
+            if (!index.TryAdd(name, library.Name)
+                || (!isWholeIndex && OpenRows(txn).Find(CreateRowKey(FunctionTag, name)) is not null))
             {
                 throw new CommandException($"ERR Function {function.Name} already exists");
             }
         }
-
-        return library.Name;
     }
 
     // Every library has at least one function, so the result also says whether the library existed.
@@ -131,9 +126,6 @@ internal static class FunctionLibraries
         {
             rows.Put(CreateRowKey(FunctionTag, functionName), Encoding.UTF8.GetBytes(libraryName));
         }
-
-        var oldCount = rows.Find(CountRowKey) is { } row ? Arguments.ParseInteger(row.Value.Span) : 0;
-        rows.Put(CountRowKey, Encoding.ASCII.GetBytes($"{oldCount + newIndex.Count - oldIndex.Count}"));
     }
 
     private static IEnumerable<(string Name, ReadOnlyMemory<byte> Value)> Scan(Transaction txn, byte tag) =>

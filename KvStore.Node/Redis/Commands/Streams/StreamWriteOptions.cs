@@ -124,20 +124,24 @@ internal sealed class StreamWriteOptions
 
         var removed = new List<StreamId>();
         StreamId? firstRetained = null;
+        var maxFitting = remover.GetMaxTrimmedCount();
+        var readBytes = txn.Budget.RemainingReadBytes;
         foreach (var row in stream.Scan(StreamId.Min, maxId))
         {
-            var id = stream.GetIdOnly(row);
-            if (removed.Count == stream.MaxTrimmedCount || txn.Budget.RemainingReadBytes < txn.Budget.LimitBytes / 4)
+            if (removed.Count == maxFitting)
             {
                 break; // The next trim continues.
             }
 
+            var id = stream.GetIdOnly(row);
             if (remover.IsStillReferenced(id))
             {
                 firstRetained ??= id;
+                txn.Budget.RemainingReadBytes = readBytes; // Nothing of it is kept.
                 continue;
             }
 
+            readBytes = txn.Budget.RemainingReadBytes;
             removed.Add(id);
             if (removed.Count == maxRemoved)
             {

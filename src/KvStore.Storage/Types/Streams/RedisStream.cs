@@ -10,12 +10,9 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
     // Fewer rows than this are always deleted one by one.
     private const int MinRowsToRewrite = 1_000;
 
-    private const int BytesPerTrimmedEntry = 512; // Enough for the row, and for those of a few groups that refer to it.
-
-    /// <summary>
-    /// How many entries a trim deletes one by one. An error in its place would make every later <c>XADD</c> fail too.
-    /// </summary>
-    public long MaxTrimmedCount => Transaction.Budget.LimitBytes / BytesPerTrimmedEntry;
+    // What it counts for to read the ID of a row and to delete it, with a margin for the rest of the command.
+    private const int ReadBytesPerTrimmedRow = 128;
+    private const int WrittenBytesPerTrimmedRow = 96;
 
     /// <summary>The ID of the last entry ever added, unless <c>XSETID</c> has changed it.</summary>
     public StreamId LastId
@@ -168,6 +165,17 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
         }
     }
 
+    /// <summary>
+    /// Returns how many rows a trim can still delete one by one. It stops there, because an error would make every
+    /// later <c>XADD</c> fail too.
+    /// </summary>
+    public long GetMaxTrimmedRows()
+    {
+        ref var budget = ref Transaction.Budget;
+        var writable = (budget.LimitBytes - budget.ChargedWriteBytes) / WrittenBytesPerTrimmedRow;
+        return Math.Max(Math.Min(writable, budget.RemainingReadBytes / ReadBytesPerTrimmedRow), 0);
+    }
+
     /// <summary>Deletes the oldest entries. The cost is the lesser of deleting them and of copying the rest.</summary>
     /// <param name="count">At most the number of entries.</param>
     /// <returns>The number of deleted entries, which is lower if neither way fits into one transaction.</returns>
@@ -183,7 +191,7 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
             return count;
         }
 
-        count = Math.Min(count, MaxTrimmedCount);
+        count = Math.Min(count, GetMaxTrimmedRows());
         Trim([.. Scan(StreamId.Min, StreamId.Max, count: count).Select(entry => GetIdOnly(entry))]);
         return count;
     }

@@ -1,0 +1,40 @@
+using KvStore.Resp;
+using KvStore.Storage;
+
+namespace KvStore.Node.Redis;
+
+/// <summary>Ends one client's long-running command when nobody can wait for its result. Thread-safe.</summary>
+internal sealed class CommandAborts(RedisConnection connection)
+{
+    private const int MaxStepsWhileStopping = 1_000_000; // About a second, for which a shutdown can wait.
+    private const string StoppingError = "TRYAGAIN The node is stopping. Nothing was changed.";
+
+    private volatile bool _isHandingOver;
+
+    /// <inheritdoc cref="ICommandCaller.ThrowIfAborted"/>
+    public void ThrowIfAborted(long steps)
+    {
+        if (connection.IsKilled)
+        {
+            throw new ExecutionAbortedException("ERR The client was killed. Nothing was changed.");
+        }
+
+        // A proxy waits only a second for a previous leader, and then takes the outcome of a write for unknown.
+        if ((connection.RequiresLeader && !connection.Server.Status.IsWritableLeader)
+            || (steps > MaxStepsWhileStopping && connection.Server.IsStopping))
+        {
+            _isHandingOver = connection.RequiresLeader;
+            throw new ExecutionAbortedException(StoppingError);
+        }
+    }
+
+    /// <summary>Checks the reply to a command that has changed nothing.</summary>
+    /// <exception cref="LeadershipLostException">It was ended, and the proxy repeats it on the next leader.</exception>
+    public void ThrowIfHandedOver(in Reply reply)
+    {
+        if (_isHandingOver && reply.Kind == ReplyKind.Error && Ascii.Equals(reply.Text.Span, StoppingError))
+        {
+            throw new LeadershipLostException();
+        }
+    }
+}

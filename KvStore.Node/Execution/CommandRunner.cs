@@ -68,6 +68,9 @@ internal sealed class CommandRunner(ClusterTime clock, INodeThreads threads, Tim
         }
     }
 
+    /// <summary>Like <see cref="Reserve"/> for a dedicated thread, but only if one is free now.</summary>
+    public bool TryReserve(ExecutionMode mode) => GetReservations(mode).TryReserve(onReserved: null);
+
     /// <summary>Runs work on the kind of worker thread that the mode calls for, and ends the reservation.</summary>
     public Task StartAsync(ExecutionMode mode, Action work) => threads.RunOnWorkerAsync(
         () =>
@@ -133,19 +136,23 @@ internal sealed class CommandRunner(ClusterTime clock, INodeThreads threads, Tim
         private readonly Queue<Action> _waiting = new();
         private int _count;
 
-        // Returns false if the callback has to wait.
-        public bool TryReserve(Action onReserved)
+        // Returns false if no thread is free. The callback, if there is one, then waits.
+        public bool TryReserve(Action? onReserved)
         {
             lock (_lock)
             {
-                if (_count == MaxDedicatedThreads)
+                if (_count < MaxDedicatedThreads)
                 {
-                    _waiting.Enqueue(onReserved);
-                    return false;
+                    _count++;
+                    return true;
                 }
 
-                _count++;
-                return true;
+                if (onReserved is not null)
+                {
+                    _waiting.Enqueue(onReserved);
+                }
+
+                return false;
             }
         }
 

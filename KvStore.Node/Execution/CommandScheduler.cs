@@ -255,10 +255,16 @@ internal sealed class CommandScheduler(
         {
             _nextExclusive.Enqueue(command);
         }
+        else if (command.Mode.IsPinned && IsBackdating && !command.HasReleasedThread)
+        {
+            // Other reads can have the thread meanwhile. A second wait keeps it, so that the command cannot starve.
+            command.HasReleasedThread = true;
+            executor.Release(command);
+            _afterBackdated.Enqueue(() => Reserve(command));
+        }
         else if (command.Mode.IsPinned && IsBackdating)
         {
-            executor.Release(command); // Other reads need not wait.
-            _afterBackdated.Enqueue(() => Reserve(command));
+            _afterBackdated.Enqueue(() => Start(command));
         }
         else
         {

@@ -84,8 +84,14 @@ public sealed class Script
 
     /// <summary>Returns the name in a library's shebang line, without compiling it.</summary>
     /// <exception cref="CommandException">The line is missing or invalid.</exception>
-    public static string GetLibraryName(ReadOnlySpan<byte> source) => ScriptHeader.ParseLibraryName(
-        Encoding.Latin1.GetString(source.IndexOf((byte)'\n') is >= 0 and var end ? source[..end] : source));
+    public static string GetLibraryName(ReadOnlySpan<byte> source)
+    {
+        var line = source.IndexOf((byte)'\n') is >= 0 and var end ? source[..end] : source;
+        CommandException.ThrowIf(
+            line.Length > Limits.MaxKeyBytes && line.StartsWith("#!"u8),
+            $"ERR Invalid library metadata: its line is longer than {Limits.MaxKeyBytes} bytes");
+        return ScriptHeader.ParseLibraryName(line.StartsWith("#!"u8) ? Encoding.Latin1.GetString(line) : "");
+    }
 
     private static int GetMaxConstantLength(Prototype function)
     {

@@ -76,7 +76,8 @@ internal sealed class RunningScripts
             // What would make memory scarce for other clients comes from the cache, as far as that can spare it.
             var budget = account.Budget;
             var bytes = memory.Bytes;
-            var wantedBytes = Math.Clamp(bytes - (budget.LimitBytes / 2), 0, budget.LimitBytes);
+            var roomBytes = Math.Max((budget.LimitBytes / 8 * 3) - (budget.UsedBytes - _charge.Bytes), 0);
+            var wantedBytes = Math.Clamp(bytes - roomBytes, 0, budget.LimitBytes);
             _borrowedBytes = txn.Source.ResizeCacheLoan(_borrowedBytes, wantedBytes);
             if (!_charge.TrySet(bytes - _borrowedBytes))
             {

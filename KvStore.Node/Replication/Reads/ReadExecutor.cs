@@ -146,7 +146,18 @@ internal sealed class ReadExecutor(
 
         read.HasWaited = true;
         runner.Release(mode);
-        scheduler.RunWhenSettled(() => Continue(read, mode));
+        scheduler.RunWhenSettled(() =>
+        {
+            // Another exclusive run may begin right after this.
+            if (runner.TryReserve(mode))
+            {
+                StartOnLoop(read, mode);
+            }
+            else
+            {
+                Continue(read, mode);
+            }
+        });
     }
 
     private void RunOptimistically(Read read, ExecutionMode mode)

@@ -418,6 +418,17 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task Two_scripts_that_exceed_the_budget_only_together_both_borrow()
+    {
+        RedisClient[] clients = [await StartAsync(), await ConnectAsync()];
+        const string Script = "local t = {} for i = 1, 90 do t[i] = ('x'):rep(1e5) end for i = 1, 3e6 do end return #t";
+
+        var replies = await Task.WhenAll(clients.Select(client => client.ExecuteAsync($"EVAL \"{Script}\" 0")));
+
+        Assert.Equal([":90", ":90"], replies);
+    }
+
+    [Fact]
     public async Task Tracked_keys_are_invalidated_when_they_take_too_much()
     {
         var client = await StartAsync();

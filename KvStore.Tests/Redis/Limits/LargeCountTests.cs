@@ -73,6 +73,23 @@ public sealed class LargeCountTests : IDisposable
     }
 
     [Fact]
+    public void A_trim_stops_before_long_names_of_consumers_make_it_write_too_much()
+    {
+        CreateStream(count: 4_000);
+        _store.Run("XREADGROUP", "GROUP", "g", new string('c', 1_000), "STREAMS", "s", ">");
+
+        Assert.InRange(ExecuteWithLimit(1 << 20, "XTRIM", "s", "MAXLEN", "0", "DELREF").Number, 500, 1_000);
+    }
+
+    [Fact]
+    public void The_header_of_a_library_is_not_split_into_any_number_of_words()
+    {
+        var reply = _store.Run("FUNCTION", "LOAD", $"#!lua{string.Concat(Enumerable.Repeat(" a", 40_000))}");
+
+        Assert.Equal("-ERR Invalid library metadata: its line is longer than 65536 bytes", reply);
+    }
+
+    [Fact]
     public void A_trim_reaches_an_acknowledged_entry_behind_any_number_of_pending_ones()
     {
         CreateStream(count: 30_000);

@@ -434,11 +434,9 @@ public sealed class ScriptTests
     {
         using var store = new CommandHarness();
 
-        var txn = store.Prepare("EVAL", "redis.call('hset', 'h', 'a', ('x'):rep(1e5), 'a', 'short')", "0");
+        var txn = store.Prepare("EVAL", "redis.call('mset', 'k', ('x'):rep(1e4), 'k', 'short')", "0");
 
-        txn.CreateEntry();
-        var field = Assert.Single(txn.Entry!.GetMutations(), row => row.Value.Span.EndsWith("short"u8));
-        Assert.True(MemoryMarshal.TryGetArray(field.Value.Memory, out var kept));
+        Assert.True(MemoryMarshal.TryGetArray(txn.Read("k"u8).Value!.Value, out var kept));
         Assert.InRange(kept.Array!.Length, 1, 100);
     }
 

@@ -21,6 +21,7 @@ internal sealed class CacheTable(CacheBudget budget, CacheCounters counters)
     private const int MinBytesPerShard = 4 << 10;
     private const int MinSlots = 8;
     private const int MaxSweepBytes = 256 << 10; // Bounds the pause of the thread that happens to exceed the budget.
+    private const int LoanStepBytes = 1 << 20; // A loan grows in steps, because any thread may have to evict for it.
 
     // A tree loses its reference bits in one revolution, its leaves in the next, and its branches in the third.
     private const int MaxRevolutions = 4;
@@ -195,9 +196,20 @@ internal sealed class CacheTable(CacheBudget budget, CacheCounters counters)
     /// <inheritdoc cref="Trim" path="/remarks"/>
     public long ResizeLoan(long currentBytes, long wantedBytes)
     {
-        var bytes = budget.ResizeLoan(currentBytes, wantedBytes);
-        Trim();
-        return bytes;
+        while (true)
+        {
+            var nextBytes = Math.Min(wantedBytes, currentBytes + LoanStepBytes);
+            currentBytes = budget.ResizeLoan(currentBytes, nextBytes);
+            lock (_sweepLock)
+            {
+                Trim();
+            }
+
+            if (currentBytes == wantedBytes || currentBytes < nextBytes)
+            {
+                return currentBytes;
+            }
+        }
     }
 
     private static Shard[] CreateShards(long budgetBytes)

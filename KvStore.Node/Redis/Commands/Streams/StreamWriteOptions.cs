@@ -124,7 +124,7 @@ internal sealed class StreamWriteOptions
 
         var removed = new List<StreamId>();
         StreamId? firstRetained = null;
-        var maxFitting = remover.GetMaxTrimmedCount();
+        var maxFitting = stream.GetMaxTrimmedCount();
         var readBytes = txn.Budget.RemainingReadBytes;
         foreach (var row in stream.Scan(StreamId.Min, maxId))
         {
@@ -149,10 +149,15 @@ internal sealed class StreamWriteOptions
             }
         }
 
-        removed = removed[..(int)Round(removed.Count)];
-        removed.ForEach(remover.RemoveReferences);
-        stream.Trim(removed, firstRetained);
-        return removed.Count;
+        // What the groups hold of an entry can have any size.
+        var doneCount = 0;
+        for (var count = Round(removed.Count); doneCount < count && stream.HasRoomToTrim(doneCount + 1); doneCount++)
+        {
+            remover.RemoveReferences(removed[doneCount]);
+        }
+
+        stream.Trim(removed[..doneCount], firstRetained);
+        return doneCount;
 
         long Round(long count) =>
             trimsWholeNodes && count < stream.Count ? count / EntriesPerNode * EntriesPerNode : count;

@@ -10,7 +10,7 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
     // Fewer rows than this are always deleted one by one.
     private const int MinRowsToRewrite = 1_000;
 
-    // What it counts for to read the ID of a row and to delete it, with a margin for the rest of the command.
+    // What it counts for to read the ID of a row and to delete it, rounded up.
     private const int ReadBytesPerTrimmedRow = 128;
     private const int WrittenBytesPerTrimmedRow = 96;
 
@@ -166,15 +166,19 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
     }
 
     /// <summary>
-    /// Returns how many rows a trim can still delete one by one. It stops there, because an error would make every
-    /// later <c>XADD</c> fail too.
+    /// Returns how many entries a trim can still read and delete one by one. It stops there, and leaves an eighth of
+    /// the limits to the rest of the transaction, because an error would make every later <c>XADD</c> fail too.
     /// </summary>
-    public long GetMaxTrimmedRows()
+    public long GetMaxTrimmedCount()
     {
         ref var budget = ref Transaction.Budget;
-        var writable = (budget.LimitBytes - budget.ChargedWriteBytes) / WrittenBytesPerTrimmedRow;
-        return Math.Max(Math.Min(writable, budget.RemainingReadBytes / ReadBytesPerTrimmedRow), 0);
+        var readable = (budget.RemainingReadBytes - (budget.LimitBytes / 8)) / ReadBytesPerTrimmedRow;
+        return Math.Max(Math.Min(readable, GetMaxDeletedRows()), 0);
     }
+
+    /// <summary>Returns whether a trim can go on to delete a number of entries that it has read.</summary>
+    public bool HasRoomToTrim(long count) =>
+        count <= GetMaxDeletedRows() && Transaction.Budget.RemainingReadBytes > Transaction.Budget.LimitBytes / 16;
 
     /// <summary>Deletes the oldest entries. The cost is the lesser of deleting them and of copying the rest.</summary>
     /// <param name="count">At most the number of entries.</param>
@@ -191,7 +195,7 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
             return count;
         }
 
-        count = Math.Min(count, GetMaxTrimmedRows());
+        count = Math.Min(count, GetMaxTrimmedCount());
         Trim([.. Scan(StreamId.Min, StreamId.Max, count: count).Select(entry => GetIdOnly(entry))]);
         return count;
     }
@@ -255,6 +259,9 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
         kept.ForEach(row => Collection.PutRow(row.Key, row.Value));
         return true;
     }
+
+    private long GetMaxDeletedRows() =>
+        ((Transaction.Budget.LimitBytes / 8 * 7) - Transaction.Budget.ChargedWriteBytes) / WrittenBytesPerTrimmedRow;
 
     private Row? FindRow(StreamId id) => Collection.Rows.Find(StreamRow.CreateKey(EntryPrefix, id));
 }

@@ -6,7 +6,6 @@ public sealed class StreamEntryRemover(RedisStream stream, StreamDeletePolicy po
     private const long NotFound = -1;
     private const long Deleted = 1;
     private const long StillReferenced = 2;
-    private const int RowsPerReference = 4; // A pending entry and its indexes, whose keys also hold names.
 
     private readonly List<ConsumerGroup> _groups =
         policy == StreamDeletePolicy.KeepReferences ? [] : [.. ConsumerGroup.GetAll(stream)];
@@ -18,17 +17,6 @@ public sealed class StreamEntryRemover(RedisStream stream, StreamDeletePolicy po
     public StreamId MaxRemovableId => policy == StreamDeletePolicy.AcknowledgedOnly && _groups.Count > 0
         ? _groups.Min(group => group.LastDeliveredId)
         : StreamId.Max;
-
-    /// <summary>Returns how many entries fit into <see cref="RedisStream.GetMaxTrimmedRows"/>.</summary>
-    public long GetMaxTrimmedCount()
-    {
-        var rows = stream.GetMaxTrimmedRows();
-        return policy == StreamDeletePolicy.DeleteReferences
-            ? Math.Max(
-                rows / (1 + (RowsPerReference * _groups.Count)),
-                rows - (RowsPerReference * _groups.Sum(group => group.Pending.Count())))
-            : rows;
-    }
 
     /// <summary>Returns whether the policy keeps an entry because a group has yet to read or acknowledge it.</summary>
     public bool IsStillReferenced(StreamId id) =>

@@ -420,12 +420,15 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
     [Fact]
     public async Task Two_scripts_that_exceed_the_budget_only_together_both_borrow()
     {
-        RedisClient[] clients = [await StartAsync(), await ConnectAsync()];
-        const string Script = "local t = {} for i = 1, 90 do t[i] = ('x'):rep(1e5) end for i = 1, 3e6 do end return #t";
+        var (first, second) = (await StartAsync(), await ConnectAsync());
+        const string Script = "local t = {} for i = 1, 90 do t[i] = ('x'):rep(1e5) end while ARGV[1] do end return #t";
+        await first.SendPipelineAsync($"EVAL \"{Script}\" 0 loop");
+        await Eventually.IsTrueAsync("the first to borrow", () => Task.FromResult(Budget.UsedBytes > 11 * Mb));
 
-        var replies = await Task.WhenAll(clients.Select(client => client.ExecuteAsync($"EVAL \"{Script}\" 0")));
+        Assert.Equal(":90", await second.ExecuteAsync($"EVAL \"{Script}\" 0"));
 
-        Assert.Equal([":90", ":90"], replies);
+        Assert.Equal("+OK", await second.ExecuteAsync("SCRIPT KILL"));
+        Assert.StartsWith("-ERR Script killed", await first.ReadReplyAsync(), StringComparison.Ordinal);
     }
 
     [Fact]

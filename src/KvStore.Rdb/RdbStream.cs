@@ -155,7 +155,7 @@ public sealed record RdbStream(
     {
         var name = input.ReadString();
         var seenTimeMs = input.ReadInteger(sizeof(long));
-        var activeTimeMs = version >= 3 ? Math.Max(0, input.ReadInteger(sizeof(long))) : seenTimeMs;
+        var activeTimeMs = Math.Max(0, version >= 3 ? input.ReadInteger(sizeof(long)) : seenTimeMs);
 
         var owner = UnsafeByteOperations.UnsafeWrap(name);
         for (var pendingCount = input.ReadLength(); pendingCount > 0; pendingCount--)

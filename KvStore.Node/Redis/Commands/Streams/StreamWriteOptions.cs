@@ -88,8 +88,8 @@ internal sealed class StreamWriteOptions
 
     /// <summary>
     /// Removes the oldest entries beyond the threshold. With <c>~</c> it removes a multiple of
-    /// <see cref="EntriesPerNode"/> entries, unless it empties the stream or fills the transaction, so most appends trim
-    /// nothing.
+    /// <see cref="EntriesPerNode"/> entries, unless it empties the stream or fills the transaction, so most appends
+    /// trim nothing.
     /// </summary>
     /// <returns>The number of entries removed.</returns>
     public long Trim(Transaction txn, RedisStream stream)

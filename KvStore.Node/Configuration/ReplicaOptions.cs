@@ -34,6 +34,14 @@ internal record ReplicaOptions : RaftOptions
     public int MaxApplyEntries { get; init; } = 8_000;
 
     /// <summary>
+    /// How long a follower keeps its cache after the last read of a key. Without a cache, a write costs it much less.
+    /// </summary>
+    public TimeSpan IdleCacheRetention { get; init; } = TimeSpan.FromMinutes(5);
+
+    /// <summary>How long a follower goes on indexing entries after anything else has needed that.</summary>
+    public TimeSpan MinIndexingTime { get; init; } = TimeSpan.FromSeconds(1);
+
+    /// <summary>
     /// <c>COMMAND_TIMEOUT_MS</c>: how long a command or a script may run on a dedicated thread. A higher value lets a
     /// few commands keep all other large ones waiting for longer; a lower one fails large reads from a slow disk.
     /// </summary>

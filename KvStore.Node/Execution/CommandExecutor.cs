@@ -50,7 +50,8 @@ internal sealed class CommandExecutor(
     public Task SubmitAsync(PendingCommand command)
     {
         queue.OnSubmitted();
-        command.OnSubmitted(isContended: queue.ContendedKeys.Add(command));
+        // A node that does not index its entries is a follower, whose loop refuses the command without running it.
+        command.OnSubmitted(isContended: queue.ContendedKeys.Add(command) || !logTail.IsIndexing);
         if (command.Mode == ExecutionMode.Inline)
         {
             Execute(command);

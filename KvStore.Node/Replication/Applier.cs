@@ -23,12 +23,19 @@ internal sealed class Applier(
     // This many bytes count as one entry towards _applyThreshold.
     private const int BytesPerEntry = 512;
 
+    // Entries that are not indexed take little memory, so this many times more are applied together, and take up to
+    // twice the bytes. More writes then cancel out, but a reader, a failover and a restart have more to index.
+    private const int UnindexedWindowFactor = 8;
+
     private static readonly TimeSpan ApplyInterval = TimeSpan.FromMilliseconds(150);
 
-    // Bulk writes are ingested as SST files. Fewer, larger files cause less compaction.
+    // Bulk writes and unindexed entries are ingested as SST files. Fewer, larger files cause less compaction.
     private static readonly TimeSpan BlockApplyInterval = TimeSpan.FromSeconds(3);
 
     private TimeSpan _lastAppliedAt;
+    private (long Index, TimeSpan At) _lastAdvance; // Of the index that can be applied.
+    private TimeSpan _indexesUntil;
+    private bool _hasStoppedIndexing;
     private int _applyThreshold; // The number of entries that triggers an apply before the interval has elapsed.
     private bool _isApplyingOnWorker;
 
@@ -47,21 +54,31 @@ internal sealed class Applier(
         }
 
         var now = clock.Elapsed;
-        var dueAt = _lastAppliedAt + (state.BlockBytes > 0 ? BlockApplyInterval : ApplyInterval);
+        _lastAdvance = targetIndex == _lastAdvance.Index ? _lastAdvance : (targetIndex, now);
+        var isIndexing = state.IsIndexing;
+        var dueAt = _lastAppliedAt + (state.HasBulkWrites || !isIndexing ? BlockApplyInterval : ApplyInterval);
         var weightedBacklog = Math.Max(backlog, state.UnappliedBytes / BytesPerEntry);
+        if (!isIndexing)
+        {
+            var quietAt = _lastAdvance.At + ApplyInterval;
+            dueAt = quietAt < dueAt ? quietAt : dueAt;
+            weightedBacklog = Math.Max(backlog / UnindexedWindowFactor, state.UnappliedBytes / BytesPerEntry / 2);
+        }
+
         if (weightedBacklog < _applyThreshold && now < dueAt)
         {
             return dueAt - now;
         }
 
         // The threshold is random, because writes would wait for their quorum if all nodes applied at the same time.
-        _applyThreshold = random.Next(options.MaxApplyEntries / 4, options.MaxApplyEntries);
+        _applyThreshold = random.Next(options.MaxApplyEntries / (isIndexing ? 4 : 2), options.MaxApplyEntries);
         _lastAppliedAt = now;
 
         Invariant.Check(
             targetIndex <= raft.Status.CommitIndex,
             $"Convergence: entry {targetIndex} would be applied, but the commit index is {raft.Status.CommitIndex}.");
-        var write = state.BeginApply(targetIndex, options.MaxApplyEntries, out var isBulk);
+        var maxEntries = options.MaxApplyEntries * (isIndexing ? 1 : UnindexedWindowFactor);
+        var write = state.BeginApply(targetIndex, maxEntries, out var isBulk);
         if (isBulk)
         {
             _isApplyingOnWorker = true;
@@ -81,5 +98,22 @@ internal sealed class Applier(
         raft.AppliedTo(state.AppliedIndex);
         _isApplyingOnWorker = false;
         hasher.HashIfDue();
+        StopIndexingIfUnread();
+    }
+
+    private void StopIndexingIfUnread()
+    {
+        var now = clock.Elapsed;
+        var isFollower = raft.Status.Role == Role.Follower;
+        if (state.TakeWasKeyRead() || !isFollower)
+        {
+            _indexesUntil = now + options.IdleCacheRetention;
+        }
+        else if (_hasStoppedIndexing && state.IsIndexing)
+        {
+            _indexesUntil = now + options.MinIndexingTime;
+        }
+
+        _hasStoppedIndexing = !state.IsIndexing || (isFollower && now >= _indexesUntil && state.TryStopIndexing());
     }
 }

@@ -82,18 +82,14 @@ internal sealed class LogWriter(
         }
     }
 
-    // The entries are decoded once, for readers. The log stores the bytes as they were received.
+    // The log stores the bytes as they were received.
     private void AppendReceivedEntries(EntriesMessage message, long firstNewIndex)
     {
         var payload = (EntriesPayload)message.Payload!;
-        var entries = EntryBatch.Parser.ParseFrom(payload.Batch.Span).Entries;
-        for (var i = (int)(firstNewIndex - message.FirstIndex); i < entries.Count; i++)
-        {
-            store.State.Add(entries[i]);
-        }
-
         var received = new LogSlice(message.FirstIndex, message.Count, payload.Batch);
-        store.Log.Append(received.Slice(firstNewIndex, message.LastIndex));
+        var added = received.Slice(firstNewIndex, message.LastIndex);
+        store.State.Add(added);
+        store.Log.Append(added);
         _spans.OnEntriesReceived(payload.Traced, message as AppendEntries, firstNewIndex);
     }
 }

@@ -110,6 +110,5 @@ internal sealed record SampleBackup(List<SnapshotChunk> Chunks, EntryBatch Log)
 
         last.Fragment = new Fragment(header) { Type = Fragment.Types.Kind.Last };
         last.PackedRows = ByteString.Empty;
-        last.ListedMutations.Clear();
     }
 }

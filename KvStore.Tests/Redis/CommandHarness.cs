@@ -290,8 +290,7 @@ internal sealed class CommandHarness : IDisposable
 
     private void AppendToLog(Transaction txn)
     {
-        // A real leader packs only large writes to several keys.
-        txn.CreateEntry(txn.Budget.WriteCount > 0 && _random.Next(3) == 0 ? 1 : RowBlock.MinLargeRows);
+        txn.CreateEntry();
         if (txn.Entry is { } entry && !DiscardsWrites)
         {
             Append(entry);

@@ -86,6 +86,8 @@ internal sealed class World
         MaxDelayMs = 0,
         WriteTimeout = TimeSpan.FromSeconds(3),
         MaxApplyEntries = 10,
+        IdleCacheRetention = TimeSpan.FromMilliseconds(20),
+        MinIndexingTime = TimeSpan.FromMilliseconds(20),
         Limits = new RaftLimits
         {
             MaxPendingEntries = 60,

@@ -19,6 +19,7 @@ public sealed class EntryTests
 
         inline.SetPosition(term: 2, index: 7);
         listed.SetPosition(term: 2, index: 7);
+        (listed.ListedMutations[0].Term, listed.ListedMutations[0].Index) = (2, 7);
 
         Assert.Equal(inline.ToByteArray(), listed.ListedMutations[0].ToByteArray());
         Assert.Equal(listed.GetMutations(), inline.GetMutations());

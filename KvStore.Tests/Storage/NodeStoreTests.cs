@@ -310,6 +310,37 @@ public sealed class NodeStoreTests : IDisposable
     }
 
     [Fact]
+    public void The_recovery_of_an_ingestion_in_several_batches_keeps_its_intent()
+    {
+        var disk = new MemoryDisk();
+        using (var store = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1)))
+        {
+            store.State.TryStopIndexing();
+            for (var index = 1; index <= 2; index++)
+            {
+                var rows = RowBlock.Pack([new StateRow((byte[])[(byte)index], 0, new byte[9 << 20])]);
+                var entry = new Entry { Index = index, Term = 1, PackedRows = rows, Replaced = ByteString.CopyFrom(0) };
+                var slice = new LogSlice(index, 1, new EntryBatch { Entries = { entry } }.ToByteString());
+                store.State.Add(slice);
+                store.Log.Append(slice);
+                store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
+                store.State.MakeVisible(index);
+            }
+
+            // The first fsync records the intent, and the second ingests the rows.
+            disk.NextSync = new Queue<SyncOutcome>([SyncOutcome.Succeeds, SyncOutcome.CrashesAfterSync]).Dequeue;
+            Assert.Throws<SimulatedCrashException>(() => store.State.Apply(2, maxEntries: 100));
+        }
+
+        disk.NextSync = () => SyncOutcome.CrashesAfterSync;
+        Assert.Throws<SimulatedCrashException>(() => NodeStore.Open(new MemoryEngine(disk), "node", new Random(1)));
+        disk.NextSync = () => SyncOutcome.Succeeds;
+
+        using var recovered = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1));
+        Assert.Equal((2, 2), (recovered.State.AppliedIndex, recovered.State.CountKeys()));
+    }
+
+    [Fact]
     public void A_restored_backup_has_all_entries_and_belongs_to_no_cluster_or_node()
     {
         using var otherFolder = new TemporaryFolder();

@@ -112,7 +112,7 @@ public sealed class OlderFormatTests
     {
         using var store = Open(new MemoryDisk());
         var restorer = new StoreRestorer(store);
-        var indexKey = ExpiryIndexRow.CreateKey(ExpiryIndexRow.CreateName(expiresAtMs: 5, "key"u8));
+        var indexKey = ExpiryIndexRow.CreateKey(expiresAtMs: 5, "key"u8);
         var block = ByteString.CopyFrom([(byte)indexKey.Length, 0, 0, 0, .. indexKey, 0, 0, 0, 0]);
 
         restorer.AddChunk(new SnapshotChunk { Index = 1, Terms = { 1, 1 }, RawBlocks = { block }, IsLast = true });

@@ -26,7 +26,7 @@ internal sealed class RandomHistory : IDisposable
     private long _applyTarget;
     private long _nowMs = 1;
 
-    /// <param name="hasOldData">Whether some entries lack what they replace, and the counts get lost.</param>
+    /// <param name="hasOldData">Whether some entries have older layouts, and the counts get lost.</param>
     public RandomHistory(int seed, long cacheBytes, bool hasOldData)
     {
         _random = new Random(seed);
@@ -35,6 +35,9 @@ internal sealed class RandomHistory : IDisposable
         _store = Open(_disk);
         _store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
     }
+
+    /// <summary>How many applies have ended without the entries ever being indexed.</summary>
+    public int UnindexedApplyCount { get; private set; }
 
     private long VisibleIndex => _hiddenIndexes.Count == 0 ? _store.State.LastIndex : _hiddenIndexes.Min() - 1;
 
@@ -50,6 +53,7 @@ internal sealed class RandomHistory : IDisposable
             1 => InstallSnapshot,
             2 => Truncate,
             < 6 => DeleteExpired,
+            < 9 when !_hasOldData => FollowWithoutReaders,
             < 45 => Write,
             < 95 => MakeVisible,
             < 125 => ContinueApply,
@@ -81,9 +85,11 @@ internal sealed class RandomHistory : IDisposable
     }
 
     // A transaction must also see its own writes.
-    private void Write()
+    private void Write() => Write(_store);
+
+    private void Write(NodeStore leader)
     {
-        var txn = Begin(_store.State.LogTail);
+        var txn = Begin(leader.State.LogTail);
         var state = _log[^1].State;
         for (var i = _random.Next(3) == 0 ? _random.Next(6) : 0; i >= 0; i--)
         {
@@ -99,7 +105,7 @@ internal sealed class RandomHistory : IDisposable
             }
         }
 
-        Append(txn, state);
+        Append(leader, txn, state);
     }
 
     private void DeleteExpired()
@@ -115,12 +121,34 @@ internal sealed class RandomHistory : IDisposable
         ActiveExpiration.DeleteExpired(txn, found);
 
         Assert.Equal(expired, found.Select(key => KeyName.ToText(key)).Order(StringComparer.Ordinal));
-        Append(txn, state with { Keys = state.Keys.RemoveRange(expired) });
+        Append(_store, txn, state with { Keys = state.Keys.RemoveRange(expired) });
     }
 
-    private void Append(Transaction txn, StoreModel state)
+    // Whatever is unindexed or being applied at the end meets the next random action.
+    private void FollowWithoutReaders()
     {
-        txn.CreateEntry(_random.Next(3) == 0 ? 1 : RowBlock.MinLargeRows);
+        using var leader = Open(_disk.Copy());
+        for (var i = _random.Next(60); i >= 0; i--)
+        {
+            _store.State.TryStopIndexing();
+            Write(leader);
+            foreach (var index in _hiddenIndexes.Order().SkipLast(_random.Next(3) / 2).ToList())
+            {
+                _hiddenIndexes.Remove(index);
+                _store.State.MakeVisible(index);
+            }
+
+            if (_random.Next(5) == 0)
+            {
+                UnindexedApplyCount += IsApplying && !_store.State.IsIndexing ? 1 : 0;
+                ContinueApply();
+            }
+        }
+    }
+
+    private void Append(NodeStore leader, Transaction txn, StoreModel state)
+    {
+        txn.CreateEntry();
         Assert.True(txn.Validate(_nowMs));
         if (txn.Entry is not { } entry)
         {
@@ -132,10 +160,22 @@ internal sealed class RandomHistory : IDisposable
             entry.Replaced = ByteString.Empty;
         }
 
+        if (_hasOldData && entry.KeyCount > 1 && _random.Next(2) == 0)
+        {
+            entry = new Entry(entry) { ListedMutations = { entry.GetMutations() } };
+            entry.PackedRows = entry.KeyOrder = ByteString.Empty;
+        }
+
         entry.SetPosition(term: 1, _store.State.LastIndex + 1);
         var encoded = new EntryBatch { Entries = { entry } }.ToByteString();
-        _store.State.Add(entry);
-        _store.Log.Append(new LogSlice(entry.Index, 1, encoded));
+        var slice = new LogSlice(entry.Index, 1, encoded);
+        leader.State.Add(entry);
+        if (leader != _store)
+        {
+            _store.State.Add(slice);
+        }
+
+        _store.Log.Append(slice);
         _store.Commit(null);
         _log.Add(new LoggedEntry(entry, state));
         _hiddenIndexes.Add(entry.Index);
@@ -222,10 +262,10 @@ internal sealed class RandomHistory : IDisposable
         if (_hasOldData && _store.State.AppliedIndex > 0)
         {
             // The store must derive the counts again, and drop stale rows from the expiry index.
-            var staleRow = ExpiryIndexRow.CreateKey(ExpiryIndexRow.CreateName(expiresAtMs: 1, "k0"u8));
+            var staleRow = ExpiryIndexRow.CreateKey(expiresAtMs: 1, "k0"u8);
             _disk.Apply([
                 new DiskChange(DiskChangeKind.Delete, ColumnFamily.Meta, "counts"u8.ToArray(), []),
-                new DiskChange(DiskChangeKind.Put, _store.State.Cache.Family, staleRow, [])]);
+                new DiskChange(DiskChangeKind.Put, _store.State.Family, staleRow, [])]);
         }
 
         _store = Open(_disk);
@@ -360,7 +400,7 @@ internal sealed class RandomHistory : IDisposable
     {
         AssertHashOfPlainReplay();
         var expected = _log[(int)_store.State.AppliedIndex].State.Keys;
-        var rows = _disk[_store.State.Cache.Family];
+        var rows = _disk[_store.State.Family];
         var indexRowCount = rows.LowerBound([ExpiryIndexRow.Marker + 1]);
         Assert.Equal(
             expected.Where(key => key.Value.ExpiresAtMs > 0)
@@ -368,12 +408,12 @@ internal sealed class RandomHistory : IDisposable
                 .ThenBy(key => key.Value.ExpiresAtMs)
                 .Select(key => ExpiryIndexRow.CreateName(key.Value.ExpiresAtMs, KeyName.ToBytes(key.Key))),
             Enumerable.Range(0, indexRowCount).Select(position => rows[position].Key[1..]));
-        var catalogRowCount = _store.State.GetCatalogAt(_store.State.AppliedIndex).Index > 0 ? 1 : 0;
+        var catalogRowCount = rows.Get(DatabaseCatalog.RowKey) is null ? 0 : 1;
         Assert.Equal(
             expected.Values.Sum(value => 1 + (value.Elements?.Count ?? 0)),
             rows.Count - indexRowCount - catalogRowCount);
 
-        var counts = _store.State.Cache.Entries.AppliedCounts;
+        var counts = StoredCounts.Load(new MemoryEngine(_disk), _store.State.AppliedIndex)!.Value;
         Assert.Equal(
             expected.GroupBy(key => StoreModel.GetNamespace(key.Key), key => key.Value.ExpiresAtMs)
                 .Select(ns => (ns.Key, ns.LongCount(), ns.LongCount(expiresAtMs => expiresAtMs > 0))),

@@ -61,9 +61,9 @@ public sealed class RowBlockTests
                 store.State.MakeVisible(index);
             }
 
-            Assert.True(store.State.BlockBytes > 0);
+            Assert.True(store.State.HasBulkWrites);
             store.State.Apply(3, int.MaxValue);
-            Assert.Equal((0, 3L), (store.State.BlockBytes, store.State.Visible.Read("k777"u8).Position.Index));
+            Assert.Equal((false, 3L), (store.State.HasBulkWrites, store.State.Visible.Read("k777"u8).Position.Index));
         }
 
         using var reopened = NodeStore.Open(folder.Path, "node");
@@ -104,22 +104,24 @@ public sealed class RowBlockTests
     }
 
     [Theory]
-    [InlineData(2, 10, false)] // Watchers see these keys in the order in which they were written.
-    [InlineData(RowBlock.MinLargeRows, 10, true)]
-    [InlineData(3, 1_000_000, true)] // Only packed rows can be split into fragments.
-    public void A_write_to_several_keys_is_packed_if_it_is_large(int keyCount, int valueBytes, bool isPacked)
+    [InlineData(3, "key2")] // Blocked clients are served in this order.
+    [InlineData(RowBlock.MinLargeRows, "key0")]
+    public void A_write_to_several_keys_is_packed_and_keeps_their_order_unless_it_is_large(int keyCount, string first)
     {
         using var store = Open(new MemoryDisk());
         var txn = new Transaction(store.State.LogTail);
         txn.Begin(nowMs: 1);
-        for (var i = 0; i < keyCount; i++)
+        for (var i = keyCount - 1; i >= 0; i--)
         {
-            txn.Put(Encoding.UTF8.GetBytes($"key{i}"), new byte[valueBytes]);
+            txn.Put(Encoding.UTF8.GetBytes($"key{i}"), new byte[10]);
         }
 
         txn.CreateEntry();
 
-        Assert.Equal(isPacked, !txn.Entry!.PackedRows.IsEmpty);
+        var received = Entry.Parser.ParseFrom(txn.Entry!.ToByteString());
+        Assert.False(received.PackedRows.IsEmpty);
+        Assert.Equal(first, received.GetKeyMutations().First().Key.ToStringUtf8());
+        Assert.Equal(keyCount, received.GetKeyMutations().DistinctBy(mutation => mutation.Key).Count());
     }
 
     private static NodeStore Open(MemoryDisk disk)

@@ -108,7 +108,7 @@ public sealed class ScrubTests : IDisposable
         Put(ColumnFamily.StateA, "a"u8, new byte[StateRow.HeaderBytes]);
         var original = HashAllRanges();
 
-        Put(ColumnFamily.StateA, ExpiryIndexRow.CreateKey(ExpiryIndexRow.CreateName(1, "gone"u8)), []);
+        Put(ColumnFamily.StateA, ExpiryIndexRow.CreateKey(1, "gone"u8), []);
 
         Assert.Equal(original, HashAllRanges());
     }

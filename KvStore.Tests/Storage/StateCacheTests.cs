@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Google.Protobuf;
 using KvStore.Storage;
 using KvStore.Tests.Simulation;
 
@@ -31,6 +32,8 @@ public sealed class StateCacheTests
                     Assert.Fail($"Seed {seed}, step {step}: {e}");
                 }
             }
+
+            Assert.Equal(!hasOldData, history.UnindexedApplyCount > 0);
         }
     }
 
@@ -45,11 +48,59 @@ public sealed class StateCacheTests
 
         await Task.WhenAll(
             writer,
-            StartThread(() => ReadUntil(writer, store.State.Visible, states, new Random(1))),
-            StartThread(() => ReadUntil(writer, store.State.Visible, states, new Random(2))),
-            StartThread(() => ReadUntil(writer, store.State.LogTail, states, new Random(3))));
+            StartThread(() => ReadUntil(() => writer.IsCompleted, store.State.Visible, states, new Random(1))),
+            StartThread(() => ReadUntil(() => writer.IsCompleted, store.State.Visible, states, new Random(2))),
+            StartThread(() => ReadUntil(() => writer.IsCompleted, store.State.LogTail, states, new Random(3))));
 
         Assert.True(store.State.CacheUsage.Evictions > 0);
+    }
+
+    [Fact]
+    public async Task Concurrent_readers_miss_no_write_while_a_follower_keeps_dropping_its_index()
+    {
+        using var folder = new TemporaryFolder();
+        using var store = NodeStore.Open(new RocksDbEngine(folder.Path), "node", Random.Shared, cacheBytes: 20_000);
+        store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
+        var states = new ConcurrentDictionary<long, StoreModel> { [0] = StoreModel.Empty };
+        var (visibleIndex, unindexedApplyCount) = (0L, 0);
+        using var leader = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", Random.Shared);
+        var writer = StartThread(() => WriteEntries(leader, states, Follow));
+
+        await Task.WhenAll(writer, StartThread(() => Read(seed: 1)), StartThread(() => Read(seed: 2)));
+
+        Assert.InRange(unindexedApplyCount, 1, int.MaxValue);
+
+        // A reader waits for a few entries, and then comes at any point of the next one.
+        void Read(int seed)
+        {
+            var random = new Random(seed);
+            while (!writer.IsCompleted)
+            {
+                var awaitedIndex = Volatile.Read(ref visibleIndex) + random.Next(12);
+                SpinWait.SpinUntil(() => Volatile.Read(ref visibleIndex) >= awaitedIndex || writer.IsCompleted);
+                var expectedIndex = Volatile.Read(ref visibleIndex);
+                Assert.InRange(store.State.Cache.Entries.VisibleIndex, expectedIndex, long.MaxValue);
+                var remainingReads = 3;
+                ReadUntil(() => remainingReads-- == 0, store.State.Visible, states, random);
+            }
+        }
+
+        void Follow(LogSlice slice)
+        {
+            store.State.TryStopIndexing();
+            store.State.Add(slice);
+            store.Log.Append(slice);
+            store.Commit(hardState: null);
+            store.State.MakeVisible(slice.LastIndex);
+            Volatile.Write(ref visibleIndex, slice.LastIndex);
+            if (slice.LastIndex % 3 == 0)
+            {
+                store.State.TryStopIndexing();
+                store.State.BeginApply(slice.LastIndex, maxEntries: 10, out _)();
+                store.State.EndApply();
+                unindexedApplyCount += store.State.IsIndexing ? 0 : 1;
+            }
+        }
     }
 
     [Fact]
@@ -93,7 +144,8 @@ public sealed class StateCacheTests
     private static Task StartThread(Action action) =>
         Task.Factory.StartNew(action, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
 
-    private static void WriteEntries(NodeStore store, ConcurrentDictionary<long, StoreModel> states)
+    private static void WriteEntries(
+        NodeStore store, ConcurrentDictionary<long, StoreModel> states, Action<LogSlice>? replicate = null)
     {
         var random = new Random(0);
         while (store.State.LastIndex < 2_000)
@@ -106,6 +158,7 @@ public sealed class StateCacheTests
             if (txn.Entry is { } entry)
             {
                 entry.SetPosition(term: 1, index);
+                replicate?.Invoke(new LogSlice(index, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
                 store.State.Add(entry); // The log on disk plays no part in reads.
                 store.State.MakeVisible(index);
                 if (random.Next(4) == 0)
@@ -117,10 +170,10 @@ public sealed class StateCacheTests
     }
 
     private static void ReadUntil(
-        Task writer, KeySource source, ConcurrentDictionary<long, StoreModel> states, Random random)
+        Func<bool> isDone, KeySource source, ConcurrentDictionary<long, StoreModel> states, Random random)
     {
         var txn = new Transaction(source);
-        while (!writer.IsCompleted)
+        while (!isDone())
         {
             txn.Begin(nowMs: 1);
             try

@@ -203,7 +203,9 @@ public sealed class NodeStore : IDisposable
     /// <summary>Returns the entry at an index, or null if the index is past the end of the log.</summary>
     /// <exception cref="StorageException">The entry is missing from the log.</exception>
     public Entry? ReadEntry(long index) =>
-        index > State.LastIndex ? null : State.Entries.Find(index)?.Entry ?? Log.ReadEntry(index);
+        index > State.LastIndex
+            ? null
+            : (State.IsIndexing ? State.Entries.Find(index)?.Entry : null) ?? Log.ReadEntry(index);
 
     /// <summary>Opens a snapshot of the state machine at the applied index, for transfer to another node.</summary>
     /// <param name="chunkBytes">The approximate size of each chunk.</param>
@@ -239,7 +241,7 @@ public sealed class NodeStore : IDisposable
     }
 
     /// <inheritdoc cref="IStorageEngine.MeasureDisk"/>
-    public DiskUsage? MeasureDisk() => _engine.MeasureDisk(State.Cache.Family);
+    public DiskUsage? MeasureDisk() => _engine.MeasureDisk(State.Family);
 
     /// <inheritdoc cref="IStorageEngine.SetShortOfSpace"/>
     public void SetShortOfSpace(bool isShort) => _engine.SetShortOfSpace(isShort);

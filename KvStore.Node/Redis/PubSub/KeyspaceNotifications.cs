@@ -40,7 +40,7 @@ internal static class KeyspaceNotifications
         {
             var upcomingIndex = raft.ApplicableIndex + 1;
             var isWanted =
-                hadCaughtUp && broker.MayHaveKeyspaceSubscribers && store.State.Visible.LastEventIndex >= nextIndex;
+                hadCaughtUp && broker.MayHaveKeyspaceSubscribers && store.State.LastEventIndex >= nextIndex;
             hadCaughtUp = catchUp.HasCaughtUp;
             nextIndex = isWanted ? Math.Min(nextIndex, upcomingIndex) : upcomingIndex;
             return nextIndex <= raft.ApplicableIndex;

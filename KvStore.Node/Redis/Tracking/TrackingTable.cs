@@ -36,6 +36,7 @@ internal sealed class TrackingTable
     {
         _budget = budget;
         store.State.OnVisible = EnqueueVisibleEntry;
+        store.State.IsObserved = () => _clientCount > 0;
     }
 
     /// <summary>Starts tracking for a client, or picks up its new options.</summary>

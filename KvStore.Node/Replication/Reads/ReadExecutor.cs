@@ -29,6 +29,11 @@ internal sealed class ReadExecutor(
         where THandler : ICommandHandler
     {
         ticket = coordinator.BeginRead();
+        if (mode == ExecutionMode.Inline && !state.IsIndexing)
+        {
+            return ExecutionMode.ThreadPool; // Indexing takes long, and can wait for the disk.
+        }
+
         txn.BeginAt(ticket.NowUs);
         var result = runner.Run(ref handler, txn, mode);
         txn.CloseTrees();
@@ -117,13 +122,13 @@ internal sealed class ReadExecutor(
 
     private void Continue(Read read, ExecutionMode mode)
     {
-        if (mode == ExecutionMode.Inline)
+        if (mode == ExecutionMode.Inline && state.IsIndexing)
         {
             RunOptimistically(read, mode);
         }
-        else if (mode == ExecutionMode.ThreadPool)
+        else if (mode is ExecutionMode.Inline or ExecutionMode.ThreadPool)
         {
-            _ = runner.StartAsync(mode, () => RunOptimistically(read, mode));
+            _ = runner.StartAsync(ExecutionMode.ThreadPool, () => RunOptimistically(read, ExecutionMode.ThreadPool));
         }
         else if (read.MustSettle)
         {

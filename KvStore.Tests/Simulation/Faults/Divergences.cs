@@ -116,13 +116,13 @@ internal sealed class Divergences(World world)
     }
 
     private static string ReadRow(Machine machine, byte[] key) =>
-        machine.Store is { } store && machine.Disk[store.State.Cache.Family].Get(key) is { } row
+        machine.Store is { } store && machine.Disk[store.State.Family].Get(key) is { } row
             ? Encoding.UTF8.GetString(row.AsSpan(StateRow.HeaderBytes))
             : "";
 
     private static void WriteRow(Machine machine, byte[] key, string value, long expiresAtMs)
     {
-        var family = machine.Store!.State.Cache.Family;
+        var family = machine.Store!.State.Family;
         var row = new ArrayBufferWriter<byte>();
         new StateRow(key, Index: 0, Encoding.UTF8.GetBytes(value), expiresAtMs).Encode(row);
         machine.Disk[family].Apply(new DiskChange(DiskChangeKind.Put, family, key, row.WrittenSpan.ToArray()));

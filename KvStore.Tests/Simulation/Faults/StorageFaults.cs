@@ -27,7 +27,7 @@ internal static class StorageFaults
         var machine = fault.Victim;
         var family = fault.Random.OneIn(3)
             ? fault.Random.Pick(ColumnFamily.Log, ColumnFamily.Meta)
-            : machine.Store?.State.Cache.Family ?? ColumnFamily.StateA;
+            : machine.Store?.State.Family ?? ColumnFamily.StateA;
         var rows = machine.Disk[family];
         if (rows.Count == 0 || !TryStartDamage(fault))
         {

@@ -501,7 +501,13 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         _syncCountBeforeIteration = Disk.SyncCount;
         try
         {
+            var appliedIndex = replica.Store.State.IsIndexing ? long.MaxValue : replica.Store.State.AppliedIndex;
             var delay = replica.RunIteration();
+            if (replica.Store.State is { IsIndexing: false } state && state.AppliedIndex > appliedIndex)
+            {
+                world.Count("unindexed apply");
+            }
+
             _syncEndsAt = world.Time.Now + ElapsedSyncTime;
             EndIteration();
             world.Count("step");

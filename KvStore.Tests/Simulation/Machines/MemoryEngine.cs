@@ -79,6 +79,10 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     public void Commit(IStorageBatch batch, bool sync)
     {
         ThrowIfWriteFails((Batch)batch);
+        if (batch is Batch { IsSorted: true, Changes.Count: 0 })
+        {
+            throw new StorageException("RocksDB refuses to ingest no files.");
+        }
 
         // RocksDB ingests a sorted batch as SST files, which are always synced.
         if (sync || ((Batch)batch).IsSorted)

@@ -58,6 +58,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
         "abandoned key deleted",
         "cache eviction",
         "row loaded",
+        "unindexed apply",
         "long-running command",
         "fragment Last",
         "fragment Cancel",

@@ -104,11 +104,6 @@ internal sealed record SimulatedCommand(
         {
             ExecuteOperation(txn, key, operation);
         }
-
-        if (Id % 3 == 0)
-        {
-            txn.CreateEntry(minPackedRows: 1); // Exercises the block format, which normally takes many rows.
-        }
     }
 
     private void ExecuteOperation(Transaction txn, string key, KeyOperation operation)

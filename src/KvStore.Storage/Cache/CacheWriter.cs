@@ -8,8 +8,8 @@ internal sealed class CacheWriter(StateCache cache)
 {
     private readonly UnappliedEntries _entries = cache.Entries;
     private readonly CacheTable _table = cache.Table;
-    private readonly KeyChangeTracker _changes = cache.Changes;
     private readonly List<CacheItem> _addedItems = []; // A buffer for the items of the entry that is being added.
+    private KeyChangeTracker _changes = cache.Changes;
 
     public StateCache Cache { get; } = cache;
 
@@ -46,6 +46,25 @@ internal sealed class CacheWriter(StateCache cache)
         Cache.ExpiryTree.Changes = added;
         _entries.Add(added);
         _changes.EndChange();
+    }
+
+    /// <summary>
+    /// Appends entries to a cache of which nobody has read a key yet. That is no change for a transaction, even if it
+    /// has begun. Any thread may call it while the loop does not use this object.
+    /// </summary>
+    public void Fill(IEnumerable<Entry> entries, long visibleIndex)
+    {
+        _changes = new KeyChangeTracker(cacheBytes: 0);
+        foreach (var entry in entries)
+        {
+            Add(entry);
+            if (entry.Index <= visibleIndex)
+            {
+                MakeVisible(_entries.Tail);
+            }
+        }
+
+        _changes = Cache.Changes;
     }
 
     /// <summary>Makes all writes of an entry visible atomically.</summary>
@@ -215,7 +234,7 @@ internal sealed class CacheWriter(StateCache cache)
             {
                 var id = new TreeId(prefix.ToArray());
                 var startsEmpty = added.Entry.NewCollections?.Contains(id.Prefix) == true && !_table.IsFull;
-                tree = new CachedTree(id, _changes.Sequence, startsEmpty);
+                tree = new CachedTree(id, Cache.Changes.Sequence, startsEmpty);
                 _table.Set(tree, current: null);
             }
 

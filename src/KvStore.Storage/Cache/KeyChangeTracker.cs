@@ -25,6 +25,7 @@ internal sealed class KeyChangeTracker(long cacheBytes)
 
     private long _sequence;
     private long _changeAllSequence;
+    private long _changeReservedSequence;
     private long _flushSequence;
     private long _appendSequence;
 
@@ -48,6 +49,13 @@ internal sealed class KeyChangeTracker(long cacheBytes)
             && Volatile.Read(ref _changeAllSequence) <= since;
     }
 
+    /// <summary>Like <see cref="IsUnchanged"/>, for a reserved collection, whose changes are always tracked.</summary>
+    public bool IsReservedUnchanged(int hash, long since)
+    {
+        Volatile.ReadBarrier();
+        return Volatile.Read(ref GetStripe(hash)) <= since && Volatile.Read(ref _changeReservedSequence) <= since;
+    }
+
     /// <summary>Returns whether a deletion of all keys has started after a sequence number.</summary>
     public bool HasFlushed(long since) => Volatile.Read(ref _flushSequence) > since;
 
@@ -67,8 +75,13 @@ internal sealed class KeyChangeTracker(long cacheBytes)
     /// <summary>Marks all keys as being deleted.</summary>
     public void BeginFlush() => Volatile.Write(ref _flushSequence, _sequence + 1);
 
-    /// <summary>Marks everything as changing, for a log truncation or a snapshot installation.</summary>
-    public void BeginChangeAll() => Volatile.Write(ref _changeAllSequence, _sequence + 1);
+    /// <summary>Marks everything as changing, because the cache is being replaced.</summary>
+    /// <param name="includesReserved">False if the reserved collections stay as they are.</param>
+    public void BeginChangeAll(bool includesReserved)
+    {
+        Volatile.Write(ref _changeAllSequence, _sequence + 1);
+        Volatile.Write(ref _changeReservedSequence, includesReserved ? _sequence + 1 : _changeReservedSequence);
+    }
 
     /// <summary>Completes the change in progress and advances <see cref="Sequence"/>.</summary>
     public void EndChange() => Volatile.Write(ref _sequence, _sequence + 1);

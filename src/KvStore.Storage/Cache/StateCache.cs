@@ -5,8 +5,8 @@ namespace KvStore.Storage;
 /// what this node reads as fits its budget. A read that it cannot answer goes to the storage engine.
 /// </summary>
 /// <remarks>
-/// Any thread may read. Truncating the log or installing a snapshot replaces the whole object; see
-/// <see cref="IsRetired"/>. The replication loop changes it through a <see cref="CacheWriter"/>.
+/// Any thread may read. Truncating the log, installing a snapshot or emptying the cache replaces the whole object; see
+/// <see cref="IsRetired"/>. Entries reach it through a <see cref="CacheWriter"/>.
 /// </remarks>
 /// <param name="family">The column family that holds the state machine.</param>
 internal sealed class StateCache(

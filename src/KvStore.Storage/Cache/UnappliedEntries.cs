@@ -55,8 +55,8 @@ internal sealed class UnappliedEntries
         set => Volatile.Write(ref field, value);
     }
 
-    /// <summary>The index of the last added entry that has keyspace events, or 0. Read it on the loop.</summary>
-    public long LastEventIndex { get; private set; }
+    /// <summary>The total size of the entries.</summary>
+    public long Bytes { get; private set; }
 
     public NamespaceCounts AppliedCounts { get; private set; }
 
@@ -143,11 +143,7 @@ internal sealed class UnappliedEntries
     /// <summary>Appends an entry, which readers of the log tail can then find.</summary>
     public void Add(UnappliedEntry added)
     {
-        if (!added.Entry.Events.IsEmpty)
-        {
-            LastEventIndex = added.Index;
-        }
-
+        Bytes += added.Entry.DataBytes;
         if (added.Entry.DeletesAll)
         {
             _lastFlush = added;
@@ -201,6 +197,7 @@ internal sealed class UnappliedEntries
         foreach (var entry in Items[..count])
         {
             entry.Older = null;
+            Bytes -= entry.Entry.DataBytes;
         }
 
         _entries.RemoveRange(0, count);

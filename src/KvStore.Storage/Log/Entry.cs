@@ -74,7 +74,7 @@ public sealed partial class Entry
     /// <see cref="GetRow"/> instead.
     /// </summary>
     internal IEnumerable<Mutation> GetMutations() =>
-        ListedMutations.Count > 0 ? ListedMutations : Enumerable.Range(0, RowCount).Select(GetMutation);
+        ListedMutations.Count > 0 ? ListedMutations : GetMutations(RowCount);
 
     /// <summary>
     /// Returns the mutations of top-level keys. These include every modified collection, because a change to an element
@@ -82,7 +82,7 @@ public sealed partial class Entry
     /// </summary>
     public IEnumerable<Mutation> GetKeyMutations() => ListedMutations.Count > 0
         ? ListedMutations.Where(mutation => !ElementRow.IsElementKey(mutation.Key.Span))
-        : Enumerable.Range(0, KeyCount).Select(GetMutation);
+        : GetMutations(KeyCount);
 
     /// <summary>
     /// Returns the mutations, with each chunked string that the entry holds in full as one mutation of a plain string.
@@ -121,17 +121,8 @@ public sealed partial class Entry
         return isFound ? DatabaseCatalog.Decode(GetRow(position), Term) : null;
     }
 
-    /// <summary>Sets the index and the term of the entry and of its mutations.</summary>
-    public void SetPosition(long term, long index)
-    {
-        Index = index;
-        Term = term;
-        for (var i = 0; i < ListedMutations.Count; i++)
-        {
-            ListedMutations[i].Index = index;
-            ListedMutations[i].Term = term;
-        }
-    }
+    /// <summary>Sets the term and the index.</summary>
+    public void SetPosition(long term, long index) => (Term, Index) = (term, index);
 
     private RowBlock? CreateBlock()
     {
@@ -182,6 +173,9 @@ public sealed partial class Entry
 
         return strings;
     }
+
+    private IEnumerable<Mutation> GetMutations(int count) =>
+        Enumerable.Range(0, count).Select(i => GetMutation(i < KeyOrder.Length ? KeyOrder[i] : i));
 
     private Mutation GetMutation(int position)
     {

@@ -23,6 +23,11 @@ internal static class EntryValidator
             ThrowIf(summary.ExpiresAtMs < 0 || summary.FieldExpiryMs < 0, "a key has a negative expiry");
         }
 
+        foreach (var position in entry.KeyOrder.Span)
+        {
+            ThrowIf(position >= keyCount || entry.KeyOrder.Length != keyCount, "the order of the keys is invalid");
+        }
+
         for (var i = keyCount; i < entry.RowCount; i++)
         {
             ThrowIf(entry.Block!.GetKey(i).Length < ElementRow.PrefixBytes, "an element has no collection ID");

@@ -30,8 +30,10 @@ public readonly record struct LogSlice(long FirstIndex, int Count, ByteString Ba
         return new LogSlice(first, count, UnsafeByteOperations.UnsafeWrap(Batch.Memory[start..end]));
     }
 
+    internal IList<Entry> Decode() => EntryBatch.Parser.ParseFrom(Batch.Span).Entries;
+
     /// <summary>Decodes only the last entry.</summary>
-    internal Entry DecodeLast() => EntryBatch.Parser.ParseFrom(Slice(LastIndex, LastIndex).Batch).Entries[0];
+    internal Entry DecodeLast() => Slice(LastIndex, LastIndex).Decode()[0];
 
     private static void SkipEntries(CodedInputStream input, long count)
     {

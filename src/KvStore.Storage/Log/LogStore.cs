@@ -59,6 +59,9 @@ public sealed class LogStore
     /// <summary>The applied index as of the last fsync. A restart needs all entries after it.</summary>
     internal long DurableAppliedIndex { get; set; }
 
+    /// <summary>The last rows of the log, which include the unapplied ones that were not found at startup.</summary>
+    internal IReadOnlyList<LogSlice> RecentRows => _recentRows;
+
     /// <summary>Follows the large writes in the log.</summary>
     internal FragmentAssembler Fragments { get; } = new();
 
@@ -266,7 +269,7 @@ public sealed class LogStore
     }
 
     private static IEnumerable<Entry> DecodeEntries(LogSlice row, long from) =>
-        EntryBatch.Parser.ParseFrom(row.Batch).Entries.SkipWhile(entry => entry.Index < from);
+        row.Decode().SkipWhile(entry => entry.Index < from);
 
     private static TermStart DecodeTermStart(ReadOnlySpan<byte> value) =>
         new(BinaryPrimitives.ReadInt64BigEndian(value), BinaryPrimitives.ReadInt64BigEndian(value[sizeof(long)..]));

@@ -14,7 +14,13 @@ internal static class ExpiryIndexRow
         CreateName(StoredKey.GetNamespace(storedKey), expiresAtMs, storedKey);
 
     /// <summary>Returns the row's key in the state machine.</summary>
-    public static byte[] CreateKey(ReadOnlySpan<byte> name) => [Marker, .. name];
+    public static byte[] CreateKey(long expiresAtMs, ReadOnlySpan<byte> storedKey)
+    {
+        var prefix = storedKey[..(StoredKey.GetNamespace(storedKey) == 0 ? 0 : StoredKey.MaxPrefixBytes)];
+        Span<byte> time = stackalloc byte[sizeof(long)];
+        BinaryPrimitives.WriteInt64BigEndian(time, expiresAtMs);
+        return [Marker, .. prefix, .. time, .. storedKey];
+    }
 
     /// <summary>Extracts the stored key that a row lists from the row's name.</summary>
     public static ReadOnlyMemory<byte> GetKey(ReadOnlyMemory<byte> name) =>

@@ -1,26 +1,45 @@
 namespace KvStore.Storage;
 
-/// <summary>
-/// Consecutive entries on their way into the state machine. Only the last write to each row reaches the engine.
-/// </summary>
-/// <param name="writer">The writer of the cache that holds the entries.</param>
-/// <param name="sortedBatch">For bulk writes, the SST files that are ingested, which is several times faster.</param>
-/// <param name="storesCounts">Whether the counts that the entries carry are known to be right.</param>
-internal sealed class ApplyBatch(
-    CacheWriter writer, UnappliedEntry[] entries, IStorageBatch batch, IStorageBatch? sortedBatch, bool storesCounts)
+/// <summary>Consecutive entries on their way into the state machine, indexed or not.</summary>
+/// <param name="writer">The writer of the current cache.</param>
+/// <param name="batch">Receives the applied index, and all that is not ingested.</param>
+/// <param name="writes">Empty, and not otherwise in use until the batch is disposed.</param>
+internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, IStorageBatch batch, NetWrites writes)
     : IDisposable
 {
+    private readonly NamespaceCounts _countsBefore = writer.Cache.Entries.AppliedCounts;
+    private IStorageBatch? _sortedBatch;
+
     public CacheWriter Writer => writer;
 
-    public UnappliedEntry[] Entries => entries;
+    /// <summary>The entries, if they are indexed.</summary>
+    public UnappliedEntry[] Entries { get; init; } = [];
 
-    public long LastIndex => entries[^1].Index;
+    /// <summary>The entries, if they are not. They are then ordinary.</summary>
+    public List<LogSlice> Slices { get; init; } = [];
 
-    /// <summary>The trees that <see cref="WriteRows"/> has prepared for the commit.</summary>
+    /// <summary>The number or the size of the rows from which they are ingested as SST files. Both positive.</summary>
+    public required (int Rows, long Bytes) MinIngested { get; init; }
+
+    /// <summary>Whether the counts before the entries are known to be right.</summary>
+    public bool StoresCounts { get; init; } = true;
+
+    public long LastIndex => Entries is [.., var last] ? last.Index : Slices[^1].LastIndex;
+
+    /// <summary>The trees that <see cref="WriteRows"/> has prepared for the commit, if any.</summary>
     public HashSet<CachedTree>? Trees { get; private set; }
 
-    /// <summary>The number of keys that the rows delete because they have expired.</summary>
+    /// <summary>The counts after the entries. <see cref="WriteRows"/> sets it, and the properties below.</summary>
+    public NamespaceCounts Counts { get; private set; }
+
+    /// <inheritdoc cref="NetWrites.ExpiredKeyCount"/>
     public int ExpiredKeyCount { get; private set; }
+
+    /// <summary>The size of the entries.</summary>
+    public long WrittenBytes { get; private set; }
+
+    /// <summary>The sum of their <see cref="Entry.ReplacedBytes"/>.</summary>
+    public long ReplacedBytes { get; private set; }
 
     /// <summary>Whether a snapshot was installed while the rows were being written.</summary>
     public bool IsObsolete { get; set; }
@@ -29,35 +48,27 @@ internal sealed class ApplyBatch(
     public void WriteRows()
     {
         var family = Writer.Cache.Family;
-        Trees = Writer.BeginApply(entries);
-        if (Array.Exists(entries, static entry => entry.Entry.DeletesAll))
+        var deletesAll = Array.Exists(Entries, static entry => entry.Entry.DeletesAll);
+        if (deletesAll)
         {
             batch.DeleteRange(family, [], [ElementRow.Marker]);
             batch.DeleteRange(family, ElementRow.ReservedEnd, StoredKey.UpperBound);
         }
 
-        var indexRows = new List<Row>();
-        var rows = new List<StateRow>(entries.Sum(static entry => entry.Entry.RowCount));
-        foreach (var entry in entries)
-        {
-            if (entry.ChangesKeyspace)
-            {
-                TreeId.ExpiryIndex.CollectWrites(entry.Entry, indexRows);
-            }
+        Trees = Entries is [] ? null : Writer.BeginApply(Entries);
+        writes.Begin(deletesAll ? default : _countsBefore, Entries.Sum(static entry => entry.Entry.RowCount));
+        Array.ForEach(Entries, entry => Add(entry.Entry));
+        Slices.ForEach(Add);
+        (Counts, ExpiredKeyCount) = (writes.Counts, writes.ExpiredKeyCount);
 
-            for (var i = 0; i < entry.Entry.RowCount; i++)
-            {
-                rows.Add(entry.Entry.GetRow(i));
-                ExpiredKeyCount += rows[^1].IsExpiration ? 1 : 0;
-            }
-        }
+        var (rowCount, bytes) = writes.Measure();
+        var isIngested = rowCount >= MinIngested.Rows || bytes >= MinIngested.Bytes;
+        _sortedBatch = isIngested ? engine.CreateSortedBatch(family, ElementRow.Marker) : null;
+        writes.WriteTo(_sortedBatch ?? batch, family);
+        writes.Clear();
+        _sortedBatch?.Seal();
 
-        // Key order also helps regular batches: the memtable is a skip list, and each insert lands near the previous
-        // one. That reduces the skip list search from 17 % to 9 % of a follower's CPU time.
-        PutIndexRows(batch, family, WriteSorter.Sort(indexRows));
-        PutRows(sortedBatch ?? batch, family, WriteSorter.Sort(rows));
-        sortedBatch?.Seal();
-        foreach (var entry in entries)
+        foreach (var entry in Entries)
         {
             for (var i = 0; i < entry.Entry.DroppedCollectionIds.Count; i++)
             {
@@ -67,23 +78,24 @@ internal sealed class ApplyBatch(
         }
 
         batch.Put(ColumnFamily.Meta, MetaRow.AppliedIndexKey, BigEndian.Encode(LastIndex));
-        if (storesCounts)
+        if (StoresCounts)
         {
-            StoredCounts.Put(batch, LastIndex, entries[^1].Counts);
+            StoredCounts.Put(batch, LastIndex, Counts);
         }
     }
 
     /// <summary>Commits the rows and the applied index. They become durable with the next fsync.</summary>
-    public void Commit(IStorageEngine engine)
+    /// <param name="intendedIndex">The end of an interrupted ingestion, of which this batch may be a part.</param>
+    public void Commit(long intendedIndex)
     {
-        if (sortedBatch is not null)
+        if (_sortedBatch is not null)
         {
             // Ingestion is not atomic with the update of the applied index. Record the intent first, so that
             // recovery can finish the apply after a crash between the two.
             using var intent = engine.CreateBatch();
-            intent.Put(ColumnFamily.Meta, MetaRow.ApplyIntentKey, BigEndian.Encode(LastIndex));
+            intent.Put(ColumnFamily.Meta, MetaRow.ApplyIntentKey, BigEndian.Encode(Math.Max(LastIndex, intendedIndex)));
             engine.Commit(intent);
-            engine.Commit(sortedBatch);
+            engine.Commit(_sortedBatch);
         }
 
         engine.Commit(batch, sync: false);
@@ -92,38 +104,36 @@ internal sealed class ApplyBatch(
     public void Dispose()
     {
         batch.Dispose();
-        sortedBatch?.Dispose();
+        _sortedBatch?.Dispose();
     }
 
-    private static void PutIndexRows(IStorageBatch batch, ColumnFamily family, List<Row> rows)
+    private void Add(Entry entry)
     {
-        foreach (var row in rows)
+        WrittenBytes += entry.DataBytes;
+        ReplacedBytes += entry.ReplacedBytes;
+        if (entry.Block is { } block)
         {
-            if (row.IsDeleted)
-            {
-                batch.Delete(family, ExpiryIndexRow.CreateKey(row.Key.Span));
-            }
-            else
-            {
-                batch.Put(family, ExpiryIndexRow.CreateKey(row.Key.Span), []);
-            }
+            writes.Add(block, entry.Index, entry.Replaced.Span);
+        }
+        else if (entry.RowCount > 0)
+        {
+            writes.Add(entry.GetRow(0), entry.Replaced.Span);
         }
     }
 
-    private static void PutRows(IStorageBatch batch, ColumnFamily family, List<StateRow> rows)
+    private void Add(LogSlice slice)
     {
-        var buffer = new ArrayBufferWriter<byte>();
-        foreach (var row in rows)
+        WrittenBytes += slice.Batch.Length;
+        for (var rest = slice.Batch.Memory; !rest.IsEmpty && EncodedEntry.TryRead(ref rest, out var entry);)
         {
-            if (row.IsDeleted)
+            ReplacedBytes += entry.ReplacedBytes;
+            if (entry.Block is { } block)
             {
-                batch.Delete(family, row.Key.Span);
+                writes.Add(block, entry.Index, entry.Replaced.Span);
             }
             else
             {
-                buffer.ResetWrittenCount();
-                row.Encode(buffer);
-                batch.Put(family, row.Key.Span, buffer.WrittenSpan);
+                writes.Add(entry.InlineRow, entry.Replaced.Span);
             }
         }
     }

@@ -50,8 +50,8 @@ internal sealed class KeyIndexer
         _expiringKeys.Sort();
         foreach (var key in _expiringKeys)
         {
-            var name = ExpiryIndexRow.CreateName(key.ExpiresAtMs, _keyBytes.WrittenSpan.Slice(key.Offset, key.Length));
-            batch.Put(family, ExpiryIndexRow.CreateKey(name), []);
+            var storedKey = _keyBytes.WrittenSpan.Slice(key.Offset, key.Length);
+            batch.Put(family, ExpiryIndexRow.CreateKey(key.ExpiresAtMs, storedKey), []);
         }
 
         _expiringKeys.Clear();

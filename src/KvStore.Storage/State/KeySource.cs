@@ -19,21 +19,22 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// <summary>The cluster's format version, which every node can read. See <see cref="FormatVersions"/>.</summary>
     public int Format => state.Format;
 
+    /// <inheritdoc cref="StateMachine.IsIndexing"/>
+    public bool IsIndexing => state.IsIndexing;
+
     /// <inheritdoc cref="StateMachine.Cache"/>
     internal StateCache Cache => state.Cache;
 
+    /// <inheritdoc cref="StateMachine.PartialCache"/>
+    internal StateCache PartialCache => state.PartialCache;
+
     /// <summary>The latest catalog in the view.</summary>
-    public DatabaseCatalog Catalog => Cache.Entries.GetCatalog(includesHidden);
+    public DatabaseCatalog Catalog => PartialCache.Entries.GetCatalog(includesHidden);
 
     /// <inheritdoc cref="StateMachine.DefaultKeyspaceEvents"/>
     internal KeyspaceEventFlags DefaultKeyspaceEvents => state.DefaultKeyspaceEvents;
 
-    /// <summary>
-    /// The index of the last unapplied entry with keyspace events, or a lower one. Read it on the loop.
-    /// </summary>
-    public long LastEventIndex => Cache.Entries.LastEventIndex;
-
-    /// <summary>An object that is replaced whenever the log is truncated or a snapshot is installed.</summary>
+    /// <summary>An object that is replaced with the cache, as when the log is truncated.</summary>
     public object Generation => Cache.Identity;
 
     /// <summary>Pins the view as it is now. Call it on the replication loop, and dispose the result.</summary>
@@ -44,7 +45,7 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
 
     /// <summary>Brings keys that are about to be read into the processor's cache.</summary>
     /// <param name="hashes">The <see cref="StoredKey.Hash"/> of each key.</param>
-    public void Prefetch(ReadOnlySpan<int> hashes) => Cache.Table.Prefetch(hashes);
+    public void Prefetch(ReadOnlySpan<int> hashes) => PartialCache.Table.Prefetch(hashes);
 
     /// <summary>Borrows memory from the cache, which evicts rows to free it, or gives memory back.</summary>
     /// <param name="currentBytes">The result of the previous call for this loan; 0 for a new one.</param>
@@ -64,6 +65,7 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// <param name="fillCache">Whether a key that is read from disk may be cached.</param>
     public ReadResult Read(ReadOnlySpan<byte> key, int hash, bool cacheOnly, bool fillCache)
     {
+        state.OnKeyRead();
         while (true)
         {
             var cache = Cache;
@@ -85,7 +87,10 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// <summary>Returns whether a reserved collection may have changed after a change sequence number.</summary>
     /// <param name="hash">The collection's <see cref="HashCollection"/>.</param>
     /// <param name="since">The start sequence of the transaction that has read the collection.</param>
-    public bool MayHaveChanged(int hash, long since) => !Changes.IsUnchanged(hash, since);
+    public bool MayHaveChanged(int hash, long since) => !Changes.IsReservedUnchanged(hash, since);
+
+    /// <inheritdoc cref="StateMachine.OnKeyRead"/>
+    internal void OnKeyRead() => state.OnKeyRead();
 
     /// <summary>Fills a buffer with the random bytes that make a new collection's ID unique.</summary>
     internal void GenerateId(Span<byte> id) => random.NextBytes(id);

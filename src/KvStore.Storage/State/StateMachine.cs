@@ -7,15 +7,22 @@ namespace KvStore.Storage;
 /// not been applied yet. Each entry is added, made visible and applied, in this order.
 /// </summary>
 /// <remarks>
+/// <para>
 /// Members are for the replication loop unless they are documented as thread-safe. Other threads read through
 /// <see cref="Visible"/> and <see cref="LogTail"/>. An entry is written to the engine before the cache lets go of it,
 /// so a concurrent apply cannot hide a row from a reader.
+/// </para>
+/// <para>
+/// A node on which nobody reads need not index its unapplied entries in the cache (<see cref="TryStopIndexing"/>). The
+/// first reader then does that, on its own thread.
+/// </para>
 /// </remarks>
 [SuppressMessage("Design", "CA1001", Justification = "Only the store may close it, and does so through Close.")]
 public sealed class StateMachine
 {
     // A batch takes several times its size in memory, and a regular one blocks the loop while it is committed.
     private const int MaxBatchBytes = 4 << 20;
+    private const int MaxUnindexedBatchBytes = 16 << 20;
     private const int MaxInlineRows = 2_000; // A batch with more rows is prepared off the replication loop.
 
     // A batch with a large write can exceed MaxBatchBytes. From this size on, it is ingested.
@@ -26,9 +33,19 @@ public sealed class StateMachine
     private readonly LogStore _log;
     private readonly CacheBudget _cacheBudget;
     private readonly CacheCounters _cacheCounters = new();
+    private readonly NetWrites _netWrites = new();
+    private readonly bool _hasStoredCounts;
+    private readonly long _intendedIndex; // The last index of the latest ingestion before the store was opened.
+
+    // While there are unindexed entries, the cache is empty, and this guards them and the cache against a reader.
+    private readonly Lock _indexLock = new();
+    private volatile UnindexedEntries? _unindexed;
+    private bool _isFillIncomplete;
+    private volatile bool _wasKeyRead;
     private volatile StateCache _cache;
     private CacheWriter _writer; // Of _cache, or of an installed snapshot's cache until that is durable.
     private ApplyBatch? _applying;
+    private long _lastBulkIndex;
 
     /// <param name="random">The source of collection IDs.</param>
     /// <param name="cacheBytes">The memory for cached rows.</param>
@@ -45,7 +62,10 @@ public sealed class StateMachine
         var appliedIndex = MetaRow.ReadIndex(engine, MetaRow.AppliedIndexKey);
         var isFamilyB = engine.Get(ColumnFamily.Meta, MetaRow.ActiveFamilyKey) is [1];
         var family = isFamilyB ? ColumnFamily.StateB : ColumnFamily.StateA;
-        _writer = CreateWriter(family, appliedIndex, StoredCounts.Load(engine, family, appliedIndex));
+        var counts = StoredCounts.Load(engine, appliedIndex);
+        _hasStoredCounts = counts is not null;
+        _intendedIndex = MetaRow.ReadIndex(engine, MetaRow.ApplyIntentKey);
+        _writer = CreateWriter(family, appliedIndex, counts ?? default);
         _cache = _writer.Cache;
         Idempotency.Load(engine);
     }
@@ -57,16 +77,22 @@ public sealed class StateMachine
     public KeySource LogTail { get; }
 
     /// <summary>The index of the last entry that has been applied.</summary>
-    public long AppliedIndex => Entries.AppliedIndex;
+    public long AppliedIndex => _writer.Cache.Entries.AppliedIndex;
 
     /// <summary>The index of the last entry that has been added.</summary>
-    public long LastIndex => Entries.LastIndex;
+    public long LastIndex => _unindexed?.LastIndex ?? Entries.LastIndex;
 
     /// <summary>The total size of the entries that have not been applied yet.</summary>
-    public long UnappliedBytes { get; private set; }
+    public long UnappliedBytes => _unindexed?.Bytes ?? Entries.Bytes;
 
-    /// <summary>How much of <see cref="UnappliedBytes"/> belongs to bulk writes.</summary>
-    public long BlockBytes { get; private set; }
+    /// <summary>Whether a bulk write has yet to be applied.</summary>
+    public bool HasBulkWrites => _lastBulkIndex > AppliedIndex;
+
+    /// <summary>The index of the last added entry with keyspace events, even if it was truncated; 0 if none.</summary>
+    public long LastEventIndex { get; private set; }
+
+    /// <summary>Whether the unapplied entries are indexed in the cache. Any reader makes it so. Thread-safe.</summary>
+    public bool IsIndexing => _unindexed is null;
 
     /// <summary>The number of keys that expiration has deleted since the store was opened. Thread-safe.</summary>
     public long ExpiredKeyCount
@@ -92,14 +118,24 @@ public sealed class StateMachine
     /// </summary>
     public Action<Entry?>? OnVisible { get; set; }
 
+    /// <summary>Returns whether <see cref="OnVisible"/> needs each entry now. It may otherwise miss some.</summary>
+    public Func<bool> IsObserved { get; set; } = static () => false;
+
     /// <summary>
     /// The minimum number of rows of bulk writes for a batch to be ingested as SST files. With fewer, creating the
     /// files costs more than it saves. Tests lower the value.
     /// </summary>
     internal int MinIngestRows { get; set; } = 10_000;
 
-    /// <summary>The cache that readers use. A truncation or a snapshot replaces it. Thread-safe.</summary>
-    internal StateCache Cache => _cache;
+    /// <summary>The cache that readers use, with all entries indexed. It can be replaced. Thread-safe.</summary>
+    internal StateCache Cache =>
+        _cache is var cache && _unindexed is null && !cache.IsRetired ? cache : StartIndexing();
+
+    /// <summary>Like <see cref="Cache"/>, but it may lack ordinary entries, and so all keys. Thread-safe.</summary>
+    internal StateCache PartialCache => _cache;
+
+    /// <summary>The column family that readers use. Thread-safe.</summary>
+    internal ColumnFamily Family => _cache.Family;
 
     /// <summary>Tracks changes to both <see cref="Visible"/> and <see cref="LogTail"/>. Thread-safe.</summary>
     internal KeyChangeTracker Changes { get; }
@@ -107,20 +143,30 @@ public sealed class StateMachine
     /// <summary>
     /// The unapplied entries. The loop sees an installed snapshot before it is durable; readers do not.
     /// </summary>
-    internal UnappliedEntries Entries => _writer.Cache.Entries;
+    internal UnappliedEntries Entries => Writer.Cache.Entries;
 
     /// <inheritdoc cref="KeySource.Format"/>
     internal int Format => _log.HardState.Format;
 
     /// <summary>Whether a snapshot has replaced the state machine, but has not been committed yet.</summary>
-    internal bool HasPendingSnapshot => _writer.Cache != _cache;
+    internal bool HasPendingSnapshot => IsIndexing && _writer.Cache != _cache;
 
     /// <summary>The index up to which entries have been applied or are being applied.</summary>
     internal long ApplyingIndex => _applying is { IsObsolete: false } batch ? batch.LastIndex : AppliedIndex;
 
     /// <summary>The column family that receives the next snapshot.</summary>
     internal ColumnFamily InactiveFamily =>
-        _cache.Family == ColumnFamily.StateA ? ColumnFamily.StateB : ColumnFamily.StateA;
+        Family == ColumnFamily.StateA ? ColumnFamily.StateB : ColumnFamily.StateA;
+
+    // The writer, with all entries indexed.
+    private CacheWriter Writer
+    {
+        get
+        {
+            _ = Cache;
+            return _writer;
+        }
+    }
 
     /// <summary>
     /// Adds the next entry to <see cref="LogTail"/>. The caller then passes its encoded form to
@@ -132,15 +178,76 @@ public sealed class StateMachine
     {
         _log.Fragments.Add(entry, fragmentedRows);
         entry.Fragment?.Data = ByteString.Empty; // The assembler has a copy.
-        _writer.Add(entry);
-        CountUnapplied(entry, sign: 1);
+        Writer.Add(entry);
         Idempotency.Add(entry);
+        _lastBulkIndex = IsBulkWrite(entry) ? entry.Index : _lastBulkIndex;
+        LastEventIndex = entry.Events.IsEmpty ? LastEventIndex : entry.Index;
+    }
+
+    /// <summary>Adds encoded entries, like <see cref="Add(Entry, Memory{byte})"/>.</summary>
+    public void Add(LogSlice slice)
+    {
+        lock (_indexLock)
+        {
+            if (_unindexed?.TryAdd(slice) == true)
+            {
+                LastEventIndex = Math.Max(LastEventIndex, _unindexed.LastEventIndex);
+                return;
+            }
+        }
+
+        foreach (var entry in slice.Decode())
+        {
+            Add(entry);
+        }
+    }
+
+    /// <summary>Returns whether a key has been read since the last call.</summary>
+    public bool TakeWasKeyRead() => _wasKeyRead && Interlocked.Exchange(ref _wasKeyRead, false);
+
+    /// <summary>
+    /// Empties the cache, and keeps entries only in their encoded form until a reader or an entry that is not ordinary
+    /// (<see cref="EncodedEntry"/>) comes.
+    /// </summary>
+    /// <returns>False if the unapplied entries, or something in progress, need the cache.</returns>
+    public bool TryStopIndexing()
+    {
+        if (!IsIndexing || _applying is not null || HasPendingSnapshot || IsObserved()
+            || Entries.VisibleIndex != LastIndex)
+        {
+            return false;
+        }
+
+        var unindexed = new UnindexedEntries(AppliedIndex) { VisibleIndex = LastIndex };
+        foreach (var row in _log.RecentRows)
+        {
+            var slice = row.Slice(AppliedIndex + 1, long.MaxValue);
+            if (slice.FirstIndex != unindexed.LastIndex + 1 || !unindexed.TryAdd(slice))
+            {
+                return false;
+            }
+        }
+
+        if (unindexed.LastIndex != LastIndex)
+        {
+            return false;
+        }
+
+        lock (_indexLock)
+        {
+            var counts = Entries.AppliedCounts;
+            _unindexed = unindexed;
+            EmptyCache(AppliedIndex, counts);
+        }
+
+        return true;
     }
 
     /// <summary>Exposes an entry's writes through <see cref="Visible"/>. Does nothing if they are exposed.</summary>
     public void MakeVisible(long index)
     {
-        if (Entries.Find(index) is not { IsVisible: false } target)
+        if ((_unindexed is not null && TryMakeUnindexedVisible(index))
+            || Entries.Find(index) is not { IsVisible: false } target)
         {
             return;
         }
@@ -183,10 +290,14 @@ public sealed class StateMachine
     /// <returns>An action that writes the rows into the batch.</returns>
     public Action BeginApply(long target, int maxEntries, out bool isBulk)
     {
-        Invariant.Check(
-            target <= _log.LastIndex && target <= Entries.VisibleIndex,
-            $"Durability: entry {target} is beyond the log ({_log.LastIndex}) or hidden ({Entries.VisibleIndex}).");
-        return CreateApplyBatch(target, maxEntries, storesCounts: true, out isBulk).WriteRows;
+        lock (_indexLock)
+        {
+            var visibleIndex = _unindexed?.VisibleIndex ?? Entries.VisibleIndex;
+            Invariant.Check(
+                target <= _log.LastIndex && target <= visibleIndex,
+                $"Durability: entry {target} is beyond the log ({_log.LastIndex}) or hidden ({visibleIndex}).");
+            return CreateApplyBatch(target, maxEntries, storesCounts: true, out isBulk).WriteRows;
+        }
     }
 
     /// <summary>Commits the batch that <see cref="BeginApply"/> started and advances the applied index.</summary>
@@ -195,7 +306,10 @@ public sealed class StateMachine
         var batch = _applying!;
         if (!batch.IsObsolete)
         {
-            CommitApply(batch);
+            lock (_indexLock)
+            {
+                CommitApply(batch);
+            }
         }
 
         batch.Dispose();
@@ -203,18 +317,20 @@ public sealed class StateMachine
     }
 
     /// <summary>
-    /// Counts the keys of all databases in the log tail, including expired ones that are still stored.
+    /// Counts the keys of all databases, including expired ones that are still stored. Entries count once they are
+    /// indexed or applied. Thread-safe.
     /// </summary>
     public long CountKeys()
     {
-        var tail = Entries.Tail;
+        var tail = _writer.Cache.Entries.Tail;
         return tail.Counts.Namespaces
             .Where(ns => tail.Catalog.FindDatabase(ns) is not null)
             .Sum(ns => tail.Counts[ns].Keys);
     }
 
     /// <summary>Returns the catalog as of the applied index or of a later entry.</summary>
-    public DatabaseCatalog GetCatalogAt(long index) => Entries.GetCatalogAt(index);
+    public DatabaseCatalog GetCatalogAt(long index) =>
+        IsIndexing ? Entries.GetCatalogAt(index) : _cache.Entries.Tail.Catalog;
 
     /// <summary>Opens a point-in-time view of the visible keyspace. Call it on the replication loop.</summary>
     /// <param name="visibleIndex">The index up to which every entry is visible.</param>
@@ -222,7 +338,8 @@ public sealed class StateMachine
     /// <param name="nowMs">The cluster time against which the view evaluates TTLs.</param>
     public StateView OpenView(long visibleIndex, bool prefixOnly, long nowMs)
     {
-        var entries = _cache.Entries.Copy(entry => entry.IsVisible && (!prefixOnly || entry.Index <= visibleIndex));
+        OnKeyRead();
+        var entries = Cache.Entries.Copy(entry => entry.IsVisible && (!prefixOnly || entry.Index <= visibleIndex));
         return new StateView(_engine.OpenView(_cache.Family), entries)
         {
             Index = visibleIndex,
@@ -250,6 +367,15 @@ public sealed class StateMachine
         };
     }
 
+    /// <summary>Notes that a client reads on this node. Thread-safe.</summary>
+    internal void OnKeyRead()
+    {
+        if (!_wasKeyRead)
+        {
+            _wasKeyRead = true;
+        }
+    }
+
     /// <inheritdoc cref="IStorageEngine.OpenReader"/>
     internal IStorageReader OpenReader() => _engine.OpenReader();
 
@@ -261,18 +387,20 @@ public sealed class StateMachine
     /// </summary>
     internal LogBounds Recover()
     {
+        var knowsCounts = _hasStoredCounts;
         var bounds = _log.Load(AppliedIndex, entry =>
         {
+            // For an entry from before format 2, what it replaces is read from the disk, which may have it already.
+            knowsCounts &= entry is not { Replaced.IsEmpty: true, KeyCount: > 0 } || entry.Index > _intendedIndex;
             Add(entry);
             MakeVisible(entry.Index); // Simulated lag does not survive a restart.
         });
 
         // After a crash during ingestion, the state machine may contain rows past the applied index. Finish that apply.
-        var intendedIndex = MetaRow.ReadIndex(_engine, MetaRow.ApplyIntentKey);
-        if (AppliedIndex < intendedIndex)
+        Apply(_intendedIndex, int.MaxValue, storesCounts: knowsCounts);
+        if (!knowsCounts)
         {
-            Apply(intendedIndex, int.MaxValue, storesCounts: false); // The counts may include such rows twice.
-            RebuildCache(LastIndex, StoredCounts.Recompute(_engine, _cache.Family, AppliedIndex));
+            RebuildCache(LastIndex, StoredCounts.Recompute(_engine, Family, AppliedIndex));
         }
 
         // The inactive family may hold a partial snapshot, or the state machine that a snapshot replaced.
@@ -296,6 +424,7 @@ public sealed class StateMachine
     {
         var truncated = Entries.Copy(entry => entry.Index > lastIndex);
         RebuildCache(lastIndex, Entries.AppliedCounts);
+        _lastBulkIndex = Math.Min(_lastBulkIndex, lastIndex);
         truncated.ForEach(entry => Idempotency.Remove(entry.IdempotencyKey, entry.Index));
         return truncated;
     }
@@ -305,6 +434,7 @@ public sealed class StateMachine
     /// </summary>
     internal void SwitchToSnapshot(long index, NamespaceCounts counts, List<IdempotencyRow> idempotencyRows)
     {
+        _ = Cache; // Until then, they need the entries.
         var batch = _batch.Changes;
         Idempotency.Replace(batch, idempotencyRows);
         batch.Put(ColumnFamily.Meta, MetaRow.ActiveFamilyKey, [(byte)(InactiveFamily - ColumnFamily.StateA)]);
@@ -313,8 +443,6 @@ public sealed class StateMachine
         StoredCounts.Put(batch, index, counts);
         _writer = CreateWriter(InactiveFamily, index, counts);
         _applying?.IsObsolete = true;
-        UnappliedBytes = 0;
-        BlockBytes = 0;
     }
 
     /// <summary>Shows readers the snapshot that a commit has made durable, if there is one.</summary>
@@ -354,6 +482,17 @@ public sealed class StateMachine
             $"Log Matching: cannot apply up to {target}; the applied index is {AppliedIndex}, the last {LastIndex}.");
 
         var batch = _engine.CreateBatch();
+        if (_unindexed is { } unindexed)
+        {
+            var slices = unindexed.Take(Math.Min(target, AppliedIndex + maxEntries), MaxUnindexedBatchBytes);
+            isBulk = slices.Sum(static slice => slice.Batch.Length) > MaxInlineRows * RowBlock.HeaderBytes;
+            _applying = new ApplyBatch(_engine, _writer, batch, _netWrites)
+            {
+                Slices = slices,
+                MinIngested = (MinIngestRows, MaxBatchBytes),
+            };
+            return _applying;
+        }
 
         // A run of fragments is a batch of its own, whatever its size.
         var isRun = Entries.Items[0].Entry.Fragment is not null;
@@ -387,51 +526,94 @@ public sealed class StateMachine
         }
 
         var isIngested = (bulkRowCount >= MinIngestRows || bytes >= MinIngestBytes) && !deletesAll;
-        var sortedBatch = isIngested ? _engine.CreateSortedBatch(_cache.Family, ElementRow.Marker) : null;
         isBulk = isIngested || rowCount > MaxInlineRows || bytes >= MinIngestBytes;
-        _applying = new ApplyBatch(_writer, candidates[..count].ToArray(), batch, sortedBatch, storesCounts);
+        _applying = new ApplyBatch(_engine, _writer, batch, _netWrites)
+        {
+            Entries = candidates[..count].ToArray(),
+            MinIngested = (isIngested ? 1 : int.MaxValue, long.MaxValue),
+            StoresCounts = storesCounts,
+        };
         return _applying;
     }
 
     private void CommitApply(ApplyBatch batch)
     {
-        var count = batch.Entries.Length;
+        var count = (int)(batch.LastIndex - AppliedIndex);
         Invariant.Check(
-            batch.LastIndex == AppliedIndex + count && Entries.Find(batch.LastIndex)?.Entry == batch.Entries[^1].Entry,
-            $"Log Matching: the {count} entries up to {batch.LastIndex} do not follow the applied {AppliedIndex}.");
+            batch.Entries is not [.., var last]
+                || (count == batch.Entries.Length && Entries.Find(batch.LastIndex)?.Entry == last.Entry),
+            $"Log Matching: the entries up to {batch.LastIndex} do not follow the applied {AppliedIndex}.");
 
-        // A truncation of later entries may have replaced the cache. The new one must then be prepared as well.
-        var trees = batch.Writer == _writer ? batch.Trees! : _writer.BeginApply(Entries.Items[..count]);
-        batch.Commit(_engine);
+        // A truncation of later entries may have replaced the cache, or a reader may have filled it.
+        var trees = !IsIndexing ? null
+            : batch.Writer == _writer && batch.Trees is { } prepared ? prepared
+            : _writer.BeginApply(Entries.Items[..count]);
+        batch.Commit(_intendedIndex);
         _log.OnApplied(batch.LastIndex);
         ExpiredKeyCount += batch.ExpiredKeyCount;
-        var unappliedBytes = UnappliedBytes;
-        var replacedBytes = 0L;
-        foreach (var entry in batch.Entries)
-        {
-            CountUnapplied(entry.Entry, sign: -1);
-            replacedBytes += entry.Entry.ReplacedBytes;
-        }
-
-        _engine.OnApplied(_cache.Family, writtenBytes: unappliedBytes - UnappliedBytes, replacedBytes);
+        _engine.OnApplied(Family, batch.WrittenBytes, batch.ReplacedBytes);
 
         // This must follow the commit, because readers check the cache first and the engine second.
-        _writer.EndApply(count, trees);
+        if (trees is not null)
+        {
+            _writer.EndApply(count, trees);
+        }
+        else
+        {
+            _unindexed!.RemoveApplied(batch.LastIndex);
+            EmptyCache(batch.LastIndex, batch.Counts);
+        }
+    }
+
+    private bool TryMakeUnindexedVisible(long index)
+    {
+        lock (_indexLock)
+        {
+            if (_unindexed is not { } unindexed || index > unindexed.VisibleIndex + 1 || IsObserved())
+            {
+                return false;
+            }
+
+            unindexed.VisibleIndex = Math.Clamp(index, unindexed.VisibleIndex, unindexed.LastIndex);
+            return true;
+        }
+    }
+
+    private StateCache StartIndexing()
+    {
+        lock (_indexLock)
+        {
+            if (_unindexed is { } unindexed)
+            {
+                if (_isFillIncomplete)
+                {
+                    EmptyCache(AppliedIndex, _cache.Entries.AppliedCounts); // An earlier reader ran out of memory.
+                }
+
+                _isFillIncomplete = true;
+                _writer.Fill(unindexed.Decode(), unindexed.VisibleIndex);
+                _isFillIncomplete = false;
+                _unindexed = null;
+            }
+
+            return _cache;
+        }
+    }
+
+    // Ordinary entries leave the reserved collections alone, so nobody has to read the users or the catalog again.
+    private void EmptyCache(long appliedIndex, NamespaceCounts counts)
+    {
+        _writer = CreateWriter(Family, appliedIndex, counts, _cache.Entries.Tail.Catalog);
+        PublishCache(changesData: false);
     }
 
     private bool IsBulkWrite(Entry entry) =>
         !entry.PackedRows.IsEmpty && entry.RowCount >= Math.Min(RowBlock.MinLargeRows, MinIngestRows);
 
-    private void CountUnapplied(Entry entry, int sign)
+    private CacheWriter CreateWriter(
+        ColumnFamily family, long appliedIndex, NamespaceCounts counts, DatabaseCatalog? catalog = null)
     {
-        var bytes = sign * entry.DataBytes;
-        UnappliedBytes += bytes;
-        BlockBytes += IsBulkWrite(entry) ? bytes : 0;
-    }
-
-    private CacheWriter CreateWriter(ColumnFamily family, long appliedIndex, NamespaceCounts counts)
-    {
-        var catalog = _engine.Get(family, DatabaseCatalog.RowKey) is { } row
+        catalog ??= _engine.Get(family, DatabaseCatalog.RowKey) is { } row
             ? DatabaseCatalog.Decode(StateRow.Decode(key: default, row))
             : DatabaseCatalog.Initial;
         var entries = new UnappliedEntries(appliedIndex, counts, catalog, () => _log.Terms);
@@ -443,12 +625,9 @@ public sealed class StateMachine
     private void RebuildCache(long lastIndex, NamespaceCounts appliedCounts)
     {
         var writer = CreateWriter(_writer.Cache.Family, AppliedIndex, appliedCounts);
-        UnappliedBytes = 0;
-        BlockBytes = 0;
         foreach (var entry in Entries.Items[..(int)(lastIndex - AppliedIndex)])
         {
             writer.Add(entry.Entry);
-            CountUnapplied(entry.Entry, sign: 1);
             if (entry.IsVisible)
             {
                 writer.MakeVisible(writer.Cache.Entries.Tail);
@@ -463,13 +642,16 @@ public sealed class StateMachine
         }
     }
 
-    private void PublishCache()
+    private void PublishCache(bool changesData = true)
     {
         var previous = _cache;
-        Changes.BeginChangeAll();
+        Changes.BeginChangeAll(includesReserved: changesData);
         _cache = _writer.Cache;
         previous.IsRetired = true;
         Changes.EndChange();
-        OnVisible?.Invoke(null);
+        if (changesData)
+        {
+            OnVisible?.Invoke(null);
+        }
     }
 }

@@ -2,7 +2,7 @@ namespace KvStore.Storage;
 
 /// <summary>
 /// The key counts and the expiry index on disk. Both are derived from the keys, and each apply updates them. They are
-/// computed from scratch for a snapshot, and after a crash during an ingestion.
+/// computed from scratch for a snapshot, and if an earlier release has left none.
 /// </summary>
 internal static class StoredCounts
 {
@@ -11,25 +11,19 @@ internal static class StoredCounts
     public static void Put(IStorageBatch batch, long index, NamespaceCounts counts) =>
         batch.Put(ColumnFamily.Meta, MetaRow.CountsKey, BigEndian.Encode(index, after: counts.Encode()));
 
-    /// <summary>
-    /// Reads the counts at the applied index, or recomputes them if the stored ones are of another index.
-    /// </summary>
-    public static NamespaceCounts Load(IStorageEngine engine, ColumnFamily family, long appliedIndex)
+    /// <summary>Reads the counts at the applied index; null if the stored ones are of another index.</summary>
+    public static NamespaceCounts? Load(IStorageEngine engine, long appliedIndex)
     {
         var row = engine.Get(ColumnFamily.Meta, MetaRow.CountsKey);
-        return row is not null && BinaryPrimitives.ReadInt64BigEndian(row) == appliedIndex
-            ? NamespaceCounts.Decode(row.AsSpan(sizeof(long)))
-            : Recompute(engine, family, appliedIndex);
+        return appliedIndex == 0 ? default(NamespaceCounts)
+            : row is not null && BinaryPrimitives.ReadInt64BigEndian(row) == appliedIndex
+                ? NamespaceCounts.Decode(row.AsSpan(sizeof(long)))
+            : null;
     }
 
     /// <summary>Scans all keys, stores their counts, and rebuilds the expiry index.</summary>
     public static NamespaceCounts Recompute(IStorageEngine engine, ColumnFamily family, long appliedIndex)
     {
-        if (appliedIndex == 0)
-        {
-            return default;
-        }
-
         var indexer = new KeyIndexer();
         using var state = engine.OpenView(family);
         byte[] firstKey = [ExpiryIndexRow.Marker + 1];

@@ -89,18 +89,17 @@ internal struct EntryBuilder
     }
 
     /// <summary>Creates the entry, without a log position, or returns null if the writes have no effect.</summary>
-    /// <param name="minPackedRows">See <see cref="Transaction.CreateEntry"/>.</param>
-    public readonly Entry? Build(in OpenCollections collections, in ExecutionBudget budget, int minPackedRows)
+    public readonly Entry? Build(in OpenCollections collections, in ExecutionBudget budget)
     {
         Entry? entry;
-        if (Keys is [var only] && !collections.MayHaveWrites && !DeletesAll && minPackedRows > 1)
+        if (Keys is [var only] && !collections.MayHaveWrites && !DeletesAll)
         {
             entry = Entry.FromRow(only.Row);
             entry.Replaced = only.Replaced.Encode();
         }
         else
         {
-            entry = CreateMultiRowEntry(collections, budget, minPackedRows);
+            entry = CreateMultiRowEntry(collections, budget);
             entry?.NewCollections = FindNewCollections(collections);
         }
 
@@ -161,8 +160,7 @@ internal struct EntryBuilder
             .ToHashSet(KeyComparer.Instance);
     }
 
-    private readonly Entry? CreateMultiRowEntry(
-        in OpenCollections collections, in ExecutionBudget budget, int minPackedRows)
+    private readonly Entry? CreateMultiRowEntry(in OpenCollections collections, in ExecutionBudget budget)
     {
         var sortedKeys = _keyWrites is null ? default : _keyWrites.GetSorted();
         var block = RowBlockBuilder.Create(budget.WrittenRowCount, budget.WrittenBytes);
@@ -177,22 +175,19 @@ internal struct EntryBuilder
             return DeletesAll ? new Entry { DeletesAll = true } : null;
         }
 
-        var entry = new Entry { DeletesAll = DeletesAll, Replaced = EncodeReplaced(sortedKeys) };
-        var rowCount = block.Count; // Building resets the builder.
-        var packed = block.Build();
-        if (rowCount >= minPackedRows || sortedKeys.Length <= 1 || budget.WrittenBytes > Limits.LargeBytes)
+        var replaced = EncodeReplaced(sortedKeys);
+        var entry = new Entry { DeletesAll = DeletesAll, Replaced = replaced, PackedRows = block.Build() };
+        if (sortedKeys.Length < RowBlock.MinLargeRows && !WriteSorter.IsAscending(Keys))
         {
-            entry.PackedRows = packed;
-            return entry;
+            Span<byte> order = stackalloc byte[sortedKeys.Length];
+            for (var i = 0; i < order.Length; i++)
+            {
+                order[i] = (byte)entry.Block!.LowerBound(Keys[i].Key.Span);
+            }
+
+            entry.KeyOrder = ByteString.CopyFrom(order);
         }
 
-        foreach (ref readonly var write in Keys)
-        {
-            entry.ListedMutations.Add(Mutation.FromRow(write.Row));
-        }
-
-        var elements = new RowBlock(packed.Memory).Rows.Skip(sortedKeys.Length);
-        entry.ListedMutations.AddRange(elements.Select(Mutation.FromRow));
         return entry;
     }
 

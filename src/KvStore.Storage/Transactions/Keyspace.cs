@@ -35,7 +35,14 @@ public sealed class Keyspace
     /// One row per <see cref="StoredKey"/> of all namespaces, expired or not, for access by rank. Restrict it with
     /// <see cref="GetRange"/>, and pass a row to <see cref="Resolve"/> before using it.
     /// </summary>
-    public OrderedRows Rows { get; }
+    public OrderedRows Rows
+    {
+        get
+        {
+            _txn.Source.OnKeyRead(); // Unlike the counts, which monitoring reads.
+            return field;
+        }
+    }
 
     /// <summary>The number of <see cref="Rows"/> in the selected namespace, in O(1).</summary>
     public long RowCount => _counts[_txn.Namespace].Keys;

@@ -26,13 +26,13 @@ internal sealed class ReadSet(KeySource source)
     private ReadResult _lastResult;
     private List<int>? _treeHashes;
     private bool _hasKeyspaceAdvanced;
-    private long _startAppliedIndex = source.Cache.Entries.AppliedIndex;
+    private long _startAppliedIndex = source.PartialCache.Entries.AppliedIndex;
 
     /// <summary>The <see cref="KeyChangeTracker.Sequence"/> against which the reads are validated.</summary>
     public long StartSequence { get; private set; } = source.Changes.Sequence;
 
     /// <summary>The <see cref="StateCache.Identity"/> of the cache when the reads began.</summary>
-    public object CacheIdentity { get; private set; } = source.Cache.Identity;
+    public object CacheIdentity { get; private set; } = source.PartialCache.Identity;
 
     /// <summary>Whether reads have been forgotten, so that the set stands for all keys.</summary>
     public bool IsIncomplete { get; private set; }
@@ -48,7 +48,7 @@ internal sealed class ReadSet(KeySource source)
     public void Begin(PinnedState? pinned)
     {
         StartSequence = pinned?.Sequence ?? source.Changes.Sequence;
-        var cache = source.Cache;
+        var cache = source.PartialCache;
         CacheIdentity = pinned?.CacheIdentity ?? cache.Identity;
         _startAppliedIndex = cache.Entries.AppliedIndex;
         _treeHashes = null;

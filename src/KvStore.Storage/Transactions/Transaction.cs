@@ -141,7 +141,7 @@ public sealed class Transaction(KeySource source)
     /// </summary>
     public LogPosition AssignedPosition =>
         Catalog.GetAssignedIndex(Database) is > 0 and var index
-            ? source.Cache.Entries.GetPosition(Catalog, index)
+            ? source.PartialCache.Entries.GetPosition(Catalog, index)
             : default;
 
     /// <summary>The selected database's keys and their counts. The first use adds all keys to the read set.</summary>
@@ -158,7 +158,7 @@ public sealed class Transaction(KeySource source)
     /// <summary>The state that the transaction reads in place of the latest one; null if it is not pinned.</summary>
     internal PinnedState? Pinned { get; private set; }
 
-    /// <summary>The cache from which the transaction reads; null once a truncation or a snapshot replaces it.</summary>
+    /// <summary>The cache from which the transaction reads; null once it has been replaced.</summary>
     internal StateCache? Cache => source.Cache is { } cache && cache.Identity == _reads.CacheIdentity ? cache : null;
 
     private KeyspaceEventFlags EventFlags => _startCatalog.KeyspaceEvents ?? source.DefaultKeyspaceEvents;
@@ -375,15 +375,11 @@ public sealed class Transaction(KeySource source)
     /// Sets <see cref="Entry"/> to a log entry with all writes, which lacks only its position. The executing thread
     /// calls this, so that the replication loop does not have to sort and pack the rows.
     /// </summary>
-    /// <param name="minPackedRows">
-    /// The number of rows from which an entry with several keys is packed. A packed entry is cheaper for every node,
-    /// but loses the order in which the keys were written.
-    /// </param>
     /// <exception cref="InvalidDataException">The nodes could not apply the entry; it must not be logged.</exception>
-    public void CreateEntry(int minPackedRows = RowBlock.MinLargeRows)
+    public void CreateEntry()
     {
         SaveCollections(); // Elements must never be logged without their metadata.
-        if (_budget.WriteCount > 0 && Entry is null && _writes.Build(_collections, _budget, minPackedRows) is { } entry)
+        if (_budget.WriteCount > 0 && Entry is null && _writes.Build(_collections, _budget) is { } entry)
         {
             EntryValidator.Validate(entry);
             Entry = entry;
@@ -592,7 +588,7 @@ public sealed class Transaction(KeySource source)
         ReadPosition = ReadPosition.Max(position);
         if (_startCatalog.Index > ReadPosition.Index)
         {
-            ReadPosition = source.Cache.Entries.GetPosition(_startCatalog, _startCatalog.Index);
+            ReadPosition = source.PartialCache.Entries.GetPosition(_startCatalog, _startCatalog.Index);
         }
     }
 

@@ -31,13 +31,39 @@ internal static class WriteSorter
             return writes;
         }
 
-        var order = Enumerable.Range(0, source.Length).ToArray();
-        var digits = new ulong[source.Length];
+        var order = GetOrder<T>(source, new int[source.Length]);
+        var sorted = new List<T>(order.Length);
+        foreach (var position in order)
+        {
+            sorted.Add(source[position]);
+        }
+
+        return sorted;
+    }
+
+    /// <summary>Returns the positions of the last write to each key, in key order.</summary>
+    /// <param name="source">The writes, oldest first.</param>
+    /// <param name="order">The buffer for the result, with room for all writes.</param>
+    public static Span<int> GetOrder<T>(ReadOnlySpan<T> source, Span<int> order)
+        where T : struct, IKeyed
+    {
+        order = order[..source.Length];
+        for (var i = 0; i < order.Length; i++)
+        {
+            order[i] = i;
+        }
+
+        if (IsAscending(source))
+        {
+            return order;
+        }
+
+        var digits = ArrayPool<ulong>.Shared.Rent(source.Length);
         var groups = new Stack<(int Start, int Length, int Offset)>();
         groups.Push((0, source.Length, 0));
         while (groups.TryPop(out var group))
         {
-            var groupOrder = order.AsSpan(group.Start, group.Length);
+            var groupOrder = order.Slice(group.Start, group.Length);
             var groupDigits = digits.AsSpan(group.Start, group.Length);
             for (var i = 0; i < group.Length; i++)
             {
@@ -65,16 +91,15 @@ internal static class WriteSorter
             }
         }
 
-        var sorted = new List<T>(order.Length - order.AsSpan().Count(Superseded));
+        ArrayPool<ulong>.Shared.Return(digits);
+        var count = 0;
         foreach (var position in order)
         {
-            if (position != Superseded)
-            {
-                sorted.Add(source[position]);
-            }
+            order[count] = position;
+            count += position == Superseded ? 0 : 1;
         }
 
-        return sorted;
+        return order[..count];
     }
 
     /// <summary>Returns whether the keys are distinct and in order.</summary>

@@ -77,6 +77,10 @@ internal sealed class BenchSettings : CommandSettings
     [Description("With --workloads: also compare with the build of KvStore.Node in this directory.")]
     public string? Baseline { get; init; }
 
+    [CommandOption("--node-modules <DIRECTORY>")]
+    [Description("With --workloads: also measure BullMQ, with the npm packages bullmq and ioredis in this directory.")]
+    public string? NodeModules { get; init; }
+
     [CommandOption("--endpoint")]
     [Description("With --workloads: also measure KvStore through its primary endpoint.")]
     public bool Endpoint { get; init; }
@@ -88,6 +92,10 @@ internal sealed class BenchSettings : CommandSettings
     [CommandOption("--output <DIRECTORY>")]
     [Description("With --workloads: directory for the tables and the plot. Default: analysis-results.")]
     public string Output { get; init; } = "analysis-results";
+
+    /// <summary>Returns the workloads from which <c>--rows</c> selects.</summary>
+    public List<Workload> GetWorkloads() =>
+        [.. WorkloadCatalog.Create(Keys, ValueBytes), .. NodeModules is null ? [] : WorkloadCatalog.JobQueues];
 
     public override ValidationResult Validate() =>
         FindError() is { } error ? ValidationResult.Error(error) : ValidationResult.Success();
@@ -117,8 +125,8 @@ internal sealed class BenchSettings : CommandSettings
         { Plot: { } plot } when !Directory.Exists(Path.GetDirectoryName(Path.GetFullPath(plot))) =>
             $"--plot must be in an existing directory, but the directory of '{plot}' does not exist.",
         { Workloads: true } => FindWorkloadsError(),
-        _ when (Rows ?? Systems ?? Baseline) is not null || CacheSizeMb is not null || Endpoint =>
-            "--rows, --systems, --baseline, --endpoint and --cache-size-mb need --workloads.",
+        _ when (Rows ?? Systems ?? Baseline ?? NodeModules) is not null || CacheSizeMb is not null || Endpoint =>
+            "--rows, --systems, --baseline, --node-modules, --endpoint and --cache-size-mb need --workloads.",
         _ => null,
     };
 
@@ -129,7 +137,11 @@ internal sealed class BenchSettings : CommandSettings
         { CacheSizeMb: < 1 } => "--cache-size-mb must be at least 1.",
         { Baseline: { } baseline } when !File.Exists(Path.Combine(baseline, KvStoreCluster.NodeAssembly)) =>
             $"--baseline must be a directory that contains {KvStoreCluster.NodeAssembly}.",
-        _ => FindUnknownName("--rows", Rows, WorkloadCatalog.Create(Keys, ValueBytes).ConvertAll(row => row.Id))
+        { NodeModules: { } modules } when !Directory.Exists(Path.Combine(modules, "bullmq")) =>
+            "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
+        { NodeModules: null } when Rows?.Contains("bullmq", StringComparison.Ordinal) == true =>
+            "The BullMQ workloads need --node-modules.",
+        _ => FindUnknownName("--rows", Rows, GetWorkloads().ConvertAll(row => row.Id))
             ?? FindUnknownName("--systems", Systems, WorkloadBenchmark.ComparisonStores),
     };
 }

@@ -12,8 +12,8 @@ internal static class BenchTables
         ("median ms", "0.00", round => round.MedianMs),
         ("p99 ms", "0.00", round => round.P99Ms),
         ("errors", "N0", round => round.Errors),
-        ("leader", "0.0", round => round.LeaderCpuUs),
-        ("followers", "0.0", round => round.FollowersCpuUs),
+        ("leader", "0.0", round => round.Usage.LeaderCpuUs),
+        ("followers", "0.0", round => round.Usage.FollowersCpuUs),
         ("client", "0.0", round => round.ClientCpuUs),
     ];
 

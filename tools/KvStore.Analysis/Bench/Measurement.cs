@@ -3,19 +3,21 @@ using KvStore.Analysis.Common;
 
 namespace KvStore.Analysis.Bench;
 
-/// <summary>The performance of one target in one round. CPU times are microseconds per successful request.</summary>
+/// <summary>The performance of one target in one round.</summary>
+/// <param name="Requests">The number of successful requests.</param>
 /// <param name="Throughput">Successful requests per second.</param>
-/// <param name="FollowersCpuUs">The total for all followers.</param>
-internal sealed record Measurement(
-    double Throughput,
-    double MedianMs,
-    double P99Ms,
-    long Errors,
-    string? FirstError,
-    double LeaderCpuUs,
-    double FollowersCpuUs,
-    double ClientCpuUs)
+internal sealed record Measurement(long Requests, double Throughput, double MedianMs, double P99Ms)
 {
+    public long Errors { get; init; }
+
+    public string? FirstError { get; init; }
+
+    /// <summary>What the store has used for each successful request.</summary>
+    public ResourceUsage Usage { get; init; }
+
+    /// <summary>This process's CPU time for each successful request, in microseconds.</summary>
+    public double ClientCpuUs { get; init; }
+
     /// <summary>Puts a target under load and measures it. Blocks the calling thread for the whole run.</summary>
     /// <exception cref="AnalysisException">A connection failed, or no request succeeded.</exception>
     public static Measurement Run(
@@ -26,7 +28,8 @@ internal sealed record Measurement(
         CancellationToken cancellationToken)
     {
         var load = new LoadGenerator(target.CreateProtocol);
-        var cpuBefore = GetCpuTimesUs(target.Cluster);
+        var usageBefore = ResourceUsage.Read(target.Cluster);
+        var cpuBefore = Environment.CpuUsage.TotalTime;
         try
         {
             load.Run(target.Server, connections, keys, duration, cancellationToken);
@@ -43,20 +46,12 @@ internal sealed record Measurement(
         }
 
         var latency = SampleStatistics.Compute(load.LatenciesMs);
-        var cpuAfter = GetCpuTimesUs(target.Cluster);
-        return new Measurement(
-            Throughput: latency.Count / load.Elapsed.TotalSeconds,
-            latency.Median,
-            latency.P99,
-            load.Errors,
-            load.FirstError,
-            LeaderCpuUs: (cpuAfter.Leader - cpuBefore.Leader) / latency.Count,
-            FollowersCpuUs: (cpuAfter.Followers - cpuBefore.Followers) / latency.Count,
-            ClientCpuUs: (cpuAfter.Client - cpuBefore.Client) / latency.Count);
+        return new Measurement(latency.Count, latency.Count / load.Elapsed.TotalSeconds, latency.Median, latency.P99)
+        {
+            Errors = load.Errors,
+            FirstError = load.FirstError,
+            Usage = ResourceUsage.Read(target.Cluster).Subtract(usageBefore, latency.Count),
+            ClientCpuUs = (Environment.CpuUsage.TotalTime - cpuBefore).TotalMicroseconds / latency.Count,
+        };
     }
-
-    private static (double Client, double Leader, double Followers) GetCpuTimesUs(LocalCluster cluster) => (
-        Environment.CpuUsage.TotalTime.TotalMicroseconds,
-        cluster.Processes[0].GetCpuTimeUs(),
-        cluster.Processes.Skip(1).Sum(process => process.GetCpuTimeUs()));
 }

@@ -12,6 +12,9 @@ internal sealed record Workload(string Id, string Title, Action<RequestWriter> W
     /// <summary>Whether the workload modifies data, so that Redis and Valkey are also measured with WAIT.</summary>
     public bool HasWrites { get; init; }
 
+    /// <summary>If BullMQ sends the requests in place of <see cref="WriteRequest"/>, its script's mode.</summary>
+    public string? BullMqMode { get; init; }
+
     /// <summary>The number of commands in a request. Each command counts toward the throughput.</summary>
     public int PipelineDepth { get; init; } = 1;
 

@@ -54,7 +54,7 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
     {
         var runner = new WorkloadRunner(systems, settings);
         var results = new List<WorkloadResult>();
-        foreach (var workload in WorkloadCatalog.Create(settings.Keys, settings.ValueBytes))
+        foreach (var workload in settings.GetWorkloads())
         {
             if (settings.Rows?.Split(',').Contains(workload.Id) ?? true)
             {

@@ -50,7 +50,14 @@ internal static class WorkloadCatalog
     private static readonly DataSet BitmapData =
         new(1, (request, _) => request.WriteCommand("SET", 2).Text("bitmap").RandomValue(BitmapBytes));
 
-    /// <summary>Returns all workloads, in the order in which they run.</summary>
+    /// <summary>The workloads that need Node.js. They run after the others.</summary>
+    public static IReadOnlyList<Workload> JobQueues { get; } =
+    [
+        new("bullmq", "BullMQ, jobs added and then processed", _ => { }) { BullMqMode = "in-turn", Target = 0.8 },
+        new("bullmq-together", "BullMQ, both at once", _ => { }) { BullMqMode = "together", Target = 0.8 },
+    ];
+
+    /// <summary>Returns the other workloads, in the order in which they run.</summary>
     /// <param name="keys">The number of string keys.</param>
     /// <param name="valueBytes">The size of each string value.</param>
     public static List<Workload> Create(int keys, int valueBytes)

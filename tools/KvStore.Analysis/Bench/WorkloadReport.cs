@@ -7,6 +7,7 @@ namespace KvStore.Analysis.Bench;
 internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems, List<WorkloadResult> results)
 {
     private const string MemoryTitle = "Peak resident memory of each process, in MiB";
+    private const string UsageTitle = "Median CPU time in µs, and bytes allocated, for each request";
     private const int MaxErrorLength = 160;
     private const double EndpointTarget = 0.7;
     private const int MinConsoleWidth = 200;
@@ -27,30 +28,34 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
         {
             var details = cell.Error is { } error
                 ? error[..Math.Min(error.Length, MaxErrorLength)].ReplaceLineEndings(" ")
-                : $"µs of CPU per request: leader {cell.Median(round => round.LeaderCpuUs):0.0}, "
-                    + $"followers {cell.Median(round => round.FollowersCpuUs):0.0}, "
+                : $"µs of CPU per request: leader {cell.Median(round => round.Usage.LeaderCpuUs):0.0}, "
+                    + $"followers {cell.Median(round => round.Usage.FollowersCpuUs):0.0}, "
                     + $"client {cell.Median(round => round.ClientCpuUs):0.0}";
             console.WriteLine($"  {cell.System.Name,-22}{cell,10}  {details}");
         }
     }
 
-    /// <summary>Prints the tables of throughput and memory.</summary>
+    /// <summary>Prints the tables of throughput, usage and memory.</summary>
     public void Print(IAnsiConsole console)
     {
         console.Profile.Width = Math.Max(console.Profile.Width, MinConsoleWidth);
         PrintTable(console, title, GetThroughputRows());
+        PrintTable(console, UsageTitle, GetUsageRows());
         PrintTable(console, MemoryTitle, GetMemoryRows());
     }
 
-    /// <summary>Returns the tables of throughput and memory as Markdown.</summary>
-    public string FormatMarkdown() =>
-        $"{FormatMarkdownTable(title, GetThroughputRows())}\n{FormatMarkdownTable(MemoryTitle, GetMemoryRows())}";
+    /// <summary>Returns the same tables as Markdown.</summary>
+    public string FormatMarkdown() => string.Join(
+        '\n',
+        FormatMarkdownTable(title, GetThroughputRows()),
+        FormatMarkdownTable(UsageTitle, GetUsageRows()),
+        FormatMarkdownTable(MemoryTitle, GetMemoryRows()));
 
-    /// <summary>Returns one line of CSV for each valid round. Latency and CPU time are per request.</summary>
+    /// <summary>Returns one line of CSV for each valid round. Latency and usage are per request.</summary>
     public string FormatCsv()
     {
         const string Header = "workload,system,round,commands_per_second,median_ms,p99_ms,"
-            + "leader_cpu_us,followers_cpu_us,client_cpu_us\n";
+            + "leader_cpu_us,followers_cpu_us,client_cpu_us,leader_bytes,follower_bytes\n";
         var lines =
             from result in results
             from cell in result.Cells
@@ -59,7 +64,8 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
             let round = item.Item
             select $"{result.Workload.Id},\"{cell.System.Name}\",{item.Index + 1},"
                 + $"{round.Throughput * result.Workload.PipelineDepth:0.0},{round.MedianMs:0.000},{round.P99Ms:0.000},"
-                + $"{round.LeaderCpuUs:0.0},{round.FollowersCpuUs:0.0},{round.ClientCpuUs:0.0}\n";
+                + $"{round.Usage.LeaderCpuUs:0.0},{round.Usage.FollowersCpuUs:0.0},{round.ClientCpuUs:0.0},"
+                + $"{round.Usage.LeaderBytes:0},{round.Usage.FollowerBytes:0}\n";
         return Header + string.Concat(lines);
     }
 
@@ -114,6 +120,35 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
             .. systems.Select(system => $"{result.Cells.Find(cell => cell.System == system)}"),
             .. ratios.Select(ratio => FormatRatio(GetRatio(result, ratio.Role), ratio.GetTarget(result.Workload))),
         ];
+    }
+
+    private List<string[]> GetUsageRows()
+    {
+        List<string[]> rows =
+            [["Workload", "System", "Leader", "Follower", "vs. Redis replica", "Leader, bytes", "Follower, bytes"]];
+        foreach (var result in results)
+        {
+            var replicaUs = GetFollowerCpuUs(result.Cells.Find(cell => cell.System.Role == SystemRole.Redis));
+            rows.AddRange(result.Cells.Where(cell => cell.Error is null).Select(cell => (string[])
+            [
+                result.Workload.Title,
+                cell.System.Name,
+                $"{cell.Median(round => round.Usage.LeaderCpuUs):0.0}",
+                $"{GetFollowerCpuUs(cell):0.0}",
+                replicaUs > 0 ? $"{GetFollowerCpuUs(cell) / replicaUs:0.00}" : "",
+                FormatBytes(cell, usage => usage.LeaderBytes),
+                FormatBytes(cell, usage => usage.FollowerBytes),
+            ]));
+        }
+
+        return rows;
+
+        static double? GetFollowerCpuUs(WorkloadCell? cell) => cell?.System.Cluster.Processes.Count is > 1 and var count
+            ? cell.Median(round => round.Usage.FollowersCpuUs) / (count - 1)
+            : null;
+
+        static string FormatBytes(WorkloadCell cell, Func<ResourceUsage, double?> select) =>
+            select(cell.Rounds[0].Usage) is null ? "" : $"{cell.Median(round => select(round.Usage) ?? 0):N0}";
     }
 
     private List<string[]> GetMemoryRows()

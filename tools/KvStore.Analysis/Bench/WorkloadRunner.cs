@@ -97,16 +97,23 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
         // its cache, and a repeated PFADD would write nothing.
         var variant = system.Role == SystemRole.Endpoint ? 1 : system.WaitReplicas;
         var seed = workload.Id.Aggregate((round * 10) + variant, (hash, letter) => (31 * hash) + letter);
-        var measurement = await MeasureAsync(
-            system,
-            RedisProtocol.CreateFactory((request, _) => workload.WritePipeline(request), system.WaitReplicas, seed),
-            settings.Connections[0],
-            maxRequests: int.MaxValue,
-            TimeSpan.FromSeconds(settings.Seconds * (round == 0 ? warmUpRounds : 1)),
-            cancellationToken);
+        var cluster = system.Cluster;
+        var before = await ResourceUsage.Read(cluster).WithAllocationsAsync(cluster, cancellationToken);
+        var measurement = workload.BullMqMode is { } mode
+            ? await BullMqRound.RunAsync(cluster.RedisEndPoint.Port, mode, settings.NodeModules!, cancellationToken)
+            : await MeasureAsync(
+                system,
+                RedisProtocol.CreateFactory((request, _) => workload.WritePipeline(request), system.WaitReplicas, seed),
+                settings.Connections[0],
+                maxRequests: int.MaxValue,
+                TimeSpan.FromSeconds(settings.Seconds * (round == 0 ? warmUpRounds : 1)),
+                cancellationToken);
+        var after = workload.HasWrites || workload.BullMqMode is not null
+            ? await ResourceUsage.ReadWhenIdleAsync(cluster, cancellationToken)
+            : await ResourceUsage.Read(cluster).WithAllocationsAsync(cluster, cancellationToken);
         if (round > 0 || IsTooSlowToRepeat(measurement))
         {
-            cell.Rounds.Add(measurement);
+            cell.Rounds.Add(measurement with { Usage = after.Subtract(before, measurement.Requests) });
         }
     }
 }

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Text.RegularExpressions;
 using KvStore.Client;
 
 namespace KvStore.Analysis.Common;
@@ -12,6 +13,8 @@ internal sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string n
 {
     /// <summary>The file name of the node's program.</summary>
     public const string NodeAssembly = "KvStore.Node.dll";
+
+    private static readonly HttpClient MetricsClient = new(NodeClient.CreateHandler(certificates: null));
 
     /// <summary>The client for all nodes. Its limits are generous, because a node under full load is slow.</summary>
     public static NodeClient Client { get; } = new(new HttpMessageInvoker(NodeClient.CreateHandler(certificates: null)))
@@ -51,6 +54,23 @@ internal sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string n
 
     public Task RemoveAsync(IPEndPoint node, CancellationToken cancellationToken) =>
         Client.RemoveMemberAsync(LeaderUrl, GetSpareId(node), cancellationToken);
+
+    public override async Task<double?> GetAllocatedBytesAsync(IPEndPoint node, CancellationToken cancellationToken)
+    {
+        string metrics;
+        try
+        {
+            metrics = await MetricsClient.GetStringAsync(new Uri(GetUrl(node), "metrics"), cancellationToken);
+        }
+        catch (Exception e)
+            when (e is HttpRequestException or TaskCanceledException && !cancellationToken.IsCancellationRequested)
+        {
+            throw new AnalysisException($"The metrics of {Name} at {node} cannot be read: {e.Message}", e);
+        }
+
+        var sample = Regex.Match(metrics, @"(?m)^dotnet_gc_heap_total_allocated\w*(?:\{.*\})? (\S+)");
+        return sample.Success ? double.Parse(sample.Groups[1].Value, CultureInfo.InvariantCulture) : null;
+    }
 
     protected override ServerProcess StartNode(int index, string directory)
     {

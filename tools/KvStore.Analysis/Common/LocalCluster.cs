@@ -111,6 +111,10 @@ internal abstract class LocalCluster(string name, int followers) : IDisposable
         }
     }
 
+    /// <summary>Returns what a node has allocated on a garbage-collected heap, or null if that is unknown.</summary>
+    public virtual Task<double?> GetAllocatedBytesAsync(IPEndPoint node, CancellationToken cancellationToken) =>
+        Task.FromResult<double?>(null);
+
     /// <summary>Polls a condition. A connection error counts as false.</summary>
     /// <param name="failure">What went wrong if the condition stays false, for the error message.</param>
     /// <exception cref="AnalysisException">The wait timed out, or a node has exited.</exception>

@@ -1,0 +1,56 @@
+using System.ComponentModel;
+using KvStore.Analysis.Common;
+
+namespace KvStore.Analysis.Bench;
+
+/// <summary>Runs one round of a BullMQ workload in Node.js. A request is a job that is added and completed.</summary>
+internal static class BullMqRound
+{
+    private const int JobCount = 10_000;
+
+    private static readonly TimeSpan Timeout = TimeSpan.FromMinutes(5);
+
+    /// <summary>Returns the throughput, and the latency of adding a job, without any CPU times.</summary>
+    /// <param name="mode">The last argument of bullmq.js.</param>
+    /// <param name="nodeModules">The directory that has the packages <c>bullmq</c> and <c>ioredis</c>.</param>
+    /// <exception cref="AnalysisException">Node.js is missing, or the script has failed or taken too long.</exception>
+    public static async Task<Measurement> RunAsync(
+        int port, string mode, string nodeModules, CancellationToken cancellationToken)
+    {
+        var script = Path.Combine(AppContext.BaseDirectory, "Bench", "bullmq.js");
+        using var process = Start(new ProcessStartInfo("node", [script, $"{port}", $"{JobCount}", mode])
+        {
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+            Environment = { ["NODE_PATH"] = Path.GetFullPath(nodeModules) },
+        });
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        timeout.CancelAfter(Timeout);
+        await using var killer = timeout.Token.Register(process.Kill);
+        var output = await Task.WhenAll(
+            process.StandardOutput.ReadToEndAsync(cancellationToken),
+            process.StandardError.ReadToEndAsync(cancellationToken));
+        await process.WaitForExitAsync(cancellationToken);
+        if (process.ExitCode != 0)
+        {
+            var reason = timeout.IsCancellationRequested ? $"It took over {Timeout.TotalSeconds} s." : output[1];
+            throw new AnalysisException($"BullMQ failed. {reason}");
+        }
+
+        var figures = Array.ConvertAll(output[0].Split(' '), text => double.Parse(text, CultureInfo.InvariantCulture));
+        var latency = SampleStatistics.Compute(figures.Skip(1));
+        return new Measurement(JobCount, JobCount / figures[0], latency.Median, latency.P99);
+    }
+
+    private static Process Start(ProcessStartInfo startInfo)
+    {
+        try
+        {
+            return Process.Start(startInfo)!;
+        }
+        catch (Win32Exception e)
+        {
+            throw new AnalysisException("The BullMQ workloads need Node.js, but 'node' is not on the PATH.", e);
+        }
+    }
+}

@@ -1,0 +1,61 @@
+using KvStore.Analysis.Common;
+
+namespace KvStore.Analysis.Bench;
+
+/// <summary>What a store's processes have used: since they started, or for one request.</summary>
+/// <param name="FollowersCpuUs">The total for all followers.</param>
+/// <param name="LeaderBytes">What the leader has allocated on its garbage-collected heap; null if unknown.</param>
+/// <param name="FollowerBytes">The same for one follower.</param>
+internal readonly record struct ResourceUsage(
+    double LeaderCpuUs, double FollowersCpuUs, double? LeaderBytes = null, double? FollowerBytes = null)
+{
+    // A store is idle once its processes together use less than a twentieth of a processor.
+    private const double IdleShare = 0.05;
+
+    private static readonly TimeSpan IdleInterval = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan MaxIdleWait = TimeSpan.FromSeconds(20);
+
+    /// <summary>Reads the CPU times.</summary>
+    public static ResourceUsage Read(LocalCluster cluster) =>
+        new(cluster.Processes[0].GetCpuTimeUs(), cluster.Processes.Skip(1).Sum(process => process.GetCpuTimeUs()));
+
+    /// <summary>Reads everything, once the store has done the work that it had put off, such as compactions.</summary>
+    public static async Task<ResourceUsage> ReadWhenIdleAsync(LocalCluster cluster, CancellationToken cancellationToken)
+    {
+        if (cluster.Store != cluster)
+        {
+            await ReadWhenIdleAsync(cluster.Store, cancellationToken);
+        }
+
+        await cluster.Store.WaitForFollowersAsync(cancellationToken);
+        var usage = Read(cluster);
+        for (var waited = TimeSpan.Zero; waited < MaxIdleWait; waited += IdleInterval)
+        {
+            await Task.Delay(IdleInterval, cancellationToken);
+            var recent = Read(cluster).Subtract(usage, requests: 1);
+            if (recent.LeaderCpuUs + recent.FollowersCpuUs < IdleShare * IdleInterval.TotalMicroseconds)
+            {
+                break;
+            }
+
+            usage = Read(cluster);
+        }
+
+        return await usage.WithAllocationsAsync(cluster, cancellationToken);
+    }
+
+    /// <summary>Adds what the leader and a follower have allocated so far.</summary>
+    public async Task<ResourceUsage> WithAllocationsAsync(LocalCluster cluster, CancellationToken cancellationToken) =>
+        this with
+        {
+            LeaderBytes = await cluster.GetAllocatedBytesAsync(cluster.Nodes[0], cancellationToken),
+            FollowerBytes = await cluster.GetAllocatedBytesAsync(cluster.Nodes[^1], cancellationToken),
+        };
+
+    /// <summary>Returns the usage for each of the requests since an earlier reading.</summary>
+    public ResourceUsage Subtract(in ResourceUsage earlier, long requests) => new(
+        (LeaderCpuUs - earlier.LeaderCpuUs) / requests,
+        (FollowersCpuUs - earlier.FollowersCpuUs) / requests,
+        (LeaderBytes - earlier.LeaderBytes) / requests,
+        (FollowerBytes - earlier.FollowerBytes) / requests);
+}

@@ -1,3 +1,4 @@
+using System.IO.Pipelines;
 using System.Net;
 using System.Net.Http.Headers;
 using System.Net.Sockets;
@@ -58,8 +59,11 @@ internal sealed class PeerDialer(
         using var abandoned = CancellationTokenSource.CreateLinkedTokenSource(connections.Closing, claim.Replaced);
         try
         {
-            await using var stream = await ConnectAsync(peer, claim, abandoned.Token);
-            await connections.RunAsync(peer, claim, new StreamPipe(stream));
+            var (stream, pipe) = await ConnectAsync(peer, claim, abandoned.Token);
+            await using (stream)
+            {
+                await connections.RunAsync(peer, claim, pipe ?? new StreamPipe(stream));
+            }
         }
         catch (Exception e)
         {
@@ -75,9 +79,10 @@ internal sealed class PeerDialer(
     }
 
     /// <summary>Connects to a peer and performs the handshake.</summary>
-    /// <returns>The upgraded connection.</returns>
+    /// <returns>The upgraded connection, and the socket beneath it if that can be used directly.</returns>
     /// <exception cref="HandshakeRefusedException">The two nodes are misconfigured or incompatible.</exception>
-    private async Task<Stream> ConnectAsync(RemoteNode peer, ConnectionSlot.Claim claim, CancellationToken abandoned)
+    private async Task<(Stream Stream, IDuplexPipe? Pipe)> ConnectAsync(
+        RemoteNode peer, ConnectionSlot.Claim claim, CancellationToken abandoned)
     {
         if (connections.IsolationReason is { } reason)
         {
@@ -102,7 +107,7 @@ internal sealed class PeerDialer(
 
         return await AttemptAsync(new DnsEndPoint(resolved.IdnHost, resolved.Port));
 
-        async Task<Stream> AttemptAsync(EndPoint endpoint)
+        async Task<(Stream, IDuplexPipe?)> AttemptAsync(EndPoint endpoint)
         {
             var isHint = endpoint is IPEndPoint;
             using var timeout = CancellationTokenSource.CreateLinkedTokenSource(abandoned);
@@ -123,6 +128,7 @@ internal sealed class PeerDialer(
                 throw new OperationCanceledException(claim.Replaced);
             }
 
+            var pipe = TcpStreams.PrepareUpgrade(stream);
             var response = await NodeHttpClient.SendAsync(request, stream, timeout.Token);
             try
             {
@@ -134,7 +140,7 @@ internal sealed class PeerDialer(
 
                 peer.Slot.CompleteDial(claim, handshake.ProcessId, handshake.Sequence);
                 handshaker.Apply(peer, handshake, ip);
-                return await response.Content.ReadAsStreamAsync(timeout.Token);
+                return (await response.Content.ReadAsStreamAsync(timeout.Token), pipe);
             }
             catch
             {

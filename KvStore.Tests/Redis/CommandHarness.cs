@@ -22,6 +22,7 @@ internal sealed class CommandHarness : IDisposable
     private readonly MemoryDisk _disk;
     private readonly Random _random;
     private readonly List<Publication> _notifications = [];
+    private readonly HashSet<ReadOnlyMemory<byte>> _elementKeys = new(KeyComparer.Instance);
     private NodeStore _store;
     private long _cacheBytes;
 
@@ -204,6 +205,7 @@ internal sealed class CommandHarness : IDisposable
     public void Append(Entry entry)
     {
         entry.SetPosition(term: 1, _store.State.LastIndex + 1);
+        CheckCreatedElements(entry);
         _store.State.Add(entry);
         _store.Log.Append(new LogSlice(entry.Index, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
         _store.Commit(null);
@@ -294,6 +296,23 @@ internal sealed class CommandHarness : IDisposable
         if (txn.Entry is { } entry && !DiscardsWrites)
         {
             Append(entry);
+        }
+    }
+
+    // A wrong bit would leave a deleted row on those nodes that apply both entries together, and only on those.
+    private void CheckCreatedElements(Entry entry)
+    {
+        if (entry.DeletesAll)
+        {
+            _elementKeys.RemoveWhere(static key => !ElementRow.IsReservedKey(key.Span));
+        }
+
+        var created = entry.CreatedElements;
+        for (var i = entry.KeyCount; i < entry.RowCount; i++, created >>= 1)
+        {
+            var row = entry.GetRow(i);
+            var existed = row.IsDeleted ? _elementKeys.Remove(row.Key) : !_elementKeys.Add(row.Key);
+            Assert.False(existed && (created & 1) != 0, "The entry claims to create an element that exists.");
         }
     }
 

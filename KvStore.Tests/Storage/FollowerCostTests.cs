@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using KvStore.Storage;
 using KvStore.Tests.Redis;
+using KvStore.Tests.Simulation;
 
 namespace KvStore.Tests.Storage;
 
@@ -69,6 +70,39 @@ public sealed class FollowerCostTests
         follower.State.Apply(2, maxEntries: 2);
 
         Assert.Equal((2, bytesBefore), (follower.State.AppliedIndex, follower.MeasureDisk()!.Value.StateBytes));
+    }
+
+    [Theory]
+    [InlineData("RPUSH key first", "RPUSH key #, RPOP key")]
+    [InlineData("XADD key 0-1 f v", "XADD key #-0 f v, XDEL key #-0")]
+    [InlineData("ZADD key 0 first 1e9 last", "ZADD key # m#, ZINCRBY key 1 m#, ZREM key m#")]
+    [InlineData("HSET key first v", "HSET key f# v, HPEXPIRE key 100000 FIELDS 1 f#, HDEL key f#")]
+    [InlineData("SET key v", "SET key value#")]
+    public void An_apply_writes_and_leaves_as_garbage_only_what_outlives_it(string setUp, string cycle)
+    {
+        const int MaxKeyRowBytes = 100;
+        using var leader = new CommandHarness();
+        var engine = new MemoryEngine(new MemoryDisk());
+        using var follower = NodeStore.Open(engine, "follower", new Random(1));
+        follower.Commit(new HardState { Terms = [new TermStart(1, 1)] });
+        ReplicateAndApply([setUp]);
+
+        ReplicateAndApply(Enumerable.Range(1, 100).SelectMany(i => cycle.Replace("#", $"{i}").Split(", ")));
+
+        Assert.InRange(engine.LastApplied.WrittenBytes, 1, MaxKeyRowBytes);
+        Assert.InRange(engine.LastApplied.ReplacedBytes, 1, MaxKeyRowBytes);
+
+        void ReplicateAndApply(IEnumerable<string> commands)
+        {
+            foreach (var command in commands)
+            {
+                leader.Run(command.Split(' '));
+                var batch = new EntryBatch { Entries = { leader.LastEntry } };
+                Receive(follower, new LogSlice(leader.LastEntry!.Index, 1, batch.ToByteString()));
+            }
+
+            follower.State.Apply(follower.State.LastIndex, int.MaxValue / 2);
+        }
     }
 
     private static LogSlice Execute(CommandHarness leader, string[] command)

@@ -39,4 +39,19 @@ public sealed class RocksDbEngineTests : IDisposable
 
         Assert.InRange(engine.BlockCache.UsedBytes, ValueBytes, engine.BlockCache.CapacityBytes);
     }
+
+    [Theory]
+    [InlineData(true, 2)]
+    [InlineData(false, 0)]
+    public void Level_0_of_the_state_machine_can_be_made_large_and_small_again(bool endsLarge, int families)
+    {
+        using var database = new RocksDbDatabase(_folder.Path, 1 << 20, budgetBytes: 1 << 30, isDamaged: false);
+
+        database.SetLevel0Large(!endsLarge);
+        database.SetLevel0Large(endsLarge);
+
+        var lines = File.ReadAllLines(Directory.GetFiles(_folder.Path, "OPTIONS-*").Max()!);
+        var large = $"level0_file_num_compaction_trigger={RocksDbOptions.LargeLevel0Files}";
+        Assert.Equal(families, lines.Count(line => line.Trim() == large));
+    }
 }

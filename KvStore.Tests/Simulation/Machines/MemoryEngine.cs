@@ -13,6 +13,9 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     /// <inheritdoc />
     public Action<CorruptionException>? OnCorruption { get; set; }
 
+    /// <summary>The sizes that the latest apply has reported.</summary>
+    public (long WrittenBytes, long ReplacedBytes) LastApplied { get; private set; }
+
     /// <inheritdoc />
     public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key)
     {
@@ -68,6 +71,10 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
 
     /// <inheritdoc />
     public DiskUsage? MeasureDisk(ColumnFamily state) => disk.Volume?.Measure(disk, state);
+
+    /// <inheritdoc/>
+    public void OnApplied(ColumnFamily state, long writtenBytes, long replacedBytes) =>
+        LastApplied = (writtenBytes, replacedBytes);
 
     /// <inheritdoc />
     public IStorageBatch CreateBatch() => new Batch();

@@ -32,6 +32,12 @@ internal interface IStorageEngine : IStorageReader
     {
     }
 
+    /// <summary>Sets whether nobody reads the state machine, so that the engine may put compactions off.</summary>
+    /// <remarks>Thread-safe.</remarks>
+    void SetUnread(bool isUnread)
+    {
+    }
+
     /// <summary>Looks up a key in the engine's memory only, without blocking on disk.</summary>
     /// <param name="value">The value, or null if the key is known not to exist.</param>
     /// <returns>False if the lookup needs a disk read.</returns>

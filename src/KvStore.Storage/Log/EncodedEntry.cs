@@ -25,6 +25,9 @@ internal struct EncodedEntry
     /// <inheritdoc cref="Entry.ReplacedBytes"/>
     public long ReplacedBytes { get; private set; }
 
+    /// <inheritdoc cref="Entry.CreatedElements"/>
+    public ulong CreatedElements { get; private set; }
+
     public bool HasEvents { get; private set; }
 
     /// <summary>Reads the first entry of an encoded <see cref="EntryBatch"/>, and removes it from there.</summary>
@@ -74,6 +77,9 @@ internal struct EncodedEntry
                     break;
                 case (Entry.ReplacedBytesFieldNumber << 3) | Varint:
                     entry.ReplacedBytes = number;
+                    break;
+                case (Entry.CreatedElementsFieldNumber << 3) | Varint:
+                    entry.CreatedElements = (ulong)number;
                     break;
                 case (Entry.EventsFieldNumber << 3) | LengthDelimited:
                     entry.HasEvents = true;

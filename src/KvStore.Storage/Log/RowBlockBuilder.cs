@@ -10,8 +10,12 @@ internal sealed class RowBlockBuilder
 
     private readonly ArrayBufferWriter<byte> _bytes = new();
     private readonly List<int> _endOffsets = [];
+    private int _elementCount;
 
     public int Count => _endOffsets.Count;
+
+    /// <inheritdoc cref="Entry.CreatedElements"/>
+    public ulong CreatedElements { get; private set; }
 
     /// <summary>Returns an empty builder, which must not be used after <see cref="Build"/>.</summary>
     /// <param name="maxRows">An upper bound on the number of rows, if one is known.</param>
@@ -33,8 +37,13 @@ internal sealed class RowBlockBuilder
 
     /// <summary>Adds a write to an element of a collection.</summary>
     /// <param name="prefix">The marker and the ID of the element's collection.</param>
-    public void AddElement(ReadOnlySpan<byte> prefix, in Row row) =>
+    /// <param name="isCreated">Whether the row is known not to have existed before.</param>
+    public void AddElement(ReadOnlySpan<byte> prefix, in Row row, bool isCreated)
+    {
+        CreatedElements |= isCreated && _elementCount < 8 * sizeof(ulong) ? 1UL << _elementCount : 0;
+        _elementCount++;
         Add(prefix, row.IsDeleted ? StateRow.Deletion(row.Key) : new StateRow(row.Key, 0, row.Value, row.ExpiresAtMs));
+    }
 
     public ByteString Build()
     {
@@ -53,6 +62,7 @@ internal sealed class RowBlockBuilder
         var block = ByteString.CopyFrom(_bytes.WrittenSpan);
         _bytes.ResetWrittenCount();
         _endOffsets.Clear();
+        (_elementCount, CreatedElements) = (0, 0);
         _reusable = this;
         return block;
     }

@@ -35,10 +35,10 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
     /// <inheritdoc cref="NetWrites.ExpiredKeyCount"/>
     public int ExpiredKeyCount { get; private set; }
 
-    /// <summary>The size of the entries.</summary>
+    /// <summary>The size of the rows that are written or deleted.</summary>
     public long WrittenBytes { get; private set; }
 
-    /// <summary>The sum of their <see cref="Entry.ReplacedBytes"/>.</summary>
+    /// <summary>The size of the stored keys and values that they delete or overwrite, as far as it is known.</summary>
     public long ReplacedBytes { get; private set; }
 
     /// <summary>Whether a snapshot was installed while the rows were being written.</summary>
@@ -62,6 +62,7 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
         (Counts, ExpiredKeyCount) = (writes.Counts, writes.ExpiredKeyCount);
 
         var (rowCount, bytes) = writes.Measure();
+        (WrittenBytes, ReplacedBytes) = (bytes, Math.Max(0, ReplacedBytes - writes.SupersededBytes));
         var isIngested = rowCount >= MinIngested.Rows || bytes >= MinIngested.Bytes;
         _sortedBatch = isIngested ? engine.CreateSortedBatch(family, ElementRow.Marker) : null;
         writes.WriteTo(_sortedBatch ?? batch, family);
@@ -109,11 +110,10 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
 
     private void Add(Entry entry)
     {
-        WrittenBytes += entry.DataBytes;
         ReplacedBytes += entry.ReplacedBytes;
         if (entry.Block is { } block)
         {
-            writes.Add(block, entry.Index, entry.Replaced.Span);
+            writes.Add(block, entry.Index, entry.Replaced.Span, entry.CreatedElements);
         }
         else if (entry.RowCount > 0)
         {
@@ -123,13 +123,12 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
 
     private void Add(LogSlice slice)
     {
-        WrittenBytes += slice.Batch.Length;
         for (var rest = slice.Batch.Memory; !rest.IsEmpty && EncodedEntry.TryRead(ref rest, out var entry);)
         {
             ReplacedBytes += entry.ReplacedBytes;
             if (entry.Block is { } block)
             {
-                writes.Add(block, entry.Index, entry.Replaced.Span);
+                writes.Add(block, entry.Index, entry.Replaced.Span, entry.CreatedElements);
             }
             else
             {

@@ -25,6 +25,9 @@ internal sealed class NetWrites
     /// <summary>The number of keys that the entries delete because they have expired.</summary>
     public int ExpiredKeyCount { get; private set; }
 
+    /// <summary>The part of the entries' <see cref="Entry.ReplacedBytes"/> that they have written themselves.</summary>
+    public long SupersededBytes { get; private set; }
+
     /// <summary>Starts without writes.</summary>
     /// <param name="counts">The counts before the entries.</param>
     /// <param name="rowCount">The number of rows to expect, if that is known.</param>
@@ -32,7 +35,7 @@ internal sealed class NetWrites
     {
         _rows.EnsureCapacity(rowCount + (rowCount / 8));
         (_counts, _namespace, _countsOfNamespace) = (counts, 0, counts[0]);
-        ExpiredKeyCount = 0;
+        (ExpiredKeyCount, SupersededBytes) = (0, 0);
     }
 
     /// <summary>Adds the only row of an entry.</summary>
@@ -41,7 +44,8 @@ internal sealed class NetWrites
 
     /// <summary>Adds the rows of the entry at an index.</summary>
     /// <param name="replaced">See <see cref="Entry.Replaced"/>.</param>
-    public void Add(RowBlock block, long index, ReadOnlySpan<byte> replaced)
+    /// <param name="createdElements">See <see cref="Entry.CreatedElements"/>.</param>
+    public void Add(RowBlock block, long index, ReadOnlySpan<byte> replaced, ulong createdElements)
     {
         for (var i = 0; i < block.KeyCount; i++)
         {
@@ -50,9 +54,9 @@ internal sealed class NetWrites
             AddKey(block[i] with { Index = index }, before);
         }
 
-        for (var i = block.KeyCount; i < block.Count; i++)
+        for (var i = block.KeyCount; i < block.Count; i++, createdElements >>= 1)
         {
-            Set(block[i] with { Index = index }, isNew: false);
+            Set(block[i] with { Index = index }, isNew: (createdElements & 1) != 0);
         }
     }
 
@@ -122,7 +126,7 @@ internal sealed class NetWrites
 
     private void AddKey(in StateRow row, in KeySummary before)
     {
-        Set(row, isNew: !before.Exists);
+        SupersededBytes += Set(row, isNew: !before.Exists);
         ExpiredKeyCount += row.IsExpiration ? 1 : 0;
         var after = KeySummary.Of(row);
         if (before == after)
@@ -149,7 +153,8 @@ internal sealed class NetWrites
         }
     }
 
-    private void Set(in StateRow row, bool isNew)
+    // Returns the size of the row of an earlier entry that it replaces, if any.
+    private int Set(in StateRow row, bool isNew)
     {
         if (2 * _rows.Count >= _slots.Length)
         {
@@ -167,13 +172,15 @@ internal sealed class NetWrites
                 _rows.Add(row);
                 _isNew.Add(isNew);
                 slot = (hash, _rows.Count);
-                return;
+                return 0;
             }
 
             if (slot.Hash == hash && key.SequenceEqual(rows[slot.Number - 1].Key.Span))
             {
-                rows[slot.Number - 1] = row;
-                return;
+                ref var stored = ref rows[slot.Number - 1];
+                var bytes = stored.IsDeleted ? 0 : key.Length + stored.Value.Length;
+                stored = row;
+                return bytes;
             }
         }
     }

@@ -237,6 +237,7 @@ public sealed class StateMachine
         {
             var counts = Entries.AppliedCounts;
             _unindexed = unindexed;
+            _engine.SetUnread(true);
             EmptyCache(AppliedIndex, counts);
         }
 
@@ -594,6 +595,7 @@ public sealed class StateMachine
                 _writer.Fill(unindexed.Decode(), unindexed.VisibleIndex);
                 _isFillIncomplete = false;
                 _unindexed = null;
+                _engine.SetUnread(false);
             }
 
             return _cache;

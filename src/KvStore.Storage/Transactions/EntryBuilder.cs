@@ -176,7 +176,8 @@ internal struct EntryBuilder
         }
 
         var replaced = EncodeReplaced(sortedKeys);
-        var entry = new Entry { DeletesAll = DeletesAll, Replaced = replaced, PackedRows = block.Build() };
+        var entry = new Entry { DeletesAll = DeletesAll, Replaced = replaced, CreatedElements = block.CreatedElements };
+        entry.PackedRows = block.Build();
         if (sortedKeys.Length < RowBlock.MinLargeRows && !WriteSorter.IsAscending(Keys))
         {
             Span<byte> order = stackalloc byte[sortedKeys.Length];

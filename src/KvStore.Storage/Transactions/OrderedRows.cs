@@ -66,7 +66,7 @@ public sealed class OrderedRows
     {
         foreach (ref readonly var row in _writes is null ? default : _writes.GetSorted())
         {
-            block.AddElement(Id.Prefix, row);
+            block.AddElement(Id.Prefix, row, isCreated: IsDetached || row.IsCreated);
         }
     }
 
@@ -142,8 +142,9 @@ public sealed class OrderedRows
 
     /// <summary>Adds or replaces a row. The key and the value are not copied and must not change.</summary>
     /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
-    public void Put(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, long expiresAtMs = 0) =>
-        Write(new Row(key, value, expiresAtMs));
+    /// <param name="isNew">Whether the row is certain not to exist. See <see cref="Entry.CreatedElements"/>.</param>
+    public void Put(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, long expiresAtMs = 0, bool isNew = false) =>
+        Write(new Row(key, value, expiresAtMs) { IsCreated = isNew });
 
     /// <summary>Deletes a row, whether or not it exists. The key is not copied and must not change.</summary>
     public void Delete(ReadOnlyMemory<byte> key) => Write(Row.Deletion(key));
@@ -208,6 +209,10 @@ public sealed class OrderedRows
         if (_writes.Set(row) is { } replaced)
         {
             Release(replaced);
+            if (replaced.IsCreated != row.IsCreated)
+            {
+                _writes.Set(row with { IsCreated = replaced.IsCreated }); // The first write decides.
+            }
 
             // The list must not keep many replaced values alive.
             _replacedBytes += GetStoredBytes(replaced);

@@ -9,5 +9,8 @@ public readonly record struct Row(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte>
 
     internal bool IsDeleted => ExpiresAtMs == DeletedMs;
 
+    /// <summary>Whether a transaction that writes the row knows that it did not exist before.</summary>
+    internal bool IsCreated { get; init; }
+
     internal static Row Deletion(ReadOnlyMemory<byte> key) => new(key, default, DeletedMs);
 }

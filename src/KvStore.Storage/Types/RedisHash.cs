@@ -186,7 +186,7 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
         }
 
         UpdateExpiryIndex(name.Span, previous?.ExpiresAtMs ?? 0, expiresAtMs);
-        Collection.PutRow(name, value, expiresAtMs);
+        Collection.PutRow(name, value, expiresAtMs, isNew: previous is null);
         Collection.TrackField(name);
     }
 
@@ -214,7 +214,7 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
                 Metadata.ExpiryIndexId = Transaction.CreateCollectionId();
             }
 
-            ExpiryIndex.Put(FieldExpiryRow.CreateName(newMs, name), default);
+            ExpiryIndex.Put(FieldExpiryRow.CreateName(newMs, name), default, isNew: true);
             if (Metadata.NextFieldExpiryMs == 0 || newMs < Metadata.NextFieldExpiryMs)
             {
                 Metadata.NextFieldExpiryMs = newMs;

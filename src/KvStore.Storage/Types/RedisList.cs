@@ -62,7 +62,7 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
             Metadata.TailPosition += Spacing;
         }
 
-        Collection.PutRow(EncodePosition(isLeft ? Metadata.HeadPosition : Metadata.TailPosition), value);
+        Collection.PutRow(EncodePosition(isLeft ? Metadata.HeadPosition : Metadata.TailPosition), value, isNew: true);
         Metadata.Count++;
     }
 

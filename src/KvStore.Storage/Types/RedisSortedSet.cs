@@ -119,8 +119,8 @@ public sealed class RedisSortedSet(StoredCollection collection) : RedisCollectio
         }
 
         var element = GetScoreElement(Score.ToSortable(score), member);
-        Collection.PutRow(GetMemberElement(member), element.AsMemory(1, Score.Bytes));
-        Collection.PutRow(element, default);
+        Collection.PutRow(GetMemberElement(member), element.AsMemory(1, Score.Bytes), isNew: oldScore is null);
+        Collection.PutRow(element, default, isNew: true);
         if (element.AsSpan().SequenceCompareTo(Metadata.ScoreLowerBound.Span) < 0)
         {
             Metadata.ScoreLowerBound = ToLowerBound(element);

@@ -175,9 +175,10 @@ public sealed class StoredCollection(
 
     /// <summary>Writes an element row without reading it first and without changing <see cref="Count"/>.</summary>
     /// <inheritdoc cref="OrderedRows.Put"/>
-    internal void PutRow(ReadOnlyMemory<byte> element, ReadOnlyMemory<byte> value, long expiresAtMs = 0)
+    internal void PutRow(
+        ReadOnlyMemory<byte> element, ReadOnlyMemory<byte> value, long expiresAtMs = 0, bool isNew = false)
     {
-        Rows.Put(element, value, expiresAtMs);
+        Rows.Put(element, value, expiresAtMs, isNew);
         MarkModified();
     }
 

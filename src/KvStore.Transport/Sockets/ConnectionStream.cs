@@ -1,3 +1,4 @@
+using System.IO.Pipelines;
 using System.Net;
 using Microsoft.AspNetCore.Connections;
 
@@ -11,6 +12,7 @@ internal sealed class ConnectionStream(ConnectionContext connection) : Stream
 {
     private readonly Stream _input = connection.Transport.Input.AsStream();
     private readonly Stream _output = connection.Transport.Output.AsStream();
+    private bool _readsLines;
 
     public override bool CanRead => true;
 
@@ -31,8 +33,15 @@ internal sealed class ConnectionStream(ConnectionContext connection) : Stream
     /// <summary>Makes the pending read and write complete. Unlike disposing, this is thread-safe.</summary>
     public void Abort() => connection.Abort();
 
+    /// <inheritdoc cref="TcpStreams.PrepareUpgrade"/>
+    public IDuplexPipe PrepareUpgrade()
+    {
+        _readsLines = true;
+        return connection.Transport;
+    }
+
     public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
-        _input.ReadAsync(buffer, cancellationToken);
+        _readsLines ? ReadLineAsync(buffer, cancellationToken) : _input.ReadAsync(buffer, cancellationToken);
 
     public override ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default) =>
         _output.WriteAsync(buffer, cancellationToken);
@@ -61,5 +70,16 @@ internal sealed class ConnectionStream(ConnectionContext connection) : Stream
         }
 
         base.Dispose(disposing);
+    }
+
+    private async ValueTask<int> ReadLineAsync(Memory<byte> buffer, CancellationToken cancellationToken)
+    {
+        var input = connection.Transport.Input;
+        var received = (await input.ReadAsync(cancellationToken)).Buffer;
+        var available = received.FirstSpan[..Math.Min(buffer.Length, received.First.Length)];
+        var count = available.IndexOf((byte)'\n') is >= 0 and var end ? end + 1 : available.Length;
+        available[..count].CopyTo(buffer.Span);
+        input.AdvanceTo(received.GetPosition(count));
+        return count;
     }
 }

@@ -1,3 +1,4 @@
+using System.IO.Pipelines;
 using System.Net;
 using System.Net.Sockets;
 
@@ -42,6 +43,13 @@ public static class TcpStreams
             throw;
         }
     }
+
+    /// <summary>
+    /// Lets the caller take a connection back from an HTTP client after an upgrade, without the client's layers of
+    /// streams. No read goes past the end of a line from now on, so the client buffers nothing that follows the head.
+    /// </summary>
+    /// <returns>The connection beneath the stream; null with TLS or the runtime's sockets.</returns>
+    public static IDuplexPipe? PrepareUpgrade(Stream stream) => (stream as ConnectionStream)?.PrepareUpgrade();
 
     /// <summary>Returns the IP address at the other end of a stream from <see cref="ConnectAsync"/>.</summary>
     public static IPAddress? GetRemoteIp(Stream stream)

@@ -9,10 +9,11 @@ namespace KvStore.Analysis.Bench;
 internal readonly record struct ResourceUsage(
     double LeaderCpuUs, double FollowersCpuUs, double? LeaderBytes = null, double? FollowerBytes = null)
 {
-    // A store is idle once its processes together use less than a twentieth of a processor.
-    private const double IdleShare = 0.05;
+    // A store is idle once its processes together use less than a tenth of a processor.
+    private const double IdleShare = 0.1;
 
     private static readonly TimeSpan IdleInterval = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan CompactionDelay = TimeSpan.FromSeconds(4.5); // KvStore can compact this late.
     private static readonly TimeSpan MaxIdleWait = TimeSpan.FromSeconds(20);
 
     /// <summary>Reads the CPU times.</summary>
@@ -20,6 +21,7 @@ internal readonly record struct ResourceUsage(
         new(cluster.Processes[0].GetCpuTimeUs(), cluster.Processes.Skip(1).Sum(process => process.GetCpuTimeUs()));
 
     /// <summary>Reads everything, once the store has done the work that it had put off, such as compactions.</summary>
+    /// <remarks>The CPU times leave out the idle intervals of the wait.</remarks>
     public static async Task<ResourceUsage> ReadWhenIdleAsync(LocalCluster cluster, CancellationToken cancellationToken)
     {
         if (cluster.Store != cluster)
@@ -29,16 +31,21 @@ internal readonly record struct ResourceUsage(
 
         await cluster.Store.WaitForFollowersAsync(cancellationToken);
         var usage = Read(cluster);
-        for (var waited = TimeSpan.Zero; waited < MaxIdleWait; waited += IdleInterval)
+        var previous = usage;
+        var idleTime = TimeSpan.Zero;
+        var minIdleTime = cluster is KvStoreCluster ? CompactionDelay : IdleInterval;
+        for (var waited = TimeSpan.Zero; idleTime < minIdleTime && waited < MaxIdleWait; waited += IdleInterval)
         {
             await Task.Delay(IdleInterval, cancellationToken);
-            var recent = Read(cluster).Subtract(usage, requests: 1);
-            if (recent.LeaderCpuUs + recent.FollowersCpuUs < IdleShare * IdleInterval.TotalMicroseconds)
+            var current = Read(cluster);
+            var (leaderUs, followersUs, _, _) = current.Subtract(previous, requests: 1);
+            previous = current;
+            idleTime += IdleInterval;
+            if (leaderUs + followersUs >= IdleShare * IdleInterval.TotalMicroseconds)
             {
-                break;
+                usage = new ResourceUsage(usage.LeaderCpuUs + leaderUs, usage.FollowersCpuUs + followersUs);
+                idleTime = TimeSpan.Zero;
             }
-
-            usage = Read(cluster);
         }
 
         return await usage.WithAllocationsAsync(cluster, cancellationToken);

@@ -188,6 +188,17 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
         }
     }
 
+    /// <summary>Sets whether the state machine collects more files in level 0, which trades reads for writes.</summary>
+    public void SetLevel0Large(bool isLarge)
+    {
+        using var lease = AcquireLease();
+        var fileCount = isLarge ? RocksDbOptions.LargeLevel0Files : RocksDbOptions.Level0Files;
+        if (SetStateOption("level0_file_num_compaction_trigger", $"{fileCount}") is { } error)
+        {
+            throw RocksDbErrors.FromWrite(error);
+        }
+    }
+
     /// <summary>
     /// Interrupts <see cref="Compact"/> and <see cref="PersistMemtables"/> before the engine is disposed.
     /// </summary>
@@ -265,11 +276,16 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
         }
 
         rocksdb_disable_manual_compaction(handle);
-        foreach (var family in (nint[])[GetFamily(ColumnFamily.StateA), GetFamily(ColumnFamily.StateB)])
-        {
-            rocksdb_set_options_cf(handle, family, count: 1, ["disable_auto_compactions"], ["true"], out var error);
-            _ = ConsumeError(error);
-        }
+        _ = SetStateOption("disable_auto_compactions", "true");
+    }
+
+    // Returns the first error, if any.
+    private string? SetStateOption(string name, string value)
+    {
+        rocksdb_set_options_cf(handle, GetFamily(ColumnFamily.StateA), count: 1, [name], [value], out var errorA);
+        rocksdb_set_options_cf(handle, GetFamily(ColumnFamily.StateB), count: 1, [name], [value], out var errorB);
+        var (messageA, messageB) = (ConsumeError(errorA), ConsumeError(errorB));
+        return messageA ?? messageB;
     }
 
     /// <summary>Keeps the database open until it is disposed.</summary>

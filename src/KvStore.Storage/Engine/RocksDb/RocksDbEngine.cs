@@ -117,6 +117,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     public void SetShortOfSpace(bool isShort) => _reclaimer?.IsShortOfSpace = isShort;
 
+    public void SetUnread(bool isUnread) => _reclaimer?.IsUnread = isUnread;
+
     public IReadOnlyList<LiveFile> ListFiles(bool persistMemtables) => _database.ListFiles(persistMemtables);
 
     public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key)

@@ -5,6 +5,12 @@ namespace KvStore.Storage;
 /// <summary>Creates the native options of a database. The caller must destroy them.</summary>
 internal static class RocksDbOptions
 {
+    /// <summary>The number of files in level 0 that starts a compaction. A scan seeks in each of them.</summary>
+    public const int Level0Files = 8;
+
+    /// <summary>The same on a node without readers. Each compaction can rewrite the whole next level.</summary>
+    public const int LargeLevel0Files = 32;
+
     private const long MinBudgetBytes = 32 << 20;
 
     // A file is compacted at once if this many of any window of consecutive rows are deletions, so that scans do not go
@@ -21,7 +27,7 @@ internal static class RocksDbOptions
         create_if_missing=true; create_missing_column_families=true;
         wal_recovery_mode=kPointInTimeRecovery; recycle_log_file_num=2; atomic_flush=true; paranoid_checks=true;
         memtable_prefix_bloom_size_ratio=0.02; memtable_whole_key_filtering=true;
-        level0_file_num_compaction_trigger=8; level0_slowdown_writes_trigger=400; level0_stop_writes_trigger=800;
+        level0_slowdown_writes_trigger=400; level0_stop_writes_trigger=800;
         compression=kLZ4Compression; memtable_op_scan_flush_trigger=20000;
         stats_dump_period_sec=0; info_log_level=WARN_LEVEL; keep_log_file_num=2
         """;
@@ -30,7 +36,8 @@ internal static class RocksDbOptions
     {
         var options = rocksdb_options_create();
         var table = $"block_based_table_factory={{block_cache={blockCacheBytes}; filter_policy=bloomfilter:10:false}}";
-        var text = $"{OptionsText}; {FormatSizeOptions(budgetBytes)}; {table}";
+        var level0 = $"level0_file_num_compaction_trigger={Level0Files}";
+        var text = $"{OptionsText}; {level0}; {FormatSizeOptions(budgetBytes)}; {table}";
         rocksdb_get_options_from_string(options, text, options, out var error);
         RocksDbErrors.ThrowIfFailed(error);
         rocksdb_options_add_compact_on_deletion_collector_factory(options, DeletionWindowRows, DeletionTriggerRows);

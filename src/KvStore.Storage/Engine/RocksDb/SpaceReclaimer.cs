@@ -14,6 +14,9 @@ internal sealed class SpaceReclaimer : IDisposable
     /// <summary>Whether space is so short that a small gain justifies a compaction.</summary>
     public volatile bool IsShortOfSpace;
 
+    /// <summary>Whether nobody reads the state machine, so that many files in level 0 slow nothing down.</summary>
+    public volatile bool IsUnread;
+
     // A deleted range of this size is compacted on its own, however large the rest of the database is.
     private const long LargeRangeBytes = 64 << 20;
 
@@ -33,6 +36,7 @@ internal sealed class SpaceReclaimer : IDisposable
     private readonly Thread _thread;
     private long _restEndsAtMs;
     private bool _hasLargeWalFiles;
+    private bool _isLevel0Large;
 
     /// <param name="budgetBytes">See <see cref="DiskUsage.GetBudgetBytes"/>.</param>
     public SpaceReclaimer(RocksDbDatabase database, Volume volume, long budgetBytes)
@@ -84,6 +88,12 @@ internal sealed class SpaceReclaimer : IDisposable
         {
             try
             {
+                if (_isLevel0Large != (IsUnread && !IsShortOfSpace))
+                {
+                    _database.SetLevel0Large(!_isLevel0Large);
+                    _isLevel0Large = !_isLevel0Large;
+                }
+
                 var writtenBytes = _families.Sum(static garbage => Volatile.Read(ref garbage.NewWrittenBytes));
                 var isBusy = writtenBytes >= CompactionPolicy.BusyBytes;
                 Array.ForEach(_families, garbage => Check(garbage, isBusy));

@@ -122,7 +122,7 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
     /// <summary>Appends an encoded entry, whose ID must be greater than <see cref="LastId"/>.</summary>
     public void Add(StreamId id, ReadOnlyMemory<byte> entry)
     {
-        Collection.PutRow(StreamRow.CreateKey(EntryPrefix, id), entry);
+        Collection.PutRow(StreamRow.CreateKey(EntryPrefix, id), entry, isNew: true);
         Metadata.Count++;
         Metadata.EntriesAdded++;
         LastId = id;

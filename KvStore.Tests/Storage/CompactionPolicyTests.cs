@@ -6,7 +6,7 @@ public sealed class CompactionPolicyTests
 {
     private const long Mb = 1 << 20;
 
-    private readonly CompactionPolicy _policy = new(minGarbageBytes: 4 * Mb);
+    private readonly CompactionPolicy _policy = new(minGarbageBytes: 4 * Mb, minOverwrittenBytes: 64 * Mb);
 
     public CompactionPolicyTests() => _policy.OnCompacted();
 
@@ -27,6 +27,15 @@ public sealed class CompactionPolicyTests
     [Fact]
     public void Steady_overwrites_are_left_to_RocksDb() =>
         Assert.DoesNotContain(true, Repeat(i => _policy.Check(100 * Mb, i * 20 * Mb, 20 * Mb, isShortOfSpace: false)));
+
+    [Theory]
+    [InlineData(20, false)]
+    [InlineData(80, true)]
+    public void A_burst_of_overwrites_is_compacted_afterwards_only_if_it_was_large(long garbageMb, bool isCompacted)
+    {
+        Assert.False(_policy.Check(100 * Mb, garbageMb * Mb, writtenBytes: garbageMb * Mb, isShortOfSpace: false));
+        Assert.Equal(isCompacted, _policy.Check(100 * Mb, garbageMb * Mb, writtenBytes: 0, isShortOfSpace: false));
+    }
 
     [Fact]
     public void A_large_delete_among_steady_overwrites_is_compacted() => Assert.Contains(

@@ -9,7 +9,8 @@ namespace KvStore.Storage;
 /// hundredth is enough.
 /// </remarks>
 /// <param name="minGarbageBytes">The least garbage that is worth a compaction unless space is short.</param>
-internal sealed class CompactionPolicy(long minGarbageBytes)
+/// <param name="minOverwrittenBytes">The same for garbage that writes have made up for, once they have ended.</param>
+internal sealed class CompactionPolicy(long minGarbageBytes, long minOverwrittenBytes)
 {
     /// <summary>The size of the writes between two checks from which the store is busy.</summary>
     public const int BusyBytes = 256 << 10;
@@ -41,7 +42,8 @@ internal sealed class CompactionPolicy(long minGarbageBytes)
         }
 
         var threshold = Math.Max(minGarbageBytes, fileBytes / 10);
-        if ((writtenBytes >= BusyBytes ? _surplusBytes : garbageBytes) < threshold)
+        var hasOverwritten = writtenBytes < BusyBytes && garbageBytes >= Math.Max(threshold, minOverwrittenBytes);
+        if (_surplusBytes < threshold && !hasOverwritten)
         {
             _postponedChecks = 0;
             return false;

@@ -44,8 +44,7 @@ internal sealed class SpaceReclaimer : IDisposable
         _database = database;
         _volume = volume;
         _budgetBytes = budgetBytes;
-        var minGarbageBytes = Math.Min(4 << 20, budgetBytes / 100);
-        _families = [new(ColumnFamily.StateA, minGarbageBytes), new(ColumnFamily.StateB, minGarbageBytes)];
+        _families = [new(ColumnFamily.StateA, budgetBytes), new(ColumnFamily.StateB, budgetBytes)];
         _thread = new Thread(Run) { Name = "Space reclaimer", IsBackground = true };
         _thread.UnsafeStart();
     }
@@ -219,7 +218,7 @@ internal sealed class SpaceReclaimer : IDisposable
     }
 
     /// <summary>What is known about the garbage in one column family since its last compaction.</summary>
-    private sealed class Garbage(ColumnFamily family, long minGarbageBytes)
+    private sealed class Garbage(ColumnFamily family, long budgetBytes)
     {
         // The replication loop adds to these two, and each check takes their values.
         public long NewWrittenBytes;
@@ -234,7 +233,7 @@ internal sealed class SpaceReclaimer : IDisposable
 
         public ColumnFamily Family => family;
 
-        public CompactionPolicy Policy { get; } = new(minGarbageBytes);
+        public CompactionPolicy Policy { get; } = new(Math.Min(4 << 20, budgetBytes / 100), budgetBytes / 64);
 
         /// <summary>The size of the deleted and overwritten keys, before compression.</summary>
         public long ReplacedBytes { get; set; }

@@ -13,8 +13,8 @@ public sealed class CompactionPolicyTests
     [Fact]
     public void A_large_delete_is_compacted_once_it_has_ended()
     {
-        Assert.False(_policy.Check(500 * Mb, garbageBytes: 200 * Mb, writtenBytes: Mb, isShortOfSpace: false));
-        Assert.True(_policy.Check(500 * Mb, garbageBytes: 200 * Mb, writtenBytes: 0, isShortOfSpace: false));
+        Assert.False(Check(500 * Mb, garbageBytes: 200 * Mb, writtenBytes: Mb, isShortOfSpace: false));
+        Assert.True(Check(500 * Mb, garbageBytes: 200 * Mb, writtenBytes: 0, isShortOfSpace: false));
     }
 
     [Theory]
@@ -22,28 +22,31 @@ public sealed class CompactionPolicyTests
     [InlineData(100_000, 500, true)]
     [InlineData(3, 3, false)]
     public void A_small_delete_is_not_worth_a_compaction(long fileMb, long garbageMb, bool isShortOfSpace) =>
-        Assert.DoesNotContain(true, Repeat(_ => _policy.Check(fileMb * Mb, garbageMb * Mb, 0, isShortOfSpace)));
+        Assert.DoesNotContain(true, Repeat(_ => Check(fileMb * Mb, garbageMb * Mb, 0, isShortOfSpace)));
 
     [Fact]
     public void Steady_overwrites_are_left_to_RocksDb() =>
-        Assert.DoesNotContain(true, Repeat(i => _policy.Check(100 * Mb, i * 20 * Mb, 20 * Mb, isShortOfSpace: false)));
+        Assert.DoesNotContain(true, Repeat(i => Check(100 * Mb, i * 20 * Mb, 20 * Mb, isShortOfSpace: false)));
 
     [Theory]
     [InlineData(20, false)]
     [InlineData(80, true)]
     public void A_burst_of_overwrites_is_compacted_afterwards_only_if_it_was_large(long garbageMb, bool isCompacted)
     {
-        Assert.False(_policy.Check(100 * Mb, garbageMb * Mb, writtenBytes: garbageMb * Mb, isShortOfSpace: false));
-        Assert.Equal(isCompacted, _policy.Check(100 * Mb, garbageMb * Mb, writtenBytes: 0, isShortOfSpace: false));
+        Assert.False(Check(100 * Mb, garbageMb * Mb, writtenBytes: garbageMb * Mb, isShortOfSpace: false));
+        Assert.Equal(isCompacted, Check(100 * Mb, garbageMb * Mb, writtenBytes: 0, isShortOfSpace: false));
     }
 
     [Fact]
     public void A_large_delete_among_steady_overwrites_is_compacted() => Assert.Contains(
-        true, Repeat(i => _policy.Check(500 * Mb, (300 + (i * 20)) * Mb, 20 * Mb, isShortOfSpace: false)));
+        true, Repeat(i => Check(500 * Mb, (300 + (i * 20)) * Mb, 20 * Mb, isShortOfSpace: false)));
 
     [Fact]
     public void A_hundredth_is_enough_when_space_is_short() =>
-        Assert.True(_policy.Check(500 * Mb, garbageBytes: 5 * Mb, writtenBytes: 0, isShortOfSpace: true));
+        Assert.True(Check(500 * Mb, garbageBytes: 5 * Mb, writtenBytes: 0, isShortOfSpace: true));
+
+    private bool Check(long fileBytes, long garbageBytes, long writtenBytes, bool isShortOfSpace) =>
+        _policy.Check(fileBytes, garbageBytes, new AppliedBytes(writtenBytes, writtenBytes, 0), isShortOfSpace);
 
     private static List<bool> Repeat(Func<int, bool> check) => [.. Enumerable.Range(1, 30).Select(check)];
 }

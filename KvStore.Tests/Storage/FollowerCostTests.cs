@@ -85,24 +85,40 @@ public sealed class FollowerCostTests
         var engine = new MemoryEngine(new MemoryDisk());
         using var follower = NodeStore.Open(engine, "follower", new Random(1));
         follower.Commit(new HardState { Terms = [new TermStart(1, 1)] });
-        ReplicateAndApply([setUp]);
+        ReplicateAndApply(leader, follower, [setUp]);
 
-        ReplicateAndApply(Enumerable.Range(1, 100).SelectMany(i => cycle.Replace("#", $"{i}").Split(", ")));
+        var commands = Enumerable.Range(1, 100).SelectMany(i => cycle.Replace("#", $"{i}").Split(", "));
+        ReplicateAndApply(leader, follower, commands);
 
-        Assert.InRange(engine.LastApplied.WrittenBytes, 1, MaxKeyRowBytes);
-        Assert.InRange(engine.LastApplied.ReplacedBytes, 1, MaxKeyRowBytes);
+        Assert.InRange(engine.LastApplied.Written, 1, MaxKeyRowBytes);
+        Assert.InRange(engine.LastApplied.Replaced, 1, MaxKeyRowBytes);
+        Assert.InRange(engine.LastApplied.Logged, 10 * MaxKeyRowBytes, long.MaxValue);
+    }
 
-        void ReplicateAndApply(IEnumerable<string> commands)
+    [Fact]
+    public void Deletions_do_not_count_as_writes_that_make_up_for_garbage()
+    {
+        using var leader = new CommandHarness();
+        var engine = new MemoryEngine(new MemoryDisk());
+        using var follower = NodeStore.Open(engine, "follower", new Random(1));
+        follower.Commit(new HardState { Terms = [new TermStart(1, 1)] });
+        ReplicateAndApply(leader, follower, ["SET lock 1 EX 1000"]);
+
+        ReplicateAndApply(leader, follower, ["DEL lock"]);
+
+        Assert.Equal((0, "lock1".Length), (engine.LastApplied.Written, engine.LastApplied.Replaced));
+    }
+
+    private static void ReplicateAndApply(CommandHarness leader, NodeStore follower, IEnumerable<string> commands)
+    {
+        foreach (var command in commands)
         {
-            foreach (var command in commands)
-            {
-                leader.Run(command.Split(' '));
-                var batch = new EntryBatch { Entries = { leader.LastEntry } };
-                Receive(follower, new LogSlice(leader.LastEntry!.Index, 1, batch.ToByteString()));
-            }
-
-            follower.State.Apply(follower.State.LastIndex, int.MaxValue / 2);
+            leader.Run(command.Split(' '));
+            var batch = new EntryBatch { Entries = { leader.LastEntry } };
+            Receive(follower, new LogSlice(leader.LastEntry!.Index, 1, batch.ToByteString()));
         }
+
+        follower.State.Apply(follower.State.LastIndex, int.MaxValue / 2);
     }
 
     private static LogSlice Execute(CommandHarness leader, string[] command)

@@ -14,7 +14,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     public Action<CorruptionException>? OnCorruption { get; set; }
 
     /// <summary>The sizes that the latest apply has reported.</summary>
-    public (long WrittenBytes, long ReplacedBytes) LastApplied { get; private set; }
+    public AppliedBytes LastApplied { get; private set; }
 
     /// <inheritdoc />
     public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key)
@@ -73,8 +73,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     public DiskUsage? MeasureDisk(ColumnFamily state) => disk.Volume?.Measure(disk, state);
 
     /// <inheritdoc/>
-    public void OnApplied(ColumnFamily state, long writtenBytes, long replacedBytes) =>
-        LastApplied = (writtenBytes, replacedBytes);
+    public void OnApplied(ColumnFamily state, AppliedBytes bytes) => LastApplied = bytes;
 
     /// <inheritdoc />
     public IStorageBatch CreateBatch() => new Batch();

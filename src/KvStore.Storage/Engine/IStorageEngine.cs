@@ -21,9 +21,7 @@ internal interface IStorageEngine : IStorageReader
     DiskUsage? MeasureDisk(ColumnFamily state) => null;
 
     /// <summary>Tells the engine what the latest commit to the state machine did, so it can plan compactions.</summary>
-    /// <param name="writtenBytes">The size of the rows that were written.</param>
-    /// <param name="replacedBytes">The known size of the rows that were deleted or overwritten.</param>
-    void OnApplied(ColumnFamily state, long writtenBytes, long replacedBytes)
+    void OnApplied(ColumnFamily state, AppliedBytes bytes)
     {
     }
 

@@ -16,10 +16,11 @@ internal static class ExpiryIndexRow
     /// <summary>Returns the row's key in the state machine.</summary>
     public static byte[] CreateKey(long expiresAtMs, ReadOnlySpan<byte> storedKey)
     {
-        var prefix = storedKey[..(StoredKey.GetNamespace(storedKey) == 0 ? 0 : StoredKey.MaxPrefixBytes)];
-        Span<byte> time = stackalloc byte[sizeof(long)];
-        BinaryPrimitives.WriteInt64BigEndian(time, expiresAtMs);
-        return [Marker, .. prefix, .. time, .. storedKey];
+        var prefixBytes = StoredKey.GetNamespace(storedKey) == 0 ? 0 : StoredKey.MaxPrefixBytes;
+        Span<byte> before = stackalloc byte[1 + prefixBytes];
+        before[0] = Marker;
+        storedKey[..prefixBytes].CopyTo(before[1..]);
+        return BigEndian.Encode(expiresAtMs, before, after: storedKey);
     }
 
     /// <summary>Extracts the stored key that a row lists from the row's name.</summary>

@@ -9,6 +9,8 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
 {
     private readonly NamespaceCounts _countsBefore = writer.Cache.Entries.AppliedCounts;
     private IStorageBatch? _sortedBatch;
+    private long _loggedBytes;
+    private long _replacedBytes;
 
     public CacheWriter Writer => writer;
 
@@ -35,11 +37,7 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
     /// <inheritdoc cref="NetWrites.ExpiredKeyCount"/>
     public int ExpiredKeyCount { get; private set; }
 
-    /// <summary>The size of the rows that are written or deleted.</summary>
-    public long WrittenBytes { get; private set; }
-
-    /// <summary>The size of the stored keys and values that they delete or overwrite, as far as it is known.</summary>
-    public long ReplacedBytes { get; private set; }
+    public AppliedBytes Bytes { get; private set; }
 
     /// <summary>Whether a snapshot was installed while the rows were being written.</summary>
     public bool IsObsolete { get; set; }
@@ -62,7 +60,7 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
         (Counts, ExpiredKeyCount) = (writes.Counts, writes.ExpiredKeyCount);
 
         var (rowCount, bytes) = writes.Measure();
-        (WrittenBytes, ReplacedBytes) = (bytes, Math.Max(0, ReplacedBytes - writes.SupersededBytes));
+        Bytes = new AppliedBytes(_loggedBytes, bytes, Math.Max(0, _replacedBytes - writes.SupersededBytes));
         var isIngested = rowCount >= MinIngested.Rows || bytes >= MinIngested.Bytes;
         _sortedBatch = isIngested ? engine.CreateSortedBatch(family, ElementRow.Marker) : null;
         writes.WriteTo(_sortedBatch ?? batch, family);
@@ -110,7 +108,8 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
 
     private void Add(Entry entry)
     {
-        ReplacedBytes += entry.ReplacedBytes;
+        _loggedBytes += entry.DataBytes;
+        _replacedBytes += entry.ReplacedBytes;
         if (entry.Block is { } block)
         {
             writes.Add(block, entry.Index, entry.Replaced.Span, entry.CreatedElements);
@@ -123,9 +122,10 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
 
     private void Add(LogSlice slice)
     {
+        _loggedBytes += slice.Batch.Length;
         for (var rest = slice.Batch.Memory; !rest.IsEmpty && EncodedEntry.TryRead(ref rest, out var entry);)
         {
-            ReplacedBytes += entry.ReplacedBytes;
+            _replacedBytes += entry.ReplacedBytes;
             if (entry.Block is { } block)
             {
                 writes.Add(block, entry.Index, entry.Replaced.Span, entry.CreatedElements);

@@ -11,12 +11,14 @@ internal sealed class NetWrites
 {
     private const int MinSlots = 1 << 6;
     private const int MaxRetainedRows = 1 << 18;
+    private const int MaxSmallApplies = 8; // Each burst ends with one, and the next burst needs the buffers again.
 
     private readonly List<StateRow> _rows = [];
     private readonly List<bool> _isNew = []; // For each row, whether it is known not to be stored.
     private (int Hash, int Number)[] _slots = []; // An open-addressing index of the rows, which it numbers from 1.
     private NamespaceCounts _counts; // Outdated for the current namespace.
     private int _namespace;
+    private int _smallApplyCount;
     private KeyCounts _countsOfNamespace;
 
     /// <summary>The counts after the entries.</summary>
@@ -60,18 +62,15 @@ internal sealed class NetWrites
         }
     }
 
-    /// <summary>Returns the number and the size of the rows that <see cref="WriteTo"/> writes or deletes.</summary>
+    /// <summary>Counts the rows that <see cref="WriteTo"/> writes or deletes, and the size of the former.</summary>
     public (int Rows, long Bytes) Measure()
     {
         var (count, bytes) = (0, 0L);
         var rows = CollectionsMarshal.AsSpan(_rows);
         for (var i = 0; i < rows.Length; i++)
         {
-            if (!rows[i].IsDeleted || !_isNew[i])
-            {
-                count++;
-                bytes += rows[i].Key.Length + rows[i].Value.Length;
-            }
+            count += rows[i].IsDeleted && _isNew[i] ? 0 : 1;
+            bytes += rows[i].IsDeleted ? 0 : rows[i].Key.Length + rows[i].Value.Length;
         }
 
         return (count, bytes);
@@ -111,7 +110,8 @@ internal sealed class NetWrites
     /// <summary>Lets go of the entries, and of more memory than the next apply is likely to need.</summary>
     public void Clear()
     {
-        var isOversized = _rows.Capacity > MaxRetainedRows || _slots.Length > 64 * (_rows.Count + MinSlots);
+        _smallApplyCount = _slots.Length > 64 * (_rows.Count + MinSlots) ? _smallApplyCount + 1 : 0;
+        var isOversized = _rows.Capacity > MaxRetainedRows || _smallApplyCount > MaxSmallApplies;
         _rows.Clear();
         _isNew.Clear();
         if (isOversized)

@@ -552,7 +552,7 @@ public sealed class StateMachine
         batch.Commit(_intendedIndex);
         _log.OnApplied(batch.LastIndex);
         ExpiredKeyCount += batch.ExpiredKeyCount;
-        _engine.OnApplied(Family, batch.WrittenBytes, batch.ReplacedBytes);
+        _engine.OnApplied(Family, batch.Bytes);
 
         // This must follow the commit, because readers check the cache first and the engine second.
         if (trees is not null)

@@ -21,7 +21,7 @@ internal readonly record struct ResourceUsage(
         new(cluster.Processes[0].GetCpuTimeUs(), cluster.Processes.Skip(1).Sum(process => process.GetCpuTimeUs()));
 
     /// <summary>Reads everything, once the store has done the work that it had put off, such as compactions.</summary>
-    /// <remarks>The CPU times leave out the idle intervals of the wait.</remarks>
+    /// <remarks>The CPU times leave out the idle intervals after the first, which has the last apply.</remarks>
     public static async Task<ResourceUsage> ReadWhenIdleAsync(LocalCluster cluster, CancellationToken cancellationToken)
     {
         if (cluster.Store != cluster)
@@ -41,7 +41,7 @@ internal readonly record struct ResourceUsage(
             var (leaderUs, followersUs, _, _) = current.Subtract(previous, requests: 1);
             previous = current;
             idleTime += IdleInterval;
-            if (leaderUs + followersUs >= IdleShare * IdleInterval.TotalMicroseconds)
+            if (waited == TimeSpan.Zero || leaderUs + followersUs >= IdleShare * IdleInterval.TotalMicroseconds)
             {
                 usage = new ResourceUsage(usage.LeaderCpuUs + leaderUs, usage.FollowersCpuUs + followersUs);
                 idleTime = TimeSpan.Zero;

@@ -12,7 +12,7 @@ namespace KvStore.Storage;
 /// <param name="minOverwrittenBytes">The same for garbage that writes have made up for, once they have ended.</param>
 internal sealed class CompactionPolicy(long minGarbageBytes, long minOverwrittenBytes)
 {
-    /// <summary>The size of the writes between two checks from which the store is busy.</summary>
+    /// <summary>The size of the entries between two checks from which the store is busy.</summary>
     public const int BusyBytes = 256 << 10;
 
     // One compaction after a series of deletes is cheaper than several during it.
@@ -28,13 +28,13 @@ internal sealed class CompactionPolicy(long minGarbageBytes, long minOverwritten
     /// <summary>Records one check, and returns whether a compaction is due.</summary>
     /// <param name="fileBytes">The size of the family's files.</param>
     /// <param name="garbageBytes">The estimated size of all garbage since the last compaction.</param>
-    /// <param name="writtenBytes">The size of the writes since the previous check.</param>
-    public bool Check(long fileBytes, long garbageBytes, long writtenBytes, bool isShortOfSpace)
+    /// <param name="applied">What was applied since the previous check.</param>
+    public bool Check(long fileBytes, long garbageBytes, AppliedBytes applied, bool isShortOfSpace)
     {
         var newGarbageBytes = Math.Max(0, garbageBytes - _garbageBytes);
         _garbageBytes = garbageBytes;
-        _surplusBytes = Math.Clamp(_surplusBytes + newGarbageBytes - writtenBytes, 0, garbageBytes);
-        _writtenBytes += writtenBytes;
+        _surplusBytes = Math.Clamp(_surplusBytes + newGarbageBytes - applied.Written, 0, garbageBytes);
+        _writtenBytes += applied.Written;
         if (isShortOfSpace)
         {
             // The estimate misses overwritten elements, so any write may have left garbage.
@@ -42,7 +42,7 @@ internal sealed class CompactionPolicy(long minGarbageBytes, long minOverwritten
         }
 
         var threshold = Math.Max(minGarbageBytes, fileBytes / 10);
-        var hasOverwritten = writtenBytes < BusyBytes && garbageBytes >= Math.Max(threshold, minOverwrittenBytes);
+        var hasOverwritten = applied.Logged < BusyBytes && garbageBytes >= Math.Max(threshold, minOverwrittenBytes);
         if (_surplusBytes < threshold && !hasOverwritten)
         {
             _postponedChecks = 0;

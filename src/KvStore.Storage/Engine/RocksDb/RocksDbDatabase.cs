@@ -189,14 +189,12 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
     }
 
     /// <summary>Sets whether the state machine collects more files in level 0, which trades reads for writes.</summary>
+    /// <remarks>A failure, as on a full disk, is ignored: the setting only affects the speed.</remarks>
     public void SetLevel0Large(bool isLarge)
     {
         using var lease = AcquireLease();
         var fileCount = isLarge ? RocksDbOptions.LargeLevel0Files : RocksDbOptions.Level0Files;
-        if (SetStateOption("level0_file_num_compaction_trigger", $"{fileCount}") is { } error)
-        {
-            throw RocksDbErrors.FromWrite(error);
-        }
+        SetStateOption("level0_file_num_compaction_trigger", $"{fileCount}");
     }
 
     /// <summary>
@@ -276,16 +274,14 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
         }
 
         rocksdb_disable_manual_compaction(handle);
-        _ = SetStateOption("disable_auto_compactions", "true");
+        SetStateOption("disable_auto_compactions", "true");
     }
 
-    // Returns the first error, if any.
-    private string? SetStateOption(string name, string value)
+    private void SetStateOption(string name, string value)
     {
         rocksdb_set_options_cf(handle, GetFamily(ColumnFamily.StateA), count: 1, [name], [value], out var errorA);
         rocksdb_set_options_cf(handle, GetFamily(ColumnFamily.StateB), count: 1, [name], [value], out var errorB);
-        var (messageA, messageB) = (ConsumeError(errorA), ConsumeError(errorB));
-        return messageA ?? messageB;
+        _ = (ConsumeError(errorA), ConsumeError(errorB));
     }
 
     /// <summary>Keeps the database open until it is disposed.</summary>

@@ -112,8 +112,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         return new DiskUsage(capacityBytes, availableBytes, stateBytes);
     }
 
-    public void OnApplied(ColumnFamily state, long writtenBytes, long replacedBytes) =>
-        _reclaimer?.OnApplied(state, writtenBytes, replacedBytes);
+    public void OnApplied(ColumnFamily state, AppliedBytes bytes) => _reclaimer?.OnApplied(state, bytes);
 
     public void SetShortOfSpace(bool isShort) => _reclaimer?.IsShortOfSpace = isShort;
 

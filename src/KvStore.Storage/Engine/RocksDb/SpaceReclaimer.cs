@@ -50,12 +50,7 @@ internal sealed class SpaceReclaimer : IDisposable
     }
 
     /// <inheritdoc cref="IStorageEngine.OnApplied"/>
-    public void OnApplied(ColumnFamily state, long writtenBytes, long replacedBytes)
-    {
-        var garbage = _families[state - ColumnFamily.StateA];
-        Interlocked.Add(ref garbage.NewWrittenBytes, writtenBytes);
-        Interlocked.Add(ref garbage.NewReplacedBytes, replacedBytes);
-    }
+    public void OnApplied(ColumnFamily state, AppliedBytes bytes) => _families[state - ColumnFamily.StateA].Add(bytes);
 
     /// <summary>Records the range tombstones of a committed batch, if it has any. Thread-safe.</summary>
     public void OnRangesDeleted(List<DeletedRange>? ranges)
@@ -87,14 +82,14 @@ internal sealed class SpaceReclaimer : IDisposable
         {
             try
             {
-                if (_isLevel0Large != (IsUnread && !IsShortOfSpace))
+                // After a burst, the files are compacted, so that a later reader or a failover finds few.
+                var isBusy = _families.Sum(static garbage => garbage.NewLoggedBytes) >= CompactionPolicy.BusyBytes;
+                if (_isLevel0Large != (isBusy && IsUnread && !IsShortOfSpace))
                 {
-                    _database.SetLevel0Large(!_isLevel0Large);
                     _isLevel0Large = !_isLevel0Large;
+                    _database.SetLevel0Large(_isLevel0Large);
                 }
 
-                var writtenBytes = _families.Sum(static garbage => Volatile.Read(ref garbage.NewWrittenBytes));
-                var isBusy = writtenBytes >= CompactionPolicy.BusyBytes;
                 Array.ForEach(_families, garbage => Check(garbage, isBusy));
                 if (_hasLargeWalFiles && !isBusy)
                 {
@@ -112,24 +107,24 @@ internal sealed class SpaceReclaimer : IDisposable
     private void Check(Garbage garbage, bool isBusy)
     {
         var family = garbage.Family;
-        var writtenBytes = Interlocked.Exchange(ref garbage.NewWrittenBytes, 0);
-        garbage.ReplacedBytes += Interlocked.Exchange(ref garbage.NewReplacedBytes, 0);
-        var hasNewRanges = MeasureRanges(garbage);
+        var applied = garbage.TakeApplied();
+        garbage.ReplacedBytes += applied.Replaced;
+        var hasChanged = MeasureRanges(garbage) || applied.Logged > 0;
         var isShortOfSpace = IsShortOfSpace;
         if (isShortOfSpace && HasSpaceToRewrite(_database.GetMemtableBytes(family)))
         {
-            PersistMemtablesIfWorthwhile(family, hasChanged: writtenBytes > 0 || hasNewRanges);
+            PersistMemtablesIfWorthwhile(family, hasChanged);
         }
 
         var fileBytes = _database.GetFileBytes(family);
-        if (writtenBytes > 0 || hasNewRanges || garbage.TombstoneBytes is null)
+        if (hasChanged || garbage.TombstoneBytes is null)
         {
             MeasureTombstones(garbage, fileBytes);
         }
 
         // A deleted key counts in both of the first two estimates.
         var garbageBytes = Math.Max(garbage.ReplacedBytes, garbage.TombstoneBytes ?? 0) + garbage.RangeBytes;
-        var isDue = garbage.Policy.Check(fileBytes, garbageBytes, writtenBytes, isShortOfSpace);
+        var isDue = garbage.Policy.Check(fileBytes, garbageBytes, applied, isShortOfSpace);
         var isResting = isBusy && !isShortOfSpace && Environment.TickCount64 < _restEndsAtMs;
         if ((isDue || garbage.LargeRanges.Count > 0) && !isResting && HasSpaceToRewrite(fileBytes - garbageBytes))
         {
@@ -199,7 +194,7 @@ internal sealed class SpaceReclaimer : IDisposable
             garbage.RangeBytes = 0;
 
             // Tombstones of writes that arrived meanwhile are not idle, so their number must stay in the estimate.
-            var hasChanged = Volatile.Read(ref garbage.NewWrittenBytes) > 0;
+            var hasChanged = garbage.NewLoggedBytes > 0;
             garbage.IdleTombstones = hasChanged ? 0 : _database.CountRows(garbage.Family).Tombstones;
         }
         else
@@ -220,16 +215,16 @@ internal sealed class SpaceReclaimer : IDisposable
     /// <summary>What is known about the garbage in one column family since its last compaction.</summary>
     private sealed class Garbage(ColumnFamily family, long budgetBytes)
     {
-        // The replication loop adds to these two, and each check takes their values.
-        public long NewWrittenBytes;
-        public long NewReplacedBytes;
-
         // Of further ranges, only the number is kept.
         private const int MaxQueuedRanges = 10_000;
 
         private readonly Lock _lock = new();
         private List<DeletedRange> _ranges = [];
         private long _rangeCount;
+        private AppliedBytes _applied;
+
+        /// <summary>The size of the entries that were applied since <see cref="TakeApplied"/>.</summary>
+        public long NewLoggedBytes => _applied.Logged;
 
         public ColumnFamily Family => family;
 
@@ -248,6 +243,24 @@ internal sealed class SpaceReclaimer : IDisposable
         public long RangeBytes { get; set; }
 
         public List<(DeletedRange Range, long Bytes)> LargeRanges { get; } = [];
+
+        /// <summary>Adds an apply for the next check. Thread-safe.</summary>
+        public void Add(AppliedBytes bytes)
+        {
+            lock (_lock)
+            {
+                _applied += bytes;
+            }
+        }
+
+        public AppliedBytes TakeApplied()
+        {
+            lock (_lock)
+            {
+                (var applied, _applied) = (_applied, default);
+                return applied;
+            }
+        }
 
         /// <summary>Queues a range for the next check. Thread-safe.</summary>
         public void Add(DeletedRange range)

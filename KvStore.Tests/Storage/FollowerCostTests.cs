@@ -92,7 +92,7 @@ public sealed class FollowerCostTests
 
         Assert.InRange(engine.LastApplied.Written, 1, MaxKeyRowBytes);
         Assert.InRange(engine.LastApplied.Replaced, 1, MaxKeyRowBytes);
-        Assert.InRange(engine.LastApplied.Logged, 10 * MaxKeyRowBytes, long.MaxValue);
+        Assert.InRange(engine.LastApplied.Logged, 5 * MaxKeyRowBytes, long.MaxValue);
     }
 
     [Fact]

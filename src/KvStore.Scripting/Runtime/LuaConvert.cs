@@ -9,8 +9,11 @@ internal static class LuaConvert
     private const int SignificantDigits = 14;
 
     /// <summary>Reads a value whose type is number. Unlike <c>TryRead</c>, this rejects numeric strings.</summary>
-    public static bool IsNumber(LuaValue value, out double number) =>
-        value.TryRead(out number) && value.Type == LuaValueType.Number;
+    public static bool IsNumber(LuaValue value, out double number)
+    {
+        number = 0;
+        return value.Type == LuaValueType.Number && value.TryRead(out number);
+    }
 
     /// <summary>Returns a string as it is, a number formatted as a string, and null for any other type.</summary>
     public static string? AsString(LuaValue value) => value.Type switch

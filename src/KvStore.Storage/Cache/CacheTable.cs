@@ -1,10 +1,10 @@
 using System.Numerics;
-using System.Runtime.CompilerServices;
 
 namespace KvStore.Storage;
 
 /// <summary>
-/// The hash table of everything that a node holds in memory, with a byte budget that the CLOCK algorithm enforces
+/// Everything that a node holds in memory: a hash table of the unapplied writes to keys and of the trees, and the
+/// <see cref="Keys"/> of the state machine. Trees and keys share a byte budget, which the CLOCK algorithm enforces
 /// (F. J. Corbató, 1968). Lookups take no lock. Thread-safe.
 /// </summary>
 /// <remarks>
@@ -13,12 +13,9 @@ namespace KvStore.Storage;
 /// </remarks>
 internal sealed class CacheTable(CacheBudget budget, CacheCounters counters)
 {
-    /// <summary>The maximum number of hashes that <see cref="Prefetch"/> accepts.</summary>
-    public const int MaxPrefetchCount = 16;
-
     private const int ShardBits = 6; // A small table has fewer shards, and leaves some of these bits of a hash unused.
     private const int MinShards = 4;
-    private const int MinBytesPerShard = 4 << 10;
+    private const int MinBytesPerShard = 8 << 10;
     private const int MinSlots = 8;
     private const int MaxSweepBytes = 256 << 10; // Bounds the pause of the thread that happens to exceed the budget.
     private const int LoanStepBytes = 1 << 20; // A loan grows in steps, because any thread may have to evict for it.
@@ -26,22 +23,29 @@ internal sealed class CacheTable(CacheBudget budget, CacheCounters counters)
     // A tree loses its reference bits in one revolution, its leaves in the next, and its branches in the third.
     private const int MaxRevolutions = 4;
 
-    private static readonly CacheItem Tombstone = new KeyVersion(default, -1, default, null);
+    private static readonly CacheItem Tombstone = new KeyVersion(default, hash: -1, entry: null);
 
-    private readonly Shard[] _shards = CreateShards(budget.TotalBytes / CacheBudget.HeapOverheadFactor);
+    private readonly Shard[] _shards = [.. Enumerable.Range(0, CountShards(budget)).Select(_ => new Shard())];
     private readonly Lock _sweepLock = new();
-    private long _usedBytes;
+    private long _treeBytes;
+    private long _dueKeyBytes; // How far the hand of the keys has to go, to keep up with that of the trees.
     private int _handShard;
     private int _handSlot;
 
     public CacheCounters Counters => counters;
 
-    public long BudgetBytes => budget.RowBytes;
+    /// <summary>The applied keys. A version in the table takes precedence, and must be removed last.</summary>
+    public KeyCache Keys { get; } = new(budget.TotalBytes, CountShards(budget));
 
-    public long UsedBytes => Volatile.Read(ref _usedBytes);
+    public long BudgetBytes => budget.AvailableBytes;
+
+    public long UsedBytes => Volatile.Read(ref _treeBytes) + Keys.Bytes;
 
     /// <summary>Whether the budget is nearly used up, so that adding an item soon evicts another.</summary>
     public bool IsFull => UsedBytes > BudgetBytes - (2 * SweepBytes);
+
+    /// <summary>Whether keys that nobody has read may be added, which must not make the cache full.</summary>
+    public bool HasSpareRoom => UsedBytes < BudgetBytes - (BudgetBytes / 12);
 
     /// <summary>All items, for a caller that tolerates concurrent changes.</summary>
     public IEnumerable<CacheItem> Items => _shards
@@ -68,48 +72,6 @@ internal sealed class CacheTable(CacheBudget budget, CacheCounters counters)
                 return item;
             }
         }
-    }
-
-    /// <summary>Brings the items with these hashes into the processor's cache.</summary>
-    /// <remarks>
-    /// A lookup in a large table waits for main memory three times: for the slot, the item and its bytes. Here the
-    /// loads of each pass do not depend on one another, so the processor overlaps them.
-    /// </remarks>
-    public void Prefetch(ReadOnlySpan<int> hashes)
-    {
-        var items = default(PrefetchedItems);
-        foreach (var hash in hashes)
-        {
-            var slots = GetShard(hash).Slots;
-            Volatile.Read(ref slots[(hash >> ShardBits) & (slots.Length - 1)].Hash);
-        }
-
-        for (var i = 0; i < hashes.Length; i++)
-        {
-            var slots = GetShard(hashes[i]).Slots;
-            var index = hashes[i] >> ShardBits;
-            while (slots[index & (slots.Length - 1)] is { Item: { } item } slot && items[i] is null)
-            {
-                items[i] = slot.Hash == hashes[i] ? item : null;
-                index++;
-            }
-        }
-
-        // The sum keeps the compiler from dropping the loads.
-        var sum = 0;
-        foreach (var item in items)
-        {
-            sum += item is null ? 0 : item.Key.Length + (item is KeyVersion version ? version.Value.Length : 0);
-        }
-
-        foreach (var item in items)
-        {
-            sum += item is KeyVersion { Key.Span: [var first, ..], Value.Span: [var next, .., var last] }
-                ? first + next + last
-                : 0;
-        }
-
-        Volatile.Write(ref sum, sum);
     }
 
     /// <summary>Adds or replaces the item for a key. The caller holds the lock and accounts for the bytes.</summary>
@@ -150,8 +112,8 @@ internal sealed class CacheTable(CacheBudget budget, CacheCounters counters)
         }
     }
 
-    /// <summary>Accounts for memory that an item has taken or, if negative, freed.</summary>
-    public void Charge(long bytes) => Interlocked.Add(ref _usedBytes, bytes);
+    /// <summary>Accounts for memory that a tree has taken or, if negative, freed.</summary>
+    public void Charge(long bytes) => Interlocked.Add(ref _treeBytes, bytes);
 
     /// <summary>Evicts items if the budget is exceeded, unless another thread is doing so.</summary>
     /// <remarks>The caller must hold no lock, because a sweep takes those of the items and the shards.</remarks>
@@ -167,20 +129,22 @@ internal sealed class CacheTable(CacheBudget budget, CacheCounters counters)
             var targetBytes = BudgetBytes - SweepBytes;
             for (var shardsPassed = 0; UsedBytes > targetBytes && shardsPassed <= MaxRevolutions * _shards.Length;)
             {
+                var wantedBytes = Math.Max(UsedBytes - targetBytes, 1);
                 var slots = _shards[_handShard].Slots;
-                if (_handSlot >= slots.Length)
+                if (_dueKeyBytes > 0)
                 {
+                    var bytes = Math.Min(_dueKeyBytes, Math.Max(wantedBytes, SweepBytes));
+                    counters.AddEvictions(Keys.Evict(bytes));
+                    _dueKeyBytes -= bytes;
+                }
+                else if (_handSlot >= slots.Length)
+                {
+                    _dueKeyBytes = (Keys.Bytes / _shards.Length) + 1;
                     _handShard = (_handShard + 1) % _shards.Length;
                     _handSlot = 0;
                     shardsPassed++;
-                    continue;
                 }
-
-                var item = Volatile.Read(ref slots[_handSlot].Item);
-                var isSlotDone = item is null
-                    || item == Tombstone
-                    || item.Sweep(this, Math.Max(UsedBytes - targetBytes, 1));
-                if (isSlotDone)
+                else if (slots[_handSlot].Item is not CachedTree tree || tree.Sweep(this, wantedBytes))
                 {
                     _handSlot++;
                 }
@@ -212,11 +176,8 @@ internal sealed class CacheTable(CacheBudget budget, CacheCounters counters)
         }
     }
 
-    private static Shard[] CreateShards(long budgetBytes)
-    {
-        var count = (uint)Math.Clamp(budgetBytes / MinBytesPerShard, MinShards, 1 << ShardBits);
-        return [.. Enumerable.Range(0, (int)BitOperations.RoundUpToPowerOf2(count)).Select(_ => new Shard())];
-    }
+    private static int CountShards(CacheBudget budget) => (int)BitOperations.RoundUpToPowerOf2(
+        (uint)Math.Clamp(budget.TotalBytes / MinBytesPerShard, MinShards, KeyIndex.MaxShardCount));
 
     private static int IndexOf(Slot[] slots, CacheItem item)
     {
@@ -270,12 +231,6 @@ internal sealed class CacheTable(CacheBudget budget, CacheCounters counters)
     {
         public CacheItem? Item;
         public int Hash;
-    }
-
-    [InlineArray(MaxPrefetchCount)]
-    private struct PrefetchedItems
-    {
-        private CacheItem? _item;
     }
 
     private sealed class Shard

@@ -118,11 +118,16 @@ internal sealed class CacheWriter(StateCache cache)
         var applied = _entries.Items[..count];
         var isFlushed = _entries.ApplyingFlushIndex > _entries.AppliedIndex;
         _entries.MarkApplied(count);
+        if (isFlushed)
+        {
+            _table.Keys.Clear();
+        }
+
         foreach (var entry in applied)
         {
             foreach (var item in entry.Items.AsSpan(^entry.Entry.KeyCount..))
             {
-                OnApplied((KeyVersion)item);
+                OnApplied((KeyVersion)item, entry.Entry.IsLocal);
             }
 
             entry.Items = [];
@@ -136,7 +141,7 @@ internal sealed class CacheWriter(StateCache cache)
         _entries.RemoveApplied(count);
         if (isFlushed)
         {
-            RemoveFlushedItems();
+            DropFlushedTrees();
         }
 
         _table.Trim();
@@ -176,7 +181,7 @@ internal sealed class CacheWriter(StateCache cache)
             }
 
             var hash = KeyComparer.HashKey(row.Key.Span);
-            var version = new KeyVersion(row.Key, hash, ReadResult.FromRow(row, added.Position), added);
+            var version = new KeyVersion(row, hash, added);
             _addedItems.Add(version);
             _changes.BeginChange(hash);
             lock (_table.GetLock(hash))
@@ -187,11 +192,6 @@ internal sealed class CacheWriter(StateCache cache)
                     older.IsSuperseded = true;
                     version.Older = older;
                     version.WasRead = older.WasRead;
-                    version.IsReferenced = older.IsReferenced;
-                    if (older.IsCharged)
-                    {
-                        _table.Charge(-older.Bytes);
-                    }
                 }
 
                 _table.Set(version, older);
@@ -202,13 +202,16 @@ internal sealed class CacheWriter(StateCache cache)
     private void AddCollections(UnappliedEntry added)
     {
         var entry = added.Entry;
+        var created = entry.NewCollections.AsSpan();
         ReadOnlySpan<byte> previous = default;
         for (var i = entry.KeyCount; i < entry.RowCount; i++)
         {
             var prefix = ElementRow.GetCollectionPrefix(entry.Block!.GetKey(i));
             if (!prefix.SequenceEqual(previous))
             {
-                AddChange(added, prefix);
+                var isCreated = created is [var next, ..] && prefix.SequenceEqual(next.Prefix);
+                AddChange(added, prefix, isCreated ? created[0] : null);
+                created = isCreated ? created[1..] : created;
                 previous = prefix;
             }
 
@@ -220,11 +223,11 @@ internal sealed class CacheWriter(StateCache cache)
 
         for (var i = 0; i < entry.DroppedCollectionIds.Count; i++)
         {
-            AddChange(added, ElementRow.CreateKey(entry.DroppedCollectionIds[i].Span, default));
+            AddChange(added, ElementRow.CreateKey(entry.DroppedCollectionIds[i].Span, default), created: null);
         }
     }
 
-    private void AddChange(UnappliedEntry added, ReadOnlySpan<byte> prefix)
+    private void AddChange(UnappliedEntry added, ReadOnlySpan<byte> prefix, TreeId? created)
     {
         var hash = KeyComparer.HashKey(prefix);
         _changes.BeginChange(hash);
@@ -232,9 +235,8 @@ internal sealed class CacheWriter(StateCache cache)
         {
             if (_table.Find(prefix, hash) is not CachedTree tree)
             {
-                var id = new TreeId(prefix.ToArray());
-                var startsEmpty = added.Entry.NewCollections?.Contains(id.Prefix) == true && !_table.IsFull;
-                tree = new CachedTree(id, Cache.Changes.Sequence, startsEmpty);
+                var id = created ?? new TreeId(prefix.ToArray());
+                tree = new CachedTree(id, Cache.Changes.Sequence, startsEmpty: created is not null && !_table.IsFull);
                 _table.Set(tree, current: null);
             }
 
@@ -267,8 +269,9 @@ internal sealed class CacheWriter(StateCache cache)
         }
     }
 
-    // A node keeps only the keys that are read on it, so a follower without clients holds nothing.
-    private void OnApplied(KeyVersion version)
+    // A node keeps the keys that are read on it, and while there is room those that its own clients have written. A
+    // follower without clients so holds nothing.
+    private void OnApplied(KeyVersion version, bool isLocal)
     {
         version.OnApplied();
         if (version.IsSuperseded)
@@ -276,37 +279,24 @@ internal sealed class CacheWriter(StateCache cache)
             return;
         }
 
-        var row = version.Row;
-        if (!version.WasRead || row.Value is null || !Cache.FitsBudget(version.Key.Length, row))
+        if (version.Exists)
         {
-            version.Remove(_table);
-            return;
+            var isWanted = version.WasRead || (isLocal && _table.HasSpareRoom);
+            _table.Keys.Put(version.Key.Span, version.Hash, version.Row, onlyIfCached: !isWanted);
+        }
+        else
+        {
+            _table.Keys.Remove(version.Key.Span, version.Hash);
         }
 
-        var cached = version.IsCompact ? version : KeyVersion.CreateCached(version.Key.Span, version.Hash, row);
-        cached.IsReferenced = version.IsReferenced;
-        lock (_table.GetLock(version.Hash))
-        {
-            if (cached != version)
-            {
-                _table.Set(cached, version);
-            }
-
-            cached.IsCharged = true;
-            _table.Charge(cached.Bytes);
-        }
+        _table.Remove(version);
     }
 
-    private void RemoveFlushedItems()
+    private void DropFlushedTrees()
     {
-        var flushIndex = _entries.ApplyingFlushIndex;
         foreach (var item in _table.Items)
         {
-            if (item is KeyVersion { IsCharged: true } version && version.Position.Index < flushIndex)
-            {
-                version.Remove(_table);
-            }
-            else if (item is CachedTree { Id: { IsCollection: true, IsReserved: false } } tree)
+            if (item is CachedTree { Id: { IsCollection: true, IsReserved: false } } tree)
             {
                 tree.Drop(_table);
             }

@@ -24,8 +24,12 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
     /// <summary>The newest change. The replication loop sets it, under the table's lock for a collection.</summary>
     public volatile Change? Changes;
 
+    // A tree costs the process about twice its size, because the leaves that were replaced or evicted stay on the heap
+    // until a full garbage collection, and leave gaps after it.
+    private const int HeapOverheadFactor = 2;
+
     private const int OverheadBytes = 320; // This object, its lock and key, and its share of the table's slots.
-    private const int MaxSmallBytes = 16 << 10; // A tree up to this size is evicted as a whole.
+    private const int MaxSmallBytes = 32 << 10; // A tree up to this cost is evicted as a whole.
 
     private readonly Lock _lock = new();
     private TreeSnapshot? _newest = startsEmpty ? new TreeSnapshot(0, RowTree.CreateEmpty(version: 0)) : null;
@@ -35,6 +39,7 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
     private long _chargedBytes;
     private byte[]? _sweepPosition; // Where the clock's hand stands, while it is within this tree.
     private bool _sweepFoundRows = true; // False if the last sweep found no leaf with rows, and none was loaded since.
+    private bool _isReferenced; // As in the CLOCK algorithm: whether the tree was used since the last sweep.
     private bool _isRemoved;
 
     public TreeId Id => id;
@@ -77,7 +82,7 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
                 return null;
             }
 
-            IsReferenced = true;
+            _isReferenced = true;
             var change = FindChange(index);
             var version = change?.Owner.Index ?? _appliedVersion;
             var source = FindSnapshot(version);
@@ -129,7 +134,7 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
             {
                 _newest = Fill(_newest, range);
                 _older = Fill(_older, range);
-                IsReferenced = true;
+                _isReferenced = true;
                 _sweepFoundRows = true;
                 UpdateCharge(table);
             }
@@ -208,15 +213,18 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
         }
     }
 
-    public override bool Sweep(CacheTable table, long wantedBytes)
+    /// <summary>Frees what has not been used since the last sweep, and clears the reference bits of the rest.</summary>
+    /// <param name="wantedBytes">The tree may stop once it has freed this much.</param>
+    /// <returns>False if it has stopped early, so that the next sweep must continue with this tree.</returns>
+    public bool Sweep(CacheTable table, long wantedBytes)
     {
         lock (_lock)
         {
             if (_sweepPosition is null)
             {
                 var isSmall = _chargedBytes <= Math.Min(MaxSmallBytes, table.BudgetBytes / 2);
-                var wasReferenced = IsReferenced;
-                IsReferenced = false;
+                var wasReferenced = _isReferenced;
+                _isReferenced = false;
                 if (!wasReferenced && (isSmall || !_sweepFoundRows))
                 {
                     table.Counters.AddEvictions(_newest is null ? 0 : 1);
@@ -233,7 +241,7 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
             }
 
             var newest = _newest!.Value;
-            var edit = new EvictEdit(_sweepPosition ?? [], wantedBytes, _appliedVersion);
+            var edit = new EvictEdit(_sweepPosition ?? [], (wantedBytes / HeapOverheadFactor) + 1, _appliedVersion);
             _newest = newest with { Tree = edit.Run(newest.Tree) };
             _sweepPosition = edit.Position;
             _sweepFoundRows |= edit.HasFoundRows;
@@ -300,7 +308,9 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
     // The older tree shares all but a few leaves with the newest, and is not counted.
     private void UpdateCharge(CacheTable table)
     {
-        var bytes = _isRemoved || _newest is not { } newest ? 0 : OverheadBytes + newest.Tree.Bytes;
+        var bytes = _isRemoved || _newest is not { } newest
+            ? 0
+            : HeapOverheadFactor * (OverheadBytes + newest.Tree.Bytes);
         if (bytes != _chargedBytes)
         {
             table.Charge(bytes - _chargedBytes);

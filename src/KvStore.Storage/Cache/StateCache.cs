@@ -19,9 +19,6 @@ internal sealed class StateCache(
     // read once do not each evict another.
     private const int AdmissionInterval = 8;
 
-    // A key whose size exceeds the budget divided by this number is not cached.
-    private const int MaxKeyShare = 16;
-
     public ColumnFamily Family { get; } = family;
 
     public UnappliedEntries Entries { get; } = entries;
@@ -84,31 +81,30 @@ internal sealed class StateCache(
     }
 
     /// <summary>Reads a key if that takes no call to the storage engine.</summary>
-    public bool TryReadFromMemory(ReadOnlySpan<byte> key, int hash, bool includeHidden, out ReadResult result)
+    /// <param name="omitsValue">Whether an empty value will do in place of the real one.</param>
+    public bool TryReadFromMemory(
+        ReadOnlySpan<byte> key, int hash, bool includeHidden, out ReadResult result, bool omitsValue = false)
     {
         // The flush is read first, so that the version cannot be older than a write in the flush's own entry.
         var flush = Entries.GetFlush(includeHidden);
         var version = Table.Find(key, hash) as KeyVersion;
-        if (version is { IsReferenced: false })
+        if (version is { WasRead: false })
         {
-            version.IsReferenced = true;
             version.WasRead = true;
         }
 
-        while (!includeHidden && version is { IsHidden: true })
-        {
-            version = version.Older;
-        }
+        version = includeHidden ? version : version?.FindVisible();
+        result = version?.Row ?? default;
+        var isFound = version is not null || Table.Keys.TryRead(key, hash, out result, omitsValue);
 
         // A flush hides the older versions, and the disk until it has been applied there.
-        if (flush is not null && flush.Index > (version?.Position.Index ?? Entries.AppliedIndex))
+        if (flush is not null && flush.Index > (isFound ? result.Position.Index : Entries.AppliedIndex))
         {
             result = new ReadResult(null, flush.Position);
             return true;
         }
 
-        result = version?.Row ?? default;
-        return version is not null;
+        return isFound;
     }
 
     /// <summary>Returns a tree as of a log index, which for a collection is that of its key.</summary>
@@ -152,30 +148,15 @@ internal sealed class StateCache(
         return cached.TryFill(Table, snapshot.Version, knownVersion, range, rows, ref tree) ? rows.Count : null;
     }
 
-    /// <summary>Returns whether a key is small enough to be cached.</summary>
-    public bool FitsBudget(int keyBytes, in ReadResult row) =>
-        keyBytes + (row.Value?.Length ?? 0) <= Table.BudgetBytes / MaxKeyShare;
-
     private void Admit(ReadOnlySpan<byte> key, int hash, in ReadResult row, long sequence)
     {
-        // Keys and trees share the table, so a key that could be the prefix of a tree is never cached.
-        var isInvalidKey = key is [] or [ExpiryIndexRow.Marker or >= ElementRow.Marker, ..];
-        if (isInvalidKey || !FitsBudget(key.Length, row))
-        {
-            return;
-        }
-
-        var version = KeyVersion.CreateCached(key, hash, row);
         lock (Table.GetLock(hash))
         {
             // A write to the key may have come and gone since the row was read.
-            if (Table.Find(key, hash) is not null || !Changes.IsUnchanged(hash, sequence))
+            if (Table.Find(key, hash) is null && Changes.IsUnchanged(hash, sequence))
             {
-                return;
+                Table.Keys.Put(key, hash, row);
             }
-
-            Table.Set(version, current: null);
-            Table.Charge(version.Bytes);
         }
 
         Table.Trim();

@@ -11,11 +11,14 @@ public sealed partial class Entry
     /// </summary>
     public object? Writer { get; set; }
 
+    /// <summary>Whether a transaction on this node has created the entry.</summary>
+    internal bool IsLocal { get; set; }
+
     /// <summary>
-    /// The prefixes of collections that the entry creates, or null. Set only on the node that proposed the entry, which
-    /// can then cache them from the start and never has to load or count their elements.
+    /// The collections that the entry creates and writes, in key order. Set only if it <see cref="IsLocal"/>. The node
+    /// can then cache them from the start, and never has to load or count their elements.
     /// </summary>
-    internal HashSet<ReadOnlyMemory<byte>>? NewCollections { get; set; }
+    internal TreeId[]? NewCollections { get; set; }
 
     /// <summary>The entry's rows in key order, or null if it writes nothing or only one top-level key.</summary>
     internal RowBlock? Block => _block ??= CreateBlock();

@@ -7,8 +7,8 @@ namespace KvStore.Storage;
 /// <param name="random">The source of collection IDs.</param>
 public sealed class KeySource(StateMachine state, bool includesHidden, Random random)
 {
-    /// <summary>The maximum number of hashes that <see cref="Prefetch"/> accepts.</summary>
-    public const int MaxPrefetchCount = CacheTable.MaxPrefetchCount;
+    /// <summary>The number of hashes beyond which <see cref="Prefetch"/> gains nothing.</summary>
+    public const int MaxPrefetchCount = 16;
 
     /// <summary>Whether the view includes the entries that are not visible yet.</summary>
     internal bool IncludesHidden => includesHidden;
@@ -45,7 +45,7 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
 
     /// <summary>Brings keys that are about to be read into the processor's cache.</summary>
     /// <param name="hashes">The <see cref="StoredKey.Hash"/> of each key.</param>
-    public void Prefetch(ReadOnlySpan<int> hashes) => PartialCache.Table.Prefetch(hashes);
+    public void Prefetch(ReadOnlySpan<int> hashes) => PartialCache.Table.Keys.Prefetch(hashes);
 
     /// <summary>Borrows memory from the cache, which evicts rows to free it, or gives memory back.</summary>
     /// <param name="currentBytes">The result of the previous call for this loan; 0 for a new one.</param>

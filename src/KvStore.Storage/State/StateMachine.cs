@@ -104,7 +104,7 @@ public sealed class StateMachine
     /// <summary>The size and the counters of the cache. Thread-safe.</summary>
     public CacheUsage CacheUsage => _cacheCounters.GetUsage(
         _cacheBudget.TotalBytes + _engine.BlockCache.CapacityBytes,
-        (_cache.Table.UsedBytes * CacheBudget.HeapOverheadFactor) + _engine.BlockCache.UsedBytes);
+        _cache.Table.UsedBytes + _engine.BlockCache.UsedBytes);
 
     /// <summary>The idempotency keys of recent entries.</summary>
     public IdempotencyKeys Idempotency { get; } = new();

@@ -103,6 +103,7 @@ internal struct EntryBuilder
             entry?.NewCollections = FindNewCollections(collections);
         }
 
+        entry?.IsLocal = true;
         entry?.ReplacedBytes = ReplacedBytes;
         if (_flushedDatabase is { } database)
         {
@@ -138,7 +139,7 @@ internal struct EntryBuilder
         return ByteString.CopyFrom(replaced.WrittenSpan);
     }
 
-    private readonly HashSet<ReadOnlyMemory<byte>>? FindNewCollections(in OpenCollections collections)
+    private readonly TreeId[]? FindNewCollections(in OpenCollections collections)
     {
         if (!collections.MayHaveNewCollections)
         {
@@ -154,10 +155,12 @@ internal struct EntryBuilder
             }
         }
 
-        return collections.GetAll()
+        var created = collections.GetAll()
             .Where(static rows => rows is { IsDetached: true, HasWrites: true })
-            .Select(static rows => (ReadOnlyMemory<byte>)rows.Id.Prefix)
-            .ToHashSet(KeyComparer.Instance);
+            .Select(static rows => rows.Id)
+            .ToArray();
+        Array.Sort(created, static (a, b) => a.Prefix.AsSpan().SequenceCompareTo(b.Prefix));
+        return created;
     }
 
     private readonly Entry? CreateMultiRowEntry(in OpenCollections collections, in ExecutionBudget budget)

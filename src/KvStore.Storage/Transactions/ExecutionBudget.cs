@@ -159,6 +159,15 @@ public struct ExecutionBudget()
         }
     }
 
+    /// <summary>Counts the time that it has taken to copy a value out of the cache.</summary>
+    internal void ChargeCopy(int valueBytes)
+    {
+        if (valueBytes >= ValueBytesPerStep)
+        {
+            Steps += valueBytes / ValueBytesPerStep;
+        }
+    }
+
     /// <summary>Counts a write to a key or an element.</summary>
     /// <returns>False if the write must be dropped, because the transaction <see cref="IsTooLarge"/>.</returns>
     internal bool TryChargeWrite(int bytes, bool isKey)

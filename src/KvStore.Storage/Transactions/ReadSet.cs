@@ -154,7 +154,7 @@ internal sealed class ReadSet(KeySource source)
     private bool IsCurrent(in KeyRead read)
     {
         var cache = source.Cache;
-        if (!cache.TryReadFromMemory(GetKey(read), read.Hash, source.IncludesHidden, out var current))
+        if (!cache.TryReadFromMemory(GetKey(read), read.Hash, source.IncludesHidden, out var current, omitsValue: true))
         {
             // A write leaves memory only when it is applied.
             return cache.Identity == CacheIdentity && cache.Entries.AppliedIndex == _startAppliedIndex;

@@ -532,6 +532,7 @@ public sealed class Transaction(KeySource source)
             return default;
         }
 
+        _budget.ChargeCopy(result.Value.GetValueOrDefault().Length);
         Observe(result.Position);
         _clock.HasExpired(result.ExpiresAtMs);
         return result;

@@ -70,8 +70,9 @@ public sealed class StoredString
             return _chunked.Read(offset, count);
         }
 
+        // A slice would keep the whole value alive, of which the transaction has its own copy.
         _txn.Budget.ChargeRead(count);
-        return _inline.Slice(offset, count);
+        return count == _inline.Length ? _inline : _inline.Slice(offset, count).ToArray();
     }
 
     /// <summary>Lazily reads a range like <see cref="Read"/>, in consecutive blocks of bounded size.</summary>

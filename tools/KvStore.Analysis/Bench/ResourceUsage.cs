@@ -13,7 +13,7 @@ internal readonly record struct ResourceUsage(
     private const double IdleShare = 0.1;
 
     private static readonly TimeSpan IdleInterval = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan CompactionDelay = TimeSpan.FromSeconds(4.5); // KvStore can compact this late.
+    private static readonly TimeSpan CompactionDelay = TimeSpan.FromSeconds(6.5); // KvStore can compact this late.
     private static readonly TimeSpan MaxIdleWait = TimeSpan.FromSeconds(20);
 
     /// <summary>Reads the CPU times.</summary>

@@ -78,12 +78,20 @@ internal sealed class SpaceReclaimer : IDisposable
 
     private void Run()
     {
+        var isBusy = false;
         while (!_stopping.Wait(CheckInterval))
         {
+            // A follower without readers can apply less often than this, so one quiet interval does not end a burst.
+            var wasBusy = isBusy;
+            isBusy = _families.Sum(static garbage => garbage.NewLoggedBytes) >= CompactionPolicy.BusyBytes;
+            if (wasBusy && !isBusy && IsUnread && !IsShortOfSpace)
+            {
+                continue;
+            }
+
             try
             {
                 // After a burst, the files are compacted, so that a later reader or a failover finds few.
-                var isBusy = _families.Sum(static garbage => garbage.NewLoggedBytes) >= CompactionPolicy.BusyBytes;
                 if (_isLevel0Large != (isBusy && IsUnread && !IsShortOfSpace))
                 {
                     _isLevel0Large = !_isLevel0Large;

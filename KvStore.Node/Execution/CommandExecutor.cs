@@ -25,6 +25,7 @@ namespace KvStore.Node.Execution;
 internal sealed class CommandExecutor(
     KeySource logTail, CommandQueue queue, CommandRunner runner, ClusterTime clock, ILogger log)
 {
+    private readonly TransactionPool _transactions = new(logTail);
     private int _offloadedCount;
     private long _writeExecutions;
     private long _writeReexecutions;
@@ -116,7 +117,7 @@ internal sealed class CommandExecutor(
 
     private RunResult Run(PendingCommand command, ExecutionMode mode, long nowUs, PinnedState? pinned = null)
     {
-        var txn = command.PrepareRun(logTail);
+        var txn = command.PrepareRun(_transactions);
         txn.BeginAt(nowUs, pinned);
         return runner.Run(ref command, txn, mode);
     }

@@ -14,6 +14,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     // Continuations run synchronously on purpose: they only write the reply, which is cheaper than a thread switch.
     private readonly TaskCompletionSource<WriteResult> _completion = new();
     private ISideEffects? _sideEffects;
+    private TransactionPool? _pool;
 
     /// <summary>The <see cref="ICommandHandler"/>, whose writes become one entry. Null for a settings change.</summary>
     public Action<Transaction>? Execute { get; init; }
@@ -84,7 +85,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <summary>The number of conflicts since the command was submitted or last blocked.</summary>
     public int ConflictCount { get; private set; }
 
-    /// <summary>The transaction of the latest run. Null before the first, and once its writes are logged.</summary>
+    /// <summary>The transaction of the latest run. Null before the first, and once it is logged or done.</summary>
     public Transaction? Transaction { get; private set; }
 
     /// <summary>The term in which the loop has last offloaded the command.</summary>
@@ -132,14 +133,18 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     }
 
     /// <summary>Returns the transaction for a run, which the caller must begin.</summary>
-    public Transaction PrepareRun(KeySource logTail)
+    public Transaction PrepareRun(TransactionPool pool)
     {
         Invariant.Check(
             State is Executing or Queued or Offloaded && !IsExecuted && Failure is null,
             $"Accurate Outcomes: a command would run again while it is {State}.");
 
+        _pool = pool;
+        Transaction ??= pool.Rent();
+
         // A blocking command can keep state between runs, so it must not mistake a miss for a missing key.
-        return Transaction ??= new Transaction(logTail) { ContinuesAfterCacheMiss = BlockingKeys is null };
+        Transaction.ContinuesAfterCacheMiss = BlockingKeys is null;
+        return Transaction;
     }
 
     /// <summary>Records that the handler has returned.</summary>
@@ -217,7 +222,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     public void OnLogged()
     {
         MoveTo(Logged, isAllowed: State is Queued);
-        Transaction = null; // Frees the read set while the client waits for replication.
+        ReleaseTransaction();
     }
 
     /// <summary>Sets the result. A command is logged if and only if its result says so.</summary>
@@ -225,6 +230,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     {
         MoveTo(Done, isAllowed: result is WriteResult.Logged ? State is Logged : State is Executing or Queued);
         Result = result;
+        ReleaseTransaction();
     }
 
     /// <summary>Completes <see cref="Completion"/>, which runs its continuation on the calling thread.</summary>
@@ -235,6 +241,17 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     }
 
     void ICommandHandler.Execute(Transaction txn) => Execute!(txn);
+
+    private void ReleaseTransaction()
+    {
+        // One that ran on a dedicated thread may be large, and clearing it would hold up the loop.
+        if (Transaction is not null && !Mode.IsOnDedicatedThread)
+        {
+            _pool!.Return(Transaction);
+        }
+
+        Transaction = null;
+    }
 
     private void MoveTo(CommandState next, bool isAllowed)
     {

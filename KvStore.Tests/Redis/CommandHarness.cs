@@ -1,5 +1,6 @@
 using System.Buffers;
 using Google.Protobuf;
+using KvStore.Node.Execution;
 using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Storage;
@@ -24,6 +25,7 @@ internal sealed class CommandHarness : IDisposable
     private readonly List<Publication> _notifications = [];
     private readonly HashSet<ReadOnlyMemory<byte>> _elementKeys = new(KeyComparer.Instance);
     private NodeStore _store;
+    private TransactionPool _transactions;
     private long _cacheBytes;
 
     /// <summary>Creates an empty store, or opens an existing one.</summary>
@@ -36,6 +38,7 @@ internal sealed class CommandHarness : IDisposable
         _random = new Random(seed);
         _cacheBytes = cacheBytes ?? CacheBytesBySeed[seed % CacheBytesBySeed.Length];
         _store = OpenStore();
+        _transactions = new TransactionPool(_store.State.LogTail);
         _store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
     }
 
@@ -71,6 +74,9 @@ internal sealed class CommandHarness : IDisposable
 
     /// <summary>The number of rows that the last command loaded from disk into the cache.</summary>
     public long RowsLoaded { get; private set; }
+
+    /// <summary>What the last command allocated to execute and to create its entry.</summary>
+    public long AllocatedBytes { get; private set; }
 
     /// <summary>The number of rows that the last command read, loaded or wrote.</summary>
     public long RowsTouched => RowsRead + RowsLoaded + Changes.Count;
@@ -142,7 +148,8 @@ internal sealed class CommandHarness : IDisposable
     /// <summary>Starts a transaction on the log tail. Its writes are not logged.</summary>
     public Transaction BeginTransaction()
     {
-        var txn = new Transaction(_store.State.LogTail) { Caller = UnrestrictedCaller.Instance };
+        var txn = _transactions.Rent();
+        txn.Caller = UnrestrictedCaller.Instance;
         txn.Begin(NowMs);
         txn.Select(Database);
         return txn;
@@ -199,6 +206,7 @@ internal sealed class CommandHarness : IDisposable
         _store.Dispose();
         _cacheBytes = cacheBytes ?? _cacheBytes;
         _store = OpenStore();
+        _transactions = new TransactionPool(_store.State.LogTail);
     }
 
     /// <summary>Appends an entry to the log, and makes it visible.</summary>
@@ -269,6 +277,7 @@ internal sealed class CommandHarness : IDisposable
         }
 
         var rowsLoadedBefore = CacheUsage.RowsLoaded;
+        var allocatedBytesBefore = GC.GetAllocatedBytesForCurrentThread();
         Reply reply;
         try
         {
@@ -284,9 +293,12 @@ internal sealed class CommandHarness : IDisposable
         GrowsData = txn.GrowsData;
         RowsRead = txn.Budget.RowsRead;
         RemainingReadBytes = txn.Budget.RemainingReadBytes;
+        txn.CreateEntry();
+        AllocatedBytes = GC.GetAllocatedBytesForCurrentThread() - allocatedBytesBefore;
         RowsLoaded = CacheUsage.RowsLoaded - rowsLoadedBefore;
         AppendToLog(txn);
         LastEntry = txn.Entry;
+        _transactions.Return(txn);
         return reply;
     }
 

@@ -139,7 +139,7 @@ public sealed class ScriptEngine
         var array = new LuaTable(count, 0);
         for (var i = 0; i < count; i++)
         {
-            array[i + 1] = Encoding.Latin1.GetString(request[start + i].Span);
+            array[i + 1] = ReplyConverter.ToLuaString(request[start + i].Span);
         }
 
         return array;

@@ -51,8 +51,7 @@ internal class DataCommand : ExecutableCommand
                 txn.Budget.Steps += steps;
             }
 
-            txn.Growth.IsAddingData = addsData;
-            txn.Budget.IsSearching = false;
+            txn.BeginCommand(addsData);
             var reply = handler(txn, request);
             txn.SaveCollections();
             return reply;

@@ -170,4 +170,21 @@ public sealed class HyperLogLogTests
         Assert.True(sketch.Add("x"u8));
         Assert.Equal(11, sketch.Estimate());
     }
+
+    [Fact]
+    public void Adding_elements_one_at_a_time_gives_the_same_bytes_as_adding_them_at_once()
+    {
+        using var store = new CommandHarness();
+        var sketch = new HyperLogLog();
+        var random = new Random(1);
+        for (var i = 0; i < 1_000; i++)
+        {
+            var element = $"{random.Next(700)}";
+
+            var reply = store.Run("PFADD", "key", element);
+
+            Assert.Equal(sketch.Add(Encoding.UTF8.GetBytes(element)) ? ":1" : ":0", reply);
+            Assert.Equal(sketch.ToBytes(), store.Execute("GET", "key").Text.ToArray());
+        }
+    }
 }

@@ -222,16 +222,17 @@ internal static class MessagePackLibrary
             };
         }
 
-        private string ReadString(ulong length)
+        private ReadOnlySpan<char> ReadBytes(ulong length)
         {
             call.ThrowIf(length > (ulong)(input.Length - Position), "Missing bytes in input.");
             call.ChargeCopy((long)length);
-            var text = input.Substring(Position, (int)length);
-            Position += text.Length;
-            return text;
+            Position += (int)length;
+            return input.AsSpan(Position - (int)length, (int)length);
         }
 
-        private ulong ReadUnsigned(int byteCount) => BinaryString.ReadInteger(ReadString((ulong)byteCount));
+        private string ReadString(ulong length) => new(ReadBytes(length));
+
+        private ulong ReadUnsigned(int byteCount) => BinaryString.ReadInteger(ReadBytes((ulong)byteCount));
 
         private long ReadSigned(int byteCount) => BinaryString.SignExtend(ReadUnsigned(byteCount), byteCount);
 

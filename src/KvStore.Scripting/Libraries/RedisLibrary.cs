@@ -93,24 +93,24 @@ internal static class RedisLibrary
     }
 
     /// <summary>Converts the call's arguments to a request. Returns null if one is not a string or a number.</summary>
+    /// <remarks>Its bytes are new, since writes keep them. The request itself is valid until the next one.</remarks>
     private static Arguments? CreateRequest(LuaCall call)
     {
-        var ranges = new (int Start, int Length)[call.Count];
-        var texts = new string[call.Count];
+        var arguments = call.Arguments;
+        var ranges = call.Context.GetArgumentRanges(arguments.Length);
+        Span<byte> digits = stackalloc byte[NumberFormat.MaxGeneralBytes];
         var length = 0L;
-        for (var i = 0; i < ranges.Length; i++)
+        for (var i = 0; i < arguments.Length; i++)
         {
-            var text = LuaConvert.IsNumber(call[i], out var number)
-                ? NumberFormat.General(number, ArgumentPrecision)
-                : LuaConvert.AsString(call[i]);
-            if (text is null)
+            if (arguments[i].Type is not (LuaValueType.String or LuaValueType.Number))
             {
                 return null;
             }
 
-            texts[i] = text;
-            ranges[i] = ((int)length, text.Length);
-            length += text.Length;
+            ranges[i] = ((int)length, LuaConvert.IsNumber(arguments[i], out var number)
+                ? NumberFormat.WriteGeneral(number, ArgumentPrecision, digits)
+                : arguments[i].Read<string>().Length);
+            length += ranges[i].Length;
         }
 
         if (length > Limits.MaxRequestBytes)
@@ -120,13 +120,16 @@ internal static class RedisLibrary
         }
 
         var buffer = new byte[length];
-        for (var i = 0; i < ranges.Length; i++)
+        for (var i = 0; i < arguments.Length; i++)
         {
-            Encoding.Latin1.GetBytes(texts[i], buffer.AsSpan(ranges[i].Start));
+            var destination = buffer.AsSpan(ranges[i].Start);
+            _ = LuaConvert.IsNumber(arguments[i], out var number)
+                ? NumberFormat.WriteGeneral(number, ArgumentPrecision, destination)
+                : Encoding.Latin1.GetBytes(arguments[i].Read<string>(), destination);
         }
 
         call.ChargeCopy(buffer.Length);
-        return new Arguments(buffer, ranges, ranges.Length);
+        return new Arguments(buffer, ranges, arguments.Length);
     }
 
     private static int ErrorReply(LuaCall call)

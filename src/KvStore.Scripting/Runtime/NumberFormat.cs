@@ -1,14 +1,18 @@
+using System.Buffers.Text;
+
 namespace KvStore.Scripting;
 
 /// <summary>Formats numbers as C's <c>printf</c> does. Scripts and their clients depend on the exact text.</summary>
 internal static class NumberFormat
 {
+    /// <summary>The longest result of <see cref="General"/> with a precision of up to 17.</summary>
+    public const int MaxGeneralBytes = 24;
+
     /// <summary>Formats as <c>%.{precision}g</c>: fixed or scientific notation, without trailing zeros.</summary>
     /// <param name="precision">The number of significant digits.</param>
     public static string General(double number, int precision)
     {
-        // Formatting an integer is faster and gives the same text. Zero is excluded because -0 keeps its sign.
-        if (number == Math.Truncate(number) && Math.Abs(number) is > 0 and < 1e14 && precision >= 14)
+        if (IsShortInteger(number, precision))
         {
             return ((long)number).ToString(CultureInfo.InvariantCulture);
         }
@@ -17,6 +21,12 @@ internal static class NumberFormat
             ? number.ToString($"g{Math.Max(precision, 1)}", CultureInfo.InvariantCulture)
             : FormatNonFinite(number);
     }
+
+    /// <summary>Writes the text of <see cref="General"/> in ASCII, and returns its length.</summary>
+    public static int WriteGeneral(double number, int precision, Span<byte> destination) =>
+        IsShortInteger(number, precision) && Utf8Formatter.TryFormat((long)number, destination, out var length)
+            ? length
+            : Encoding.ASCII.GetBytes(General(number, precision), destination);
 
     /// <summary>Formats as <c>%.{decimals}e</c>.</summary>
     public static string Scientific(double number, int decimals)
@@ -35,6 +45,12 @@ internal static class NumberFormat
     public static string Fixed(double number, int decimals) => double.IsFinite(number)
         ? number.ToString($"F{decimals}", CultureInfo.InvariantCulture)
         : FormatNonFinite(number);
+
+    // Formatting an integer is faster and gives the same text, except that -0 would lose its sign.
+    private static bool IsShortInteger(double number, int precision) =>
+        number == Math.Truncate(number)
+        && (number != 0 || double.IsPositive(number))
+        && Math.Abs(number) < (precision >= 17 ? 1e17 : precision >= 14 ? 1e14 : 0);
 
     private static string FormatNonFinite(double number)
     {

@@ -7,7 +7,7 @@ namespace KvStore.Scripting;
 /// <summary>Converts replies to Lua values, by the "data type conversion" rules of Redis's Lua API.</summary>
 internal static class ReplyConverter
 {
-    // Replies repeat short strings, such as the names of fields. Like Lua, all scripts share one copy of each.
+    // Short strings repeat, such as the names of keys and fields. Like Lua, all scripts share one copy of each.
     private const int MaxInternedLength = 63;
 
     private static readonly string?[] InternedStrings = new string?[1 << 12];
@@ -43,7 +43,8 @@ internal static class ReplyConverter
     public static Reply CreateSingleLineReply(ReplyKind kind, string text) =>
         new(kind, Text: Encoding.Latin1.GetBytes(text.Replace('\r', ' ').Replace('\n', ' ')));
 
-    private static string ToLuaString(ReadOnlySpan<byte> bytes)
+    /// <summary>Converts bytes to a Lua string, which has one character for each.</summary>
+    public static string ToLuaString(ReadOnlySpan<byte> bytes)
     {
         if (bytes.Length is 0 or > MaxInternedLength)
         {

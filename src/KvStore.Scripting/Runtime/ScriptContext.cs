@@ -51,6 +51,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     private long _estimatedSteps; // Charged since _chargedCpuTime was read.
     private long _pendingNanoseconds;
     private LuaState? _state;
+    private (int Start, int Length)[] _argumentRanges = [];
     private int _instructionsPerHook = MaxInstructionsPerHook;
 
     /// <summary>Messages from <c>PUBLISH</c>, which are delivered after the script has finished; or null.</summary>
@@ -175,6 +176,10 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
         memory.EndCommand();
         return items;
     }
+
+    /// <summary>Returns room for the ranges of a request's arguments, which the next request reuses.</summary>
+    public (int Start, int Length)[] GetArgumentRanges(int count) =>
+        count <= _argumentRanges.Length ? _argumentRanges : _argumentRanges = new (int, int)[Math.Max(count, 16)];
 
     /// <summary>Counts a part of the script's reply as alive.</summary>
     public void HoldReply(long bytes) => memory.Hold(bytes);

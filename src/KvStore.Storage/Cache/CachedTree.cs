@@ -30,6 +30,10 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
 
     private const int OverheadBytes = 320; // This object, its lock and key, and its share of the table's slots.
     private const int MaxSmallBytes = 32 << 10; // A tree up to this cost is evicted as a whole.
+    private const int MaxSpareCapacity = 1 << 10;
+
+    [ThreadStatic]
+    private static (Stack<Entry> Entries, List<Row> Writes)? _spareBuffers;
 
     private readonly Lock _lock = new();
     private TreeSnapshot? _newest = startsEmpty ? new TreeSnapshot(0, RowTree.CreateEmpty(version: 0)) : null;
@@ -282,7 +286,8 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
             return snapshot;
         }
 
-        var entries = new Stack<Entry>();
+        var (entries, writes) = _spareBuffers ?? (new(), []);
+        _spareBuffers = null;
         for (var change = last; change is not null && change.Owner.Index > snapshot.Version; change = change.Older)
         {
             if (id.IsCollection || change.Owner.ChangesKeyspace)
@@ -293,7 +298,6 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
 
         var version = last.Owner.Index;
         var tree = snapshot.Tree;
-        var writes = new List<Row>();
         while (entries.TryPop(out var entry))
         {
             if (id.CollectWrites(entry, writes))
@@ -302,7 +306,14 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
             }
         }
 
-        return new TreeSnapshot(version, tree.Write(writes, version));
+        tree = tree.Write(writes, version);
+        if (Math.Max(entries.Capacity, writes.Capacity) <= MaxSpareCapacity)
+        {
+            writes.Clear();
+            _spareBuffers = (entries, writes);
+        }
+
+        return new TreeSnapshot(version, tree);
     }
 
     // The older tree shares all but a few leaves with the newest, and is not counted.

@@ -3,6 +3,14 @@ namespace KvStore.Storage;
 /// <content>The members of a collection's metadata that are not generated from rows.proto.</content>
 public sealed partial class CollectionMetadata
 {
+    /// <summary>Equals <c>ToByteArray</c>, but allocates nothing besides the result.</summary>
+    internal byte[] Encode()
+    {
+        var bytes = new byte[CalculateSize()];
+        this.WriteTo(bytes.AsSpan());
+        return bytes;
+    }
+
     /// <summary>
     /// Reads <see cref="NextFieldExpiryMs"/> from encoded metadata without allocating. Every read and write of a hash
     /// needs it.

@@ -17,7 +17,7 @@ internal sealed class ChunkedString(Transaction txn, CollectionMetadata metadata
 
     /// <summary>Opens the chunked string that a key has been found to hold.</summary>
     public static ChunkedString Open(Transaction txn, in ReadResult row) =>
-        new(txn, CollectionMetadata.Parser.ParseFrom(row.Value!.Value.Span), row.Position.Index);
+        new(txn, txn.DecodeMetadata(row.Value!.Value.Span), row.Position.Index);
 
     /// <summary>Writes a value as the extents of a new string, which has no key until it is saved.</summary>
     /// <param name="value">The value. It is not copied and must not change.</param>
@@ -99,7 +99,7 @@ internal sealed class ChunkedString(Transaction txn, CollectionMetadata metadata
     /// <summary>Writes the metadata under a key. The caller deletes the elements of any other value there.</summary>
     /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
     public void Save(ReadOnlyMemory<byte> key, long expiresAtMs) =>
-        _txn.PutRow(key, Metadata.ToByteArray(), DataType.ChunkedString, expiresAtMs, _rows.Version);
+        _txn.PutRow(key, Metadata.Encode(), DataType.ChunkedString, expiresAtMs, _rows.Version);
 
     /// <summary>Deletes all extents and pages without reading any, since their names follow from the length.</summary>
     public void DeleteRows()

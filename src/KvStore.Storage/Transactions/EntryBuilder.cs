@@ -23,6 +23,9 @@ internal struct EntryBuilder
     /// <summary>The size of the stored keys and values that the writes delete or overwrite.</summary>
     public long ReplacedBytes { get; private set; }
 
+    /// <summary>Forgets all writes.</summary>
+    public void Clear() => this = new() { _keyWrites = _keyWrites?.TryClear() == true ? _keyWrites : null };
+
     public readonly bool TryFind(ReadOnlySpan<byte> storedKey, out KeyWrite write)
     {
         write = default;
@@ -100,7 +103,6 @@ internal struct EntryBuilder
         else
         {
             entry = CreateMultiRowEntry(collections, budget);
-            entry?.NewCollections = FindNewCollections(collections);
         }
 
         entry?.IsLocal = true;
@@ -123,73 +125,78 @@ internal struct EntryBuilder
         return entry;
     }
 
-    private static ByteString EncodeReplaced(ReadOnlySpan<KeyWrite> sortedKeys)
+    private readonly ByteString EncodeReplaced(ReadOnlySpan<int> order)
     {
-        if (sortedKeys is [var only])
+        if (Keys is [var only])
         {
             return only.Replaced.Encode();
         }
 
-        var replaced = new ArrayBufferWriter<byte>();
-        foreach (ref readonly var write in sortedKeys)
+        var length = 0;
+        foreach (ref readonly var write in Keys)
         {
-            replaced.Advance(write.Replaced.WriteTo(replaced.GetSpan(write.Replaced.EncodedBytes)));
+            length += write.Replaced.EncodedBytes;
         }
 
-        return ByteString.CopyFrom(replaced.WrittenSpan);
+        var replaced = new byte[length];
+        var rest = replaced.AsSpan();
+        foreach (var position in order)
+        {
+            rest = rest[Keys[position].Replaced.WriteTo(rest)..];
+        }
+
+        return UnsafeByteOperations.UnsafeWrap(replaced);
     }
 
-    private readonly TreeId[]? FindNewCollections(in OpenCollections collections)
+    private readonly bool WritesLargeString()
     {
-        if (!collections.MayHaveNewCollections)
-        {
-            return null;
-        }
-
-        // A large string has no ranks to keep, and caching it would cost a copy for every SET.
         foreach (ref readonly var write in Keys)
         {
             if (write.Row.Type == DataType.ChunkedString)
             {
-                return null;
+                return true;
             }
         }
 
-        var created = collections.GetAll()
-            .Where(static rows => rows is { IsDetached: true, HasWrites: true })
-            .Select(static rows => rows.Id)
-            .ToArray();
-        Array.Sort(created, static (a, b) => a.Prefix.AsSpan().SequenceCompareTo(b.Prefix));
-        return created;
+        return false;
     }
 
     private readonly Entry? CreateMultiRowEntry(in OpenCollections collections, in ExecutionBudget budget)
     {
-        var sortedKeys = _keyWrites is null ? default : _keyWrites.GetSorted();
+        var keys = Keys;
+        var order = WriteSorter.GetOrder(
+            keys, keys.Length <= WriteSorter.MaxStackCount ? stackalloc int[keys.Length] : new int[keys.Length]);
         var block = RowBlockBuilder.Create(budget.WrittenRowCount, budget.WrittenBytes);
-        foreach (ref readonly var write in sortedKeys)
+        foreach (var position in order)
         {
-            block.Add(write.Row);
+            block.Add(keys[position].Row);
         }
 
-        collections.PackWrites(block);
+        var created = collections.PackWrites(block);
         if (block.Count == 0)
         {
             return DeletesAll ? new Entry { DeletesAll = true } : null;
         }
 
-        var replaced = EncodeReplaced(sortedKeys);
-        var entry = new Entry { DeletesAll = DeletesAll, Replaced = replaced, CreatedElements = block.CreatedElements };
-        entry.PackedRows = block.Build();
-        if (sortedKeys.Length < RowBlock.MinLargeRows && !WriteSorter.IsAscending(Keys))
+        var entry = new Entry
         {
-            Span<byte> order = stackalloc byte[sortedKeys.Length];
+            DeletesAll = DeletesAll,
+            Replaced = EncodeReplaced(order),
+            CreatedElements = block.CreatedElements,
+
+            // A large string has no ranks to keep, and caching it would cost a copy for every SET.
+            NewCollections = created.Length == 0 || WritesLargeString() ? null : created,
+        };
+        entry.PackedRows = block.Build();
+        if (keys.Length < RowBlock.MinLargeRows && !WriteSorter.IsAscending(keys))
+        {
+            Span<byte> rowNumbers = stackalloc byte[keys.Length];
             for (var i = 0; i < order.Length; i++)
             {
-                order[i] = (byte)entry.Block!.LowerBound(Keys[i].Key.Span);
+                rowNumbers[order[i]] = (byte)i;
             }
 
-            entry.KeyOrder = ByteString.CopyFrom(order);
+            entry.KeyOrder = ByteString.CopyFrom(rowNumbers);
         }
 
         return entry;

@@ -195,7 +195,7 @@ public static class KeyOperations
             return;
         }
 
-        var metadata = CollectionMetadata.Parser.ParseFrom(value.Span);
+        var metadata = txn.DecodeMetadata(value.Span);
         var isLarge = metadata.Count > MaxPointDeletes;
         txn.DeleteRows(txn.OpenRows(metadata.Id, current.Position.Index), isLarge);
         if (!metadata.ExpiryIndexId.IsEmpty)

@@ -7,29 +7,19 @@ internal struct OpenCollections
 
     // Most commands open one collection, which then needs no dictionary.
     private OrderedRows? _first;
-    private Dictionary<ByteString, OrderedRows>? _others;
+    private Dictionary<ReadOnlyMemory<byte>, OrderedRows>? _others;
     private int _keptCount; // How many of _others remained open when CloseUnwritten last went through them.
 
     public readonly int Count => _first is null ? 0 : 1 + (_others?.Count ?? 0);
 
-    public readonly bool MayHaveWrites => _first is { HasWrites: true } || _others is not null;
+    public readonly bool MayHaveWrites => _first is { HasWrites: true } || Count > 1;
 
-    public readonly bool MayHaveNewCollections => _first is { IsDetached: true } || _others is not null;
-
-    public readonly IEnumerable<OrderedRows> GetAll()
-    {
-        if (_first is null)
-        {
-            return [];
-        }
-
-        return _others is null ? [_first] : _others.Values.Prepend(_first);
-    }
+    public readonly Enumerator GetEnumerator() => new(_first, _others is { Count: > 0 } ? _others : null);
 
     public readonly OrderedRows? Find(ByteString id) =>
         _first is not null && id.Span.SequenceEqual(_first.Id.CollectionId)
             ? _first
-            : _others?.GetValueOrDefault(id);
+            : _others?.GetValueOrDefault(id.Memory);
 
     public OrderedRows Add(OrderedRows rows)
     {
@@ -40,15 +30,21 @@ internal struct OpenCollections
         else
         {
             _others ??= new(KeyComparer.Instance);
-            _others[ByteString.CopyFrom(rows.Id.CollectionId)] = rows;
+            _others[rows.Id.Prefix.AsMemory(1)] = rows;
         }
 
         return rows;
     }
 
     /// <summary>Forgets a collection that has been deleted.</summary>
-    public readonly void Remove(OrderedRows rows) =>
-        _others?.Remove(UnsafeByteOperations.UnsafeWrap(rows.Id.Prefix.AsMemory(1)));
+    public readonly void Remove(OrderedRows rows) => _others?.Remove(rows.Id.Prefix.AsMemory(1));
+
+    /// <summary>Forgets all collections.</summary>
+    public void Clear()
+    {
+        this = new() { _others = _others?.Capacity <= MaxUnwrittenCount ? _others : null };
+        _others?.Clear();
+    }
 
     /// <summary>Forgets the collections that were only read, if they are many. It takes amortized O(1) time.</summary>
     /// <returns>The sum of their <see cref="OrderedRows.LoadedBytes"/>.</returns>
@@ -75,19 +71,51 @@ internal struct OpenCollections
     }
 
     /// <summary>Adds the writes to all collections to a block, in key order.</summary>
-    public readonly void PackWrites(RowBlockBuilder block)
+    /// <returns>The collections among them that have no rows on disk, in key order.</returns>
+    public readonly TreeId[] PackWrites(RowBlockBuilder block)
     {
-        if (_others is null)
+        var buffer = ArrayPool<OrderedRows>.Shared.Rent(Count);
+        var (count, createdCount) = (0, 0);
+        foreach (var rows in this)
         {
-            _first?.PackWrites(block);
-            return;
+            if (rows.HasWrites)
+            {
+                buffer[count++] = rows;
+                createdCount += rows.IsDetached ? 1 : 0;
+            }
         }
 
-        var collections = GetAll().ToList();
-        collections.Sort(static (a, b) => a.Id.Prefix.AsSpan().SequenceCompareTo(b.Id.Prefix));
-        foreach (var rows in collections)
+        var written = buffer.AsSpan(0, count);
+        written.Sort(static (a, b) => a.Id.CollectionId.SequenceCompareTo(b.Id.CollectionId));
+        var created = createdCount == 0 ? [] : new TreeId[createdCount];
+        foreach (var rows in written)
         {
             rows.PackWrites(block);
+            if (rows.IsDetached)
+            {
+                created[^createdCount--] = rows.Id;
+            }
+        }
+
+        written.Clear();
+        ArrayPool<OrderedRows>.Shared.Return(buffer);
+        return created;
+    }
+
+    /// <summary>Enumerates the collections without allocating.</summary>
+    public struct Enumerator(OrderedRows? first, Dictionary<ReadOnlyMemory<byte>, OrderedRows>? others)
+    {
+        private Dictionary<ReadOnlyMemory<byte>, OrderedRows>.Enumerator _others = others?.GetEnumerator() ?? default;
+
+        public OrderedRows Current { get; private set; } = null!;
+
+        public bool MoveNext()
+        {
+            var next = Current is null ? first
+                : others is not null && _others.MoveNext() ? _others.Current.Value
+                : null;
+            Current = next ?? Current!;
+            return next is not null;
         }
     }
 }

@@ -64,10 +64,26 @@ public sealed class OrderedRows
     /// <summary>Adds the transaction's last write to each row to a block.</summary>
     internal void PackWrites(RowBlockBuilder block)
     {
-        foreach (ref readonly var row in _writes is null ? default : _writes.GetSorted())
+        if (_writes is null)
         {
-            block.AddElement(Id.Prefix, row, isCreated: IsDetached || row.IsCreated);
+            return;
         }
+
+        var writes = _writes.Items;
+        var order = writes.Length <= WriteSorter.MaxStackCount
+            ? stackalloc int[writes.Length]
+            : new int[writes.Length];
+        foreach (var position in WriteSorter.GetOrder(writes, order))
+        {
+            block.AddElement(Id.Prefix, writes[position], isCreated: IsDetached || writes[position].IsCreated);
+        }
+    }
+
+    /// <summary>Gives up the writes, when the transaction closes the collection.</summary>
+    internal WriteSet<Row>? TakeWrites()
+    {
+        (var writes, _writes) = (_writes, null);
+        return writes;
     }
 
     /// <summary>Returns the row with a key, or null if there is none.</summary>
@@ -204,7 +220,7 @@ public sealed class OrderedRows
             }
         }
 
-        _writes ??= new WriteSet<Row>(capacity: 3);
+        _writes ??= _txn.CreateWriteSet();
         _unmergedWrites?.Add(row);
         if (_writes.Set(row) is { } replaced)
         {

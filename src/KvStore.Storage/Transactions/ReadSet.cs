@@ -17,6 +17,7 @@ internal sealed class ReadSet(KeySource source)
 
     private const int MaxKeyBytes = 4 << 20;
     private const int MaxReusedReads = 1_000;
+    private const int MaxReusedKeyBytes = 32 << 10;
 
     // A write that reads more keys than this is loading data, and must not push the working set out of the cache.
     private const int MaxCachedWriteReads = 16;
@@ -55,7 +56,7 @@ internal sealed class ReadSet(KeySource source)
         _hasKeyspaceAdvanced = false;
         _lastResult = default;
         IsIncomplete = false;
-        if (_reads.Capacity > MaxReusedReads)
+        if (_reads.Capacity > MaxReusedReads || _keys.Length > MaxReusedKeyBytes)
         {
             _reads = [];
             _keys = [];

@@ -21,6 +21,9 @@ namespace KvStore.Storage;
 /// </remarks>
 public sealed class Transaction(KeySource source)
 {
+    private const int MaxSpareWriteSets = 16;
+    private const int MaxReusedKeyBytes = 1 << 10;
+
     private readonly ReadSet _reads = new(source);
     private List<IModifiedCollection>? _modifiedCollections;
     private TransactionClock _clock;
@@ -29,6 +32,8 @@ public sealed class Transaction(KeySource source)
     private LazyFreeing? _lazyFreeing;
     private EntryBuilder _writes;
     private OpenCollections _collections;
+    private MetadataCache _metadata;
+    private Stack<WriteSet<Row>>? _spareWriteSets; // Null until the transaction is reused.
     private Keyspace? _keyspace;
     private DatabaseCatalog _startCatalog = DatabaseCatalog.Initial;
     private byte[] _storedKeyBuffer = [];
@@ -180,6 +185,28 @@ public sealed class Transaction(KeySource source)
         Reset(nowUs);
     }
 
+    /// <summary>Starts the next command. The earlier ones must be done with their collections.</summary>
+    /// <param name="addsData">See <see cref="DataGrowth.IsAddingData"/>.</param>
+    public void BeginCommand(bool addsData)
+    {
+        _growth.IsAddingData = addsData;
+        _budget.IsSearching = false;
+        _metadata.BeginCommand();
+    }
+
+    /// <summary>
+    /// Lets go of everything but a few small, empty containers, so that the object can wait for another use. Entries
+    /// and values that it has returned stay valid: it never reuses their bytes.
+    /// </summary>
+    public void Clear()
+    {
+        _spareWriteSets ??= new();
+        _storedKeyBuffer = _storedKeyBuffer.Length <= MaxReusedKeyBytes ? _storedKeyBuffer : [];
+        Caller = null;
+        _budget = new();
+        BeginAt(nowUs: 0);
+    }
+
     /// <summary>Discards the reads and writes, for a command that answers with an error instead.</summary>
     public void Rollback() => Reset(_clock.StartUs);
 
@@ -288,7 +315,15 @@ public sealed class Transaction(KeySource source)
     /// <summary>Lets go of the snapshots, which can be large, and of the writes to them.</summary>
     public void CloseTrees()
     {
-        _collections = default;
+        foreach (var rows in _collections)
+        {
+            if (_spareWriteSets is { Count: < MaxSpareWriteSets } && rows.TakeWrites() is { } set && set.TryClear())
+            {
+                _spareWriteSets.Push(set);
+            }
+        }
+
+        _collections.Clear();
         _keyspace = null;
         LoadedBytes = 0;
     }
@@ -314,7 +349,7 @@ public sealed class Transaction(KeySource source)
         _lazyFreeing = null;
         var open = _collections;
         _collections = default;
-        foreach (var rows in open.GetAll())
+        foreach (var rows in open)
         {
             if (rows.Id.IsReserved)
             {
@@ -484,6 +519,13 @@ public sealed class Transaction(KeySource source)
             ? bytes.ToArray()
             : bytes;
 
+    /// <inheritdoc cref="MetadataCache.Decode"/>
+    internal CollectionMetadata DecodeMetadata(ReadOnlySpan<byte> encoded) => _metadata.Decode(encoded);
+
+    /// <summary>Returns an empty set for the writes to one collection.</summary>
+    internal WriteSet<Row> CreateWriteSet() =>
+        _spareWriteSets is { Count: > 0 } ? _spareWriteSets.Pop() : new WriteSet<Row>(capacity: 3);
+
     /// <summary>Registers a collection whose metadata <see cref="SaveCollections"/> must write.</summary>
     internal void TrackModified(IModifiedCollection collection)
     {
@@ -506,7 +548,8 @@ public sealed class Transaction(KeySource source)
         _growth = default;
         CopiesSlices = false;
         _lazyFreeing = null;
-        _writes = default;
+        _writes.Clear();
+        _metadata.BeginTransaction();
         _modifiedCollections?.Clear();
         CloseTrees();
     }

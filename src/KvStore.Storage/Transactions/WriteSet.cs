@@ -7,16 +7,26 @@ namespace KvStore.Storage;
 internal sealed class WriteSet<T>(int capacity)
     where T : struct, IKeyed
 {
-    private const int MaxUnindexedCount = 8; // Most commands write a few rows, for which a linear search is faster.
+    private const int MaxUnindexedCount = 16; // Most commands write a few rows, for which a linear search is faster.
+    private const int MaxReusedCount = 32;
 
     private readonly List<T> _items = new(capacity);
     private Dictionary<ReadOnlyMemory<byte>, int>? _positions;
 
     public ReadOnlySpan<T> Items => CollectionsMarshal.AsSpan(_items);
 
-    /// <summary>Returns the writes in key order.</summary>
-    public ReadOnlySpan<T> GetSorted() =>
-        WriteSorter.IsAscending(Items) ? Items : CollectionsMarshal.AsSpan(WriteSorter.Sort<T>([.. Items]));
+    /// <summary>Removes all writes, unless the set has become too large to be kept for another transaction.</summary>
+    public bool TryClear()
+    {
+        if (_items.Capacity > MaxReusedCount)
+        {
+            return false;
+        }
+
+        _items.Clear();
+        _positions?.Clear();
+        return true;
+    }
 
     public bool TryFind(ReadOnlySpan<byte> key, out T write)
     {
@@ -51,7 +61,7 @@ internal sealed class WriteSet<T>(int capacity)
 
     private int IndexOf(ReadOnlySpan<byte> key)
     {
-        if (_positions is not null)
+        if (_positions is { Count: > 0 })
         {
             return _positions.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out var found) ? found : -1;
         }

@@ -9,9 +9,15 @@ namespace KvStore.Storage;
 /// </remarks>
 internal static class WriteSorter
 {
+    /// <summary>The most writes for which the buffer of <see cref="GetOrder"/> should be on the stack.</summary>
+    public const int MaxStackCount = 128;
+
     private const int DigitBytes = 7;
     private const int MaxInsertionSortCount = 8;
     private const int Superseded = -1;
+
+    [ThreadStatic]
+    private static Stack<(int Start, int Length, int Offset)>? _spareGroups;
 
     /// <summary>Returns the last write to each key, in key order.</summary>
     /// <param name="writes">The writes, oldest first. A short list is sorted in place.</param>
@@ -31,7 +37,8 @@ internal static class WriteSorter
             return writes;
         }
 
-        var order = GetOrder<T>(source, new int[source.Length]);
+        var buffer = source.Length <= MaxStackCount ? stackalloc int[source.Length] : new int[source.Length];
+        var order = GetOrder<T>(source, buffer);
         var sorted = new List<T>(order.Length);
         foreach (var position in order)
         {
@@ -59,7 +66,8 @@ internal static class WriteSorter
         }
 
         var digits = ArrayPool<ulong>.Shared.Rent(source.Length);
-        var groups = new Stack<(int Start, int Length, int Offset)>();
+        var groups = _spareGroups ?? new();
+        _spareGroups = null;
         groups.Push((0, source.Length, 0));
         while (groups.TryPop(out var group))
         {
@@ -92,6 +100,7 @@ internal static class WriteSorter
         }
 
         ArrayPool<ulong>.Shared.Return(digits);
+        _spareGroups = source.Length <= MaxStackCount ? groups : null;
         var count = 0;
         foreach (var position in order)
         {

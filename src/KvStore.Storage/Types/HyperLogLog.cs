@@ -39,7 +39,13 @@ public sealed class HyperLogLog
     // Null until a merged value determines the hash function. Redis's function is the default.
     private bool? _usesLegacyHash;
 
+    /// <summary>The serialized value to which nothing has been added.</summary>
+    public static ReadOnlyMemory<byte> Empty { get; } = new HyperLogLog().ToBytes();
+
     private static ReadOnlySpan<byte> Magic => "HYLL"u8;
+
+    private static ReadOnlySpan<byte> SparseHeader =>
+        [(byte)'H', (byte)'Y', (byte)'L', (byte)'L', SparseEncoding, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, CacheInvalidFlag];
 
     /// <summary>
     /// Adds an element to a stored dense value without decoding it, and keeps the value's summary up to date.
@@ -61,6 +67,46 @@ public sealed class HyperLogLog
         BinaryPrimitives.WriteUInt16LittleEndian(window, (ushort)((bits & ~(RegisterMask << shift)) | (rank << shift)));
         dense.Write(HeaderBytes + offset, shift > 8 - RegisterBits ? window : window[..1]);
         summary.Raise(oldRank, rank);
+        return true;
+    }
+
+    /// <summary>
+    /// Adds an element to a sparse value without decoding it, in the common cases that its register stays as it is, or
+    /// lies between two empty ones.
+    /// </summary>
+    /// <param name="stored">The value. It is replaced with a new array if a register has changed.</param>
+    /// <returns>False if the value has to be decoded instead.</returns>
+    public static bool TryAddToSparse(ref ReadOnlyMemory<byte> stored, ReadOnlySpan<byte> element)
+    {
+        if (stored.Length < HeaderBytes || !stored.Span.StartsWith(SparseHeader[..(HashKindOffset + 1)]))
+        {
+            return false;
+        }
+
+        var body = stored.Span[HeaderBytes..];
+        var (register, rank) = HashElement(element, usesLegacyHash: false);
+        if (FindRun(body, register) is not var (offset, first))
+        {
+            return false;
+        }
+
+        var (opcodeBytes, runLength, oldRank) = ReadRun(body, offset);
+        var (before, after) = (register - first, first + runLength - register - 1);
+        if (oldRank > 0 || before == 0 || after == 0 || rank > MaxSparseRank)
+        {
+            return rank <= oldRank;
+        }
+
+        Span<byte> opcodes = stackalloc byte[5];
+        var length = WriteRun(opcodes, before, rank: 0);
+        length += WriteRun(opcodes[length..], runLength: 1, rank);
+        length += WriteRun(opcodes[length..], after, rank: 0);
+        if (body.Length - opcodeBytes + length >= MaxSparseBytes)
+        {
+            return false;
+        }
+
+        stored = (byte[])[.. SparseHeader, .. body[..offset], .. opcodes[..length], .. body[(offset + opcodeBytes)..]];
         return true;
     }
 
@@ -102,8 +148,8 @@ public sealed class HyperLogLog
     /// <summary>Serializes the registers, in the sparse encoding if they fit and in the dense one otherwise.</summary>
     internal byte[] ToBytes()
     {
-        var hashKind = _usesLegacyHash == true ? LegacyHashKind : (byte)0;
-        Span<byte> header = [.. Magic, SparseEncoding, hashKind, 0, 0, 0, 0, 0, 0, 0, 0, 0, CacheInvalidFlag];
+        Span<byte> header = [.. SparseHeader];
+        header[HashKindOffset] = _usesLegacyHash == true ? LegacyHashKind : (byte)0;
         if (EncodeSparse() is { } sparse)
         {
             return [.. header, .. sparse];
@@ -185,6 +231,48 @@ public sealed class HyperLogLog
         return hash ^ (hash >> Shift);
     }
 
+    // The sparse encoding is run-length coded with three opcodes. Every number is stored minus one.
+    //   ZERO   00rrrrrr           up to 64 empty registers
+    //   XZERO  01rrrrrr rrrrrrrr  up to 16,384 empty registers
+    //   VAL    1vvvvvrr           up to 4 registers with the same rank of up to 32
+    // An opcode that is cut off ends beyond the body.
+    private static (int OpcodeBytes, int Length, byte Rank) ReadRun(ReadOnlySpan<byte> body, int offset) =>
+        body[offset] switch
+        {
+            >= 0x80 and var opcode => (1, (opcode & 3) + 1, (byte)(((opcode >> 2) & 0x1F) + 1)),
+            < 0x40 and var opcode => (1, opcode + 1, 0),
+            var opcode => (2, (((opcode & 0x3F) << 8) | body[Math.Min(offset + 1, body.Length - 1)]) + 1, 0),
+        };
+
+    // Returns the number of bytes written.
+    private static int WriteRun(Span<byte> destination, int runLength, byte rank)
+    {
+        if (rank == 0 && runLength > 0x40)
+        {
+            BinaryPrimitives.WriteUInt16BigEndian(destination, (ushort)(0x4000 | (runLength - 1)));
+            return 2;
+        }
+
+        destination[0] = (byte)((rank == 0 ? 0 : 0x80 | ((rank - 1) << 2)) | (runLength - 1));
+        return 1;
+    }
+
+    // Returns the offset and the first register of the run that holds a register, or null if the body is invalid.
+    private static (int Offset, int First)? FindRun(ReadOnlySpan<byte> body, int register)
+    {
+        var (offset, first) = (0, 0);
+        var found = (offset, first);
+        while (offset < body.Length && first < RegisterCount)
+        {
+            found = first <= register ? (offset, first) : found;
+            var run = ReadRun(body, offset);
+            offset += run.OpcodeBytes;
+            first += run.Length;
+        }
+
+        return first == RegisterCount && offset == body.Length ? found : null;
+    }
+
     private HyperLogLogSummary Summarize()
     {
         var summary = new HyperLogLogSummary { UsesLegacyHash = _usesLegacyHash == true };
@@ -233,37 +321,19 @@ public sealed class HyperLogLog
         return true;
     }
 
-    // The sparse encoding is run-length coded with three opcodes. Every number is stored minus one.
-    //   ZERO   00rrrrrr           up to 64 empty registers
-    //   XZERO  01rrrrrr rrrrrrrr  up to 16,384 empty registers
-    //   VAL    1vvvvvrr           up to 4 registers with the same rank of up to 32
     private bool TryMergeSparse(ReadOnlySpan<byte> body)
     {
-        var register = 0;
-        var offset = 0;
-        for (; offset < body.Length && register < RegisterCount; offset++)
+        var (offset, register) = (0, 0);
+        while (offset < body.Length && register < RegisterCount)
         {
-            var opcode = body[offset];
-            if (opcode >= 0x80)
+            var run = ReadRun(body, offset);
+            for (var i = 0; run.Rank > 0 && i < Math.Min(run.Length, RegisterCount - register); i++)
             {
-                var rank = (byte)(((opcode >> 2) & 0x1F) + 1);
-                var runEnd = register + (opcode & 3) + 1;
-                for (; register < runEnd && runEnd <= RegisterCount; register++)
-                {
-                    UpdateRegister(register, rank);
-                }
+                UpdateRegister(register + i, run.Rank);
+            }
 
-                register = runEnd;
-            }
-            else if (opcode < 0x40)
-            {
-                register += opcode + 1;
-            }
-            else if (offset + 1 < body.Length)
-            {
-                offset++;
-                register += (((opcode & 0x3F) << 8) | body[offset]) + 1;
-            }
+            offset += run.OpcodeBytes;
+            register += run.Length;
         }
 
         return register == RegisterCount && offset == body.Length;
@@ -278,6 +348,7 @@ public sealed class HyperLogLog
         }
 
         var output = new List<byte>();
+        Span<byte> opcode = stackalloc byte[2];
         var register = 0;
         while (register < RegisterCount && output.Count < MaxSparseBytes)
         {
@@ -285,21 +356,8 @@ public sealed class HyperLogLog
             var remaining = _registers.AsSpan(register);
             var runEnd = remaining.IndexOfAnyExcept(rank);
             var runLength = runEnd >= 0 ? runEnd : remaining.Length;
-            if (rank > 0)
-            {
-                runLength = Math.Min(runLength, 4);
-                output.Add((byte)(0x80 | ((rank - 1) << 2) | (runLength - 1)));
-            }
-            else if (runLength <= 0x40)
-            {
-                output.Add((byte)(runLength - 1));
-            }
-            else
-            {
-                output.Add((byte)(0x40 | ((runLength - 1) >> 8)));
-                output.Add((byte)(runLength - 1));
-            }
-
+            runLength = rank > 0 ? Math.Min(runLength, 4) : runLength;
+            output.AddRange(opcode[..WriteRun(opcode, runLength, rank)]);
             register += runLength;
         }
 

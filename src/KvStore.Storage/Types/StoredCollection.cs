@@ -50,13 +50,8 @@ public sealed class StoredCollection(
     }
 
     /// <summary>Opens the collection that a key has been found to hold.</summary>
-    public static StoredCollection Open(Transaction txn, ReadOnlyMemory<byte> key, in ReadResult row) => new(
-        txn,
-        key,
-        row.Type,
-        CollectionMetadata.Parser.ParseFrom(row.Value!.Value.Span),
-        row.ExpiresAtMs,
-        row.Position.Index);
+    public static StoredCollection Open(Transaction txn, ReadOnlyMemory<byte> key, in ReadResult row) =>
+        new(txn, key, row.Type, txn.DecodeMetadata(row.Value!.Value.Span), row.ExpiresAtMs, row.Position.Index);
 
     /// <summary>Opens the collection under a key, or an empty one that is stored once it is modified.</summary>
     /// <exception cref="WrongTypeException">The key holds a different type.</exception>
@@ -275,7 +270,7 @@ public sealed class StoredCollection(
 
         if (Count > 0 || type == DataType.Stream)
         {
-            txn.PutRow(key, metadata.ToByteArray(), type, expiresAtMs, version);
+            txn.PutRow(key, metadata.Encode(), type, expiresAtMs, version);
         }
         else
         {

@@ -39,7 +39,13 @@ internal static class HashCommands
     private static Reply HMGet(Transaction txn, Arguments request)
     {
         var hash = RedisHash.Find(txn, request[1]);
-        return Reply.Array(request.Rest.Skip(1).Select(field => (Reply)hash?.Get(field.Span)));
+        var values = new Reply[request.Count - 2];
+        for (var i = 0; i < values.Length; i++)
+        {
+            values[i] = hash?.Get(request[i + 2].Span);
+        }
+
+        return values;
     }
 
     /// <summary><c>HEXISTS key field</c></summary>

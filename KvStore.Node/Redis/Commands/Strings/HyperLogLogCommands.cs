@@ -7,6 +7,11 @@ namespace KvStore.Node.Redis;
 /// <summary>The cardinality estimation commands. As in Redis, a HyperLogLog is stored as a string value.</summary>
 internal static class HyperLogLogCommands
 {
+    // Each element goes through the whole of a sparse value, so more of them are cheaper to add to the decoded one.
+    private const int MaxSparseAdds = 4;
+    private const int MaxSparseAddBytes = 1 << 10;
+    private const int SparseBytesPerStep = 256;
+
     // The fixed and the proportional cost of merging one HyperLogLog; see ExecutionBudget.Steps.
     private const int StepsPerMerge = 4;
     private const int BytesPerStep = 512;
@@ -47,6 +52,11 @@ internal static class HyperLogLogCommands
             return isChanged;
         }
 
+        if (TryAddToSparse(txn, stored, request) is { } hasChanged)
+        {
+            return hasChanged;
+        }
+
         var sketch = new HyperLogLog();
         Merge(txn, stored, sketch);
         for (var i = 2; i < request.Count; i++)
@@ -57,6 +67,34 @@ internal static class HyperLogLogCommands
         if (isChanged)
         {
             sketch.Save(txn, request[1], stored.ExpiresAtMs);
+        }
+
+        return isChanged;
+    }
+
+    // Returns what AddElements does, or null if the value has to be decoded.
+    private static bool? TryAddToSparse(Transaction txn, StoredString stored, Arguments request)
+    {
+        if (request.Count > 2 + MaxSparseAdds || stored.Length > MaxSparseAddBytes)
+        {
+            return null;
+        }
+
+        var original = stored.Exists ? stored.Read(0, stored.Length) : HyperLogLog.Empty;
+        var value = original;
+        for (var i = 2; i < request.Count; i++)
+        {
+            txn.Budget.Steps += value.Length / SparseBytesPerStep;
+            if (!HyperLogLog.TryAddToSparse(ref value, request[i].Span))
+            {
+                return null;
+            }
+        }
+
+        var isChanged = !stored.Exists || !value.Equals(original);
+        if (isChanged)
+        {
+            txn.Put(request[1], value, stored.ExpiresAtMs);
         }
 
         return isChanged;

@@ -81,13 +81,22 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
             return;
         }
 
-        var keys = entry.AffectsUnlistedKeys
-            ? _byKey.Keys
-            : entry.GetKeyMutations().Select(mutation => catalog.Resolve(mutation.Key.Memory))
-                .OfType<DatabaseKey>();
-        foreach (var key in keys.Where(_byKey.ContainsKey))
+        if (entry.AffectsUnlistedKeys)
         {
-            _readyKeys.Enqueue((key, _lastSequence));
+            foreach (var key in _byKey.Keys)
+            {
+                _readyKeys.Enqueue((key, _lastSequence));
+            }
+
+            return;
+        }
+
+        for (var i = 0; i < entry.KeyCount; i++)
+        {
+            if (catalog.Resolve(entry.GetWrittenKey(i)) is { } key && _byKey.ContainsKey(key))
+            {
+                _readyKeys.Enqueue((key, _lastSequence));
+            }
         }
     }
 

@@ -29,6 +29,7 @@ public sealed class HyperLogLogTests
             PFCOUNT c → :0
             TYPE c → +string
             SET d text → +OK
+            PFADD d → -WRONGTYPE Key is not a valid HyperLogLog string value.
             PFADD d 1 → -WRONGTYPE Key is not a valid HyperLogLog string value.
             PFCOUNT a d → -WRONGTYPE Key is not a valid HyperLogLog string value.
             PFMERGE d a → -WRONGTYPE Key is not a valid HyperLogLog string value.

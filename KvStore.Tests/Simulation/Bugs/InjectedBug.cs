@@ -197,7 +197,7 @@ public enum InjectedBug
     WatchIgnoresFlush,
 
     /// <summary>A swap of databases does not wake the clients that are blocked on the keys that it brings in.</summary>
-    [Mutation("var keys = [[!BUG && ]]entry.AffectsUnlistedKeys ? _byKey.Keys")]
+    [Mutation("if ([[!BUG && ]]entry.AffectsUnlistedKeys) { foreach (var key in _byKey.Keys)")]
     SwapWakesNoClient,
 
     /// <summary>A leader that steps down leaves its blocked clients waiting.</summary>
@@ -205,11 +205,11 @@ public enum InjectedBug
     DeposedLeaderKeepsClientsBlocked,
 
     /// <summary>The cache evicts the version of a key that is not on disk yet.</summary>
-    [Mutation("[[if (BUG && !IsCharged) IsSuperseded |= Remove(table); ]]if (IsCharged && !IsReferenced")]
+    [Mutation("[[if (BUG && slots[_handSlot].Item is KeyVersion { Hash: >= 0 } key) Remove(key); ]]_handSlot++;")]
     EvictsUnappliedKey,
 
     /// <summary>The cache evicts a leaf of a tree although it has writes that are not on disk yet.</summary>
-    [Mutation("wantedBytes, [[BUG ? long.MaxValue : ]]_appliedVersion);")]
+    [Mutation("HeapOverheadFactor) + 1, [[BUG ? long.MaxValue : ]]_appliedVersion);")]
     EvictsUnappliedLeaf,
 
     /// <summary>State hashes are compared although the nodes computed them at different indexes.</summary>

@@ -121,6 +121,12 @@ public sealed class LogTerms
 
     private int CountStartsUpTo(long index)
     {
+        // Most lookups are for the last term.
+        if (_starts is [.., var last] && last.FirstIndex <= index)
+        {
+            return _starts.Count;
+        }
+
         var position = _starts.BinarySearch(new TermStart(0, index), ByIndex);
         return position < 0 ? ~position : position + 1;
     }

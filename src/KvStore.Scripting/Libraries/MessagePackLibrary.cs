@@ -193,6 +193,8 @@ internal static class MessagePackLibrary
 
     private sealed class Reader(LuaCall call, string input)
     {
+        private const int MaxPresizedCount = 16; // The input may not have the items that it announces.
+
         private readonly ScriptContext _context = call.Context;
 
         public int Position { get; set; }
@@ -239,7 +241,7 @@ internal static class MessagePackLibrary
         private LuaTable ReadTable(ulong count, bool isMap)
         {
             RuntimeHelpers.EnsureSufficientExecutionStack();
-            var table = new LuaTable(0, 0);
+            var table = new LuaTable(0, isMap ? (int)Math.Min(count, MaxPresizedCount) : 0);
             for (var i = 1UL; i <= count; i++)
             {
                 var key = isMap ? ReadValue() : i;

@@ -72,6 +72,9 @@ public sealed partial class Entry
     public StateRow GetRow(int position) =>
         Block is { } block ? block[position] with { Index = Index } : GetInlineRow();
 
+    /// <summary>Returns one of the top-level keys, in the order of their first writes if that is known.</summary>
+    public ReadOnlyMemory<byte> GetWrittenKey(int number) => GetRow(GetPosition(number)).Key;
+
     /// <summary>
     /// Returns the entry's mutations, however they are encoded. This can allocate an object per row, so hot paths use
     /// <see cref="GetRow"/> instead.
@@ -178,7 +181,9 @@ public sealed partial class Entry
     }
 
     private IEnumerable<Mutation> GetMutations(int count) =>
-        Enumerable.Range(0, count).Select(i => GetMutation(i < KeyOrder.Length ? KeyOrder[i] : i));
+        Enumerable.Range(0, count).Select(i => GetMutation(GetPosition(i)));
+
+    private int GetPosition(int number) => number < KeyOrder.Length ? KeyOrder[number] : number;
 
     private Mutation GetMutation(int position)
     {

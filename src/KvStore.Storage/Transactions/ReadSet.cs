@@ -17,7 +17,8 @@ internal sealed class ReadSet(KeySource source)
 
     private const int MaxKeyBytes = 4 << 20;
     private const int MaxReusedReads = 1_000;
-    private const int MaxReusedKeyBytes = 32 << 10;
+    private const int MaxIdleReads = 64;
+    private const int MaxIdleKeyBytes = 4 << 10;
 
     // A write that reads more keys than this is loading data, and must not push the working set out of the cache.
     private const int MaxCachedWriteReads = 16;
@@ -56,13 +57,22 @@ internal sealed class ReadSet(KeySource source)
         _hasKeyspaceAdvanced = false;
         _lastResult = default;
         IsIncomplete = false;
-        if (_reads.Capacity > MaxReusedReads || _keys.Length > MaxReusedKeyBytes)
+        if (_reads.Capacity > MaxReusedReads)
         {
             _reads = [];
             _keys = [];
         }
 
         _reads.Clear();
+    }
+
+    /// <summary>Discards the reads and their buffers unless those are small. <see cref="Begin"/> must follow.</summary>
+    public void TrimExcess()
+    {
+        if (_reads.Capacity > MaxIdleReads || _keys.Length > MaxIdleKeyBytes)
+        {
+            (_reads, _keys) = ([], []);
+        }
     }
 
     /// <summary>Returns whether every read would still give the same result. May be called on any thread.</summary>
@@ -89,7 +99,15 @@ internal sealed class ReadSet(KeySource source)
             }
         }
 
-        return _treeHashes is null || _treeHashes.TrueForAll(hash => changes.IsUnchanged(hash, StartSequence));
+        foreach (var hash in CollectionsMarshal.AsSpan(_treeHashes))
+        {
+            if (!changes.IsUnchanged(hash, StartSequence))
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 
     /// <summary>Reads and records a key, even if it has expired.</summary>

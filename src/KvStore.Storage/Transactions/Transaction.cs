@@ -195,13 +195,14 @@ public sealed class Transaction(KeySource source)
     }
 
     /// <summary>
-    /// Lets go of everything but a few small, empty containers, so that the object can wait for another use. Entries
-    /// and values that it has returned stay valid: it never reuses their bytes.
+    /// Lets go of everything but its small containers and its <see cref="MetadataCache"/>, so that the object can wait
+    /// for another use. Entries and values that it has returned stay valid: it never reuses their bytes.
     /// </summary>
     public void Clear()
     {
         _spareWriteSets ??= new();
         _storedKeyBuffer = _storedKeyBuffer.Length <= MaxReusedKeyBytes ? _storedKeyBuffer : [];
+        _reads.TrimExcess();
         Caller = null;
         _budget = new();
         BeginAt(nowUs: 0);

@@ -29,6 +29,7 @@ public sealed class HyperLogLog
     private const int HeaderBytes = 16;
     private const int EncodingOffset = 4;
     private const int HashKindOffset = 5;
+    private const int CardinalityOffset = 8;
     private const byte DenseEncoding = 0;
     private const byte SparseEncoding = 1;
     private const byte LegacyHashKind = 1;
@@ -78,7 +79,8 @@ public sealed class HyperLogLog
     /// <returns>False if the value has to be decoded instead.</returns>
     public static bool TryAddToSparse(ref ReadOnlyMemory<byte> stored, ReadOnlySpan<byte> element)
     {
-        if (stored.Length < HeaderBytes || !stored.Span.StartsWith(SparseHeader[..(HashKindOffset + 1)]))
+        // The unused bytes must be zero too, because only they tell a value of format 0 from this one.
+        if (stored.Length < HeaderBytes || !stored.Span.StartsWith(SparseHeader[..CardinalityOffset]))
         {
             return false;
         }

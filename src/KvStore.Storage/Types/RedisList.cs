@@ -119,11 +119,16 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
     /// <returns>The number of elements removed.</returns>
     public long Remove(ReadOnlyMemory<byte> value, long count)
     {
-        var matches = Scan(isReverse: count < 0)
-            .Where(row => row.Value.Span.SequenceEqual(value.Span))
-            .Select(DecodePosition)
-            .Take(count == 0 ? int.MaxValue : int.CreateSaturating(Math.Abs(count)))
-            .ToList();
+        var limit = count == 0 ? int.MaxValue : int.CreateSaturating(Math.Abs(count));
+        var matches = new List<long>();
+        for (var rows = Scan(isReverse: count < 0); matches.Count < limit && rows.MoveNext();)
+        {
+            if (rows.Current.Value.Span.SequenceEqual(value.Span))
+            {
+                matches.Add(DecodePosition(rows.Current));
+            }
+        }
+
         matches.ForEach(position => Collection.RemoveRow(EncodePosition(position)));
         Metadata.Count -= matches.Count;
         if (matches.Contains(Metadata.HeadPosition))

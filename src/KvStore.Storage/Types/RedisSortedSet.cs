@@ -176,7 +176,7 @@ public sealed class RedisSortedSet(StoredCollection collection) : RedisCollectio
 
     // Returns a short bound that sorts at or before the score row.
     private static ByteString ToLowerBound(byte[] element) =>
-        UnsafeByteOperations.UnsafeWrap(element.AsMemory(0, Math.Min(element.Length, MaxBoundBytes)));
+        UnsafeByteOperations.UnsafeWrap(element.Length <= MaxBoundBytes ? element : element[..MaxBoundBytes]);
 
     // Returns a short bound that sorts after the score row.
     private static ByteString ToUpperBound(byte[] element) => UnsafeByteOperations.UnsafeWrap(

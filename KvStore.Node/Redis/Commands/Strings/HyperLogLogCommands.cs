@@ -75,7 +75,7 @@ internal static class HyperLogLogCommands
     // Returns what AddElements does, or null if the value has to be decoded.
     private static bool? TryAddToSparse(Transaction txn, StoredString stored, Arguments request)
     {
-        if (request.Count > 2 + MaxSparseAdds || stored.Length > MaxSparseAddBytes)
+        if (request.Count is 2 or > 2 + MaxSparseAdds || stored.Length > MaxSparseAddBytes)
         {
             return null;
         }

@@ -115,7 +115,7 @@ internal static class Simulation
             world.Options = world.Options with { Limits = world.Options.Limits with { MaxEntryBytes = 400 } };
         }
 
-        world.CacheBytes = world.Pick(1_000, 4_000, 12_000); // A cached key takes about 400 bytes.
+        world.CacheBytes = world.Pick(400, 4_000, 12_000); // A cached key takes about 60 bytes, a tree 1,000.
         world.MaxThinkTimeMs = world.Pick(40, 200, 1000);
         world.MaxSyncMs = world.Pick(1, 5, 100);
         world.Network.MaxDelayMs = world.Pick(1, 10, 300);

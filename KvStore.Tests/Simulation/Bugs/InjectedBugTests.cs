@@ -363,7 +363,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
     // Between two increments, a command reads so many other keys that the cache has to evict.
     private static void UpdateKeyWhileOthersFillTheCache(Scenario cluster)
     {
-        var reads = Enumerable.Range(0, 200).Select(i => ($"other{i}", KeyOperation.PutIfExists));
+        var reads = Enumerable.Range(0, 1_000).Select(i => ($"other{i}", KeyOperation.PutIfExists));
         cluster.Update("leader", KeyOperation.Increment, count: 1); // Applied at once; the next waits for an interval.
         cluster.Wait(0.02);
         cluster.Update("leader", KeyOperation.Increment, count: 1);

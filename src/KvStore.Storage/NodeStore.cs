@@ -175,6 +175,15 @@ public sealed class NodeStore : IDisposable
         _archive?.Save(truncated, State.GetCatalogAt(lastIndex));
     }
 
+    /// <summary>Makes the next <see cref="Commit"/> sync the applies so far, even if nothing else changes.</summary>
+    public void RequestDurableApplies()
+    {
+        if (Log.DurableAppliedIndex < State.AppliedIndex)
+        {
+            Log.SaveHardState(Log.HardState);
+        }
+    }
+
     /// <summary>Makes all appends, truncations and snapshots since the last call durable, with one fsync.</summary>
     /// <param name="hardState">The new hard state, or null if it is unchanged.</param>
     /// <returns>False if there was nothing to write.</returns>

@@ -40,6 +40,7 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
         {
             _obsoleteIndex = _scheduledTrim!.Value.Index;
             _scheduledTrim = null;
+            store.RequestDurableApplies(); // Without further writes, the entries of the last apply would have to stay.
         }
 
         _peakStateBytes = Math.Max(_peakStateBytes, usage.StateBytes);

@@ -106,6 +106,28 @@ public sealed class QuotaScenarioTests
         AssertRefused(Run(KeyOperation.Put));
     }
 
+    [Fact]
+    public void A_quiet_node_drops_the_log_of_deleted_data_including_what_it_applied_last()
+    {
+        SetVolumes(_cluster, SimulatedVolume.Large);
+        foreach (var operation in (KeyOperation[])[KeyOperation.Put, KeyOperation.Delete])
+        {
+            for (var i = 0; i < 40; i++)
+            {
+                _cluster.Submit("leader", new SimulatedCommand(++_lastId, [($"{i}".PadRight(50, 'k'), operation)]));
+            }
+
+            _cluster.Wait(2);
+        }
+
+        _cluster.Wait(12);
+
+        // The log is discarded in batches, and some nodes have received all deletes in one.
+        var replicas = _cluster.World.Machines.ConvertAll(machine => machine.Replica!);
+        Assert.All(replicas, replica => Assert.Equal(replica.Raft.LastIndex, replica.Store.Log.DurableAppliedIndex));
+        Assert.Contains(replicas, replica => replica.Raft.GetLogBytesAfter(0) < 500);
+    }
+
     internal static void WriteToFullCluster(Scenario cluster)
     {
         SetVolumes(cluster, Full);

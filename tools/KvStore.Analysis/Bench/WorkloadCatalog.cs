@@ -78,7 +78,8 @@ internal static class WorkloadCatalog
                 Data = strings,
                 HasWrites = true,
                 PipelineDepth = PipelineDepth,
-                Target = 0.5,
+                Target = 0.8,
+                TargetWithWait = 1.3,
             },
             new("publish", "PUBLISH", request => request.Command("PUBLISH", 2).Text("news").RandomValue(valueBytes))
             {
@@ -152,7 +153,8 @@ internal static class WorkloadCatalog
             request.WriteCommand("EVAL", 4)
                 .Text(RateLimiterScript).Number(1).RandomName("rate", FewKeys).Number(3_600_000)),
         Update("pfadd", "PFADD", data: null, request =>
-            request.WriteCommand("PFADD", 2).Text("visitors").RandomName("visitor", int.MaxValue)),
+            request.WriteCommand("PFADD", 2).Text("visitors").RandomName("visitor", int.MaxValue))
+            with { Target = 0.6, TargetWithWait = null },
         Update("bitfield", "BITFIELD INCRBY, 1 MB", BitmapData, request =>
             request.WriteCommand("BITFIELD", 5)
                 .Text("bitmap").Text("INCRBY").Text("u8").Number(8 * request.Random.Next(BitmapBytes)).Number(1)),
@@ -162,7 +164,7 @@ internal static class WorkloadCatalog
         new(id, title, writeRequest) { Data = data, Target = 1.0 };
 
     private static Workload Update(string id, string title, DataSet? data, Action<RequestWriter> writeRequest) =>
-        new(id, title, writeRequest) { Data = data, HasWrites = true, Target = 0.6, TargetWithWait = 1.2 };
+        new(id, title, writeRequest) { Data = data, HasWrites = true, Target = 0.8, TargetWithWait = 1.3 };
 
     private static DataSet CreateStringData(int keys, int valueBytes)
     {

@@ -125,6 +125,10 @@ internal sealed class SpaceReclaimer : IDisposable
         }
 
         var fileBytes = _database.GetFileBytes(family);
+
+        // RocksDB's own compactions can get to the garbage of a large delete first.
+        _hasLargeWalFiles |= garbage.FileBytes - fileBytes >= Math.Max(3 * fileBytes, _budgetBytes / 32);
+        garbage.FileBytes = fileBytes;
         if (hasChanged || garbage.TombstoneBytes is null)
         {
             MeasureTombstones(garbage, fileBytes);
@@ -237,6 +241,9 @@ internal sealed class SpaceReclaimer : IDisposable
         public ColumnFamily Family => family;
 
         public CompactionPolicy Policy { get; } = new(Math.Min(4 << 20, budgetBytes / 100), budgetBytes / 64);
+
+        /// <summary>The size of the family's files at the previous check.</summary>
+        public long FileBytes { get; set; }
 
         /// <summary>The size of the deleted and overwritten keys, before compression.</summary>
         public long ReplacedBytes { get; set; }

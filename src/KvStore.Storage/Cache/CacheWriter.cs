@@ -209,7 +209,7 @@ internal sealed class CacheWriter(StateCache cache)
             var prefix = ElementRow.GetCollectionPrefix(entry.Block!.GetKey(i));
             if (!prefix.SequenceEqual(previous))
             {
-                var isCreated = created is [var next, ..] && prefix.SequenceEqual(next.Prefix);
+                var isCreated = created is [var next, ..] && prefix.SequenceEqual(next);
                 AddChange(added, prefix, isCreated ? created[0] : null);
                 created = isCreated ? created[1..] : created;
                 previous = prefix;
@@ -227,7 +227,7 @@ internal sealed class CacheWriter(StateCache cache)
         }
     }
 
-    private void AddChange(UnappliedEntry added, ReadOnlySpan<byte> prefix, TreeId? created)
+    private void AddChange(UnappliedEntry added, ReadOnlySpan<byte> prefix, byte[]? created)
     {
         var hash = KeyComparer.HashKey(prefix);
         _changes.BeginChange(hash);
@@ -235,7 +235,7 @@ internal sealed class CacheWriter(StateCache cache)
         {
             if (_table.Find(prefix, hash) is not CachedTree tree)
             {
-                var id = created ?? new TreeId(prefix.ToArray());
+                var id = new TreeId(created ?? prefix.ToArray());
                 tree = new CachedTree(id, Cache.Changes.Sequence, startsEmpty: created is not null && !_table.IsFull);
                 _table.Set(tree, current: null);
             }

@@ -15,10 +15,10 @@ public sealed partial class Entry
     internal bool IsLocal { get; set; }
 
     /// <summary>
-    /// The collections that the entry creates and writes, in key order. Set only if it <see cref="IsLocal"/>. The node
-    /// can then cache them from the start, and never has to load or count their elements.
+    /// The prefixes of the collections that the entry creates and writes, in key order. Set only if it
+    /// <see cref="IsLocal"/>. The node can then cache them from the start, and never has to load or count them.
     /// </summary>
-    internal TreeId[]? NewCollections { get; set; }
+    internal byte[][]? NewCollections { get; set; }
 
     /// <summary>The entry's rows in key order, or null if it writes nothing or only one top-level key.</summary>
     internal RowBlock? Block => _block ??= CreateBlock();

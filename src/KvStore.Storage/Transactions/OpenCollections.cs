@@ -71,8 +71,8 @@ internal struct OpenCollections
     }
 
     /// <summary>Adds the writes to all collections to a block, in key order.</summary>
-    /// <returns>The collections among them that have no rows on disk, in key order.</returns>
-    public readonly TreeId[] PackWrites(RowBlockBuilder block)
+    /// <returns>The prefixes of those among them that have no rows on disk, in key order.</returns>
+    public readonly byte[][] PackWrites(RowBlockBuilder block)
     {
         var buffer = ArrayPool<OrderedRows>.Shared.Rent(Count);
         var (count, createdCount) = (0, 0);
@@ -87,13 +87,13 @@ internal struct OpenCollections
 
         var written = buffer.AsSpan(0, count);
         written.Sort(static (a, b) => a.Id.CollectionId.SequenceCompareTo(b.Id.CollectionId));
-        var created = createdCount == 0 ? [] : new TreeId[createdCount];
+        var created = createdCount == 0 ? [] : new byte[createdCount][];
         foreach (var rows in written)
         {
             rows.PackWrites(block);
             if (rows.IsDetached)
             {
-                created[^createdCount--] = rows.Id;
+                created[^createdCount--] = rows.Id.Prefix;
             }
         }
 

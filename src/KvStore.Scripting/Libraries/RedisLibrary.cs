@@ -93,7 +93,7 @@ internal static class RedisLibrary
     }
 
     /// <summary>Converts the call's arguments to a request. Returns null if one is not a string or a number.</summary>
-    /// <remarks>Its bytes are new, since writes keep them. The request itself is valid until the next one.</remarks>
+    /// <remarks>Writes may keep its bytes, but not the request: the next call overwrites its ranges.</remarks>
     private static Arguments? CreateRequest(LuaCall call)
     {
         var arguments = call.Arguments;

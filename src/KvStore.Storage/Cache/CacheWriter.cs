@@ -270,7 +270,7 @@ internal sealed class CacheWriter(StateCache cache)
     }
 
     // A node keeps the keys that are read on it, and while there is room those that its own clients have written. A
-    // follower without clients so holds nothing.
+    // follower without clients holds none.
     private void OnApplied(KeyVersion version, bool isLocal)
     {
         version.OnApplied();

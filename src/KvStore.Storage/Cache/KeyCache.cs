@@ -281,7 +281,7 @@ internal sealed class KeyCache
         return (_tail - bytes) & (CapacityBytes - 1);
     }
 
-    // Whoever leaves a dead record pays for squeezing out more than that, so no call takes long.
+    // Compaction is incremental: each call advances the head in proportion to the dead bytes that it added.
     private void Compact(int addedDeadBytes)
     {
         var isDue = _deadBytes * (LiveBytesPerDeadByte + 1) > _tail - _head + _slabBytes;

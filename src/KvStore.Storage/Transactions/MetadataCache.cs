@@ -39,7 +39,7 @@ internal struct MetadataCache
         _hasCommand = true;
     }
 
-    /// <summary>Returns an object that the caller may modify, because the current command has no other use.</summary>
+    /// <summary>Decodes metadata that the caller may modify. One command never gets the same object twice.</summary>
     public readonly CollectionMetadata Decode(ReadOnlySpan<byte> encoded)
     {
         if (_slots is null || encoded.Length is <= LastIdByte or > MaxEncodedBytes)

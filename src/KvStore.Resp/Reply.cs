@@ -153,7 +153,7 @@ public readonly record struct Reply(
     /// </summary>
     public Reply DetachFrom(ReadOnlySpan<byte> buffer)
     {
-        if (_items is null || HasEncodedItems)
+        if (_items is null || HasEncodedItems || buffer.IsEmpty)
         {
             return Text.Span.Overlaps(buffer) ? this with { Text = Text.ToArray() } : this;
         }

@@ -25,6 +25,8 @@ internal sealed class ClientReads(RedisConnection connection)
         using var diskPermit = _server.Threads.TryAcquireDiskReadPermit();
         var mode = diskPermit.IsAcquired ? ExecutionMode.ThreadPool : ExecutionMode.Inline;
         var txn = _server.InlineReads.Value!;
+        var values = txn.Values ??= new ValueBuffer();
+        values.Reset();
         var read = new InlineRead(connection, handler, request);
         if (_server.Reads.TryRead(ref read, txn, mode, out var ticket) is { } nextMode)
         {
@@ -39,12 +41,13 @@ internal sealed class ClientReads(RedisConnection connection)
         connection.Calls.RecordLookups(txn.Lookups);
         if (txn.HasRead && Confirm(ticket, txn.ReadPosition) is { } confirmation)
         {
-            var detached = read.Reply.DetachFrom(request.Raw.Span);
+            var detached = read.Reply.DetachFrom(request.Raw.Span).DetachFrom(values.Used);
             connection.Replies.Add(new UnconfirmedRead(this, detached, confirmation, ticket.LeaderTerm));
         }
         else
         {
-            connection.Replies.Add(read.Reply);
+            var isWrittenAtOnce = !connection.Replies.HasPending && read.Reply.Publications is null;
+            connection.Replies.Add(isWrittenAtOnce ? read.Reply : read.Reply.DetachFrom(values.Used));
         }
 
         return ValueTask.CompletedTask;

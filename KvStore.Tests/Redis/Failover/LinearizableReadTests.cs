@@ -163,6 +163,24 @@ public sealed class LinearizableReadTests
         Array.ForEach(readers, reader => reader.Dispose());
     }
 
+    [Fact]
+    public async Task Replies_that_wait_behind_an_unconfirmed_read_keep_their_values()
+    {
+        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 3, Settings = Quorum(1) });
+        using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var reader = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await writer.ExecuteAsync("MSET a first b second");
+        await cluster.WaitForConvergenceAsync(); // The values are now packed into the cache, and reads copy them.
+        await LogUncommittedAsync(cluster, writer, "SET balance 0");
+
+        await SendAsync(reader, ["MGET a balance", "GET b", "GET a", "CLIENT SETNAME done"]);
+        await Eventually.IsTrueAsync("the reads to run", async () =>
+            (await cluster.Leader.ExecuteAsync("CLIENT LIST")).Contains("name=done", StringComparison.Ordinal));
+        await CommitAsync(cluster);
+
+        Assert.Equal(["*2 $5 first $1 0", "$6 second", "$5 first"], await reader.ReadRepliesAsync(3));
+    }
+
     private static Dictionary<string, string> Quorum(int followers) => new() { ["WRITE_QUORUM"] = $"{followers}" };
 
     // The followers keep answering heartbeats, so the leader keeps its lease.

@@ -17,6 +17,7 @@ internal sealed class CacheTable(CacheBudget budget, CacheCounters counters)
     private const int MinShards = 4;
     private const int MinBytesPerShard = 8 << 10;
     private const int MinSlots = 8;
+    private const int MaxSlotsPerItem = 16;
     private const int MaxSweepBytes = 256 << 10; // Bounds the pause of the thread that happens to exceed the budget.
     private const int LoanStepBytes = 1 << 20; // A loan grows in steps, because any thread may have to evict for it.
 
@@ -106,6 +107,12 @@ internal sealed class CacheTable(CacheBudget budget, CacheCounters counters)
             {
                 Volatile.Write(ref shard.Slots[index].Item, Tombstone);
                 shard.Count--;
+            }
+
+            // After a burst of writes, every read would otherwise search a large table of tombstones.
+            if (shard.Slots.Length > MaxSlotsPerItem * Math.Max(shard.Count, MinSlots / 2))
+            {
+                Rebuild(shard);
             }
 
             return index >= 0;

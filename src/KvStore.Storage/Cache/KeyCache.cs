@@ -69,7 +69,9 @@ internal sealed class KeyCache
     /// <summary>Returns a copy of a key's row, and marks it as used.</summary>
     /// <param name="hash">The <see cref="KeyComparer.HashKey"/> of the key.</param>
     /// <param name="omitsValue">Whether an empty value will do in place of the real one.</param>
-    public bool TryRead(ReadOnlySpan<byte> key, int hash, out ReadResult row, bool omitsValue = false)
+    /// <param name="values">Where the copy of a string goes; null for the heap.</param>
+    public bool TryRead(
+        ReadOnlySpan<byte> key, int hash, out ReadResult row, bool omitsValue = false, ValueBuffer? values = null)
     {
         var index = GetIndex(hash);
         for (var wait = default(SpinWait); ; wait.SpinOnce(sleep1Threshold: -1))
@@ -77,7 +79,7 @@ internal sealed class KeyCache
             var version = index.Version;
             var probe = index.Probe(hash);
             var isFound = TryFind(index, version, key, ref probe, out var header, out var value);
-            row = isFound ? header.ToRow(omitsValue ? default : value) : default;
+            row = isFound ? header.ToRow(omitsValue ? default : value, values) : default;
             if (index.IsUnchanged(version))
             {
                 if (isFound)
@@ -107,9 +109,9 @@ internal sealed class KeyCache
         foreach (var hash in hashes)
         {
             var probe = GetIndex(hash).Probe(hash);
-            if (probe.MoveNext() && GetBytes(probe.Address) is { Length: > 2 * CacheLineBytes } record)
+            if (probe.MoveNext() && GetBytes(probe.Address) is { Length: > 3 * CacheLineBytes } record)
             {
-                sum += record[0] + record[CacheLineBytes] + record[2 * CacheLineBytes];
+                sum += record[0] + record[CacheLineBytes] + record[2 * CacheLineBytes] + record[3 * CacheLineBytes];
             }
         }
 
@@ -349,8 +351,16 @@ internal sealed class KeyCache
             (byte)row.Type,
             row.Value is null ? RecordState.Missing : RecordState.Exists);
 
-        public ReadResult ToRow(ReadOnlySpan<byte> value) => State == RecordState.Exists
-            ? new ReadResult(value.ToArray(), new LogPosition(Term, Index), ExpiresAtMs, (DataType)Type)
-            : new ReadResult(null, new LogPosition(Term, Index));
+        public ReadResult ToRow(ReadOnlySpan<byte> value, ValueBuffer? values)
+        {
+            var position = new LogPosition(Term, Index);
+            if (State != RecordState.Exists)
+            {
+                return new ReadResult(null, position);
+            }
+
+            var copy = values is not null && (DataType)Type == DataType.String ? values.Copy(value) : value.ToArray();
+            return new ReadResult(copy, position, ExpiresAtMs, (DataType)Type);
+        }
     }
 }

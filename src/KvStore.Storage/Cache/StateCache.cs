@@ -38,10 +38,17 @@ internal sealed class StateCache(
     /// <param name="includeHidden">Whether to consider entries that are not visible yet.</param>
     /// <param name="cacheOnly">True to return <see cref="ReadResult.NotCached"/> instead of blocking on disk.</param>
     /// <param name="fillCache">Whether a key that is read from disk may be cached.</param>
-    public ReadResult Read(ReadOnlySpan<byte> key, int hash, bool includeHidden, bool cacheOnly, bool fillCache)
+    /// <param name="values">Where the copy of a cached string goes; null for the heap.</param>
+    public ReadResult Read(
+        ReadOnlySpan<byte> key,
+        int hash,
+        bool includeHidden,
+        bool cacheOnly,
+        bool fillCache,
+        ValueBuffer? values = null)
     {
         var sequence = Changes.Sequence;
-        if (TryReadFromMemory(key, hash, includeHidden, out var result))
+        if (TryReadFromMemory(key, hash, includeHidden, out var result, values: values))
         {
             Table.Counters.AddHit();
             return result;
@@ -83,7 +90,12 @@ internal sealed class StateCache(
     /// <summary>Reads a key if that takes no call to the storage engine.</summary>
     /// <param name="omitsValue">Whether an empty value will do in place of the real one.</param>
     public bool TryReadFromMemory(
-        ReadOnlySpan<byte> key, int hash, bool includeHidden, out ReadResult result, bool omitsValue = false)
+        ReadOnlySpan<byte> key,
+        int hash,
+        bool includeHidden,
+        out ReadResult result,
+        bool omitsValue = false,
+        ValueBuffer? values = null)
     {
         // The flush is read first, so that the version cannot be older than a write in the flush's own entry.
         var flush = Entries.GetFlush(includeHidden);
@@ -95,7 +107,7 @@ internal sealed class StateCache(
 
         version = includeHidden ? version : version?.FindVisible();
         result = version?.Row ?? default;
-        var isFound = version is not null || Table.Keys.TryRead(key, hash, out result, omitsValue);
+        var isFound = version is not null || Table.Keys.TryRead(key, hash, out result, omitsValue, values);
 
         // A flush hides the older versions, and the disk until it has been applied there.
         if (flush is not null && flush.Index > (isFound ? result.Position.Index : Entries.AppliedIndex))

@@ -63,13 +63,14 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
 
     /// <inheritdoc cref="Read(ReadOnlySpan{byte}, bool)"/>
     /// <param name="fillCache">Whether a key that is read from disk may be cached.</param>
-    public ReadResult Read(ReadOnlySpan<byte> key, int hash, bool cacheOnly, bool fillCache)
+    /// <param name="values">Where the copy of a cached string goes; null for the heap.</param>
+    public ReadResult Read(ReadOnlySpan<byte> key, int hash, bool cacheOnly, bool fillCache, ValueBuffer? values = null)
     {
         state.OnKeyRead();
         while (true)
         {
             var cache = Cache;
-            var result = cache.Read(key, hash, includesHidden, cacheOnly, fillCache);
+            var result = cache.Read(key, hash, includesHidden, cacheOnly, fillCache, values);
             if (!cache.IsRetired)
             {
                 return result;

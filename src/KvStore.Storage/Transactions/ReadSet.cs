@@ -112,7 +112,7 @@ internal sealed class ReadSet(KeySource source)
 
     /// <summary>Reads and records a key, even if it has expired.</summary>
     /// <param name="cacheOnly">True to return <see cref="ReadResult.NotCached"/> instead of reading the disk.</param>
-    public ReadResult Read(ReadOnlySpan<byte> key, bool cacheOnly)
+    public ReadResult Read(ReadOnlySpan<byte> key, bool cacheOnly, ValueBuffer? values)
     {
         // Consecutive reads of one key are common: a command looks at a key and then replaces it.
         var keyStart = 0;
@@ -129,7 +129,7 @@ internal sealed class ReadSet(KeySource source)
 
         var hash = KeyComparer.HashKey(key);
         var fillCache = !source.IncludesHidden || (_reads.Count < MaxCachedWriteReads && !IsIncomplete);
-        var result = source.Read(key, hash, cacheOnly, fillCache);
+        var result = source.Read(key, hash, cacheOnly, fillCache, values);
 
         // A long read of the visible state is pinned instead, and records nothing.
         if ((_reads.Count >= MaxReads || keyStart > MaxKeyBytes) && source.IncludesHidden)

@@ -50,6 +50,11 @@ public sealed class Transaction(KeySource source)
     /// <summary>The transaction's time, and the expiries on which its result depends.</summary>
     public ref TransactionClock Clock => ref _clock;
 
+    /// <summary>
+    /// Holds the strings that are read, which are then valid only until the owner resets it; null to keep them valid.
+    /// </summary>
+    public ValueBuffer? Values { get; set; }
+
     /// <summary>The <see cref="KeyChangeTracker.Sequence"/> at which the transaction began.</summary>
     public long StartSequence => _reads.StartSequence;
 
@@ -563,7 +568,7 @@ public sealed class Transaction(KeySource source)
         }
 
         _budget.ChargeLookup();
-        var result = Pinned?.Read(storedKey) ?? _reads.Read(storedKey, _budget.IsCacheOnly);
+        var result = Pinned?.Read(storedKey) ?? _reads.Read(storedKey, _budget.IsCacheOnly, Values);
         if (result.IsNotCached)
         {
             // The read set repeats its last result, so a command can go on to write the key that it has missed.

@@ -138,6 +138,12 @@ internal sealed record NodeOptions : ReplicaOptions
             MaxDelayMs = GetInteger("MAX_DELAY_MS", 0, MaxDurationMs, 1000, "the longest simulated lag"),
             WriteTimeout = TimeSpan.FromMilliseconds(
                 GetInteger("WRITE_TIMEOUT_MS", 1, MaxDurationMs, 5000, "how long a write waits for its quorum")),
+            Timeouts = new RaftTimeouts(TimeSpan.FromMilliseconds(GetInteger(
+                "ELECTION_TIMEOUT_MS",
+                (int)RaftTimeouts.Min.TotalMilliseconds,
+                MaxDurationMs,
+                (int)RaftTimeouts.Default.Election.TotalMilliseconds,
+                "how long the leader may be silent before it is replaced"))),
             MaxCommandTime = TimeSpan.FromMilliseconds(
                 GetInteger("COMMAND_TIMEOUT_MS", 100, MaxDurationMs, 60_000, "how long a command or script may run")),
             DataDirectory = Path.GetFullPath(settings.GetString("DATA_DIR") ?? Path.Combine("data", nodeId)),

@@ -76,7 +76,9 @@ internal sealed class CommandQueue(
     {
         ContendedKeys.Remove(command);
         Interlocked.Decrement(ref _unfinishedCount);
-        command.Complete(new WriteResult.Rejected(reason));
+        var result = new WriteResult.Rejected(reason);
+        command.OnAnswered(result);
+        command.Complete(result);
         command.PublishResult();
     }
 

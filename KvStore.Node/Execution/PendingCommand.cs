@@ -28,6 +28,9 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <summary>The connection whose earlier commands this one must not overtake; null if there is none.</summary>
     public CommandPipeline? Pipeline { get; init; }
 
+    /// <summary>What makes the command recoverable after a failover; null unless a proxy has relayed it.</summary>
+    public IRelayedCommand? Relayed { get; init; }
+
     /// <summary>The latest position that the client's session has seen. The log must contain it.</summary>
     public LogPosition SessionPosition { get; init; }
 
@@ -223,6 +226,19 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     {
         MoveTo(Logged, isAllowed: State is Queued);
         ReleaseTransaction();
+    }
+
+    /// <summary>Records that the command will log nothing. Its result may yet have to be confirmed.</summary>
+    public void OnAnswered(WriteResult result)
+    {
+        if (result.NeedsAnotherLeader)
+        {
+            Relayed?.Receipts.IsFenced = true; // The next leader must not execute it after a later one of its session.
+        }
+        else
+        {
+            Relayed?.OnAnswered(result);
+        }
     }
 
     /// <summary>Sets the result. A command is logged if and only if its result says so.</summary>

@@ -15,6 +15,9 @@ internal abstract record WriteResult
         _ => "rejected",
     };
 
+    /// <summary>Whether the command was refused for a reason that another leader would not have.</summary>
+    public bool NeedsAnotherLeader => this is NotLeader or Rejected { IsLeadershipInDoubt: true };
+
     /// <summary>The write was appended to the leader's log.</summary>
     /// <param name="Index">The entry's log index, which the HTTP API calls its version.</param>
     /// <param name="ReplicatedTo">The number of followers that had acknowledged the entry.</param>
@@ -30,7 +33,11 @@ internal abstract record WriteResult
 
     /// <summary>The write was logged but not confirmed. It might take effect or be lost.</summary>
     internal sealed record Unknown(long Index, long Term, int ReplicatedTo, int WriteQuorum, string Reason)
-        : Logged(Index, Term, ReplicatedTo, WriteQuorum);
+        : Logged(Index, Term, ReplicatedTo, WriteQuorum)
+    {
+        /// <summary>Whether the write is committed, and lacks only its write quorum.</summary>
+        public bool IsCommitted { get; init; }
+    }
 
     /// <summary>The command was refused, and can safely be retried.</summary>
     internal sealed record Rejected(string Reason) : WriteResult

@@ -66,7 +66,10 @@ internal sealed class Replica
         _scheduler = new CommandScheduler(Commands, Executor, Clock, threads, options.MaxCommandTime);
         Policies = new ReplicaPolicies(options, store, RaftNode, Alarms);
         var appender = new LogAppender(options, store, RaftNode, Commands.Blocked, _writes, Clock);
-        _proposer = new Proposer(options, store, Raft, Commands, _scheduler, Executor, appender, _reads, Quota, Clock);
+        Fences = new AttemptFences(Raft, Clock);
+        Recovery = new SessionRecovery(store, Raft, Fences, _reads, Clock, options.WriteTimeout, _inbox.RunOnWorker);
+        _proposer = new Proposer(
+            options, store, Raft, Commands, _scheduler, Executor, appender, _reads, Fences, Quota, Clock);
         Comparison = new StateComparison(
             options, store, Raft, Clock, network, _inbox.RunOnWorker, health, Alarms, log);
         Membership = new MembershipPublisher(options.NodeId, Raft, network);
@@ -138,6 +141,12 @@ internal sealed class Replica
 
     /// <summary>The commands that are waiting for the loop.</summary>
     public CommandQueue Commands { get; }
+
+    /// <summary>The attempts of proxies that may no longer write.</summary>
+    public AttemptFences Fences { get; }
+
+    /// <summary>Finds the replies that a proxy has lost with a leader or a connection.</summary>
+    public SessionRecovery Recovery { get; }
 
     /// <summary>The decisions that Raft leaves to its driver.</summary>
     public ReplicaPolicies Policies { get; }
@@ -255,6 +264,7 @@ internal sealed class Replica
         _proposer.CheckExclusiveExecution();
         _writes.CompleteReady(Now);
         _reads.CompleteReady(Now);
+        Recovery.ScanIfDue();
         Comparison.Tick();
         SendOutput();
 

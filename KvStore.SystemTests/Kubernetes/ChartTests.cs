@@ -115,6 +115,7 @@ public sealed class ChartTests
         Assert.Equal(writeQuorum, options.WriteQuorum);
         Assert.Equal(0, options.MaxDelayMs);
         Assert.False(options.AllowFlush);
+        Assert.Equal(TimeSpan.FromSeconds(2), options.Timeouts.Election);
         Assert.Equal("", options.PreferredLeader);
         Assert.Equal(2L << 30, options.CacheBytes);
         Assert.Equal(10L << 40, options.QuotaBytes);

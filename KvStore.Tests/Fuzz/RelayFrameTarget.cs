@@ -87,16 +87,16 @@ internal sealed class RelayFrameTarget : FuzzTarget
         }
 
         var restoration = new ArrayBufferWriter<byte>();
-        if (state.CanMove)
+        if (state.MoveObstacle is null)
         {
             // The next leader must receive the client's own bytes, and nothing else that is in the buffer.
             byte[] retained = [.. state.Requests.Answered.Span, .. state.Requests.Unanswered.Span];
             Assert.Equal(requests[(int)state.Requests.ReplayPosition..], retained);
             state.WriteRestoration(restoration, Handshake, isFull: false);
-            ProxyCommands.Classifier.CanRepeat(state.Requests);
+            ProxyCommands.Classifier.Reject(state.Requests.Unanswered, "ERR", new ArrayBufferWriter<byte>());
         }
 
-        var restored = state.CanMove ? Convert.ToHexString(restoration.WrittenSpan) : null;
+        var restored = state.MoveObstacle is null ? Convert.ToHexString(restoration.WrittenSpan) : null;
         return (Convert.ToHexString(replies.WrittenSpan), $"{finalFrame}", restored);
     }
 }

@@ -10,6 +10,7 @@ using Microsoft.Extensions.Logging;
 namespace KvStore.Tests.Proxy;
 
 /// <summary>Tests what the HTTP primary endpoint repeats, in front of a stub that fails at an exact moment.</summary>
+/// <remarks>The stub logs no receipts, like a node of the last release.</remarks>
 public sealed class HttpRelayFailureTests : IAsyncLifetime
 {
     private readonly string _url = $"http://127.0.0.1:{FreePort.Next()}";
@@ -47,7 +48,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
         var response = await _proxy.Client.RequestAsync(HttpMethod.Parse(method), "/keys/city");
 
         AssertUnknownOutcome(response);
-        await _proxy.WaitForMetricAsync("unknown_outcomes.*http", 1);
+        await _proxy.WaitForMetricAsync("unknown_outcomes.*http.*unsupported", 1);
     }
 
     // A leader of the last release answers the login with 404.
@@ -125,9 +126,9 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
     }
 
     [Theory]
-    [InlineData(0, 2, HttpStatusCode.BadGateway, 2)]
-    [InlineData(3, 1, HttpStatusCode.OK, 5)]
-    public async Task A_read_is_repeated_after_any_number_of_refusals_but_after_only_one_lost_leader(
+    [InlineData(0, 3, HttpStatusCode.BadGateway, 3)]
+    [InlineData(3, 2, HttpStatusCode.OK, 6)]
+    public async Task A_read_is_repeated_after_any_number_of_refusals_but_after_only_two_lost_leaders(
         int refusals, int losses, HttpStatusCode expected, int expectedRequests)
     {
         _handleFirst = _handleLater = HandleAsync;

@@ -1,5 +1,4 @@
 using System.Net.Security;
-using KvStore.Node.Redis;
 using KvStore.Node.Replication;
 using KvStore.Transport;
 using Microsoft.Extensions.DependencyInjection;
@@ -166,68 +165,6 @@ public sealed class RedisFailoverTests
         {
             Assert.Equal(expected, await client.ReadReplyAsync());
         }
-    }
-
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task Reads_in_flight_are_repeated_but_writes_never_are(bool closesConnections)
-    {
-        await using var test = await RelayScenario.StartAsync();
-        var reader = await test.ConnectAsync("SET city Soroca");
-        var writer = await test.ConnectAsync("PING");
-        var committer = await test.ConnectAsync("MULTI", "INCR n");
-        var worker = await test.ConnectAsync("PING");
-        var direct = await test.ConnectToNodeAsync("leader");
-
-        test.SilenceLeader();
-        await reader.SendAsync(RedisClient.Encode("GET city"));
-        await writer.SendAsync(RedisClient.Encode("INCR n"));
-        await committer.SendAsync(RedisClient.Encode("EXEC"));
-        await worker.SendAsync(RedisClient.Encode("BRPOP jobs 0"));
-        await test.WaitForBlockedClientAsync();
-        await Eventually.IsTrueAsync("both increments", async () => await direct.ExecuteAsync("GET n") == "$1 2");
-        await (closesConnections ? test.CrashLeaderAsync() : test.TransferLeadershipAsync("follower1"));
-
-        Assert.Equal("$6 Soroca", await reader.ReadReplyAsync());
-        Assert.Null(await writer.ReadReplyAsync());
-        Assert.Null(await committer.ReadReplyAsync());
-        Assert.Null(await worker.ReadReplyAsync());
-        Assert.Equal("$1 2", await reader.ExecuteAsync("GET n"));
-        await test.Proxy.WaitForMetricAsync("unknown_outcomes.*redis", 3);
-        await test.Proxy.WaitForMetricAsync("redis_moves", 1);
-        await test.Proxy.WaitForMetricAsync("redis_clients", 1);
-    }
-
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task A_read_is_repeated_after_one_lost_leader_but_not_after_two(bool losesBoth)
-    {
-        await using var test = await RelayScenario.StartAsync();
-        var subscriber = await test.ConnectAsync("SUBSCRIBE news");
-        var reader = await test.ConnectAsync();
-        await reader.SendAsync(RedisClient.Encode("XREAD BLOCK 0 STREAMS events 0"));
-        await test.WaitForBlockedClientAsync();
-        await test.CrashLeaderAsync();
-        await test.WaitForBlockedClientAsync("follower1");
-
-        if (losesBoth)
-        {
-            var second = test.Cluster["follower1"];
-            second.BeginShutdown(); // It refuses the proxy from now on.
-            foreach (var connection in second.Services.GetRequiredService<RedisServer>().Connections)
-            {
-                connection.Abort();
-            }
-        }
-
-        await test.TransferLeadershipAsync("follower2");
-        var writer = await test.ConnectAsync("XADD events 1 a b", "PUBLISH news hello");
-
-        Assert.Equal(losesBoth, await reader.ReadReplyAsync() is null);
-        Assert.Equal("*3 $7 message $4 news $5 hello", await subscriber.ReadReplyAsync());
-        Assert.Equal(":1", await writer.ExecuteAsync("XLEN events"));
     }
 
     [Fact]

@@ -55,6 +55,21 @@ internal sealed class RelayScenario : IAsyncDisposable
     /// <summary>Lets nothing pass from the first leader to the proxy. Requests still reach the leader.</summary>
     public void SilenceLeader() => LeaderLinks.ForEach(link => link.Break(LinkFault.HeldResponses));
 
+    /// <summary>Resets the proxy's connections to the first leader, which keeps leading.</summary>
+    public void ResetLinks()
+    {
+        LeaderLinks.ForEach(link => link.Break(LinkFault.Reset));
+        LeaderLinks.ForEach(link => link.Heal());
+    }
+
+    /// <summary>Waits until the first leader has a reply to a command that comes from a direct connection.</summary>
+    public async Task WaitForReplyAsync(string command, string reply)
+    {
+        var direct = await ConnectToNodeAsync("leader");
+        await Eventually.WaitForAsync(
+            () => direct.ExecuteAsync(command), actual => actual == reply, text => text, reply);
+    }
+
     /// <summary>Makes the first leader look like a killed node to the proxy.</summary>
     public Task DisconnectLeaderAsync() => CloseAsync(LeaderLinks);
 

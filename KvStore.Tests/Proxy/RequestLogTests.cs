@@ -8,36 +8,6 @@ namespace KvStore.Tests.Proxy;
 
 public sealed class RequestLogTests
 {
-    [Theory]
-    [InlineData("", "GET a\r\nPING\r\nSUBSCRIBE c\r\n", true)]
-    [InlineData("", "GET a\r\n*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n", false)]
-    [InlineData("", "GET a\r\nincr a\r\n", false)]
-    [InlineData("", "GET a\r\n\r\n", true)]
-    [InlineData("", "PUBLISH c m\r\n", false)]
-    [InlineData("", "EVAL script 0\r\n", false)]
-    [InlineData("", "CLIENT KILL ID 1\r\n", false)]
-    [InlineData("", "NEWER a\r\n", false)]
-    [InlineData("MULTI\r\nINCR a\r\n", "", true)]
-    [InlineData("MULTI\r\nINCR a\r\n", "EXEC\r\n", false)]
-    [InlineData("MULTI\r\nGET a\r\n", "EXEC\r\n", true)]
-    public void Only_requests_without_effects_can_be_repeated(string answered, string unanswered, bool canRepeat)
-    {
-        using var log = new RequestLog();
-        log.Append(Encoding.ASCII.GetBytes(answered + unanswered));
-        log.Advance(answered.Length, replayPosition: 0);
-
-        Assert.Equal(canRepeat, ProxyCommands.Classifier.CanRepeat(log));
-    }
-
-    [Fact]
-    public void A_large_write_is_not_repeated()
-    {
-        using var log = new RequestLog();
-        log.Append(RedisClient.Encode($"APPEND key {new string('x', 4 << 20)}"));
-
-        Assert.False(ProxyCommands.Classifier.CanRepeat(log));
-    }
-
     [Fact]
     public void The_errors_for_a_long_pipeline_are_limited()
     {

@@ -25,4 +25,49 @@ public sealed class SessionStateTests
 
         Assert.Throws<InvalidDataException>(() => state.ReadFrames(ref input, new ArrayBufferWriter<byte>()));
     }
+
+    [Fact]
+    public void A_reply_reaches_the_client_only_with_its_checkpoint()
+    {
+        using var state = new SessionState(UnlimitedMemory.OpenAccount());
+        state.Requests.Append("PING\r\n"u8);
+        byte[] frames = [.. CreateFrame(RelayFrame.Data, [.. "+PONG\r\n"u8]), .. CreateCheckpoint(6)];
+        var output = new ArrayBufferWriter<byte>();
+
+        for (var length = 0; length <= frames.Length; length++)
+        {
+            var input = new ReadOnlySequence<byte>(frames[..length]);
+            state.ReadFrames(ref input, output);
+
+            Assert.Equal(length == frames.Length ? 7 : 0, output.WrittenCount);
+            Assert.Null(state.MoveObstacle);
+        }
+    }
+
+    [Fact]
+    public void The_search_for_receipts_starts_where_the_log_was_when_the_oldest_unanswered_request_was_sent()
+    {
+        using var state = new SessionState(UnlimitedMemory.OpenAccount());
+        state.Requests.Append("PING\r\n"u8, commitIndex: 10);
+        state.Requests.Append("BRPOP a 0\r\n"u8, commitIndex: 20);
+        state.Requests.Append("PING\r\n"u8, commitIndex: 30);
+
+        Assert.Equal(10, Receive(CreateCheckpoint(0)));
+        Assert.Equal(20, Receive(CreateCheckpoint(6)));
+        var blocked = CreateFrame(RelayFrame.Blocked, BitConverter.GetBytes(40L));
+        Assert.Equal(40, Receive([.. blocked, .. CreateCheckpoint(6)]));
+
+        long Receive(byte[] frames)
+        {
+            var input = new ReadOnlySequence<byte>(frames);
+            state.ReadFrames(ref input, new ArrayBufferWriter<byte>());
+            return state.Requests.AfterIndex;
+        }
+    }
+
+    private static byte[] CreateCheckpoint(long position) =>
+        CreateFrame(RelayFrame.Checkpoint, [.. BitConverter.GetBytes(position), .. BitConverter.GetBytes(position)]);
+
+    private static byte[] CreateFrame(RelayFrame kind, byte[] payload) =>
+        [(byte)kind, .. BitConverter.GetBytes(payload.Length), .. payload];
 }

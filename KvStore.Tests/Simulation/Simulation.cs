@@ -105,6 +105,7 @@ internal static class Simulation
         {
             WriteQuorum = plan.NodeCount == 1 ? 0 : world.Random.Next(1, plan.NodeCount),
             MaxDelayMs = world.Pick(0, 0, 300, 1000),
+            Timeouts = world.OneIn(3) ? new RaftTimeouts(TimeSpan.FromSeconds(2)) : RaftTimeouts.Default,
             Limits = world.Options.Limits with { MaxPendingEntries = world.Pick(5, 60, 60) },
         };
         world.KeyCount = world.Pick(1, 5, 30);
@@ -164,6 +165,11 @@ internal static class Simulation
         if (world.Workloads.Contains(Workload.Pipelines))
         {
             new SimulatedPipelineClient(world).Start();
+        }
+
+        if (world.Workloads.Contains(Workload.ProxySessions))
+        {
+            SimulatedProxySession.StartAll(world);
         }
 
         if (world.Workloads.Contains(Workload.LongReads))

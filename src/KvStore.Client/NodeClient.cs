@@ -66,6 +66,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
         {
             var info = await ClientJsonContext.ReadAsync(response, Json.NodeInfo, token);
             info?.RedisListener = RedisListenerInfo.Parse(response.Headers);
+            info?.LogsReceipts = response.Headers.Contains(NodeInfo.ReceiptsHeaderName);
             return info is { Id: not null, Role: not null, Members: not null } ? info : null;
         }
     }

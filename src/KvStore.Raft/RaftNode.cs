@@ -19,8 +19,6 @@ namespace KvStore.Raft;
 /// </remarks>
 public sealed class RaftNode
 {
-    private static readonly TimeSpan MaxTickInterval = TimeSpan.FromSeconds(1);
-
     private static readonly MemberChangeRefusal NotLeader =
         new(RefusalKind.NotLeader, "Only the leader changes the membership, and this node is not the leader.");
 
@@ -78,7 +76,8 @@ public sealed class RaftNode
                 { IsCandidate: true } => _election.NextTimer,
                 _ => _preVoting.NextTimer,
             };
-            return TimeSpans.Min(TimeSpans.Min(roleTimer, _state.Visibility.NextTimer), _state.Now + MaxTickInterval);
+            var latestTick = _state.Now + _state.Timeouts.Heartbeat;
+            return TimeSpans.Min(TimeSpans.Min(roleTimer, _state.Visibility.NextTimer), latestTick);
         }
     }
 
@@ -89,7 +88,7 @@ public sealed class RaftNode
     {
         CheckAcceptsInput();
         var elapsed = now - _state.Now;
-        _state.WasProcessPaused = _hasTicked && elapsed > 2 * MaxTickInterval;
+        _state.WasProcessPaused = _hasTicked && elapsed > 2 * _state.Timeouts.Heartbeat;
         if (!_hasTicked)
         {
             // Grants are not persisted, and the previous process may have made one just before it exited.
@@ -208,7 +207,7 @@ public sealed class RaftNode
     /// Makes the followers treat this leader as absent for one election timeout (Rule 4). It leads on if they cannot
     /// elect another. Unlike a transfer, this needs no follower to have the whole log. Does nothing on a follower.
     /// </summary>
-    public void InviteElection() => _state.Leader?.InvitesElectionUntil = _state.Now + RaftState.ElectionTimeout;
+    public void InviteElection() => _state.Leader?.InvitesElectionUntil = _state.Now + _state.Timeouts.Election;
 
     /// <summary>Reports that the process is shutting down. The node neither seeks nor accepts leadership.</summary>
     public void MarkStopping()

@@ -49,6 +49,9 @@ public record RaftOptions
     /// <summary>Whether the node accepts the leader's permission to rebuild a damaged store.</summary>
     public bool CanRebuild { get; init; } = true;
 
+    /// <summary>How soon a silent leader is replaced.</summary>
+    public RaftTimeouts Timeouts { get; init; } = RaftTimeouts.Default;
+
     /// <summary>The resource limits. Operators cannot change them; tests lower them.</summary>
     public RaftLimits Limits { get; init; } = new();
 }

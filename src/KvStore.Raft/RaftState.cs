@@ -7,17 +7,16 @@ namespace KvStore.Raft;
 internal sealed class RaftState(
     RaftOptions options, string storeId, HardState hardState, LogBounds bounds, Random random)
 {
-    /// <summary>How long a request waits for its response. A peer that is silent for this long is inactive.</summary>
+    /// <summary>How long a request waits for its response.</summary>
     public static readonly TimeSpan ResponseTimeout = TimeSpan.FromSeconds(4);
-
-    /// <summary>How long a connected leader may be silent. Long enough to tolerate a slow fsync.</summary>
-    public static readonly TimeSpan ElectionTimeout = TimeSpan.FromSeconds(6);
 
     // A store that was restored from a snapshot file has a format but no configuration yet.
     private readonly int _initialFormat = hardState.Format;
     private readonly LogPosition? _initialRemovedAt = hardState.RemovedAt;
 
     public RaftOptions Options { get; } = options;
+
+    public RaftTimeouts Timeouts => Options.Timeouts;
 
     public Random Random { get; } = random;
 
@@ -117,7 +116,7 @@ internal sealed class RaftState(
     // The log of an upgraded cluster can start with configurations of formats that are long over.
     public int Format => Math.Max(Log.ConfigAt(LastIndex)?.Format ?? _initialFormat, FormatVersions.Oldest);
 
-    public bool HasActiveLeader => Leader?.HasMajority ?? (Now - LastLeaderContactAt < ElectionTimeout);
+    public bool HasActiveLeader => Leader?.HasMajority ?? (Now - LastLeaderContactAt < Timeouts.Election);
 
     public bool IsRemoved => Roster.Status == MemberStatus.Removed;
 
@@ -145,7 +144,7 @@ internal sealed class RaftState(
         : new ClockReading(WallClockMs, IsClusterTime: false);
 
     /// <summary>Whether a peer is connected and has sent a message within the response timeout.</summary>
-    public bool IsActive(Peer peer) => peer.IsConnected && Now - peer.LastContactAt < ResponseTimeout;
+    public bool IsActive(Peer peer) => peer.IsConnected && Now - peer.LastContactAt < Timeouts.Inactivity;
 
     /// <summary>Moves to a higher term, in which this node has no role and has not voted.</summary>
     public void EnterTerm(long term)

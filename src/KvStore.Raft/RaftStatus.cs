@@ -185,7 +185,7 @@ public sealed class RaftStatus
     /// <summary>The state behind this view, for the checks of the simulation.</summary>
     internal RaftState State => _state;
 
-    /// <summary>Whether a peer is connected and has sent a message within the last 4 s.</summary>
+    /// <summary>Whether a peer is connected and has sent a message recently, by default within 4 s.</summary>
     public bool IsActive(Peer peer) => _state.IsActive(peer);
 
     /// <summary>Whether a follower has every entry that this leader had at its previous heartbeat.</summary>

@@ -59,4 +59,7 @@ public enum ReplyKind : byte
     /// <see cref="Reply.Publications"/> has been delivered.
     /// </summary>
     ReceiverCount = 4,
+
+    /// <summary>A whole reply whose text is already in the client's protocol, and is sent as it is.</summary>
+    Serialized = 5,
 }

@@ -149,6 +149,9 @@ public ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
                 return offset + WriteLine(buffer[offset..], reply.Text.Span);
             case ReplyKind.Bulk or ReplyKind.Verbatim or ReplyKind.Double:
                 return WriteBulk(buffer, reply.Text.Span);
+            case ReplyKind.Serialized:
+                reply.Text.Span.CopyTo(buffer);
+                return reply.Text.Length;
             case ReplyKind.Sequence:
                 return 0;
             case ReplyKind.Map or ReplyKind.MapOrPairs when isResp3:

@@ -51,6 +51,7 @@ internal static class ClusterEndpoints
             response.Headers[RedisListenerInfo.HeaderName] = new RedisListenerInfo(port, usesTls).ToString();
         }
 
+        response.Headers[NodeInfo.ReceiptsHeaderName] = "1";
         var status = await nodeStatus.RefreshAsync();
         return JsonResponse.Create(new NodeInfo(
             GetRoleName(status),

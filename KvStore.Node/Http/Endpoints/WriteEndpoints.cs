@@ -13,7 +13,12 @@ namespace KvStore.Node.Http;
 /// the write quorum has acknowledged it. Other nodes reject the request and name the leader.
 /// </summary>
 internal sealed class WriteEndpoints(
-    CommandExecutor executor, NodeStatus nodeStatus, PeerDirectory peers, NodeMetrics metrics, TimeProvider time)
+    CommandExecutor executor,
+    ReplicationLoop loop,
+    NodeStatus nodeStatus,
+    PeerDirectory peers,
+    NodeMetrics metrics,
+    TimeProvider time)
 {
     // The response echoes the value. For a value below this size, the replication loop sends the response itself.
     private const int ShortValueBytes = 1_000;
@@ -102,11 +107,21 @@ internal sealed class WriteEndpoints(
 
         var idempotencyKey = ReadIdempotencyKey(context.Request.Headers);
         var sessionPosition = SessionToken.Read(context) ?? default;
+        var relayed = RelayedWrite.Read(context);
+        switch (relayed is { Receipts.Attempt.NeedsRecovery: true } ? await relayed.RecoverAsync(loop) : null)
+        {
+            case RecoveryResult.Recovered { LastWrite: { } recovered }:
+                return CreateSuccessResponse(context, recovered, request, sessionPosition, startedAt);
+            case RecoveryResult.Unavailable or RecoveryResult.LogCompacted:
+                return ApiProblem.Unavailable("The outcome of the earlier attempt cannot be established.");
+        }
+
         var activity = Activity.Current is { IsAllDataRequested: true } sampled ? sampled : null;
         var command = new PendingCommand(request.Writes[0].Key, time.GetTimestamp())
         {
             Execute = request.Execute,
             Trace = activity?.Context ?? default,
+            Relayed = relayed,
             SessionPosition = sessionPosition,
             IdempotencyKey = idempotencyKey is null ? null : caller.QualifyIdempotencyKey(idempotencyKey),
             Fingerprint = idempotencyKey is null ? 0 : request.ComputeFingerprint(),
@@ -115,6 +130,7 @@ internal sealed class WriteEndpoints(
         };
         await executor.SubmitAsync(command);
         var result = await command.Completion;
+        relayed?.OnCompleted(result, nodeStatus.Current.IsWritableLeader);
 
         var success = result as WriteResult.Success;
         metrics.RecordWrite(result.Outcome, time.GetElapsedTime(startedAt), success?.Lag ?? default);

@@ -42,6 +42,9 @@ internal sealed class ClientReads(RedisConnection connection)
         if (txn.HasRead && Confirm(ticket, txn.ReadPosition) is { } confirmation)
         {
             var detached = read.Reply.DetachFrom(request.Raw.Span).DetachFrom(values.Used);
+
+            // If a later write of this term is committed, no other leader had been elected when the read ran.
+            connection.Relay?.Record(detached, connection.Calls.Current, connection.Replies.IsResp3);
             connection.Replies.Add(new UnconfirmedRead(this, detached, confirmation, ticket.LeaderTerm));
         }
         else
@@ -116,7 +119,7 @@ internal sealed class ClientReads(RedisConnection connection)
     /// <exception cref="LeadershipLostException">The client's proxy can repeat the read on the next leader.</exception>
     public Reply RefuseRead(ReadOutcome outcome)
     {
-        if (connection.RequiresLeader && (outcome == ReadOutcome.NotLeader || !_server.Status.IsWritableLeader))
+        if (connection.RequiresLeader && (outcome == ReadOutcome.NotLeader || !_server.Status.CanCommit))
         {
             throw new LeadershipLostException();
         }

@@ -19,7 +19,7 @@ internal sealed class CommandAborts(RedisConnection connection)
             throw new ExecutionAbortedException("ERR The client was killed. Nothing was changed.");
         }
 
-        // A proxy waits only a second for a previous leader, and then takes the outcome of a write for unknown.
+        // A proxy's client would wait for a result that this node cannot log.
         if ((connection.RequiresLeader && !connection.Server.Status.IsWritableLeader)
             || (steps > MaxStepsWhileStopping && connection.Server.IsStopping))
         {

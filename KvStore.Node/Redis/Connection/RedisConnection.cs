@@ -151,6 +151,9 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         set => Volatile.Write(ref field, value);
     }
 
+    /// <summary>Whether the client is waiting for a key, or in <c>WAIT</c>. Any thread may read it.</summary>
+    public bool IsBlocked => BlockedCommand is { IsBlocked: true } || WaitUnblocking is { Task.IsCompleted: false };
+
     /// <summary>The state of the relay protocol, or null if the client is connected directly.</summary>
     public RelayedSession? Relay { get; private set; }
 
@@ -458,6 +461,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
             await Task.Yield();
         }
 
+        Relay?.Receipts?.Dispose();
         Invalidations.Close();
         Subscriber?.Changed = null;
         UnsubscribeAll();
@@ -493,9 +497,19 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     private async Task PushUntilAsync(Task unblocked)
     {
         _transport.ReadAhead(isEnabled: true);
-        while (!unblocked.IsCompleted && (Subscriber is not null || Tracking is not null))
+        var hasWaited = false;
+        while (!unblocked.IsCompleted && (Subscriber is not null || Tracking is not null || Relay is not null))
         {
             var woken = PrepareToWait();
+
+            // In this order: a command that is still blocked gets its receipt after every entry that was committed.
+            var commitIndex = Server.Status.CommitIndex;
+            if (hasWaited && IsBlocked)
+            {
+                Relay?.OnBlocked(commitIndex);
+            }
+
+            hasWaited = true;
             await Output.SendReadyAsync();
             await Task.WhenAny(unblocked, woken);
         }

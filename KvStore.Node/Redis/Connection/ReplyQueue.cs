@@ -86,6 +86,8 @@ internal sealed class ReplyQueue(
     /// <summary>Whether <c>CLIENT REPLY SKIP</c> is in effect.</summary>
     public bool IsSkippingNext => _suppressedCommands is not (0 or SuppressForever);
 
+    private long CurrentPosition => _relay?.CurrentRequest.End ?? 0;
+
     /// <summary>Sends all replies from now on to a proxy.</summary>
     public void RelayThrough(RelayedSession relay)
     {
@@ -121,19 +123,19 @@ internal sealed class ReplyQueue(
     {
         // CLIENT REPLY does not suppress pushes or subscription confirmations.
         var isSuppressed = _suppressedCommands > 0 && reply.Kind is not (ReplyKind.Push or ReplyKind.Sequence);
+        _relay?.Record(reply, calls.Current, IsResp3);
         if (_pending.Count == 0)
         {
-            Write(reply, isSuppressed, calls.Current);
+            Write(reply, isSuppressed, CurrentPosition, calls.Current);
         }
         else
         {
-            Enqueue(new PendingReply(Command: null, reply, isSuppressed, reply.EstimateMemoryBytes(), calls.Current));
+            Enqueue(command: null, reply, isSuppressed, reply.EstimateMemoryBytes());
         }
     }
 
     /// <summary>Reserves the position of a reply that is not ready.</summary>
-    public void Add(IPendingReply pending) =>
-        Enqueue(new PendingReply(pending, Reply: default, _suppressedCommands > 0, pending.Bytes, calls.Current));
+    public void Add(IPendingReply pending) => Enqueue(pending, reply: default, _suppressedCommands > 0, pending.Bytes);
 
     /// <summary>Submits a command to the replication loop, and reserves the position of its reply.</summary>
     /// <returns>A task that completes when the client's next command may start.</returns>
@@ -150,7 +152,7 @@ internal sealed class ReplyQueue(
     public async ValueTask WriteOldestAsync()
     {
         var oldest = _pending.Dequeue();
-        var (command, reply, isSuppressed, bytes, call) = oldest;
+        var (command, reply, isSuppressed, position, bytes, call) = oldest;
         _pendingBytes -= bytes;
         _heldBytes -= oldest.HeldBytes;
         UpdateCharge();
@@ -169,18 +171,19 @@ internal sealed class ReplyQueue(
             // The next leader must not execute the command after a later one that has already taken effect.
             var later = _pending.Select(pending => pending.Command).OfType<SubmittedCommand>().ToList();
             await Task.WhenAll(later.Select(laterCommand => laterCommand.Completion));
-            if (!later.Exists(laterCommand => laterCommand.IsLogged))
+
+            // A later write that committed in the same term proves what the command read, as a read-index round would.
+            // A recovery would find the reply in that write's receipt, but would deliver no messages.
+            if (command!.Unconfirmed is not var (term, withheld) || !later.Exists(write => write.HasCommittedIn(term)))
             {
+                _relay.HasUnansweredWrite = later.Exists(laterCommand => laterCommand.IsLogged);
                 throw;
             }
 
-            // A later write that committed in the same term proves what the command read, as a read-index round would.
-            reply = command!.Unconfirmed is var (term, withheld) && later.Exists(write => write.HasCommittedIn(term))
-                ? withheld
-                : Reply.Error("TRYAGAIN The leader changed while the command was in progress. Nothing was written.");
+            reply = withheld;
         }
 
-        Write(reply, isSuppressed, call);
+        Write(reply, isSuppressed, position, call);
         DequeuedTotal++;
     }
 
@@ -200,9 +203,10 @@ internal sealed class ReplyQueue(
         }
     }
 
-    private void Write(in Reply reply, bool isSuppressed, Command? call)
+    private void Write(in Reply reply, bool isSuppressed, long position, Command? call)
     {
-        var finalReply = reply.Publications is null ? reply : broker.Publish(reply);
+        var publishes = reply.Publications is not null && _relay?.MayHavePublished(position) != true;
+        var finalReply = publishes ? broker.Publish(reply) : reply;
         if (finalReply.Kind == ReplyKind.Error)
         {
             statistics.RecordError(finalReply, call);
@@ -214,8 +218,9 @@ internal sealed class ReplyQueue(
         }
     }
 
-    private void Enqueue(in PendingReply pending)
+    private void Enqueue(IPendingReply? command, in Reply reply, bool isSuppressed, long bytes)
     {
+        var pending = new PendingReply(command, reply, isSuppressed, CurrentPosition, bytes, calls.Current);
         _pending.Enqueue(pending);
         QueuedTotal++;
         _pendingBytes += pending.Bytes;
@@ -228,7 +233,7 @@ internal sealed class ReplyQueue(
 
     // Holds either an in-flight command or a reply that is ready.
     private readonly record struct PendingReply(
-        IPendingReply? Command, Reply Reply, bool IsSuppressed, long Bytes, Command? Call)
+        IPendingReply? Command, Reply Reply, bool IsSuppressed, long Position, long Bytes, Command? Call)
     {
         public long HeldBytes => PendingOverheadBytes + (Command?.HeldBytes ?? Bytes);
     }

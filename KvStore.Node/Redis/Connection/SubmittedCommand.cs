@@ -12,13 +12,15 @@ namespace KvStore.Node.Redis;
 /// A Redis command on its way through the replication loop. Wraps the request as a <see cref="PendingCommand"/>, and
 /// translates the resulting <see cref="WriteResult"/> into a reply.
 /// </summary>
-internal sealed class SubmittedCommand : IPendingReply
+internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
 {
     private readonly RedisConnection _connection;
     private readonly DataHandler _handler;
     private readonly Arguments _request;
     private readonly int _database;
     private readonly bool _isWrite;
+    private readonly bool _isResp3;
+    private readonly (long Start, long End) _relayedRequest; // Its positions, if a proxy has sent it.
     private readonly Activity? _span;
     private readonly PendingCommand _pending;
     private Reply _reply; // From the most recent execution.
@@ -51,6 +53,8 @@ internal sealed class SubmittedCommand : IPendingReply
         _request = request;
         _database = connection.Database;
         _isWrite = isWrite;
+        _isResp3 = connection.Replies.IsResp3;
+        _relayedRequest = connection.Relay?.CurrentRequest ?? default;
         _replyCharge = new MemoryCharge(connection.Account, MemoryUse.Commands);
         RequestMemoryBytes = request.MemoryBytes;
         _span = isWrite ? NodeTracing.StartRequest(name) : null;
@@ -61,6 +65,7 @@ internal sealed class SubmittedCommand : IPendingReply
             IsExpensive = isExpensive || request.ByteCount > Limits.LargeBytes,
             RequestBytes = bytes,
             Pipeline = connection.Replies.Pipeline,
+            Relayed = connection.Relay?.Receipts is null ? null : this,
             Trace = _span?.Context ?? default,
             RequiresCommit = true, // A Redis reply cannot express that a write is not yet committed.
             AllowsLeaseRead = true,
@@ -96,6 +101,11 @@ internal sealed class SubmittedCommand : IPendingReply
 
     /// <summary>Whether the command has completed with a log entry, so that it may have taken effect.</summary>
     public bool IsLogged => _pending.Result is WriteResult.Logged;
+
+    /// <summary>Whether the command is waiting for its keys. The answer can be out of date on another thread.</summary>
+    public bool IsBlocked => _pending.State == CommandState.Blocked;
+
+    ReceiptWriter IRelayedCommand.Receipts => _connection.Relay!.Receipts!;
 
     public (long Term, Reply Reply)? Unconfirmed =>
         _pending.Result is WriteResult.NotLeader { UnchangedInTerm: { } term } ? (term, _reply) : null;
@@ -148,10 +158,27 @@ internal sealed class SubmittedCommand : IPendingReply
             ThrowIfLeadershipLost(relay, result);
         }
 
-        // A read must not run again here, where it would see the client's later writes.
         if (!_isWrite)
         {
             _connection.Server.Statistics.RecordLookups(_lookups);
+        }
+
+        return CreateReply(result);
+    }
+
+    // A blocking command can write, and still have to wait. It is then executed again after a failover.
+    ByteString IRelayedCommand.CreateReceipt() => _pending is { HasEmptyResult: true, BlockingKeys: not null }
+        ? _connection.Relay!.Receipts!.CreateReceipt(_relayedRequest.Start)
+        : _connection.Relay!.Receipts!.CreateReceipt(_relayedRequest.End, _reply, _isResp3);
+
+    void IRelayedCommand.OnAnswered(WriteResult result) =>
+        _connection.Relay!.Receipts!.Add(_relayedRequest.End, CreateReply(result), _isResp3);
+
+    private Reply CreateReply(WriteResult result)
+    {
+        // A read must not run again here, where it would see the client's later writes.
+        if (!_isWrite)
+        {
             return result switch
             {
                 WriteResult.Unchanged => _reply,
@@ -207,14 +234,15 @@ internal sealed class SubmittedCommand : IPendingReply
         return isCharged;
     }
 
-    // A failover leaves an unknown outcome as a lost connection, not as an error reply: that is how Redis fails, and
-    // what its clients recover from.
+    // An unknown outcome is no error for a proxy's client: the next leader that can commit recovers the reply.
     private void ThrowIfLeadershipLost(RelayedSession relay, WriteResult result)
     {
         var isStillWaiting = result is WriteResult.Success
             && _pending is { HasEmptyResult: true, BlockingKeys: not null, IsBlockingCanceled: false };
         relay.HasUnansweredWrite |= IsLogged && !isStillWaiting;
-        if (result is WriteResult.NotLeader or WriteResult.Rejected { IsLeadershipInDoubt: true }
+        relay.LoggedPosition = IsLogged ? _relayedRequest.End : relay.LoggedPosition;
+        if (result.NeedsAnotherLeader
+            || result is WriteResult.Unknown { IsCommitted: false }
             || (result is WriteResult.Unknown && !_connection.Server.Status.IsWritableLeader))
         {
             throw new LeadershipLostException();

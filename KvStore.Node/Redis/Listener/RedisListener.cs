@@ -62,6 +62,7 @@ internal sealed class RedisListener(
                 new FailoverNotifier(server).RunAsync(stopping),
                 new MembershipNotifier(server).RunAsync(stopping),
                 new IdleClientSweeper(server).RunAsync(stopping),
+                new RelaySweeper(server).RunAsync(stopping),
                 CloseUnauthorizedClientsAsync(stopping),
                 WakeRefusedClientsAsync(stopping),
                 KeyspaceNotifications.RunAsync(server.Loop, server.Store, server.Node.CatchUp, server.PubSub, stopping),

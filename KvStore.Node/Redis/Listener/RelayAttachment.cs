@@ -1,14 +1,20 @@
+using KvStore.Node.Execution;
+using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
 /// <summary>
-/// Attaches a proxy's client to this node: accepts the handshake, restores the client's state, reports that state to
-/// the <see cref="RelayedSession"/> after each request, and hands the client back.
+/// Attaches a proxy's client to this node: accepts the handshake, restores the client's state, answers the requests
+/// that an earlier attempt has executed, reports the state to the <see cref="RelayedSession"/> after each request, and
+/// hands the client back.
 /// </summary>
-internal sealed class RelayAttachment(RedisConnection connection, RelayedSession session, RelayHandover handover)
+internal sealed class RelayAttachment(
+    RedisConnection connection, RelayHandshake handshake, RelayedSession session, RelayHandover handover)
 {
+    private const int RecoveredReplyOverheadBytes = 64; // An array's header, and its slot in the dictionary.
+
     private static readonly ByteString InvalidationChannel = ByteString.CopyFromUtf8("__redis__:invalidate");
     private static readonly TimeSpan LingerTimeout = TimeSpan.FromSeconds(2);
 
@@ -16,11 +22,14 @@ internal sealed class RelayAttachment(RedisConnection connection, RelayedSession
     private static readonly TimeSpan KeepAliveInterval = TimeSpan.FromMilliseconds(100);
 
     private SessionSettings _settings = CaptureSettings(connection);
+    private Dictionary<long, byte[]> _recoveredReplies = [];
+    private MemoryCharge _recoveredCharge = new(connection.Account, MemoryUse.Commands);
 
     /// <summary>Whether this node cannot serve the client's next request.</summary>
     public bool MustDetach => session.HasRestoreFailed
         || connection.IsCloseRequested
-        || !connection.Server.Status.IsWritableLeader
+        || connection.Server.Status is not { IsWritableLeader: true, Term: var term }
+        || term != (handshake.Attempt?.Term ?? term)
         || connection.Server.Node.CatchUp.IsCatchingUp;
 
     /// <summary>Handles a <see cref="RelayHandshake"/> on a stream of a tunnel.</summary>
@@ -39,7 +48,10 @@ internal sealed class RelayAttachment(RedisConnection connection, RelayedSession
         }
 
         var output = new RelayFrameWriter(connection.Replies.Output);
-        var session = new RelayedSession(output, handshake, connection.Ticket, () => connection.Multi is not null);
+        var session = new RelayedSession(output, handshake, connection.Ticket, () => connection.Multi is not null)
+        {
+            Receipts = handshake.Attempt is { } attempt ? new ReceiptWriter(attempt, connection.Account) : null,
+        };
         var isTrusted = connection.Server.Options.PeerToken is not null; // Then the tunnel has presented it.
         connection.RelayThrough(session, handshake.ClientId, isTrusted ? handshake.ClientAddress : null);
         if (handshake.AnsweredPosition > 0)
@@ -47,7 +59,81 @@ internal sealed class RelayAttachment(RedisConnection connection, RelayedSession
             connection.LastWrite = (connection.Server.Status.LastIndex, 0); // For WAIT: its own one is no later.
         }
 
-        return new RelayAttachment(connection, session, handover);
+        return new RelayAttachment(connection, handshake, session, handover);
+    }
+
+    /// <summary>Looks for the receipts of the session's earlier attempts, if the proxy has asked for that.</summary>
+    /// <exception cref="LeadershipLostException">This node cannot serve the session.</exception>
+    public async ValueTask RecoverAsync()
+    {
+        if (MustDetach || handover.IsInProgress)
+        {
+            throw new LeadershipLostException();
+        }
+
+        if (handshake.Attempt is not { NeedsRecovery: true } attempt)
+        {
+            return;
+        }
+
+        var result = await connection.Server.Loop.RecoverAsync(attempt, handshake.AnsweredPosition);
+        if (result is not RecoveryResult.Recovered recovered)
+        {
+            session.RecoveryFailure = result is RecoveryResult.LogCompacted ? RelayFrame.LogCompacted : null;
+            throw new LeadershipLostException();
+        }
+
+        session.RecoveredPosition = recovered.Position;
+        _recoveredReplies = recovered.Replies;
+        _recoveredCharge.Set(recovered.Replies.Values.Sum(reply => (long)reply.Length + RecoveredReplyOverheadBytes));
+        connection.LastWrite = (Math.Max(connection.LastWrite.Index, recovered.LastWrite?.Index ?? 0), 0);
+    }
+
+    /// <summary>Forgets the replies that the proxy has received.</summary>
+    /// <param name="acknowledged">The stream's <see cref="TunnelStream.Acknowledged"/>.</param>
+    public void OnAcknowledged(long acknowledged) =>
+        session.Receipts?.Acknowledge(handshake.AnsweredPosition + acknowledged);
+
+    /// <summary>Answers the current request from its receipt, if an earlier attempt has executed it.</summary>
+    /// <returns>False if the request must be executed.</returns>
+    /// <exception cref="LeadershipLostException">The reply is lost, so the session cannot continue.</exception>
+    public bool TryAnswerFromReceipt(Arguments request)
+    {
+        if (!session.IsRecovering)
+        {
+            return false;
+        }
+
+        var command = connection.Server.Commands.Find(request[0].Span);
+        var isExec = command?.Name == "exec";
+        if (_recoveredReplies.Remove(session.CurrentRequest.End, out var reply))
+        {
+            if (isExec && connection.Multi is { } multi)
+            {
+                EndTransaction(multi, hasExecuted: reply is [(byte)ReplyKind.Array, not (byte)'-', ..]);
+            }
+
+            connection.Replies.Add(new Reply(ReplyKind.Serialized, Text: reply));
+            return true;
+        }
+
+        if (connection.Multi is null ? !RelayedSession.IsSessionCommand(command) : isExec)
+        {
+            FailIfRecovering();
+        }
+
+        return false;
+    }
+
+    /// <summary>Ends the session if its client would get a wrong reply to a request that has been executed.</summary>
+    /// <exception cref="LeadershipLostException">The session is over.</exception>
+    public void FailIfRecovering()
+    {
+        if (session.IsRecovering)
+        {
+            session.RecoveryFailure = RelayFrame.ReplyNotLogged;
+            throw new LeadershipLostException();
+        }
     }
 
     /// <summary>
@@ -82,11 +168,21 @@ internal sealed class RelayAttachment(RedisConnection connection, RelayedSession
         var needsReplay = connection
             is not { Multi: null, Replies.IsSkippingNext: false, Tracking: null or { CachesNextCommand: null } };
         var wasRestoring = session.IsRestoring;
+        var wasRecovering = session.IsRecovering;
         var newSettings = needsReplay ? null : CaptureChangedSettings();
         session.OnRequest(bytes, connection.Replies.QueuedTotal, needsReplay, newSettings);
         if (wasRestoring && !session.IsRestoring)
         {
             InvalidateCachedKeys();
+        }
+
+        if (wasRecovering && !session.IsRecovering)
+        {
+            // The recovered replies are older than what this node knows of the watched and the cached keys.
+            connection.WatchedKeys?.Add(WatchedKey.Lost);
+            InvalidateCachedKeys();
+            _recoveredReplies = [];
+            _recoveredCharge.Set(0);
         }
     }
 
@@ -123,6 +219,24 @@ internal sealed class RelayAttachment(RedisConnection connection, RelayedSession
             : null,
         connection.WatchedKeys is not null,
         connection.Replies.AreDisabled);
+
+    // Leaves the connection as the EXEC has left it.
+    private void EndTransaction(MultiState multi, bool hasExecuted)
+    {
+        connection.Multi = null;
+        connection.WatchedKeys = null;
+        foreach (var (command, request) in multi.Queued)
+        {
+            if (command is not DataCommand)
+            {
+                FailIfRecovering(); // It runs after the transaction, so the logged reply may lack its part.
+            }
+            else if (hasExecuted && command.Has(CommandFlags.SelectsDatabase))
+            {
+                connection.Database = DatabaseCommands.TryGetSelected(request) ?? connection.Database;
+            }
+        }
+    }
 
     // The replies that are still queued belong to the next leader, so this writes nothing but messages.
     private async Task SendMessagesUntilAsync(Task published)

@@ -95,6 +95,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     await WaitForAdmissionAsync(unread);
                 }
 
+                _relay?.OnAcknowledged(((TunnelStream)transport).Acknowledged);
                 _calls.RestartTimer();
                 _server.Statistics.Add(Counter.Reads);
             }
@@ -115,7 +116,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 _requestEnd = _consumedBytes + received.Buffer.Length - unread.Length;
                 if (requestStart == 0 && transport is TunnelStream && RelayHandshake.IsHandshake(request))
                 {
-                    AcceptRelay(request);
+                    await AcceptRelayAsync(request);
                     continue;
                 }
 
@@ -141,6 +142,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     await Task.Yield();
                 }
 
+                connection.Relay?.BeginRequest(_requestEnd - requestStart);
                 try
                 {
                     await DispatchAsync(request);
@@ -226,6 +228,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     {
         if (_requestReader.Rejection is { } rejection)
         {
+            _relay?.FailIfRecovering();
             _requestReader.Rejection = null;
             _calls.Current = null;
             connection.Multi?.OnRejected();
@@ -267,15 +270,14 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             : Reply.Error($"ERR The leader has too many tunnels: run fewer proxies, or raise {MemoryBudget.Setting}.");
     }
 
-    private void AcceptRelay(Arguments request)
+    private async ValueTask AcceptRelayAsync(Arguments request)
     {
         _relay = RelayAttachment.TryAccept(connection, request, handover);
-        if (_relay is not null && (_relay.MustDetach || handover.IsInProgress))
+        if (_relay is not null)
         {
-            throw new LeadershipLostException();
+            await _relay.RecoverAsync();
+            _relay.OnRequest(bytes: 0);
         }
-
-        _relay?.OnRequest(bytes: 0);
     }
 
     // Looking up the keys of a pipeline together takes a fraction of the time of looking them up one by one.
@@ -304,6 +306,11 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     private ValueTask DispatchAsync(Arguments request)
     {
         _calls.Current = null; // A rejected request does not count as a call.
+        if (_relay?.TryAnswerFromReceipt(request) == true)
+        {
+            return ValueTask.CompletedTask;
+        }
+
         if (!connection.HasSession && connection.TryStartSession() is { } error)
         {
             throw new CommandException(error);

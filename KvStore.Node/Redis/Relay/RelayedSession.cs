@@ -1,3 +1,5 @@
+using System.Collections.Frozen;
+using KvStore.Node.Execution;
 using KvStore.Resp;
 using KvStore.Transport;
 
@@ -13,15 +15,41 @@ internal sealed class RelayedSession(
 {
     private const int MaxUnreportedSettingsBytes = 64 << 10;
 
+    // The commands besides SELECT that a recovery executes again, because they change the state of the connection.
+    // ACL is among them so that no new password reaches the log.
+    private static readonly FrozenSet<string> SessionCommands = FrozenSet.Create(
+        "acl", "auth", "client", "discard", "hello", "monitor", "multi", "reset", "unwatch", "watch",
+        "subscribe", "psubscribe", "ssubscribe", "unsubscribe", "punsubscribe", "sunsubscribe");
+
     // A request executes before the replies to earlier ones are written, so its effects on the session wait here.
     private readonly Queue<ExecutedRequest> _unanswered = new();
     private long _position = handshake.StartPosition;
+    private long _requestEnd = handshake.StartPosition; // Beyond the position only while a request executes.
     private long _replayPosition = handshake.StartPosition;
     private ExecutedRequest _answered;
     private long _unreportedSettingsBytes;
+    private long? _blockedIndex; // What the proxy has last been told for the current request.
 
     /// <summary>Frames what is written for the client.</summary>
     public RelayFrameWriter Output => output;
+
+    /// <summary>Collects the replies for the log; null if the proxy's release recovers none.</summary>
+    public ReceiptWriter? Receipts { get; init; }
+
+    /// <summary>The positions of the request that is executing.</summary>
+    public (long Start, long End) CurrentRequest => (_position, _requestEnd);
+
+    /// <summary>The requests up to this position restore the session, or have been executed before.</summary>
+    public long RecoveredPosition { get; set; } = handshake.AnsweredPosition;
+
+    /// <summary>Whether the next request has been executed before, and its client still lacks the reply.</summary>
+    public bool IsRecovering => !IsRestoring && _position < RecoveredPosition;
+
+    /// <summary>The final frame of a session whose recovery has failed, or null.</summary>
+    public RelayFrame? RecoveryFailure { get; set; }
+
+    /// <summary>The position of the latest request that has completed with a log entry of this attempt.</summary>
+    public long LoggedPosition { get; set; }
 
     /// <summary>Whether the requests are still those that restore the session, which get no replies.</summary>
     public bool IsRestoring { get; private set; } = true;
@@ -33,7 +61,7 @@ internal sealed class RelayedSession(
     /// <summary>Whether a command that restores the session has failed.</summary>
     public bool HasRestoreFailed { get; private set; }
 
-    /// <summary>Whether the log has a write of the command whose reply is next. It must never be repeated.</summary>
+    /// <summary>Whether the log has a write of a command whose reply has not been written.</summary>
     public bool HasUnansweredWrite { get; set; }
 
     /// <summary>Whether the session will execute and publish nothing more here. Any thread may read it.</summary>
@@ -41,6 +69,45 @@ internal sealed class RelayedSession(
     {
         get => Volatile.Read(ref field);
         set => Volatile.Write(ref field, value);
+    }
+
+    /// <summary>Returns whether a recovery executes a command again, instead of finding its reply in the log.</summary>
+    public static bool IsSessionCommand(Command? command) => command is not null
+        && (command.Has(CommandFlags.SelectsDatabase) || SessionCommands.Contains(command.Name));
+
+    /// <summary>Returns whether an earlier leader may have delivered the messages of a completed request.</summary>
+    /// <remarks>A write publishes only once it is committed, so one that is logged now has never done so.</remarks>
+    public bool MayHavePublished(long position) =>
+        position <= handshake.PublishedPosition && position != LoggedPosition;
+
+    /// <summary>Notes that a request is about to execute. <see cref="OnRequest"/> must follow.</summary>
+    /// <param name="bytes">The input that was consumed since the previous request.</param>
+    public void BeginRequest(long bytes) => _requestEnd = _position + bytes;
+
+    /// <summary>Keeps the reply to the current request for the next receipt, if a recovery needs it.</summary>
+    /// <param name="command">The request's command; null if it was rejected.</param>
+    public void Record(in Reply reply, Command? command, bool isResp3)
+    {
+        if (_requestEnd > Math.Max(_position, RecoveredPosition)
+            && reply.Kind != ReplyKind.Push
+            && !isInMulti()
+            && !IsSessionCommand(command))
+        {
+            Receipts?.Add(_requestEnd, reply, isResp3);
+        }
+    }
+
+    /// <summary>Tells the proxy that the first unanswered request is blocked. Call only between two replies.</summary>
+    /// <param name="commitIndex">An index that was committed while it was blocked.</param>
+    public void OnBlocked(long commitIndex)
+    {
+        if (Receipts is not null && commitIndex != _blockedIndex)
+        {
+            _blockedIndex = commitIndex;
+            Span<byte> payload = stackalloc byte[sizeof(long)];
+            BinaryPrimitives.WriteInt64LittleEndian(payload, commitIndex);
+            output.WriteFrame(RelayFrame.Blocked, payload);
+        }
     }
 
     /// <summary>Notes that a reply is about to be written.</summary>
@@ -69,6 +136,8 @@ internal sealed class RelayedSession(
     public void OnRequest(long bytes, long queuedTotal, bool needsReplay, byte[]? newSettings)
     {
         _position += bytes;
+        _requestEnd = _position;
+        _blockedIndex = null;
         if (!needsReplay)
         {
             _replayPosition = _position;
@@ -148,7 +217,7 @@ internal sealed class RelayedSession(
     public void End(bool disconnectsClient)
     {
         var handover = HasUnansweredWrite ? RelayFrame.InDoubt : RelayFrame.Detached;
-        var frame = disconnectsClient ? RelayFrame.Closed : handover;
+        var frame = RecoveryFailure ?? (disconnectsClient ? RelayFrame.Closed : handover);
         output.WriteFrame(HasRestoreFailed ? RelayFrame.NotRestored : frame);
     }
 

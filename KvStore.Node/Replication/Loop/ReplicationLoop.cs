@@ -1,3 +1,5 @@
+using KvStore.Transport;
+
 namespace KvStore.Node.Replication;
 
 /// <summary>
@@ -37,6 +39,12 @@ internal sealed class ReplicationLoop(Replica replica)
         (ReadOutcome, T?) GetResult(Replica replica, ReadOutcome outcome) =>
             (outcome, outcome == ReadOutcome.Ready ? read(replica) : default);
     }
+
+    /// <summary>Finds out which of a relayed session's unanswered requests have taken effect.</summary>
+    /// <inheritdoc cref="SessionRecovery.Start" path="/param"/>
+    public Task<RecoveryResult> RecoverAsync(RelayAttempt attempt, long answeredPosition) =>
+        RunOnLoopAsync<RecoveryResult>((replica, complete) =>
+            replica.Recovery.Start(attempt, answeredPosition, result => complete(() => result)));
 
     /// <summary>Waits until a condition is true or a timeout elapses, then evaluates a function on the loop.</summary>
     /// <param name="condition">Evaluated on the loop after each iteration.</param>

@@ -42,6 +42,9 @@ internal sealed record ReplicaStatus(
     int FollowerCount,
     bool HasRejoined)
 {
+    /// <summary>Whether this node leads and hears from a commit quorum. It ends before the quorum is lost.</summary>
+    public bool CanCommit { get; init; }
+
     public bool IsLeader => Role == "leader";
 
     /// <summary>Whether this node is the leader and reaches enough followers to commit writes.</summary>

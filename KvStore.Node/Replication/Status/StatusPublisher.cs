@@ -112,6 +112,9 @@ internal sealed class StatusPublisher(
             Members: raft.Members,
             IsChangingMembers: raft.IsChangingMembers,
             FollowerCount: raft.FollowerCount,
-            HasRejoined: membership.HasRejoined);
+            HasRejoined: membership.HasRejoined)
+        {
+            CanCommit = raft.CanCommit,
+        };
     }
 }

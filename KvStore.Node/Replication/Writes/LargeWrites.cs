@@ -86,7 +86,12 @@ internal sealed class LargeWrites(
             if (clock.Elapsed - run.LastProgressAt >= options.WriteTimeout)
             {
                 CancelRun();
-                commands.Complete(command, new WriteResult.Rejected("The followers stopped receiving the write."));
+                var result = new WriteResult.Rejected("The followers stopped receiving the write.")
+                {
+                    IsLeadershipInDoubt = !raft.CanCommit,
+                };
+                command.OnAnswered(result);
+                commands.Complete(command, result);
                 OnSequenced(command);
             }
 

@@ -113,6 +113,7 @@ internal sealed class LogAppender(
         entry.IdempotencyKey = command.IdempotencyKey ?? "";
         entry.Fingerprint = command.Fingerprint;
         entry.Writer = command.Writer;
+        entry.Receipt = command.Relayed?.CreateReceipt() ?? ByteString.Empty;
         return entry;
     }
 

@@ -102,12 +102,15 @@ internal sealed class PendingWrites(RaftStatus raft, CommandQueue commands, Writ
 
     private bool HasSucceeded(LoggedWrite write)
     {
-        var (term, index) = write.Position;
-        var isCommitted = index <= raft.CommitIndex && raft.Terms.TermAt(index) == term;
+        var index = write.Position.Index;
+        var isCommitted = IsCommitted(write.Position);
         return index <= raft.PersistedIndex
             && (isCommitted || CanSucceedUncommitted(write))
             && raft.CountAcknowledgements(index) >= write.WriteQuorum;
     }
+
+    private bool IsCommitted(LogPosition position) =>
+        position.Index <= raft.CommitIndex && raft.Terms.TermAt(position.Index) == position.Term;
 
     private bool CanSucceedUncommitted(LoggedWrite write) =>
         raft.Role == Role.Leader && !raft.CanCommit && !write.Command.RequiresCommit;
@@ -129,7 +132,7 @@ internal sealed class PendingWrites(RaftStatus raft, CommandQueue commands, Writ
     {
         var (term, index) = latest.Position;
         var acknowledgements = raft.CountAcknowledgements(index);
-        var isCommitted = index <= raft.CommitIndex;
+        var isCommitted = IsCommitted(latest.Position);
         Invariant.Check(
             unknownReason is not null || (index <= raft.PersistedIndex && acknowledgements >= latest.WriteQuorum),
             $"Durability: the write at {index} would be acknowledged before its fsync or its write quorum.");
@@ -147,7 +150,10 @@ internal sealed class PendingWrites(RaftStatus raft, CommandQueue commands, Writ
             var quorum = write.WriteQuorum;
             WriteResult result = unknownReason is null
                 ? new WriteResult.Success(index, term, acknowledgements, quorum, isCommitted, write.IsDuplicate, lag)
-                : new WriteResult.Unknown(index, term, acknowledgements, quorum, unknownReason);
+                : new WriteResult.Unknown(index, term, acknowledgements, quorum, unknownReason)
+                {
+                    IsCommitted = isCommitted,
+                };
             commands.Complete(write.Command, result);
         }
     }

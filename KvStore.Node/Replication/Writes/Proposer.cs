@@ -21,6 +21,7 @@ internal sealed class Proposer(
     CommandExecutor executor,
     LogAppender appender,
     PendingReads reads,
+    AttemptFences fences,
     DiskQuota quota,
     ClusterTime clock)
 {
@@ -204,7 +205,7 @@ internal sealed class Proposer(
             return new Verdict.Respond(new WriteResult.SessionLost(), ReadIndex: raft.LastIndex);
         }
 
-        if (accessError is not null)
+        if (accessError is not null || (command.Relayed is { } relayed && !fences.Admits(relayed.Receipts)))
         {
             var leaderId = raft.Role == Role.Leader ? null : raft.ActiveLeaderId;
             return new Verdict.Respond(new WriteResult.NotLeader(leaderId));
@@ -230,8 +231,10 @@ internal sealed class Proposer(
             && !command.IsReadOnly
             && (command.UpdateSettings is null || raft.PendingAfterIndex == raft.CommitIndex))
         {
-            return Reject($"{raft.LastIndex - raft.PendingAfterIndex} writes are waiting to be replicated; "
-                + "new writes are rejected until the followers catch up.");
+            var reason = $"{raft.LastIndex - raft.PendingAfterIndex} writes are waiting to be replicated; "
+                + "new writes are rejected until the followers catch up.";
+            return new Verdict.Respond(
+                new WriteResult.Rejected(reason) { IsLeadershipInDoubt = clock.Elapsed >= raft.LeaseExpiresAt });
         }
 
         return null;
@@ -337,6 +340,7 @@ internal sealed class Proposer(
     // Rule 14: a result that depends on what the command read is confirmed like a linearizable read.
     private void Respond(PendingCommand command, Verdict.Respond response)
     {
+        command.OnAnswered(response.Result);
         if (response.ReadIndex is not { } index)
         {
             commands.Complete(command, response.Result);
@@ -365,7 +369,7 @@ internal sealed class Proposer(
                 _ => new WriteResult.Rejected("Too few followers confirmed that this node is still the leader.")
                 {
                     IsUnconfirmed = true,
-                    IsLeadershipInDoubt = raft.HasLostQuorum,
+                    IsLeadershipInDoubt = !raft.CanCommit,
                 },
             };
             commands.Complete(command, result);

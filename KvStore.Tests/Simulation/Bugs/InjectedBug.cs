@@ -18,7 +18,7 @@ public enum InjectedBug
     CommitQuorumAssumesEvenSize,
 
     /// <summary>A peer counts as active for as long as its connection is open, even if it is silent.</summary>
-    [Mutation("peer.IsConnected && [[(BUG || ]]Now - peer.LastContactAt < ResponseTimeout[[)]];")]
+    [Mutation("peer.IsConnected && [[(BUG || ]]Now - peer.LastContactAt < Timeouts.Inactivity[[)]];")]
     SilentPeerStaysActive,
 
     /// <summary>A node keeps its store ID when the leader reports that the store is stale.</summary>
@@ -94,7 +94,7 @@ public enum InjectedBug
     WallClockIsClusterTime,
 
     /// <summary>An entry is reported as committed as soon as it is on the leader's disk.</summary>
-    [Mutation("isCommitted = [[(BUG || ]]index <= raft.CommitIndex[[)]] && raft.Terms")]
+    [Mutation("=> [[(BUG || ]]position.Index <= raft.CommitIndex[[)]] && raft.Terms")]
     [Mutation("[[BUG || ]]unknownReason is not null || isCommitted")] // The oracle must notice without the invariant.
     RespondsBeforeCommit,
 
@@ -322,4 +322,28 @@ public enum InjectedBug
     /// <summary>A node that has missed its removal is not told of it, and keeps serving outdated data.</summary>
     [Mutation("&& [[!BUG && ]]state.Now >= peer.NextNoticeAt")]
     RemovedNodeIsNotTold,
+
+    /// <summary>A recovery lets the session's earlier connection to the same leader go on writing.</summary>
+    [Mutation("|| ([[!BUG && ]]_count > 0 && IsSuperseded(attempt))")]
+    RecoverySetsNoFence,
+
+    /// <summary>A node that leads again executes the relayed requests of its earlier term.</summary>
+    [Mutation("receipts.IsFenced |= [[!BUG && ]]attempt.Term != raft.Term")]
+    AttemptOutlivesTerm,
+
+    /// <summary>A recovered write needs only to be committed.</summary>
+    [Mutation("HasWriteQuorum(Write write) => [[BUG || ]]raft.CountAcknowledgements")]
+    RecoverySkipsWriteQuorum,
+
+    /// <summary>A recovery believes a receipt that is not committed.</summary>
+    [Mutation("Math.Min([[BUG ? long.MaxValue : ]]raft.CommitIndex, raft.PersistedIndex) >= search.LastIndex")]
+    RecoveryPrecedesCommit,
+
+    /// <summary>A recovery takes a compacted log for one without receipts.</summary>
+    [Mutation("search.Stage = [[BUG ? Stage.AwaitingWriteQuorum : ]]Stage.LogCompacted;")]
+    RecoveryIgnoresCompaction,
+
+    /// <summary>A receipt has only the reply of its own write, and not those of the reads before it.</summary>
+    [Mutation("[[if (!BUG) ]]Append(position, reply, isResp3); if (_replies.WrittenCount")]
+    ReceiptOmitsReads,
 }

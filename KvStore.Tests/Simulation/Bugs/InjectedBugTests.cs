@@ -10,7 +10,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
 {
     private const string GuaranteePattern = "^(Election Safety|Log Matching|Leader Completeness|Durability|Write Quorum"
         + "|Accurate Outcomes|Linearizability|Isolation|Convergence|Expiration Accuracy|Availability"
-        + "|Recoverability|Bounded Resources|Watch Consistency|Blocking):";
+        + "|Recoverability|Bounded Resources|Watch Consistency|Blocking|Exactly Once):";
 
     private const string LeaderIsolated = "leader | follower1 follower2 follower3 follower4 follower5";
     private const string LeaderWithOneFollower = "leader follower1 | follower2 follower3 follower4 follower5";
@@ -80,6 +80,12 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.LearnerCountsTowardsWriteQuorum] = MembershipScenarioTests.WriteWhileLearnerCatchesUp,
         [InjectedBug.RemovedNodeGetsVotes] = MembershipScenarioTests.CampaignAfterRemoval,
         [InjectedBug.RemovedNodeIsNotTold] = MembershipScenarioTests.RestartAfterRemoval,
+        [InjectedBug.RecoverySetsNoFence] = RecoveryScenarios.ReconnectAheadOfDelayedWrite,
+        [InjectedBug.AttemptOutlivesTerm] = RecoveryScenarios.DelayWriteUntilLaterTerm,
+        [InjectedBug.RecoverySkipsWriteQuorum] = RecoveryScenarios.RecoverWhileFollowerIsDown,
+        [InjectedBug.RecoveryPrecedesCommit] = RecoveryScenarios.RecoverOnLeaderInMinority,
+        [InjectedBug.RecoveryIgnoresCompaction] = RecoveryScenarios.RecoverAfterCompaction,
+        [InjectedBug.ReceiptOmitsReads] = RecoveryScenarios.CrashTwoLeaders,
     };
 
     public static TheoryData<InjectedBug> Bugs =>

@@ -11,7 +11,7 @@ internal sealed partial class Oracle
     private readonly Queue<Action> _pendingResponseChecks = [];
 
     private readonly HashSet<ulong> _rejectedCommandIds = [];
-    private readonly HashSet<ulong> _loggedCommandIds = [];
+    private readonly Dictionary<ulong, LogPosition> _loggedCommands = []; // With the latest entry of each.
     private readonly HashSet<LogPosition> _reportedLost = [];
     private readonly Dictionary<string, long> _highestObservedIndexByKey = [];
     private long _highestObservedIndex;
@@ -138,7 +138,7 @@ internal sealed partial class Oracle
     private void CheckNewEntry(Machine machine, DurableEntry durable)
     {
         var entry = durable.Entry;
-        _loggedCommandIds.Add(entry.Fingerprint);
+        _loggedCommands[entry.Fingerprint] = new LogPosition(entry.Term, entry.Index);
         if (_rejectedCommandIds.Contains(entry.Fingerprint))
         {
             Fail($"Accurate Outcomes: {entry} was rejected, but is in the log of {machine.Name}.");
@@ -228,7 +228,7 @@ internal sealed partial class Oracle
     private void CheckNeverLogged(ulong commandId)
     {
         _rejectedCommandIds.Add(commandId);
-        if (_loggedCommandIds.Contains(commandId))
+        if (_loggedCommands.ContainsKey(commandId))
         {
             Fail($"Accurate Outcomes: command {commandId} was rejected, but is in a log.");
         }

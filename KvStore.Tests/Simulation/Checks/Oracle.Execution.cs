@@ -42,6 +42,39 @@ internal sealed partial class Oracle
         }
     }
 
+    /// <summary>
+    /// Checks that each request of a relayed session has taken effect at most once, in order, and as its reply says.
+    /// </summary>
+    /// <param name="requests">Every execution of each request.</param>
+    /// <param name="answers">For each answered request, the execution whose reply the client has received.</param>
+    public void CheckExactlyOnce(string key, List<List<RelayedExecution>> requests, List<RelayedExecution> answers)
+    {
+        var results = new List<(SimulatedCommand, WriteResult)>();
+        for (var i = 0; i < requests.Count; i++)
+        {
+            var committed = requests[i].FindAll(run => FindCommitted(run) is not null);
+            var answer = answers.ElementAtOrDefault(i);
+            var expected = answer?.UnloggedResult is null ? answer : null;
+            if (committed.Count > 1 || (answer is not null && committed.FirstOrDefault() != expected))
+            {
+                Fail($"Exactly Once: request {i + 1} has the reply of command {answer?.Command.Id}, but is committed "
+                    + $"as [{string.Join(", ", committed.Select(run => run.Command.Id))}].");
+            }
+
+            if (answer is not null)
+            {
+                var (term, index) = FindCommitted(answer) ?? default;
+                var success = new WriteResult.Success(index, term, 0, 0, IsCommitted: true, IsDuplicate: true, default);
+                results.Add((answer.Command, answer.UnloggedResult ?? success));
+            }
+        }
+
+        CheckPipelineOrder(key, results);
+
+        LogPosition? FindCommitted(RelayedExecution run) =>
+            _loggedCommands.TryGetValue(run.Command.Id, out var position) && IsCommitted(position) ? position : null;
+    }
+
     /// <summary>Checks that a command has read a whole database as of one point in time.</summary>
     /// <param name="isLinearizable">Whether a leader has confirmed it. If not, entries may be out of order.</param>
     public void OnScan(KeyspaceRead read, bool isLinearizable) => _pendingResponseChecks.Enqueue(() =>

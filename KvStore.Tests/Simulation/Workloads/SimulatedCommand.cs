@@ -60,12 +60,14 @@ internal sealed record SimulatedCommand(
     /// Creates the command to submit. Every other one declares no key, as a script might, so that it is executed
     /// optimistically even if its key is contended.
     /// </summary>
-    public PendingCommand ToPendingCommand(LogPosition sessionToken = default, CommandPipeline? pipeline = null) =>
+    public PendingCommand ToPendingCommand(
+        LogPosition sessionToken = default, CommandPipeline? pipeline = null, IRelayedCommand? relayed = null) =>
         new(Id % 2 == 0 ? [] : Encoding.UTF8.GetBytes(Operations[0].Key), arrivedAt: 1)
         {
             Execute = Execute,
             IsReadOnly = Operations is [(_, KeyOperation.Get)],
             Pipeline = pipeline,
+            Relayed = relayed,
             SessionPosition = sessionToken,
             IdempotencyKey = IsIdempotent ? $"{Id}" : null,
             Fingerprint = Id,

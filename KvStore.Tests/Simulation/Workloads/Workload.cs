@@ -37,4 +37,7 @@ internal enum Workload
 
     /// <summary>Clients renew the TTL of a key and of a hash field just as it runs out, while others read it.</summary>
     Renewals,
+
+    /// <summary>A proxy's session loses its connections, and recovers its replies from the receipts.</summary>
+    ProxySessions,
 }

@@ -56,6 +56,9 @@ resources:
   requests: {cpu: 100m, memory: 512Mi}
   limits: {memory: 1Gi}
 
+# How long a leader may be silent before it is replaced. Raise it if the volumes take more than a second for an fsync.
+electionTimeoutMs: 2000
+
 # Whether FLUSHALL and FLUSHDB are allowed.
 allowFlush: false
 

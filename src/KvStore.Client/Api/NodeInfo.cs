@@ -33,6 +33,13 @@ public sealed record NodeInfo(
     string? Problem,
     IReadOnlyList<MemberInfo> Members)
 {
+    /// <summary>The response header whose presence means <see cref="LogsReceipts"/>.</summary>
+    public const string ReceiptsHeaderName = "KvStore-Receipts";
+
+    /// <summary>Whether the node's release can recover a proxy's requests after a failover.</summary>
+    [JsonIgnore]
+    public bool LogsReceipts { get; internal set; }
+
     /// <summary>The node's Redis listener, from a response header; null if it has none.</summary>
     [JsonIgnore]
     public RedisListenerInfo? RedisListener { get; internal set; }

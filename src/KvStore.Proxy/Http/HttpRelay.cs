@@ -1,3 +1,4 @@
+using System.Net;
 using System.Net.Mime;
 using System.Net.Sockets;
 using KvStore.Transport;
@@ -8,8 +9,8 @@ namespace KvStore.Proxy;
 
 /// <summary>
 /// Relays HTTP requests to the leader. A request moves on to the next leader if it provably was not executed: it was
-/// never sent, or a node answered with <see cref="ApiHeaders.NotLeader"/>. A read also moves on from a leader that was
-/// lost with it in flight, but only once, because it may be what stopped that leader.
+/// never sent, or a node answered with <see cref="ApiHeaders.NotLeader"/>. A read or a write of keys also moves on
+/// from a leader that was lost with it in flight; the next one first looks for the write's receipt.
 /// </summary>
 /// <remarks>
 /// This is not a general reverse proxy. Those stream a request's body and normalize its target, whereas this class must
@@ -41,6 +42,9 @@ internal sealed class HttpRelay(
         Answered,
         NotExecuted,
         Lost, // The request was sent, and no response came.
+        InDoubt, // The node has logged the write, but cannot commit it.
+        LogCompacted,
+        Refused, // The node has failed the request before it looked for the receipt.
     }
 
     /// <summary>Creates the response to a health probe while the proxy knows of no leader.</summary>
@@ -70,33 +74,68 @@ internal sealed class HttpRelay(
         var timeout = isProbe ? ProbeTimeout : options.LeaderTimeout;
         var startedAt = time.GetTimestamp();
         var remaining = timeout;
-        Leader? lostLeader = null;
+        var history = new AttemptHistory();
+        var afterIndex = 0L;
+        long? lostTerm = null;
         while (remaining > TimeSpan.Zero
             && await tracker.WaitForLeaderAsync(remaining, context.RequestAborted) is { } leader)
         {
-            var attempt = await TryRelayAsync(context, request, leader);
+            if (!history.CanContinueOn(leader))
+            {
+                await ReportUnknownOutcomeAsync(context, UnknownOutcomeReason.Unsupported);
+                return;
+            }
+
+            afterIndex = history.IsInDoubt ? afterIndex : leader.CommitIndex;
+            var relayed = request.IsRecoverable ? history.StartAttempt(leader, afterIndex) : null;
+            var attempt = await TryRelayAsync(context, request, leader, relayed);
             if (attempt == Attempt.Answered)
             {
                 return;
             }
 
-            tracker.ReportFailure(leader);
-            if (attempt == Attempt.Lost && !request.IsRead)
+            if (attempt is Attempt.LogCompacted or Attempt.Refused)
             {
-                metrics.RecordHttpUnknownOutcome();
-                await UnknownOutcome(leader).ExecuteAsync(context);
+                var isRefused = attempt == Attempt.Refused;
+                await ReportUnknownOutcomeAsync(
+                    context, isRefused ? UnknownOutcomeReason.Refused : UnknownOutcomeReason.LogCompacted);
                 return;
             }
 
-            // A leader that is offered the request again has outlived the lost connection, and does not count twice.
-            if (attempt == Attempt.Lost && (lostLeader ??= leader) != leader)
+            tracker.ReportFailure(leader);
+            if (attempt != Attempt.NotExecuted && !request.IsRead)
+            {
+                history.OnInDoubt(leader);
+                if (relayed is null)
+                {
+                    await ReportUnknownOutcomeAsync(context, UnknownOutcomeReason.Unsupported);
+                    return;
+                }
+            }
+
+            if (attempt == Attempt.Lost && !history.TryOutlive(leader))
             {
                 logger.RequestNotRepeated("HTTP", $"{context.Connection.RemoteIpAddress}", leader.NodeId);
-                await NotRepeated().ExecuteAsync(context);
+                await (request.IsRead
+                    ? NotRepeated().ExecuteAsync(context)
+                    : ReportUnknownOutcomeAsync(context, UnknownOutcomeReason.RepeatedLoss));
                 return;
+            }
+
+            // The time that a leader has had the request was not spent waiting for one.
+            if (attempt != Attempt.NotExecuted && !isProbe && lostTerm != leader.Term)
+            {
+                lostTerm = leader.Term;
+                startedAt = time.GetTimestamp();
             }
 
             remaining = timeout - time.GetElapsedTime(startedAt);
+        }
+
+        if (history.IsInDoubt)
+        {
+            await ReportUnknownOutcomeAsync(context, UnknownOutcomeReason.NoLeader);
+            return;
         }
 
         if (!isProbe)
@@ -123,18 +162,55 @@ internal sealed class HttpRelay(
         e is HttpRequestException or IOException or SocketException or OperationCanceledException
             or ObjectDisposedException;
 
-    private static ApiProblem UnknownOutcome(Leader leader)
+    // A write whose response breaks off can be recovered only if the client has none of it.
+    private static async ValueTask BufferIfShortAsync(
+        HttpResponseMessage response, RelayAttempt? relayed, CancellationToken cancellationToken)
     {
-        var detail = $"The connection to node '{leader.NodeId}' was lost before it responded. "
-            + "The write may or may not take effect; read the key with latest=true, "
-            + $"or repeat the write if it has an {ApiHeaders.IdempotencyKey}.";
-        return ApiProblem.Unavailable(detail) with { Outcome = ApiProblem.UnknownOutcome };
+        try
+        {
+            if (relayed is not null && response.Content.Headers.ContentLength <= CopyBufferBytes)
+            {
+                await response.Content.LoadIntoBufferAsync(cancellationToken);
+            }
+        }
+        catch
+        {
+            response.Dispose();
+            throw;
+        }
+    }
+
+    // Returns null if the client gets the response.
+    private static Attempt? FindReasonToWithhold(HttpResponseMessage response, RelayAttempt? relayed)
+    {
+        var headers = response.Headers.NonValidated;
+        var outcome = headers.TryGetValues(ApiHeaders.AttemptOutcome, out var values) ? values.ToString() : null;
+        return outcome switch
+        {
+            _ when headers.Contains(ApiHeaders.NotLeader) => Attempt.NotExecuted,
+            AttemptOutcomes.InDoubt => Attempt.InDoubt,
+            AttemptOutcomes.LogCompacted => Attempt.LogCompacted,
+
+            // This response says nothing of the earlier attempts.
+            null when relayed is { NeedsRecovery: true } =>
+                response.StatusCode == HttpStatusCode.ServiceUnavailable ? Attempt.NotExecuted : Attempt.Refused,
+            _ => null,
+        };
     }
 
     // A 503 would invite the client to retry.
     private static ApiProblem NotRepeated() => new(
         StatusCodes.Status502BadGateway,
-        "Two leaders were lost with this request in flight, so it is not sent to a third. Nothing was written.");
+        "Three leaders were lost with this request in flight, so it is not sent to a fourth. Nothing was written.");
+
+    private Task ReportUnknownOutcomeAsync(HttpContext context, UnknownOutcomeReason reason)
+    {
+        const string Detail = "The leader was lost with the request in flight, and its outcome could not be "
+            + "established. The write may or may not take effect; read the key with latest=true, "
+            + $"or repeat the write if it has an {ApiHeaders.IdempotencyKey}.";
+        metrics.RecordHttpUnknownOutcome(reason);
+        return (ApiProblem.Unavailable(Detail) with { Outcome = ApiProblem.UnknownOutcome }).ExecuteAsync(context);
+    }
 
     private ApiProblem NoLeader() => ApiProblem.WriteRejected(
         $"No leader was reachable for {options.LeaderTimeout.TotalSeconds:0.###} s. "
@@ -223,9 +299,10 @@ internal sealed class HttpRelay(
         return response;
     }
 
-    private async Task<Attempt> TryRelayAsync(HttpContext context, RelayedRequest request, Leader leader)
+    private async Task<Attempt> TryRelayAsync(
+        HttpContext context, RelayedRequest request, Leader leader, RelayAttempt? relayed)
     {
-        using var message = request.CreateMessage(leader.Address);
+        using var message = request.CreateMessage(leader.Address, relayed);
         HttpResponseMessage response;
         try
         {
@@ -233,6 +310,7 @@ internal sealed class HttpRelay(
             await using var retirement = leader.Retired.Register(() => abandon.CancelAfter(
                 RelayedRequest.IsSent(message) && !leader.HasVanished ? RetirementTimeout : default));
             response = await SendAsync(context, message, leader, abandon.Token);
+            await BufferIfShortAsync(response, relayed, abandon.Token);
         }
         catch (Exception e) when (IsConnectionFailure(e) && !context.RequestAborted.IsCancellationRequested)
         {
@@ -241,9 +319,14 @@ internal sealed class HttpRelay(
 
         using (response)
         {
-            if (response.Headers.NonValidated.Contains(ApiHeaders.NotLeader))
+            if (FindReasonToWithhold(response, relayed) is { } withheld)
             {
-                return Attempt.NotExecuted;
+                return withheld;
+            }
+
+            if (relayed is { NeedsRecovery: true })
+            {
+                metrics.RecordHttpRecovery();
             }
 
             context.Response.StatusCode = (int)response.StatusCode;

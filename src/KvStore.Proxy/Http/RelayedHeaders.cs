@@ -15,6 +15,8 @@ internal static class RelayedHeaders
     // replication stream over a connection on which the proxy has presented its certificate.
     private static readonly FrozenSet<string> HopByHop = FrozenSet.Create(
         StringComparer.OrdinalIgnoreCase,
+        ApiHeaders.Attempt,
+        ApiHeaders.AttemptOutcome,
         ApiHeaders.Authenticated,
         ApiHeaders.GuessFailed,
         ApiHeaders.Proxy,

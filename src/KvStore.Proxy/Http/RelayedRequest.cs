@@ -23,6 +23,12 @@ internal sealed class RelayedRequest
 
     public bool IsRead => HttpMethods.IsGet(_context.Request.Method) || HttpMethods.IsHead(_context.Request.Method);
 
+    /// <summary>Whether the request writes keys, for which a leader logs a receipt.</summary>
+    public bool IsRecoverable => !IsRead
+        && (Target.StartsWith(RequestTarget.KeyPathPrefix, StringComparison.Ordinal)
+            || _context.Request.Path == "/keys"
+            || _context.Request.Path == "/batch");
+
     /// <summary>Receives the whole request.</summary>
     /// <param name="tryLogIn">See <see cref="HttpMemory.ReadBodyAsync"/>.</param>
     /// <exception cref="ApiException">404: the target is not a path. 413 or 503: the body does not fit.</exception>
@@ -47,7 +53,7 @@ internal sealed class RelayedRequest
     public static bool IsSent(HttpRequestMessage message) => message.Content is TrackedContent { IsSent: true };
 
     /// <summary>Creates the message for one attempt.</summary>
-    public HttpRequestMessage CreateMessage(Uri node)
+    public HttpRequestMessage CreateMessage(Uri node, RelayAttempt? attempt)
     {
         var url = new Uri($"{node.Scheme}://{node.Authority}{Target}", Verbatim);
         var message = new HttpRequestMessage(HttpMethod.Parse(_context.Request.Method), url)
@@ -57,6 +63,11 @@ internal sealed class RelayedRequest
             Content = new TrackedContent(_body),
         };
         RelayedHeaders.CopyRequest(_context, message);
+        if (attempt is not null)
+        {
+            message.Headers.TryAddWithoutValidation(ApiHeaders.Attempt, attempt.Format());
+        }
+
         return message;
     }
 

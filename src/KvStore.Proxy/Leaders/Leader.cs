@@ -6,6 +6,7 @@ namespace KvStore.Proxy;
 internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
 {
     private volatile bool _hasVanished;
+    private long _commitIndex;
 
     public LeaderClaim Claim => claim;
 
@@ -18,6 +19,15 @@ internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
     public DnsEndPoint? RedisEndPoint => claim.RedisEndPoint;
 
     public bool RedisUsesTls => claim.RedisUsesTls;
+
+    public bool LogsReceipts => claim.LogsReceipts;
+
+    /// <summary>The commit index at the latest poll. What is sent from now on is logged after it.</summary>
+    public long CommitIndex
+    {
+        get => Volatile.Read(ref _commitIndex);
+        set => Volatile.Write(ref _commitIndex, value);
+    }
 
     /// <summary>
     /// Canceled when another leader is known, or when this one has not been confirmed for longer than
@@ -40,5 +50,6 @@ internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
 /// <param name="Address">The node's HTTP address, as resolved by service discovery.</param>
 /// <param name="RedisEndPoint">Null if the node has no Redis listener.</param>
 /// <param name="RedisUsesTls">Whether the Redis listener requires TLS.</param>
+/// <param name="LogsReceipts">Whether the node's release can recover requests after a failover.</param>
 internal sealed record LeaderClaim(
-    string NodeId, long Term, Uri Address, DnsEndPoint? RedisEndPoint, bool RedisUsesTls);
+    string NodeId, long Term, Uri Address, DnsEndPoint? RedisEndPoint, bool RedisUsesTls, bool LogsReceipts);

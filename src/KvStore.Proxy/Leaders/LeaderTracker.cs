@@ -27,7 +27,9 @@ internal sealed class LeaderTracker(
     private readonly HttpMessageInvoker _http = new(CreateHandler(options));
     private readonly Lock _gate = new();
     private readonly ClusterDiscovery _discovery = new(options.Seeds);
-    private readonly Dictionary<Uri, LeaderClaim> _claims = []; // By polled address, from the latest response there.
+
+    // By polled address, from the latest response there.
+    private readonly Dictionary<Uri, (LeaderClaim Claim, long CommitIndex)> _claims = [];
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private CancellationTokenSource _retirement = new();
     private Leader? _latest; // Outlives Current, so that a leader that is confirmed again keeps its token.
@@ -137,8 +139,8 @@ internal sealed class LeaderTracker(
             var report = NodeReport.From(info);
             var redis = info.RedisListener is { } listener ? new DnsEndPoint(resolved.IdnHost, listener.Port) : null;
             var usesTls = info.RedisListener is { UsesTls: true };
-            var claim = report.IsLeader ? new LeaderClaim(report.Id, report.Term, resolved, redis, usesTls) : null;
-            Record(address, report, claim);
+            var claim = new LeaderClaim(report.Id, report.Term, resolved, redis, usesTls, info.LogsReceipts);
+            Record(address, report, report.IsLeader ? (claim, info.CommitIndex) : null);
             return null;
         }
         catch (Exception e) when (!stopping.IsCancellationRequested)
@@ -152,7 +154,7 @@ internal sealed class LeaderTracker(
         }
     }
 
-    private void Record(Uri address, NodeReport? report, LeaderClaim? claim)
+    private void Record(Uri address, NodeReport? report, (LeaderClaim, long CommitIndex)? claim)
     {
         lock (_gate)
         {
@@ -160,7 +162,7 @@ internal sealed class LeaderTracker(
             _claims.Remove(address);
             if (claim is not null)
             {
-                _claims[address] = claim;
+                _claims[address] = claim.Value;
             }
 
             if (report is not null && address == _latestPolledAt)
@@ -169,8 +171,8 @@ internal sealed class LeaderTracker(
             }
 
             var leaderAddress = _discovery.LeaderAddress;
-            var best = leaderAddress is null ? null : _claims.GetValueOrDefault(leaderAddress);
-            SetCurrent(best is null || IsSuperseded(best) ? null : Confirm(leaderAddress!, best));
+            var (best, commitIndex) = leaderAddress is null ? default : _claims.GetValueOrDefault(leaderAddress);
+            SetCurrent(best is null || IsSuperseded(best) ? null : Confirm(leaderAddress!, best, commitIndex));
         }
     }
 
@@ -181,7 +183,7 @@ internal sealed class LeaderTracker(
         && claim.Term < latest.Term
         && claim.NodeId != latest.NodeId;
 
-    private Leader Confirm(Uri polledAt, LeaderClaim claim)
+    private Leader Confirm(Uri polledAt, LeaderClaim claim, long commitIndex)
     {
         if (_latest is null || _latest.Retired.IsCancellationRequested || _latest.Claim != claim)
         {
@@ -195,6 +197,7 @@ internal sealed class LeaderTracker(
             logger.LeaderFound(claim.NodeId, claim.Term);
         }
 
+        _latest.CommitIndex = commitIndex;
         _latestPolledAt = polledAt;
         _retirement.CancelAfter(options.LeaderTimeout + PollTimeout);
         return _latest;

@@ -11,7 +11,8 @@ namespace KvStore.Proxy;
 internal sealed class ClientSession(ConnectionContext client, long id, RedisEndpoint endpoint) : IAsyncDisposable
 {
     private const string NotRepeatedError =
-        "ERR Two leaders were lost with this request in flight, so it is not sent to a third. Nothing was written.";
+        "UNKNOWN Three leaders were lost with this request in flight, so it is not sent to a fourth. "
+        + "It may or may not have taken effect.";
 
     // A client can pipeline any amount behind its login, so the rest waits unread instead of being refused.
     private const int MaxUnauthenticatedBytes = 32 << 10;
@@ -24,7 +25,6 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     private readonly ClientInput _input = new(client.Transport.Input);
     private readonly PipeWriter _output = client.Transport.Output;
     private readonly SessionState _state = new(client.GetAccount());
-    private readonly RepeatLimit _repeats = new(endpoint.Commands);
     private readonly AdmissionTicket _ticket = client.GetTicket();
 
     private TaskCompletionSource? _loginWait; // Completes at the login, or when the session leaves its leader.
@@ -33,6 +33,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     private bool _isKnownSubscriber; // To the endpoint's SubscriberGate.
     private volatile TunnelStream? _relayedStream;
     private volatile bool _isAborted;
+    private volatile bool _hasAbandonedLeader;
     private volatile bool _isLeaderSilent;
     private volatile bool _isWaitingForClient;
 
@@ -57,19 +58,11 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         }
 
         _ticket.SuspendDeadline(); // Only a leader can tell whether the client needs a password.
-        Leader? lostLeader = null;
         while (await new SessionAttacher(client, id, _input, _state, endpoint).AttachAsync() is { } connection)
         {
-            var attachedAt = endpoint.Time.GetTimestamp();
             RelayFrame? finalFrame;
             await using (connection)
             {
-                // There was no failover, so the node dropped the client on purpose, for example as a slow subscriber.
-                if (connection.Leader == lostLeader)
-                {
-                    return;
-                }
-
                 UpdateSubscriberGate(connection.Leader);
                 if (!await WaitForSubscribersAsync(connection))
                 {
@@ -92,41 +85,20 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                     _ticket.RestartDeadline();
                 }
 
+                if (_state.Attempts.IsInDoubt)
+                {
+                    endpoint.Metrics.RecordRedisRecovery();
+                }
+
                 _hasBeenRelayed = true;
                 finalFrame = await RelayAsync(connection);
                 UpdateSubscriberGate(leader: null);
             }
 
-            if (_isAborted || _input.IsDone || finalFrame is not (null or RelayFrame.Detached or RelayFrame.InDoubt))
+            if (!TryLeave(connection, finalFrame))
             {
                 return;
             }
-
-            // The node or this proxy has dropped a client that did not authenticate, which says nothing of the leader.
-            if (finalFrame is null && !_ticket.IsAdmitted && connection.Tunnel.IsOpen)
-            {
-                return;
-            }
-
-            // Without a final frame, the node may have executed any of the unanswered requests.
-            endpoint.Tracker.ReportFailure(connection.Leader);
-            if (!_state.CanMove
-                || finalFrame is RelayFrame.InDoubt
-                || (finalFrame is null && !endpoint.Commands.CanRepeat(_state.Requests)))
-            {
-                endpoint.Metrics.RecordRedisUnknownOutcome();
-                return;
-            }
-
-            _repeats.OnLeaderLeft(_state.Requests, endpoint.Time.GetElapsedTime(attachedAt));
-            if (finalFrame is null && !_repeats.TryRepeat(_state.Requests))
-            {
-                endpoint.Logger.RequestNotRepeated("Redis", $"{client.RemoteEndPoint}", connection.Leader.NodeId);
-                endpoint.Commands.Reject(_state.Requests.Unanswered, NotRepeatedError, _output);
-                return;
-            }
-
-            lostLeader = finalFrame is null ? connection.Leader : null;
         }
     }
 
@@ -148,6 +120,47 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         await closing.WaitAsync(SendTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         client.Abort();
         await closing;
+    }
+
+    // Returns whether the session continues on another connection.
+    private bool TryLeave(LeaderConnection connection, RelayFrame? finalFrame)
+    {
+        if (finalFrame is RelayFrame.ReplyNotLogged)
+        {
+            endpoint.Metrics.RecordRedisUnknownOutcome(UnknownOutcomeReason.ReplyNotLogged);
+        }
+
+        if (_isAborted || _input.IsDone || finalFrame is not (null or RelayFrame.Detached or RelayFrame.InDoubt))
+        {
+            return false;
+        }
+
+        // The node or this proxy has dropped this one client, for example because it does not read or log in.
+        if (finalFrame is null && !connection.Tunnel.IsClosed && !_hasAbandonedLeader)
+        {
+            return false;
+        }
+
+        var leader = connection.Leader;
+        endpoint.Tracker.ReportFailure(leader);
+        if (_state.MoveObstacle is { } obstacle)
+        {
+            endpoint.Metrics.RecordRedisUnknownOutcome(obstacle);
+            return false;
+        }
+
+        // Without a final frame, the node may have executed any of the unanswered requests.
+        var isLost = finalFrame is null;
+        var isInDoubt = finalFrame is not RelayFrame.Detached && _state.OnLeftInDoubt(leader, mayHavePublished: isLost);
+        if (isInDoubt && isLost && !_state.Attempts.TryOutlive(leader))
+        {
+            endpoint.Logger.RequestNotRepeated("Redis", $"{client.RemoteEndPoint}", leader.NodeId);
+            endpoint.Metrics.RecordRedisUnknownOutcome(UnknownOutcomeReason.RepeatedLoss);
+            endpoint.Commands.Reject(_state.Requests.Unanswered, NotRepeatedError, _output);
+            return false;
+        }
+
+        return true;
     }
 
     private void UpdateSubscriberGate(Leader? leader)
@@ -184,6 +197,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
 
         await using var dropping = _ticket.Dropped.Register(connection.Stream.Abort);
         _loginWait = _ticket.IsAdmitted ? null : new(TaskCreationOptions.RunContinuationsAsynchronously);
+        _hasAbandonedLeader = false;
         _input.Resume();
         var sending = SendRequestsAsync(connection);
         var watching = LeaveRetiredLeaderAsync(connection, finished.Token);
@@ -204,6 +218,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     private async Task SendRequestsAsync(LeaderConnection connection)
     {
         var isReadingClient = false;
+        var acknowledgedPosition = _state.Requests.AnsweredPosition;
         try
         {
             connection.Stream.Output.Write(_state.Requests.Unanswered.Span);
@@ -232,9 +247,16 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                     return;
                 }
 
+                var answeredBytes = int.CreateSaturating(_state.Requests.AnsweredPosition - acknowledgedPosition);
+                if (answeredBytes > 0 && connection.Leader.LogsReceipts)
+                {
+                    connection.Stream.Acknowledge(answeredBytes);
+                    acknowledgedPosition += answeredBytes;
+                }
+
                 foreach (var segment in received.Buffer)
                 {
-                    _state.Requests.Append(segment.Span);
+                    _state.Requests.Append(segment.Span, connection.Leader.CommitIndex);
                     connection.Stream.Output.Write(segment.Span);
                 }
 
@@ -335,6 +357,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             var hasNothingToAwait = _state.HasSubscriptions || !_state.Requests.HasUnanswered;
             if (!_isWaitingForClient && (_isLeaderSilent || (isOverdue && hasNothingToAwait)))
             {
+                _hasAbandonedLeader = true;
                 connection.Stream.Abort();
             }
         }

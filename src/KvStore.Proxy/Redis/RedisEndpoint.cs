@@ -41,8 +41,6 @@ internal sealed class RedisEndpoint(
 
     public ProxyMetrics Metrics => metrics;
 
-    public TimeProvider Time => time;
-
     public ILogger Logger => logger;
 
     /// <summary>Whether the leader has asked the latest session to log in. Thread-safe.</summary>

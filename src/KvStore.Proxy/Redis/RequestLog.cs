@@ -25,12 +25,19 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
     private int _offset;
     private int _count; // The log holds the last _count bytes before _endPosition.
     private long _endPosition;
+    private (long Position, long AfterIndex)? _next; // What AfterIndex becomes once that position is answered.
 
     /// <summary>The requests before this position have their replies.</summary>
     public long AnsweredPosition { get; private set; }
 
     /// <summary>The answered requests from this position on have left state behind, such as an open MULTI.</summary>
     public long ReplayPosition { get; private set; }
+
+    /// <summary>The position after the last byte that has been appended.</summary>
+    public long EndPosition => _endPosition;
+
+    /// <summary>A committed log index that precedes the receipts of all unanswered requests.</summary>
+    public long AfterIndex { get; private set; }
 
     /// <summary>Whether no byte from <see cref="ReplayPosition"/> on has been dropped.</summary>
     public bool IsComplete => _endPosition - _count <= ReplayPosition;
@@ -44,10 +51,22 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
     /// <summary>The bytes that follow <see cref="Answered"/>, under the same conditions.</summary>
     public ReadOnlyMemory<byte> Unanswered => _buffer.AsMemory(_offset, _count)[Answered.Length..];
 
-    public void Append(ReadOnlySpan<byte> bytes)
+    /// <param name="commitIndex">An index that was committed before these bytes are sent to a node.</param>
+    public void Append(ReadOnlySpan<byte> bytes, long commitIndex = 0)
     {
         lock (_gate)
         {
+            // An empty line is never answered, and has no receipt.
+            if (_endPosition - AnsweredPosition > "\r\n".Length)
+            {
+                _next ??= (_endPosition, commitIndex);
+            }
+            else
+            {
+                AfterIndex = commitIndex;
+                _next = null;
+            }
+
             _endPosition += bytes.Length;
             if (_buffer.Length - _offset - _count >= bytes.Length || TryMakeRoom(bytes.Length))
             {
@@ -73,6 +92,12 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
                     $"The node sent a checkpoint from {replayPosition} to {answeredPosition} in {_endPosition} bytes.");
             }
 
+            if (_next is var (position, afterIndex) && position <= answeredPosition)
+            {
+                AfterIndex = Math.Max(AfterIndex, afterIndex);
+                _next = null;
+            }
+
             AnsweredPosition = answeredPosition;
             ReplayPosition = replayPosition;
             var neededBytes = (int)Math.Min(_count, _endPosition - replayPosition);
@@ -82,6 +107,15 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
             {
                 Clear();
             }
+        }
+    }
+
+    /// <summary>Notes that no unanswered request had been logged when an index was committed.</summary>
+    public void RaiseAfterIndex(long commitIndex)
+    {
+        lock (_gate)
+        {
+            AfterIndex = Math.Max(AfterIndex, commitIndex);
         }
     }
 

@@ -9,7 +9,7 @@ namespace KvStore.Proxy;
 
 /// <summary>
 /// Finds the leader and restores a session there, once. No unanswered request is sent before the leader has accepted
-/// the session, so every failure here can be retried.
+/// the session, so every failure here can be retried. If requests are in doubt, the leader first finds their receipts.
 /// </summary>
 internal sealed class SessionAttacher(
     ConnectionContext client, long id, ClientInput input, SessionState state, RedisEndpoint endpoint)
@@ -24,6 +24,7 @@ internal sealed class SessionAttacher(
     private readonly PipeWriter _output = client.Transport.Output;
     private readonly AdmissionTicket _ticket = client.GetTicket();
     private int _remainingRestoreAttempts = MaxRestoreAttempts;
+    private UnknownOutcomeReason _refusal = UnknownOutcomeReason.Refused; // Once no attempts remain.
 
     private static bool IsAttachFailure(Exception e) =>
         ClientInput.IsConnectionFailure(e) || e is AuthenticationException;
@@ -52,6 +53,14 @@ internal sealed class SessionAttacher(
 
         if (_ticket.Dropped.IsCancellationRequested)
         {
+            return null;
+        }
+
+        // Any error would claim that nothing was written.
+        if (state.Attempts.IsInDoubt)
+        {
+            var reason = _remainingRestoreAttempts > 0 ? UnknownOutcomeReason.NoLeader : _refusal;
+            endpoint.Metrics.RecordRedisUnknownOutcome(reason);
             return null;
         }
 
@@ -89,12 +98,20 @@ internal sealed class SessionAttacher(
     private async Task<LeaderConnection?> TryAttachAsync(
         Leader leader, CancellationToken urgent, CancellationToken cancellationToken)
     {
+        if (!state.Attempts.CanContinueOn(leader))
+        {
+            GiveUp(UnknownOutcomeReason.Unsupported);
+            return null;
+        }
+
         using var attempt = CancellationTokenSource.CreateLinkedTokenSource(leader.Retired, cancellationToken);
         try
         {
             if (leader.RedisEndPoint is not null)
             {
-                using var turn = await endpoint.AttachQueue.WaitForTurnAsync(urgent, attempt.Token);
+                using var turn = state.Attempts.IsInDoubt
+                    ? await endpoint.AttachQueue.WaitForRecoveryTurnAsync(attempt.Token)
+                    : await endpoint.AttachQueue.WaitForTurnAsync(urgent, attempt.Token);
                 try
                 {
                     // After any client's failed logins, the leader delays all logins from a proxy without credentials.
@@ -144,7 +161,10 @@ internal sealed class SessionAttacher(
             await using (timeout.Token.Register(connection.Stream.Abort))
             {
                 var secret = endpoint.Options.ClusterSecret ?? "";
-                var handshake = new RelayHandshake(secret, id, (IPEndPoint)client.RemoteEndPoint!, 0, 0);
+                var handshake = new RelayHandshake(secret, id, (IPEndPoint)client.RemoteEndPoint!, 0, 0)
+                {
+                    Attempt = state.Attempts.StartAttempt(leader, state.Requests.AfterIndex),
+                };
                 var isFull = !_ticket.IsAdmitted && !endpoint.Admission.HasRoom;
                 state.WriteRestoration(connection.Stream.Output, handshake, isFull);
                 await connection.Stream.Output.FlushAsync(CancellationToken.None);
@@ -191,6 +211,12 @@ internal sealed class SessionAttacher(
                 return true;
             case RelayFrame.Detached:
                 throw new IOException("The node no longer leads, or reaches too few followers.");
+            case RelayFrame.LogCompacted:
+                GiveUp(UnknownOutcomeReason.LogCompacted);
+                return false;
+            case (RelayFrame)ReplyKind.Error when state.Attempts.IsInDoubt:
+                GiveUp(UnknownOutcomeReason.Refused);
+                return false;
             case (RelayFrame)ReplyKind.Error:
                 // The error is short, and is sent in one piece.
                 _output.Write(response.ToArray());
@@ -204,7 +230,17 @@ internal sealed class SessionAttacher(
 
     private void Refuse(string error)
     {
-        Reply.Error(error).WriteTo(_output, isResp3: false);
+        if (!state.Attempts.IsInDoubt)
+        {
+            Reply.Error(error).WriteTo(_output, isResp3: false);
+        }
+
+        GiveUp(UnknownOutcomeReason.Refused);
+    }
+
+    private void GiveUp(UnknownOutcomeReason reason)
+    {
+        _refusal = reason;
         _remainingRestoreAttempts = 0;
     }
 

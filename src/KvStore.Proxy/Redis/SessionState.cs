@@ -9,6 +9,9 @@ namespace KvStore.Proxy;
 /// <param name="account">Is charged for the state.</param>
 internal sealed class SessionState(MemoryAccount account) : IDisposable
 {
+    // A reply waits for its checkpoint up to this size. A client that has a part of one cannot move.
+    private const int MaxHeldBytes = 256 << 10;
+
     private const int SubscriptionOverheadBytes = 64; // An array's header, and its slot in the set.
 
     private static readonly EqualityComparer<byte[]> ByContent = EqualityComparer<byte[]>.Create(
@@ -29,18 +32,41 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
     private byte[] _settings = [];
     private int _remainingDataBytes; // Of the data frame that has arrived in part.
     private bool _isAtCheckpoint = true;
+    private long _inDoubtPosition; // The requests up to here were unanswered when a leader left them in doubt.
+    private long _publishedPosition;
 
     public RequestLog Requests { get; } = new(account);
+
+    public AttemptHistory Attempts { get; } = new();
 
     /// <summary>The frame by which a leader has reported the client's login, or null.</summary>
     public RelayFrame? Login { get; private set; }
 
     public bool HasSubscriptions => _subscriptions.Count > 0;
 
-    /// <summary>Whether the client has received only whole replies, and the other requests are still here.</summary>
-    public bool CanMove => _isAtCheckpoint && Requests.IsComplete;
+    /// <summary>Why the session cannot continue on another connection; null if it can.</summary>
+    public UnknownOutcomeReason? MoveObstacle => !_isAtCheckpoint ? UnknownOutcomeReason.PartialReply
+        : !Requests.IsComplete ? UnknownOutcomeReason.RequestNotKept
+        : null;
 
-    /// <summary>Consumes the frames that have arrived, and copies their data to the client.</summary>
+    /// <summary>Notes that a leader may have executed the unanswered requests.</summary>
+    /// <param name="mayHavePublished">Whether it may also have delivered their messages.</param>
+    /// <returns>False if there are none.</returns>
+    public bool OnLeftInDoubt(Leader leader, bool mayHavePublished)
+    {
+        // An empty line is never answered.
+        if (!Requests.Unanswered.Span.ContainsAnyExcept("\r\n"u8))
+        {
+            return false;
+        }
+
+        Attempts.OnInDoubt(leader);
+        _inDoubtPosition = Requests.EndPosition;
+        _publishedPosition = mayHavePublished ? Requests.EndPosition : _publishedPosition;
+        return true;
+    }
+
+    /// <summary>Consumes the frames that a checkpoint has committed, and copies their data to the client.</summary>
     /// <returns>The node's final frame, or null if it has not arrived.</returns>
     /// <exception cref="InvalidDataException">A frame is malformed.</exception>
     public RelayFrame? ReadFrames(ref ReadOnlySequence<byte> input, IBufferWriter<byte> clientOutput)
@@ -56,7 +82,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
                 reader.Advance(data.Length);
                 _remainingDataBytes -= data.Length;
             }
-            else if (!TryReadFrame(ref reader, ref finalFrame))
+            else if ((_isAtCheckpoint && MustHold(reader)) || !TryReadFrame(ref reader, ref finalFrame))
             {
                 break;
             }
@@ -68,7 +94,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
     }
 
     /// <summary>Writes the handshake, and the requests that restore the session.</summary>
-    /// <param name="handshake">The client's identity. Its positions are filled in here.</param>
+    /// <param name="handshake">The client's identity and the attempt. Its positions are filled in here.</param>
     /// <param name="isFull">Whether to add <see cref="RelayProtocol.Full"/>.</param>
     public void WriteRestoration(IBufferWriter<byte> output, RelayHandshake handshake, bool isFull)
     {
@@ -78,6 +104,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
         {
             StartPosition = Requests.ReplayPosition - commandBytes,
             AnsweredPosition = Requests.AnsweredPosition,
+            PublishedPosition = _publishedPosition,
         };
         positioned.WriteTo(output);
         output.Write(fullCommand);
@@ -96,6 +123,43 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
         _subscriptions.Clear();
         _settings = [];
         _charge.Set(0);
+    }
+
+    // Returns whether the frames end before the next checkpoint, final frame or malformed frame.
+    private static bool MustHold(SequenceReader<byte> reader)
+    {
+        if (reader.Remaining > MaxHeldBytes)
+        {
+            return false;
+        }
+
+        while (reader.TryRead(out var kind) && reader.TryReadLittleEndian(out int length) && length <= reader.Remaining)
+        {
+            if (length < 0 || (RelayFrame)kind is not (RelayFrame.Data or RelayFrame.Settings or RelayFrame.Blocked
+                or RelayFrame.Subscribed or RelayFrame.Unsubscribed
+                or RelayFrame.Authenticated or RelayFrame.AuthenticatedOperator))
+            {
+                return false;
+            }
+
+            reader.Advance(length);
+        }
+
+        return true;
+    }
+
+    private void OnCheckpoint(long answeredPosition, long replayPosition)
+    {
+        if (answeredPosition > Requests.AnsweredPosition)
+        {
+            Attempts.OnProgress();
+        }
+
+        Requests.Advance(answeredPosition, replayPosition);
+        if (answeredPosition >= _inDoubtPosition)
+        {
+            Attempts.OnResolved();
+        }
     }
 
     private void Unsubscribe(byte[] command)
@@ -118,7 +182,9 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
         reader.TryRead(out var firstByte);
         reader.TryReadLittleEndian(out int length);
         var kind = (RelayFrame)firstByte;
-        if (length < 0 || (kind == RelayFrame.Checkpoint && length != RelayProtocol.CheckpointBytes))
+        if (length < 0
+            || (kind == RelayFrame.Checkpoint && length != RelayProtocol.CheckpointBytes)
+            || (kind == RelayFrame.Blocked && length != sizeof(long)))
         {
             throw new InvalidDataException($"The node sent a frame of kind {kind} with the length {length}.");
         }
@@ -137,7 +203,12 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
             case RelayFrame.Checkpoint:
                 reader.TryReadLittleEndian(out long answeredPosition);
                 reader.TryReadLittleEndian(out long replayPosition);
-                Requests.Advance(answeredPosition, replayPosition);
+                OnCheckpoint(answeredPosition, replayPosition);
+                break;
+            case RelayFrame.Blocked:
+                reader.TryReadLittleEndian(out long commitIndex);
+                Requests.RaiseAfterIndex(commitIndex);
+                Attempts.OnProgress();
                 break;
             case RelayFrame.Authenticated or RelayFrame.AuthenticatedOperator:
                 Login = kind;

@@ -15,6 +15,6 @@ internal static partial class ProxyLog
     [LoggerMessage(
         403,
         LogLevel.Warning,
-        "Not repeating the {Protocol} request of {Client}: {NodeId} is the second leader lost with it in flight")]
+        "Not repeating the {Protocol} request of {Client}: {NodeId} is the third leader lost with it in flight")]
     public static partial void RequestNotRepeated(this ILogger logger, string protocol, string client, string nodeId);
 }

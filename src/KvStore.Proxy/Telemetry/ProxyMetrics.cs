@@ -1,15 +1,20 @@
 using System.Diagnostics.Metrics;
+using System.Text.Json;
 
 namespace KvStore.Proxy;
 
 /// <summary>A proxy's own metrics. The counters start at zero, so that an alert sees their first increase.</summary>
 internal sealed class ProxyMetrics
 {
+    private static readonly UnknownOutcomeReason[] Reasons = Enum.GetValues<UnknownOutcomeReason>();
+
+    private readonly long[] _redisUnknownOutcomes = new long[Reasons.Length];
+    private readonly long[] _httpUnknownOutcomes = new long[Reasons.Length];
     private long _redisClients;
     private long _redisMoves;
-    private long _redisUnknownOutcomes;
+    private long _redisRecoveries;
     private long _redisTimeouts;
-    private long _httpUnknownOutcomes;
+    private long _httpRecoveries;
     private long _httpTimeouts;
 
     public ProxyMetrics(IMeterFactory factory)
@@ -20,8 +25,13 @@ internal sealed class ProxyMetrics
         meter.CreateObservableCounter(
             "kvstore.proxy.redis.moves", () => _redisMoves, "{move}", "Redis connections that moved to a new leader.");
         meter.CreateObservableCounter(
+            "kvstore.proxy.recoveries",
+            () => ByProtocol(_redisRecoveries, _httpRecoveries),
+            "{recovery}",
+            "Redis connections and HTTP writes whose requests in doubt a leader has looked up in its log.");
+        meter.CreateObservableCounter(
             "kvstore.proxy.unknown_outcomes",
-            () => ByProtocol(_redisUnknownOutcomes, _httpUnknownOutcomes),
+            () => ByReason("redis", _redisUnknownOutcomes).Concat(ByReason("http", _httpUnknownOutcomes)),
             "{failure}",
             "Redis connections that were closed, and HTTP writes that failed, because the leader left them in doubt.");
         meter.CreateObservableCounter(
@@ -35,16 +45,28 @@ internal sealed class ProxyMetrics
 
     public void RecordRedisMove() => Interlocked.Increment(ref _redisMoves);
 
-    public void RecordRedisUnknownOutcome() => Interlocked.Increment(ref _redisUnknownOutcomes);
+    public void RecordRedisRecovery() => Interlocked.Increment(ref _redisRecoveries);
+
+    public void RecordRedisUnknownOutcome(UnknownOutcomeReason reason) =>
+        Interlocked.Increment(ref _redisUnknownOutcomes[(int)reason]);
 
     public void RecordRedisTimeout() => Interlocked.Increment(ref _redisTimeouts);
 
-    public void RecordHttpUnknownOutcome() => Interlocked.Increment(ref _httpUnknownOutcomes);
+    public void RecordHttpRecovery() => Interlocked.Increment(ref _httpRecoveries);
+
+    public void RecordHttpUnknownOutcome(UnknownOutcomeReason reason) =>
+        Interlocked.Increment(ref _httpUnknownOutcomes[(int)reason]);
 
     public void RecordHttpTimeout() => Interlocked.Increment(ref _httpTimeouts);
 
     private static Measurement<long>[] ByProtocol(long redis, long http) =>
         [ForProtocol("redis", redis), ForProtocol("http", http)];
+
+    private static IEnumerable<Measurement<long>> ByReason(string protocol, long[] counts) =>
+        Reasons.Select(reason => new Measurement<long>(
+            counts[(int)reason],
+            new KeyValuePair<string, object?>("kvstore.protocol", protocol),
+            new("kvstore.reason", JsonNamingPolicy.SnakeCaseLower.ConvertName($"{reason}"))));
 
     private static Measurement<long> ForProtocol(string protocol, long value) =>
         new(value, new KeyValuePair<string, object?>("kvstore.protocol", protocol));

@@ -11,6 +11,7 @@ internal sealed class Election(
     private readonly Dictionary<Peer, VoteResponse> _votes = [];
     private readonly List<GrantedLease> _previousLeases = []; // Of this node and its voters, when they voted.
     private TimeSpan _campaignDeadline;
+    private bool _followsPreVote;
     private long _highestPreVoteTerm; // Pre-vote responses report terms but do not change this node's term.
 
     /// <summary>When the campaign of this candidate is decided or times out.</summary>
@@ -111,7 +112,9 @@ internal sealed class Election(
             return true;
         }
 
-        var outstanding = state.Peers.Where(other => !_votes.ContainsKey(other));
+        // After a split vote, waiting for the failed leader's would prolong the failover.
+        var outstanding =
+            state.Peers.Where(other => !_votes.ContainsKey(other) && (!_followsPreVote || state.IsActive(other)));
         if (!state.Quorum.CanElect(granted.Concat(outstanding)))
         {
             AbandonCampaign();
@@ -133,8 +136,10 @@ internal sealed class Election(
     }
 
     /// <summary>Becomes a candidate in a new term, and requests votes once its own vote is persisted.</summary>
-    public void Campaign(long minTerm = 0)
+    /// <param name="followsPreVote">Whether the peers that are going to vote have just been heard from.</param>
+    public void Campaign(bool followsPreVote, long minTerm = 0)
     {
+        _followsPreVote = followsPreVote;
         var nextTerm = Math.Max(state.Term, _highestPreVoteTerm) + 1;
         BecomeFollower(Math.Max(nextTerm, minTerm));
         state.VoteFor(state.Options.NodeId);

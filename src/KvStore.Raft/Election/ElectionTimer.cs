@@ -4,10 +4,10 @@ namespace KvStore.Raft;
 internal sealed class ElectionTimer(RaftState state)
 {
     /// <summary>Replaces the longer election timeout when no leader is known or connected.</summary>
-    public static readonly TimeSpan NoLeaderTimeout = TimeSpan.FromSeconds(1.5);
+    public static readonly TimeSpan NoLeaderTimeout = RaftTimeouts.Min;
 
     /// <summary>The time between pre-vote rounds, and also the maximum jitter that is added to a timeout.</summary>
-    public static readonly TimeSpan PreVoteInterval = TimeSpan.FromSeconds(1);
+    public TimeSpan PreVoteInterval => state.Timeouts.Heartbeat;
 
     /// <summary>When the next round of pre-votes is due; null until the first timeout is scheduled.</summary>
     public TimeSpan? NextPreVoteAt { get; private set; }
@@ -30,7 +30,7 @@ internal sealed class ElectionTimer(RaftState state)
             // The preferred leader keeps sending pre-votes, to find out whether it could reach a majority as leader.
             if (!state.IsPreferredLeader)
             {
-                Reset(RaftState.ElectionTimeout);
+                Reset(state.Timeouts.Election);
             }
             else if (NextPreVoteAt > state.Now + PreVoteInterval)
             {

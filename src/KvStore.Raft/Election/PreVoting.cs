@@ -12,6 +12,8 @@ internal sealed class PreVoting(
     Membership membership,
     SnapshotTransfer snapshots)
 {
+    private static readonly TimeSpan MaxChunkInterval = TimeSpan.FromSeconds(2);
+
     private readonly Dictionary<Peer, PreVoteResult> _preVotes = [];
 
     // A pre-vote's request ID is this base plus the send time in milliseconds. The base is random, so that a response
@@ -25,7 +27,7 @@ internal sealed class PreVoting(
     public TimeSpan NextTimer => timer.NextPreVoteAt ?? state.Now;
 
     // Another fetch request would restart the snapshot, and a large snapshot would never complete.
-    private bool IsFetchingSnapshot => state.Now - snapshots.LastFetchedChunkAt < 2 * ElectionTimer.PreVoteInterval;
+    private bool IsFetchingSnapshot => state.Now - snapshots.LastFetchedChunkAt < MaxChunkInterval;
 
     // Rule 11: only the first node in NODES may campaign with nothing but a bootstrap configuration in its log.
     // Otherwise another node could activate that cluster while the first, having lost its disk, bootstraps a second.
@@ -187,7 +189,7 @@ internal sealed class PreVoting(
             // its log positions as ETags and tokens. The time in milliseconds exceeds all those terms, even if that
             // cluster was itself restored, and it differs between two restores of the same backup.
             var isRestored = state.LastIndex > 0;
-            election.Campaign(minTerm: isRestored ? state.WallClockMs : 0);
+            election.Campaign(followsPreVote: true, minTerm: isRestored ? state.WallClockMs : 0);
         }
     }
 
@@ -199,7 +201,7 @@ internal sealed class PreVoting(
         var granted = voters.FindAll(preVote => preVote.Response.IsGranted).ConvertAll(preVote => preVote.Peer);
         if (state.Quorum.CanElect(granted))
         {
-            election.Campaign();
+            election.Campaign(followsPreVote: true);
             return;
         }
 

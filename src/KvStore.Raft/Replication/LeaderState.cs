@@ -9,7 +9,6 @@ internal sealed class LeaderState(
     RaftState state, Membership membership, SnapshotTransfer snapshots, List<GrantedLease> previousLeases)
 {
     private static readonly TimeSpan QuorumLossTimeout = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan HeartbeatInterval = TimeSpan.FromSeconds(1);
 
     // A term starts with frequent heartbeats, from which the previous leader learns the outcome of its last writes.
     private static readonly TimeSpan InitialHeartbeatInterval = TimeSpan.FromMilliseconds(100);
@@ -229,7 +228,7 @@ internal sealed class LeaderState(
         if (isHeartbeatDue)
         {
             var isNewTerm = state.Now - _electedAt < InitialHeartbeatPeriod;
-            _nextHeartbeatAt = state.Now + (isNewTerm ? InitialHeartbeatInterval : HeartbeatInterval);
+            _nextHeartbeatAt = state.Now + (isNewTerm ? InitialHeartbeatInterval : state.Timeouts.Heartbeat);
             state.Clock.SlewTowards(EstimateWallClocks(), state.Now);
             membership.UpgradeFormat();
             if (HasCommittedInTerm)
@@ -268,5 +267,5 @@ internal sealed class LeaderState(
     // Not every node has responded to a new leader yet. Without this grace period the leader could report that it
     // lacks a majority, and its followers would immediately start another election.
     private bool IsPresumedActive(Peer peer) =>
-        state.IsActive(peer) || (peer.IsConnected && state.Now - _electedAt < RaftState.ResponseTimeout);
+        state.IsActive(peer) || (peer.IsConnected && state.Now - _electedAt < state.Timeouts.Inactivity);
 }

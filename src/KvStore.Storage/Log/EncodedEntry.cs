@@ -89,6 +89,7 @@ internal struct EncodedEntry
                 case (Entry.TimeMsFieldNumber << 3) | Varint:
                 case (Entry.FingerprintFieldNumber << 3) | Fixed64:
                 case (Entry.KeyOrderFieldNumber << 3) | LengthDelimited:
+                case (Entry.ReceiptFieldNumber << 3) | LengthDelimited:
                     break;
                 default:
                     return false;
@@ -107,6 +108,34 @@ internal struct EncodedEntry
             ? StateRow.Deletion(key, isExpiration) with { Index = entry.Index }
             : new StateRow(key, entry.Index, value, expiresAtMs, type);
         return !entry.Replaced.IsEmpty && !ElementRow.IsElementKey(key.Span);
+    }
+
+    /// <summary>Removes the first entry, ordinary or not, from an encoded <see cref="EntryBatch"/>.</summary>
+    /// <returns>The entry's <see cref="Entry.Receipt"/>, which may be empty.</returns>
+    public static ReadOnlySpan<byte> ReadReceipt(scoped ref ReadOnlySpan<byte> batch, out int writeQuorum)
+    {
+        var position = 1;
+        var end = (int)ReadVarint(batch, ref position) + position;
+        ReadOnlySpan<byte> receipt = default;
+        writeQuorum = 0;
+        while (position < end)
+        {
+            var tag = (int)ReadVarint(batch, ref position);
+            var number = (tag & 7) == Fixed64 ? sizeof(long) : (int)ReadVarint(batch, ref position);
+            if (tag == ((Entry.ReceiptFieldNumber << 3) | LengthDelimited))
+            {
+                receipt = batch.Slice(position, number);
+            }
+            else if (tag == ((Entry.WriteQuorumFieldNumber << 3) | Varint))
+            {
+                writeQuorum = number;
+            }
+
+            position += (tag & 7) is Fixed64 or LengthDelimited ? number : 0;
+        }
+
+        batch = batch[end..];
+        return receipt;
     }
 
     private static long ReadVarint(ReadOnlySpan<byte> bytes, ref int position)

@@ -29,9 +29,10 @@ public sealed partial class Entry
     /// <summary>The number of those rows that are top-level keys.</summary>
     public int KeyCount => Block?.KeyCount ?? (HasInlineMutation ? 1 : 0);
 
-    /// <summary>The approximate size of the entry's keys, values and events.</summary>
-    public int DataBytes =>
-        ListedMutations.Count == 0 ? Key.Length + Value.Length + PackedRows.Length + Events.Length : CalculateSize();
+    /// <summary>The approximate size of the entry's keys, values, events and receipt.</summary>
+    public int DataBytes => ListedMutations.Count == 0
+        ? Key.Length + Value.Length + PackedRows.Length + Events.Length + Receipt.Length
+        : CalculateSize();
 
     /// <summary>Whether the entry can change keys that it does not name, by flushing or swapping databases.</summary>
     public bool AffectsUnlistedKeys => DeletesAll || FindCatalog() is { HasNewAssignments: true };

@@ -1,7 +1,7 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// Copies a range of the log as it is stored, without decoding it. The reader owns a point-in-time view, so compaction
+/// Reads a range of the log as it is stored, without decoding it. The reader owns a point-in-time view, so compaction
 /// does not affect it. Any thread may use the reader, but only one at a time.
 /// </summary>
 public sealed class LogReader : IDisposable
@@ -58,6 +58,34 @@ public sealed class LogReader : IDisposable
             return !isLastRow;
         });
         return last ?? throw LogStore.CreateMissingEntryException(nextIndex);
+    }
+
+    /// <summary>Passes the receipt of each entry in the range that has one to a callback, in order.</summary>
+    /// <param name="visit">Receives the entry's index, its write quorum, and its <see cref="Entry.Receipt"/>.</param>
+    /// <exception cref="StorageException">The disk failed, or an entry is missing.</exception>
+    public void VisitReceipts(Action<long, int, ReadOnlySpan<byte>> visit)
+    {
+        var nextIndex = _firstIndex;
+        _log.Visit(LogStore.CreateLogKey(_firstIndex, 0), (key, batch) =>
+        {
+            var (index, _) = LogStore.DecodeLogKey(key);
+            for (; !batch.IsEmpty && index <= Math.Min(nextIndex, LastIndex); index++)
+            {
+                var receipt = EncodedEntry.ReadReceipt(ref batch, out var writeQuorum);
+                if (index == nextIndex && !receipt.IsEmpty)
+                {
+                    visit(index, writeQuorum, receipt);
+                }
+
+                nextIndex = Math.Max(nextIndex, index + 1);
+            }
+
+            return batch.IsEmpty && nextIndex <= LastIndex;
+        });
+        if (nextIndex <= LastIndex)
+        {
+            throw LogStore.CreateMissingEntryException(nextIndex);
+        }
     }
 
     /// <summary>Releases the point-in-time view.</summary>

@@ -21,6 +21,13 @@ public static class ApiHeaders
     /// </summary>
     public const string Proxy = "KvStore-Proxy";
 
+    /// <summary>The request header in which a proxy sends the formatted <c>RelayAttempt</c> of a write.</summary>
+    public const string Attempt = "KvStore-Attempt";
+
+    /// <summary>The response header by which a node tells what has become of an <see cref="Attempt"/>.</summary>
+    /// <remarks>Its value is one of the <see cref="AttemptOutcomes"/>.</remarks>
+    public const string AttemptOutcome = "KvStore-Attempt-Outcome";
+
     /// <summary>The response header by which a node tells a proxy that the client has authenticated.</summary>
     public const string Authenticated = "KvStore-Authenticated";
 

@@ -33,11 +33,23 @@ public enum RelayFrame : byte
     /// <summary>The payload of an earlier <see cref="Subscribed"/> frame that no longer applies.</summary>
     Unsubscribed = (byte)'N',
 
-    /// <summary>Final: the node does not lead, and no request after the last checkpoint has taken effect.</summary>
+    /// <summary>
+    /// The first unanswered request is blocked. The payload is a later <see cref="RelayAttempt.AfterIndex"/>, as
+    /// 8 bytes: the log will not keep the previous one for as long as a client can block.
+    /// </summary>
+    Blocked = (byte)'B',
+
+    /// <summary>Final: the node does not lead, and has executed no request after the last checkpoint.</summary>
     Detached = (byte)'X',
 
-    /// <summary>Final: the node does not lead, and a write after the last checkpoint may take effect.</summary>
+    /// <summary>Final: a write after the last checkpoint is logged, but the node cannot commit it.</summary>
     InDoubt = (byte)'?',
+
+    /// <summary>Final: the next request has been executed, but no receipt has its reply.</summary>
+    ReplyNotLogged = (byte)'R',
+
+    /// <summary>Final, in place of <see cref="Attached"/>: the receipts may be among the compacted entries.</summary>
+    LogCompacted = (byte)'K',
 
     /// <summary>Final: a command that restores the session has failed, for example because of a new password.</summary>
     NotRestored = (byte)'F',

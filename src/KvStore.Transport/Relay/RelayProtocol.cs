@@ -11,7 +11,11 @@ namespace KvStore.Transport;
 /// </para>
 /// <para>
 /// The frames tell the proxy which requests are answered and how to restore the session, so the proxy never parses a
-/// reply, and parses requests only after a failure. A <i>position</i> counts the bytes that the client has sent.
+/// reply, and parses requests only to reject them. A <i>position</i> counts the bytes that the client has sent.
+/// </para>
+/// <para>
+/// With a <see cref="RelayAttempt"/>, the proxy also acknowledges on the stream by how much the answered position has
+/// grown since the handshake. The node leaves the replies up to there out of its receipts.
 /// </para>
 /// </remarks>
 public static class RelayProtocol

@@ -48,7 +48,10 @@ public sealed class Tunnel(
     public TunnelLink Link => link;
 
     /// <summary>Whether <see cref="Open"/> can succeed.</summary>
-    public bool IsOpen => !Volatile.Read(ref _isDraining) && !Volatile.Read(ref _isClosed);
+    public bool IsOpen => !Volatile.Read(ref _isDraining) && !IsClosed;
+
+    /// <summary>Whether the connection has ended. This is true before any stream ends for that reason.</summary>
+    public bool IsClosed => Volatile.Read(ref _isClosed);
 
     /// <summary>Protects the tunnel and its streams. No reader or writer is called while it is held.</summary>
     internal Lock Gate { get; } = new();
@@ -274,6 +277,9 @@ public sealed class Tunnel(
                 break;
             case TunnelFrame.Credit when count > 0:
                 Find(streamId)?.OnCredit(count);
+                break;
+            case TunnelFrame.Acknowledge when count > 0:
+                Find(streamId)?.OnAcknowledged(count);
                 break;
             case TunnelFrame.End:
                 Find(streamId)?.OnEnd();

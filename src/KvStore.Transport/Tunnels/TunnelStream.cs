@@ -20,6 +20,7 @@ public sealed class TunnelStream
     private readonly SocketReader _input;
     private readonly SocketWriter _output;
     private readonly CancellationTokenSource _hungUp = new();
+    private long _acknowledged;
 
     // Protected by the tunnel's gate.
     private MemoryCharge _charge;
@@ -59,6 +60,9 @@ public sealed class TunnelStream
 
     /// <inheritdoc/>
     public long SentBytes => _output.SentBytes;
+
+    /// <summary>The sum of what the other side has passed to <see cref="Acknowledge"/>.</summary>
+    public long Acknowledged => Volatile.Read(ref _acknowledged);
 
     /// <summary>Whether the stream is in line for the tunnel's next batch. Only the tunnel uses it.</summary>
     internal bool IsWaitingForRoom { get; set; }
@@ -110,6 +114,22 @@ public sealed class TunnelStream
             var count = _credit == 0 ? 0 : _tunnel.WriteData(this, bytes[..Math.Min(bytes.Length, _credit)]);
             _credit -= count;
             return count > 0 ? count : -Linux.WouldBlock;
+        }
+    }
+
+    /// <summary>
+    /// Raises the other side's <see cref="Acknowledged"/>, before any data that is flushed later arrives there. What
+    /// it counts is up to the protocol on the stream.
+    /// </summary>
+    /// <param name="count">A positive number.</param>
+    public void Acknowledge(int count)
+    {
+        lock (_tunnel.Gate)
+        {
+            if (!_isClosed)
+            {
+                _tunnel.Write(TunnelFrame.Acknowledge, Id, count);
+            }
         }
     }
 
@@ -210,6 +230,8 @@ public sealed class TunnelStream
 
         Notify();
     }
+
+    internal void OnAcknowledged(int count) => Interlocked.Add(ref _acknowledged, count);
 
     /// <summary>Handles the end of the other side's data.</summary>
     internal void OnEnd()

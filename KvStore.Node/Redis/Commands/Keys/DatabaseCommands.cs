@@ -23,6 +23,19 @@ internal static class DatabaseCommands
         ? (int)number
         : throw new CommandException("ERR DB index is out of range");
 
+    /// <summary>Returns the database that a <c>SELECT</c> chooses, or null if the request fails.</summary>
+    public static int? TryGetSelected(Arguments request)
+    {
+        try
+        {
+            return ToDatabase(request.GetInteger(1));
+        }
+        catch (CommandException)
+        {
+            return null;
+        }
+    }
+
     /// <summary><c>SELECT index</c> inside <c>MULTI</c> or a script.</summary>
     private static Reply Select(Transaction txn, Arguments request)
     {

@@ -1,0 +1,17 @@
+namespace KvStore.Node.Execution;
+
+/// <summary>
+/// The part of a proxy's command that knows its reply. One of the methods is called when the command gets its place in
+/// the order, which is before any later command of its session does.
+/// </summary>
+internal interface IRelayedCommand
+{
+    /// <summary>The receipts of the attempt to which the command belongs.</summary>
+    ReceiptWriter Receipts { get; }
+
+    /// <summary>Returns the receipt for the entry with the writes of the latest run.</summary>
+    ByteString CreateReceipt();
+
+    /// <summary>Adds the reply of a command that logs nothing to <see cref="Receipts"/>.</summary>
+    void OnAnswered(WriteResult result);
+}

@@ -1,0 +1,50 @@
+namespace KvStore.Node.Execution;
+
+/// <summary>
+/// What a log entry says about the relayed request that wrote it, read in place from its encoding. The format is on
+/// disk and must not change: the session's ID and the request's position, 8 bytes each, and then any number of replies.
+/// A reply is the low 4 bytes of its request's position, its length in 4 bytes, and its RESP. All is little-endian.
+/// </summary>
+/// <remarks>A request's position is that of its end, in the bytes that the client has sent.</remarks>
+internal readonly ref struct Receipt(ReadOnlySpan<byte> bytes)
+{
+    public const int ReplyHeaderBytes = 2 * sizeof(int);
+
+    private const int HeaderBytes = 2 * sizeof(long);
+
+    private readonly ReadOnlySpan<byte> _bytes = bytes;
+
+    public long SessionId => BinaryPrimitives.ReadInt64LittleEndian(_bytes);
+
+    /// <summary>The session's requests up to this position have been executed.</summary>
+    public long Position => BinaryPrimitives.ReadInt64LittleEndian(_bytes[sizeof(long)..]);
+
+    /// <summary>The encoded replies to that request and to earlier ones, for <see cref="ReadReply"/>.</summary>
+    public ReadOnlySpan<byte> Replies => _bytes[HeaderBytes..];
+
+    public static ByteString Encode(long sessionId, long position, ReadOnlySpan<byte> replies = default)
+    {
+        var bytes = new byte[HeaderBytes + replies.Length];
+        BinaryPrimitives.WriteInt64LittleEndian(bytes, sessionId);
+        BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(sizeof(long)), position);
+        replies.CopyTo(bytes.AsSpan(HeaderBytes));
+        return UnsafeByteOperations.UnsafeWrap(bytes);
+    }
+
+    public static void WriteReplyHeader(Span<byte> destination, long position, int replyBytes)
+    {
+        BinaryPrimitives.WriteInt32LittleEndian(destination, (int)position);
+        BinaryPrimitives.WriteInt32LittleEndian(destination[sizeof(int)..], replyBytes);
+    }
+
+    /// <summary>Removes the first of the encoded replies, and returns its RESP.</summary>
+    /// <param name="nearPosition">Any position within 2 GiB of the reply's, which supplies the high bytes.</param>
+    public static ReadOnlySpan<byte> ReadReply(
+        scoped ref ReadOnlySpan<byte> replies, long nearPosition, out long position)
+    {
+        position = nearPosition + (BinaryPrimitives.ReadInt32LittleEndian(replies) - (int)nearPosition);
+        var reply = replies.Slice(ReplyHeaderBytes, BinaryPrimitives.ReadInt32LittleEndian(replies[sizeof(int)..]));
+        replies = replies[(ReplyHeaderBytes + reply.Length)..];
+        return reply;
+    }
+}

@@ -1,0 +1,203 @@
+using System.Runtime.InteropServices;
+using KvStore.Resp;
+using KvStore.Transport;
+
+namespace KvStore.Node.Execution;
+
+/// <summary>
+/// Collects the replies of one <see cref="RelayAttempt"/> that its proxy may not have received, until the next write
+/// takes them into the log. A read that preceded that write could not be executed again afterwards. Thread-safe.
+/// </summary>
+/// <remarks>
+/// Dropping a reply is always safe: a recovery that needs it then closes the client's connection.
+/// </remarks>
+/// <param name="account">Is charged for the replies; null for no limit.</param>
+internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account = null) : IDisposable
+{
+    /// <summary>
+    /// The size of the largest reply that a write logs for itself, and of all the others in its receipt. A higher value
+    /// makes a pipeline of large reads and writes replicate more; a lower one closes more connections in a failover.
+    /// </summary>
+    public const int MaxReplyBytes = 128 << 10;
+
+    // A reply occupies more memory than its RESP does. This keeps one that is far too large from being serialized.
+    private const int MaxReplyMemoryBytes = 8 * MaxReplyBytes;
+
+    private const int IdleBufferBytes = 1 << 10;
+
+    private readonly Lock _lock = new();
+    private ArrayBufferWriter<byte> _replies = new();
+    private MemoryCharge _charge = new(account, MemoryUse.Commands);
+    private bool _isDisposed;
+    private bool _wasUsed;
+
+    public RelayAttempt Attempt => attempt;
+
+    /// <summary>Whether the attempt may execute nothing more. Only the replication loop uses it.</summary>
+    public bool IsFenced { get; set; }
+
+    private Span<byte> Written => MemoryMarshal.AsMemory(_replies.WrittenMemory).Span;
+
+    /// <summary>Keeps the reply to a request that has logged nothing.</summary>
+    public void Add(long position, in Reply reply, bool isResp3)
+    {
+        lock (_lock)
+        {
+            Append(position, reply, isResp3);
+            if (_replies.WrittenCount > 2 * MaxReplyBytes)
+            {
+                DropOldest();
+            }
+        }
+    }
+
+    /// <summary>Returns the receipt for a write, with its reply and those that no earlier receipt has.</summary>
+    public ByteString CreateReceipt(long position, in Reply reply, bool isResp3)
+    {
+        lock (_lock)
+        {
+            DropOldest();
+            Append(position, reply, isResp3);
+            return TakeReceipt(position);
+        }
+    }
+
+    /// <summary>Returns a receipt that adds no reply.</summary>
+    public ByteString CreateReceipt(long position)
+    {
+        lock (_lock)
+        {
+            DropOldest();
+            return TakeReceipt(position);
+        }
+    }
+
+    /// <summary>Drops the oldest replies, as far as the proxy has received them.</summary>
+    public void Acknowledge(long answeredPosition)
+    {
+        lock (_lock)
+        {
+            ReadOnlySpan<byte> kept = Written;
+            for (var rest = kept; !rest.IsEmpty; kept = rest)
+            {
+                Receipt.ReadReply(ref rest, answeredPosition, out var position);
+                if (position > answeredPosition)
+                {
+                    break;
+                }
+            }
+
+            Keep(kept);
+        }
+    }
+
+    /// <summary>Frees a large buffer if no reply has been added since the previous call.</summary>
+    /// <remarks>The proxy acknowledges a reply only with the client's next request, which may never come.</remarks>
+    public void ReleaseIfUnused()
+    {
+        lock (_lock)
+        {
+            if (!_wasUsed && _replies.Capacity > IdleBufferBytes)
+            {
+                Release();
+            }
+
+            _wasUsed = false;
+        }
+    }
+
+    /// <summary>Ends the charge. The commands that are still in flight get their receipts all the same.</summary>
+    public void Dispose()
+    {
+        lock (_lock)
+        {
+            _isDisposed = true;
+            _charge.Set(0);
+        }
+    }
+
+    private void Append(long position, in Reply reply, bool isResp3)
+    {
+        if (reply.Text.Length > MaxReplyBytes || reply.EstimateMemoryBytes() > MaxReplyMemoryBytes)
+        {
+            return;
+        }
+
+        _wasUsed = true;
+        var start = _replies.WrittenCount;
+        _replies.GetSpan(Receipt.ReplyHeaderBytes);
+        _replies.Advance(Receipt.ReplyHeaderBytes);
+        reply.WriteTo(_replies, isResp3);
+        var replyBytes = _replies.WrittenCount - start - Receipt.ReplyHeaderBytes;
+        Receipt.WriteReplyHeader(Written[start..], position, replyBytes);
+        if (replyBytes > MaxReplyBytes)
+        {
+            Truncate(start);
+        }
+
+        if (!_isDisposed && !_charge.TrySet(_replies.Capacity))
+        {
+            Release();
+        }
+    }
+
+    // Within one long pipeline the proxy acknowledges nothing, although it has probably received these.
+    private void DropOldest()
+    {
+        ReadOnlySpan<byte> kept = Written;
+        while (kept.Length > MaxReplyBytes + Receipt.ReplyHeaderBytes)
+        {
+            Receipt.ReadReply(ref kept, nearPosition: 0, out _);
+        }
+
+        Keep(kept);
+    }
+
+    private void Keep(ReadOnlySpan<byte> newest)
+    {
+        if (newest.Length < _replies.WrittenCount)
+        {
+            newest.CopyTo(Written);
+            Truncate(newest.Length);
+        }
+    }
+
+    // A later request can get its reply while the write is in flight. That reply waits for the next receipt.
+    private ByteString TakeReceipt(long position)
+    {
+        List<byte>? later = null;
+        var takenBytes = 0;
+        for (ReadOnlySpan<byte> rest = Written; !rest.IsEmpty;)
+        {
+            var encoded = rest;
+            Receipt.ReadReply(ref rest, position, out var replyPosition);
+            encoded = encoded[..^rest.Length];
+            if (replyPosition > position)
+            {
+                (later ??= []).AddRange(encoded);
+            }
+            else
+            {
+                encoded.CopyTo(Written[takenBytes..]);
+                takenBytes += encoded.Length;
+            }
+        }
+
+        var receipt = Receipt.Encode(attempt.SessionId, position, Written[..takenBytes]);
+        Truncate(0);
+        _replies.Write(CollectionsMarshal.AsSpan(later));
+        return receipt;
+    }
+
+    private void Truncate(int length)
+    {
+        _replies.ResetWrittenCount(); // This keeps the content.
+        _replies.Advance(length);
+    }
+
+    private void Release()
+    {
+        _replies = new ArrayBufferWriter<byte>();
+        _charge.Set(0);
+    }
+}

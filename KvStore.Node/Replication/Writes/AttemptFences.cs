@@ -1,0 +1,70 @@
+using KvStore.Node.Execution;
+using KvStore.Node.Runtime;
+using KvStore.Transport;
+
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// Keeps an attempt that its proxy has given up from writing. Its requests may still be queued here, or delayed in the
+/// network, while the next attempt sends them again. Used only on the replication loop, except where noted.
+/// </summary>
+/// <remarks>An attempt can write only in its own term, so only a recovery within that term needs a fence.</remarks>
+internal sealed class AttemptFences(RaftStatus raft, ClusterTime clock)
+{
+    private const int MaxCount = 100_000;
+
+    // Far longer than TCP retransmits a request. A connection that is still open is closed within seconds.
+    private static readonly TimeSpan Retention = TimeSpan.FromHours(1);
+    private static readonly TimeSpan CleanupInterval = TimeSpan.FromMinutes(1);
+
+    // By session: the first attempt that may write, and when the fence was set.
+    private readonly ConcurrentDictionary<long, (long Number, TimeSpan SetAt)> _fences = [];
+    private int _count; // Cheaper than the dictionary's.
+    private long _term;
+    private TimeSpan _nextCleanupAt;
+
+    /// <summary>Returns whether a command of an attempt may be sequenced. Once false, it stays false.</summary>
+    public bool Admits(ReceiptWriter receipts)
+    {
+        var attempt = receipts.Attempt;
+        receipts.IsFenced |= attempt.Term != raft.Term || (_count > 0 && IsSuperseded(attempt));
+        return !receipts.IsFenced;
+    }
+
+    /// <summary>Returns whether a later attempt of the session has arrived. Thread-safe.</summary>
+    public bool IsSuperseded(RelayAttempt attempt) =>
+        _fences.TryGetValue(attempt.SessionId, out var fence) && attempt.Number < fence.Number;
+
+    /// <summary>Refuses the commands of the session's earlier attempts from now on.</summary>
+    /// <returns>False if there are too many fences, so that the attempt must not proceed.</returns>
+    public bool TryFenceBefore(RelayAttempt attempt)
+    {
+        if (_term != raft.Term || clock.Elapsed >= _nextCleanupAt)
+        {
+            RemoveObsolete();
+        }
+
+        var isNew = !_fences.ContainsKey(attempt.SessionId);
+        if (isNew ? _count == MaxCount : IsSuperseded(attempt))
+        {
+            return false;
+        }
+
+        _fences[attempt.SessionId] = (attempt.Number, clock.Elapsed);
+        _count += isNew ? 1 : 0;
+        return true;
+    }
+
+    private void RemoveObsolete()
+    {
+        var oldestKept = _term == raft.Term ? clock.Elapsed - Retention : TimeSpan.MaxValue;
+        foreach (var fence in _fences.Where(fence => fence.Value.SetAt < oldestKept))
+        {
+            _fences.TryRemove(fence);
+            _count--;
+        }
+
+        _term = raft.Term;
+        _nextCleanupAt = clock.Elapsed + CleanupInterval;
+    }
+}

@@ -1,0 +1,54 @@
+using Google.Protobuf;
+using KvStore.Node.Execution;
+using KvStore.Resp;
+using KvStore.Transport;
+
+namespace KvStore.Tests.Proxy;
+
+/// <summary>Tests which replies a write takes into the log.</summary>
+public sealed class ReceiptWriterTests : IDisposable
+{
+    private readonly ReceiptWriter _writer = new(new RelayAttempt(SessionId: 7, Number: 1, Term: 1));
+
+    public void Dispose() => _writer.Dispose();
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(uint.MaxValue - 2)]
+    public void A_receipt_has_the_unacknowledged_replies_up_to_its_write(long start)
+    {
+        Array.ForEach([1, 2, 4], offset => _writer.Add(start + offset, Reply.Ok, isResp3: false));
+        _writer.Acknowledge(start + 1);
+
+        Assert.Equal([start + 2, start + 3], GetPositions(_writer.CreateReceipt(start + 3, Reply.Ok, isResp3: false)));
+        Assert.Equal([start + 4, start + 5], GetPositions(_writer.CreateReceipt(start + 5, Reply.Ok, isResp3: false)));
+    }
+
+    [Fact]
+    public void A_long_pipeline_keeps_its_latest_replies()
+    {
+        const int Count = 1_000;
+        for (var position = 1; position < Count; position++)
+        {
+            _writer.Add(position, new byte[1_000], isResp3: false);
+        }
+
+        var positions = GetPositions(_writer.CreateReceipt(Count, Reply.Ok, isResp3: false));
+
+        Assert.InRange(positions.Count, 100, 2 + (ReceiptWriter.MaxReplyBytes / 1_000));
+        Assert.Equal(Enumerable.Range(1, Count).TakeLast(positions.Count).Select(number => (long)number), positions);
+    }
+
+    private static List<long> GetPositions(ByteString encoded)
+    {
+        var receipt = new Receipt(encoded.Span);
+        var positions = new List<long>();
+        for (var replies = receipt.Replies; !replies.IsEmpty;)
+        {
+            Receipt.ReadReply(ref replies, receipt.Position, out var position);
+            positions.Add(position);
+        }
+
+        return positions;
+    }
+}

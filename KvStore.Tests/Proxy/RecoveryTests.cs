@@ -1,0 +1,223 @@
+using System.Net;
+using KvStore.Node.Execution;
+using KvStore.Node.Replication;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace KvStore.Tests.Proxy;
+
+/// <summary>Requests that are in flight when the proxy loses its leader get their true replies, exactly once.</summary>
+public sealed class RecoveryTests
+{
+    public enum Loss
+    {
+        Crash,
+        Silence,
+        BrokenLink,
+    }
+
+    public static TheoryData<Loss> Losses => [.. Enum.GetValues<Loss>()];
+
+    [Theory]
+    [MemberData(nameof(Losses))]
+    public async Task Executed_requests_get_the_replies_that_were_lost(Loss loss)
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var reader = await test.ConnectAsync(
+            "SET city Soroca", "RPUSH jobs a b", "XADD s 1 f v", "XGROUP CREATE s g 0");
+        var writer = await test.ConnectAsync("PING");
+        var pipeliner = await test.ConnectAsync("SET p old");
+        var committer = await test.ConnectAsync("MULTI", "INCR m");
+        var scripter = await test.ConnectAsync("HELLO 3");
+        var worker = await test.ConnectAsync("PING");
+        var consumer = await test.ConnectAsync("PING");
+        var silent = await test.ConnectAsync("PING");
+
+        test.SilenceLeader();
+        await reader.SendPipelineAsync("GET city");
+        await writer.SendPipelineAsync("INCR n");
+        await pipeliner.SendPipelineAsync(
+            "GET p", "DBSIZE x", "SETNX p no", "GETDEL p", "EXISTS p", "NOSUCH", "LPOP none", "SET p new", "GET p");
+        await committer.SendPipelineAsync("INCR m", "EXEC");
+        await scripter.SendPipelineAsync("EVAL \"return {map={n=redis.call('INCR', 'lua')}}\" 0");
+        await worker.SendPipelineAsync("BRPOP jobs 0");
+        await consumer.SendPipelineAsync("XREADGROUP GROUP g c BLOCK 0 STREAMS s >");
+        await silent.SendPipelineAsync("CLIENT REPLY OFF", "INCR quiet", "CLIENT REPLY ON", "INCR quiet");
+        await test.WaitForReplyAsync("MGET n p m lua quiet", "*5 $1 1 $3 new $1 2 $1 1 $1 2");
+        await test.WaitForReplyAsync("LLEN jobs", ":1");
+        await test.WaitForReplyAsync("XPENDING s g", "*4 :1 $3 1-0 $3 1-0 *1 *2 $1 c $1 1");
+        await LoseAsync(test, loss);
+
+        Assert.Equal("$6 Soroca", await reader.ReadReplyAsync());
+        Assert.Equal(":1", await writer.ReadReplyAsync());
+        Assert.Matches(
+            @"^\$3 old;-ERR wrong[^;]*;:0;\$3 old;:0;-ERR unknown[^;]*;\$-1;\+OK;\$3 new$",
+            string.Join(';', await pipeliner.ReadRepliesAsync(9)));
+        Assert.Equal(["+QUEUED", "*2 :1 :2"], await committer.ReadRepliesAsync(2));
+        Assert.Equal("%1 $1 n :1", await scripter.ReadReplyAsync());
+        Assert.Equal("*2 $4 jobs $1 b", await worker.ReadReplyAsync());
+        Assert.Equal("*1 *2 $1 s *1 *2 $3 1-0 *2 $1 f $1 v", await consumer.ReadReplyAsync());
+        Assert.Equal(["+OK", ":2"], await silent.ReadRepliesAsync(2));
+        Assert.Equal("*5 $1 1 $3 new $1 2 $1 1 $1 2", await committer.ExecuteAsync("MGET n p m lua quiet"));
+        Assert.Equal(":1", await worker.ExecuteAsync("LLEN jobs"));
+        await test.Proxy.WaitForMetricAsync("recoveries.*redis", 8);
+    }
+
+    [Theory]
+    [MemberData(nameof(Losses))]
+    public async Task Unserved_blocking_commands_keep_waiting(Loss loss)
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var worker = await test.ConnectAsync("PING");
+        var consumer = await test.ConnectAsync("XGROUP CREATE s g 0 MKSTREAM");
+
+        test.SilenceLeader();
+        await worker.SendPipelineAsync("INCR n", "BRPOP jobs 0", "INCR n");
+        await test.WaitForBlockedClientAsync();
+        await consumer.SendPipelineAsync("XINFO CONSUMERS s g", "XREADGROUP GROUP g c BLOCK 0 STREAMS s >");
+        await test.WaitForReplyAsync("EVAL \"return #redis.call('XINFO', 'CONSUMERS', 's', 'g')\" 0", ":1");
+        await LoseAsync(test, loss);
+
+        Assert.Equal(":1", await worker.ReadReplyAsync());
+        Assert.Equal("*0", await consumer.ReadReplyAsync());
+        await test.ConnectAsync("RPUSH jobs a", "XADD s 1 f v");
+        Assert.Equal(["*2 $4 jobs $1 a", ":2"], await worker.ReadRepliesAsync(2));
+        Assert.Equal("*1 *2 $1 s *1 *2 $3 1-0 *2 $1 f $1 v", await consumer.ReadReplyAsync());
+    }
+
+    [Fact]
+    public async Task The_session_is_left_as_the_recovered_requests_have_changed_it()
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var client = await test.ConnectAsync("ACL SETUSER ada on >secret ~* +@all");
+        var selecting = await test.ConnectAsync("WATCH w");
+        var watching = await test.ConnectAsync("PING");
+        var caching = await test.ConnectAsync("HELLO 3", "CLIENT TRACKING ON");
+
+        test.SilenceLeader();
+        await client.SendPipelineAsync("AUTH ada secret", "SELECT 1", "CLIENT SETNAME worker", "INCR n", "SWAPDB 5 6");
+        await selecting.SendPipelineAsync("MULTI", "INCR a", "SELECT 2", "INCR b", "EXEC");
+        await watching.SendPipelineAsync("WATCH w", "GET w", "INCR c");
+        await caching.SendPipelineAsync("GET cached", "INCR d");
+        await test.WaitForReplyAsync("EXISTS a c d", ":3");
+        await test.WaitForReplyAsync("EVAL \"redis.call('SELECT', 1) return redis.call('EXISTS', 'n')\" 0", ":1");
+        await test.CrashLeaderAsync();
+
+        Assert.Equal(["+OK", "+OK", "+OK", ":1", "+OK"], await client.ReadRepliesAsync(5));
+        Assert.Matches("name=worker .* db=1 .* user=ada ", await client.ExecuteAsync("CLIENT INFO"));
+        Assert.Equal("*3 :1 +OK :1", (await selecting.ReadRepliesAsync(5))[^1]);
+        Assert.Equal("*1 :2", (await selecting.ExecutePipelineAsync("MULTI", "INCR b", "EXEC"))[^1]);
+        Assert.Equal(["+OK", "$-1", ":1"], await watching.ReadRepliesAsync(3));
+        Assert.Equal("*-1", (await watching.ExecutePipelineAsync("MULTI", "SET w 1", "EXEC"))[^1]);
+
+        // The next leader does not know that the client has cached the key.
+        while (await caching.ReadReplyAsync() is var reply && reply != ":1")
+        {
+            Assert.NotNull(reply);
+        }
+
+        Assert.Equal(">2 $10 invalidate _", await caching.ReadReplyAsync());
+    }
+
+    [Theory]
+    [InlineData(Loss.Crash)]
+    [InlineData(Loss.BrokenLink)]
+    public async Task A_message_is_not_published_twice(Loss loss)
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var subscriber = await test.ConnectToNodeAsync("follower2");
+        await subscriber.ExecuteAsync("SUBSCRIBE news");
+        var publisher = await test.ConnectAsync("PING");
+
+        test.SilenceLeader();
+        await publisher.SendPipelineAsync("PUBLISH news first", "INCR n", "PUBLISH news second");
+        Assert.EndsWith(" first", await subscriber.ReadReplyAsync(), StringComparison.Ordinal);
+        Assert.EndsWith(" second", await subscriber.ReadReplyAsync(), StringComparison.Ordinal);
+        await LoseAsync(test, loss);
+
+        Assert.Equal([":0", ":1", ":0"], await publisher.ReadRepliesAsync(3));
+        await publisher.ExecuteAsync("PUBLISH news third");
+        Assert.EndsWith(" third", await subscriber.ReadReplyAsync(), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("GETDEL large")]
+    [InlineData("GET large;DEL large")]
+    [InlineData("MULTI;DEL large;CLIENT SETNAME late;EXEC")]
+    [InlineData("MULTI;ACL SETUSER ada on;EXEC")]
+    public async Task A_reply_that_was_not_logged_closes_the_connection_after_the_earlier_ones(string requests)
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var client = await test.ConnectAsync($"SETRANGE large {ReceiptWriter.MaxReplyBytes} x");
+
+        test.SilenceLeader();
+        await client.SendPipelineAsync(["INCR n", .. requests.Split(';'), "INCR n"]);
+        await test.WaitForReplyAsync("GET n", "$1 2");
+        await test.CrashLeaderAsync();
+
+        Assert.Equal(":1", await client.ReadReplyAsync());
+        var answeredCount = 0;
+        while (await client.ReadReplyAsync() is { } reply)
+        {
+            Assert.Equal(requests.Split(';')[answeredCount++] == "MULTI" ? "+OK" : "+QUEUED", reply);
+        }
+
+        await test.Proxy.WaitForMetricAsync("unknown_outcomes.*redis.*reply_not_logged", 1);
+        Assert.Equal("$1 2", await (await test.ConnectAsync()).ExecuteAsync("GET n"));
+    }
+
+    [Fact]
+    public async Task Without_a_leader_a_write_in_doubt_gets_no_error_that_denies_it()
+    {
+        await using var test = await RelayScenario.StartAsync(proxySettings: new() { ["LEADER_TIMEOUT_MS"] = "2000" });
+        var client = await test.ConnectAsync("PING");
+        test.SilenceLeader();
+        await client.SendPipelineAsync("INCR n");
+        var write = test.Proxy.Client.PutKeyAsync("city", "Soroca");
+        await test.WaitForReplyAsync("EXISTS n", ":1");
+
+        await test.DisconnectLeaderAsync();
+
+        Assert.Null(await client.ReadReplyAsync());
+        (await write).AssertProblem(HttpStatusCode.ServiceUnavailable);
+        await test.Proxy.WaitForMetricAsync("unknown_outcomes.*redis.*no_leader", 1);
+    }
+
+    [Fact]
+    public async Task A_read_that_the_proxy_has_received_is_not_logged()
+    {
+        await using var test = await RelayScenario.StartAsync();
+        await test.ConnectAsync("SETRANGE large 10000 x", "GET large", "INCR n");
+
+        var entry = await test.Cluster.Leader.Services.GetRequiredService<ReplicationLoop>()
+            .QueryAsync(replica => replica.Store.ReadEntry(replica.Raft.LastIndex)!);
+
+        Assert.InRange(entry.Receipt.Length, 1, 40);
+    }
+
+    [Theory]
+    [MemberData(nameof(Losses))]
+    public async Task An_HTTP_write_gets_the_response_that_was_lost(Loss loss)
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var version = (await test.Proxy.Client.PutKeyAsync("city", "Soroca")).AssertOk().GetInt64("version");
+
+        test.SilenceLeader();
+        var delete = test.Proxy.Client.RequestAsync(HttpMethod.Delete, "/keys/city");
+        await test.WaitForReplyAsync("EXISTS city", ":0");
+        await LoseAsync(test, loss);
+
+        Assert.Equal(version + 1, (await delete).AssertOk().GetInt64("version"));
+        await test.Proxy.WaitForMetricAsync("recoveries.*http", 1);
+    }
+
+    private static Task LoseAsync(RelayScenario test, Loss loss)
+    {
+        if (loss == Loss.BrokenLink)
+        {
+            test.ResetLinks();
+            return Task.CompletedTask;
+        }
+
+        return loss == Loss.Crash ? test.CrashLeaderAsync() : test.TransferLeadershipAsync("follower1");
+    }
+}

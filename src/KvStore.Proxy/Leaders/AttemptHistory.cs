@@ -1,0 +1,69 @@
+using System.Security.Cryptography;
+using KvStore.Transport;
+
+namespace KvStore.Proxy;
+
+/// <summary>
+/// Numbers the <see cref="RelayAttempt"/>s of one Redis connection or HTTP request, and remembers whether an earlier
+/// one has left requests in doubt.
+/// </summary>
+internal sealed class AttemptHistory
+{
+    /// <summary>
+    /// How many leaders may be lost with the same request in flight. The request may be what stops them, and must not
+    /// stop one node after another. With fewer, a failure during the recovery would reach the client.
+    /// </summary>
+    public const int MaxLostLeaders = 3;
+
+    private long? _sessionId;
+    private long _number;
+    private long _inDoubtTerm;
+    private bool _hasReceipts = true; // Whether every leader that has left requests in doubt logs receipts.
+    private long _lastLostTerm;
+    private int _lostLeaderCount;
+
+    /// <summary>Whether an unanswered request may have taken effect.</summary>
+    public bool IsInDoubt => _inDoubtTerm > 0;
+
+    /// <summary>Returns whether a leader can be sent the unanswered requests without executing one twice.</summary>
+    public bool CanContinueOn(Leader leader) => !IsInDoubt || (_hasReceipts && leader.LogsReceipts);
+
+    /// <summary>Starts an attempt. Returns null if the leader's release has no use for one.</summary>
+    /// <param name="afterIndex">See <see cref="RelayAttempt.AfterIndex"/>.</param>
+    public RelayAttempt? StartAttempt(Leader leader, long afterIndex) => leader.LogsReceipts
+        ? new RelayAttempt(_sessionId ??= CreateSessionId(), ++_number, leader.Term, _inDoubtTerm, afterIndex)
+        : null;
+
+    /// <summary>Notes that a leader may have logged an unanswered request.</summary>
+    public void OnInDoubt(Leader leader)
+    {
+        _inDoubtTerm = Math.Max(_inDoubtTerm, leader.Term);
+        _hasReceipts &= leader.LogsReceipts;
+    }
+
+    /// <summary>Notes that no request is in doubt any more.</summary>
+    public void OnResolved() => _inDoubtTerm = 0;
+
+    /// <summary>Counts a leader that has left without a word. One that outlives its connection counts once.</summary>
+    /// <returns>False if the requests must not be sent again.</returns>
+    public bool TryOutlive(Leader leader)
+    {
+        _lostLeaderCount += leader.Term == _lastLostTerm ? 0 : 1;
+        _lastLostTerm = leader.Term;
+        return _lostLeaderCount < MaxLostLeaders;
+    }
+
+    /// <summary>Notes that a leader has survived the request with which the earlier ones were lost.</summary>
+    public void OnProgress()
+    {
+        _lostLeaderCount = 0;
+        _lastLostTerm = 0;
+    }
+
+    private static long CreateSessionId()
+    {
+        Span<byte> bytes = stackalloc byte[sizeof(long)];
+        RandomNumberGenerator.Fill(bytes);
+        return BitConverter.ToInt64(bytes) & long.MaxValue;
+    }
+}

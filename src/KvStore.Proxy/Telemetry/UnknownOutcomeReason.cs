@@ -1,0 +1,29 @@
+namespace KvStore.Proxy;
+
+/// <summary>Why a proxy could not tell a client what has become of its request.</summary>
+internal enum UnknownOutcomeReason
+{
+    /// <summary>No leader that could commit was reached within <see cref="ProxyOptions.LeaderTimeout"/>.</summary>
+    NoLeader,
+
+    /// <summary>The log no longer reaches back to when the request was sent.</summary>
+    LogCompacted,
+
+    /// <summary>The request has taken effect, but its reply was too large for a receipt.</summary>
+    ReplyNotLogged,
+
+    /// <summary>The client has received a part of a large reply.</summary>
+    PartialReply,
+
+    /// <summary>The proxy lacked the memory to keep the request.</summary>
+    RequestNotKept,
+
+    /// <summary>Too many leaders were lost with the request in flight.</summary>
+    RepeatedLoss,
+
+    /// <summary>The request is an administrative one, or a leader's release has no receipts.</summary>
+    Unsupported,
+
+    /// <summary>The next leader has refused the client, for example because its password has changed.</summary>
+    Refused,
+}

@@ -67,7 +67,7 @@ internal sealed class Replica
         Policies = new ReplicaPolicies(options, store, RaftNode, Alarms);
         var appender = new LogAppender(options, store, RaftNode, Commands.Blocked, _writes, Clock);
         Fences = new AttemptFences(Raft, Clock);
-        Recovery = new SessionRecovery(store, Raft, Fences, _reads, Clock, options.WriteTimeout, _inbox.RunOnWorker);
+        Recovery = new SessionRecovery(store, Raft, Fences, _reads, Clock, _inbox.RunOnWorker);
         _proposer = new Proposer(
             options, store, Raft, Commands, _scheduler, Executor, appender, _reads, Fences, Quota, Clock);
         Comparison = new StateComparison(

@@ -1,6 +1,7 @@
 using System.Net;
 using KvStore.Node.Execution;
 using KvStore.Node.Replication;
+using KvStore.Transport;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Proxy;
@@ -144,10 +145,13 @@ public sealed class RecoveryTests
     [InlineData("GET large;DEL large")]
     [InlineData("MULTI;DEL large;CLIENT SETNAME late;EXEC")]
     [InlineData("MULTI;ACL SETUSER ada on;EXEC")]
-    public async Task A_reply_that_was_not_logged_closes_the_connection_after_the_earlier_ones(string requests)
+    [InlineData("ACL GENPASS")]
+    [InlineData("AUTH bob old;ACL SETUSER bob resetpass >new")]
+    public async Task A_reply_that_cannot_be_recovered_closes_the_connection_after_the_earlier_ones(string requests)
     {
         await using var test = await RelayScenario.StartAsync();
-        var client = await test.ConnectAsync($"SETRANGE large {ReceiptWriter.MaxReplyBytes} x");
+        var client = await test.ConnectAsync(
+            $"SETRANGE large {ReceiptWriter.MaxReplyBytes} x", "ACL SETUSER bob on >old ~* +@all");
 
         test.SilenceLeader();
         await client.SendPipelineAsync(["INCR n", .. requests.Split(';'), "INCR n"]);
@@ -173,13 +177,25 @@ public sealed class RecoveryTests
         test.SilenceLeader();
         await client.SendPipelineAsync("INCR n");
         var write = test.Proxy.Client.PutKeyAsync("city", "Soroca");
-        await test.WaitForReplyAsync("EXISTS n", ":1");
+        await test.WaitForReplyAsync("EXISTS n city", ":2");
 
         await test.DisconnectLeaderAsync();
 
         Assert.Null(await client.ReadReplyAsync());
-        (await write).AssertProblem(HttpStatusCode.ServiceUnavailable);
+        Assert.Equal("unknown", (await write).AssertProblem(HttpStatusCode.ServiceUnavailable).GetString("outcome"));
         await test.Proxy.WaitForMetricAsync("unknown_outcomes.*redis.*no_leader", 1);
+    }
+
+    [Fact]
+    public async Task Only_a_proxy_may_ask_for_a_recovery()
+    {
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 1, Secret = new string('s', 32) });
+        using var request = new HttpRequestMessage(HttpMethod.Delete, "/keys/city");
+        request.Headers.Add(ApiHeaders.Attempt, new RelayAttempt(1, 2, Term: 1, LostTerm: 1).Format());
+
+        using var response = await cluster.Leader.Client.SendAsync(request);
+
+        Assert.Equal(HttpStatusCode.Forbidden, response.StatusCode);
     }
 
     [Fact]

@@ -49,6 +49,28 @@ public sealed class KeyCacheTests
     }
 
     [Fact]
+    public void Missing_keys_that_are_not_read_again_take_only_a_small_part_of_the_cache()
+    {
+        const int MaxBytes = 1 << 20;
+        var cache = new KeyCache(MaxBytes, shardCount: 4);
+        var missing = new ReadResult(null, new LogPosition(1, 1));
+        var (existing, popular) = (CreateKey(0), CreateKey(1));
+        cache.Put(existing.Key, existing.Hash, CreateRow(1, 10));
+        cache.Put(popular.Key, popular.Hash, missing);
+
+        for (var number = 2; number < 50_000; number++)
+        {
+            var (key, hash) = CreateKey(number);
+            cache.Put(key, hash, missing);
+
+            Assert.True(cache.TryRead(popular.Key, popular.Hash, out _));
+            Assert.InRange(cache.Bytes, 0, MaxBytes / 6);
+        }
+
+        Assert.True(cache.TryRead(existing.Key, existing.Hash, out _));
+    }
+
+    [Fact]
     public async Task Readers_never_see_a_torn_or_an_outdated_row()
     {
         const int MaxBytes = 8_000;

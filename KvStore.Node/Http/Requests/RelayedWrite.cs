@@ -1,3 +1,4 @@
+using KvStore.Node.Configuration;
 using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Transport;
@@ -15,10 +16,25 @@ internal sealed class RelayedWrite(RelayAttempt attempt, HttpResponse response) 
     public ReceiptWriter Receipts { get; } = new(attempt);
 
     /// <summary>Reads a request's attempt. Returns null if it has none.</summary>
-    public static RelayedWrite? Read(HttpContext context) =>
-        RelayAttempt.TryParse((string?)context.Request.Headers[ApiHeaders.Attempt]) is { } attempt
-            ? new RelayedWrite(attempt, context.Response)
-            : null;
+    /// <exception cref="ApiException">403: only a proxy may ask for a recovery, which reads the log.</exception>
+    public static RelayedWrite? Read(HttpContext context)
+    {
+        if (RelayAttempt.TryParse((string?)context.Request.Headers[ApiHeaders.Attempt]) is not { } attempt)
+        {
+            return null;
+        }
+
+        if (attempt.NeedsRecovery
+            && !context.GetTicket().IsFromTrustedProxy
+            && context.RequestServices.GetRequiredService<NodeOptions>().PeerToken is not null)
+        {
+            throw new ApiException(new ApiProblem(
+                StatusCodes.Status403Forbidden,
+                $"{ApiHeaders.Attempt} is for proxies that have the cluster's credentials. Remove the header."));
+        }
+
+        return new RelayedWrite(attempt, context.Response);
+    }
 
     /// <summary>Looks for the receipt of an earlier attempt, and tells the proxy the outcome of that search.</summary>
     public async Task<RecoveryResult> RecoverAsync(ReplicationLoop loop)

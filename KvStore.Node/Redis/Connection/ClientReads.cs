@@ -41,7 +41,7 @@ internal sealed class ClientReads(RedisConnection connection)
         connection.Calls.RecordLookups(txn.Lookups);
         if (txn.HasRead && Confirm(ticket, txn.ReadPosition) is { } confirmation)
         {
-            var detached = read.Reply.DetachFrom(request.Raw.Span).DetachFrom(values.Used);
+            var detached = Detach(read.Reply);
 
             // If a later write of this term is committed, no other leader had been elected when the read ran.
             connection.Relay?.Record(detached, connection.Calls.Current, connection.Replies.IsResp3);
@@ -50,10 +50,12 @@ internal sealed class ClientReads(RedisConnection connection)
         else
         {
             var isWrittenAtOnce = !connection.Replies.HasPending && read.Reply.Publications is null;
-            connection.Replies.Add(isWrittenAtOnce ? read.Reply : read.Reply.DetachFrom(values.Used));
+            connection.Replies.Add(isWrittenAtOnce ? read.Reply : Detach(read.Reply));
         }
 
         return ValueTask.CompletedTask;
+
+        Reply Detach(in Reply reply) => reply.DetachFrom(request.Raw.Span).DetachFrom(values.Used);
     }
 
     /// <summary>Serves a read on whichever thread it needs. No later command of the client may be in flight.</summary>

@@ -119,21 +119,10 @@ internal sealed class RelayAttachment(
 
         if (connection.Multi is null ? !RelayedSession.IsSessionCommand(command) : isExec)
         {
-            FailIfRecovering();
+            session.FailIfRecovering();
         }
 
         return false;
-    }
-
-    /// <summary>Ends the session if its client would get a wrong reply to a request that has been executed.</summary>
-    /// <exception cref="LeadershipLostException">The session is over.</exception>
-    public void FailIfRecovering()
-    {
-        if (session.IsRecovering)
-        {
-            session.RecoveryFailure = RelayFrame.ReplyNotLogged;
-            throw new LeadershipLostException();
-        }
     }
 
     /// <summary>
@@ -190,7 +179,12 @@ internal sealed class RelayAttachment(
     /// <param name="disconnectsClient">Whether the session is over, rather than moving to another node.</param>
     public async Task EndAsync(bool disconnectsClient)
     {
-        var isMovingSubscriber = !disconnectsClient && !session.IsRestoring && connection.HasSubscriptions;
+        // A session can also leave a node that goes on leading, which must not take the other sessions with it.
+        var isNodeLeaving = MustDetach || handover.IsInProgress || connection.Server.IsStopping;
+        var isMovingSubscriber = isNodeLeaving
+            && !disconnectsClient
+            && session is { IsRestoring: false, RecoveryFailure: null }
+            && connection.HasSubscriptions;
         var published = isMovingSubscriber ? handover.JoinAsync() : null;
         session.HasFinishedCommands = true;
         if (published is not null)
@@ -229,7 +223,7 @@ internal sealed class RelayAttachment(
         {
             if (command is not DataCommand)
             {
-                FailIfRecovering(); // It runs after the transaction, so the logged reply may lack its part.
+                session.FailIfRecovering(); // It runs after the transaction, so the logged reply may lack its part.
             }
             else if (hasExecuted && command.Has(CommandFlags.SelectsDatabase))
             {

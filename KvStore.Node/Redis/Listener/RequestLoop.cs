@@ -228,7 +228,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     {
         if (_requestReader.Rejection is { } rejection)
         {
-            _relay?.FailIfRecovering();
+            connection.Relay?.FailIfRecovering();
             _requestReader.Rejection = null;
             _calls.Current = null;
             connection.Multi?.OnRejected();

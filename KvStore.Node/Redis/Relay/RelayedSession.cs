@@ -16,9 +16,8 @@ internal sealed class RelayedSession(
     private const int MaxUnreportedSettingsBytes = 64 << 10;
 
     // The commands besides SELECT that a recovery executes again, because they change the state of the connection.
-    // ACL is among them so that no new password reaches the log.
     private static readonly FrozenSet<string> SessionCommands = FrozenSet.Create(
-        "acl", "auth", "client", "discard", "hello", "monitor", "multi", "reset", "unwatch", "watch",
+        "auth", "client", "discard", "hello", "monitor", "multi", "reset", "unwatch", "watch",
         "subscribe", "psubscribe", "ssubscribe", "unsubscribe", "punsubscribe", "sunsubscribe");
 
     // A request executes before the replies to earlier ones are written, so its effects on the session wait here.
@@ -47,6 +46,9 @@ internal sealed class RelayedSession(
 
     /// <summary>The final frame of a session whose recovery has failed, or null.</summary>
     public RelayFrame? RecoveryFailure { get; set; }
+
+    /// <summary>Whether the reply to the current request must stay out of the log.</summary>
+    public bool IsReplySecret { get; set; }
 
     /// <summary>The position of the latest request that has completed with a log entry of this attempt.</summary>
     public long LoggedPosition { get; set; }
@@ -86,14 +88,35 @@ internal sealed class RelayedSession(
 
     /// <summary>Keeps the reply to the current request for the next receipt, if a recovery needs it.</summary>
     /// <param name="command">The request's command; null if it was rejected.</param>
+    /// <exception cref="LeadershipLostException">A command that a recovery has executed again has failed.</exception>
     public void Record(in Reply reply, Command? command, bool isResp3)
     {
-        if (_requestEnd > Math.Max(_position, RecoveredPosition)
-            && reply.Kind != ReplyKind.Push
-            && !isInMulti()
-            && !IsSessionCommand(command))
+        if (_requestEnd == _position || reply.Kind == ReplyKind.Push || isInMulti())
+        {
+            return;
+        }
+
+        // An error leaves the connection as it is, so it is logged for any command, and one that was not is new.
+        var isError = reply.Kind == ReplyKind.Error;
+        if (isError)
+        {
+            FailIfRecovering();
+        }
+
+        if (_requestEnd > RecoveredPosition && !IsReplySecret && (isError || !IsSessionCommand(command)))
         {
             Receipts?.Add(_requestEnd, reply, isResp3);
+        }
+    }
+
+    /// <summary>Ends the session if its client would get a wrong reply to a request that has been executed.</summary>
+    /// <exception cref="LeadershipLostException">The session is over.</exception>
+    public void FailIfRecovering()
+    {
+        if (IsRecovering)
+        {
+            RecoveryFailure = RelayFrame.ReplyNotLogged;
+            throw new LeadershipLostException();
         }
     }
 
@@ -138,6 +161,7 @@ internal sealed class RelayedSession(
         _position += bytes;
         _requestEnd = _position;
         _blockedIndex = null;
+        IsReplySecret = false;
         if (!needsReplay)
         {
             _replayPosition = _position;

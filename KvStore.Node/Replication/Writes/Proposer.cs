@@ -233,8 +233,7 @@ internal sealed class Proposer(
         {
             var reason = $"{raft.LastIndex - raft.PendingAfterIndex} writes are waiting to be replicated; "
                 + "new writes are rejected until the followers catch up.";
-            return new Verdict.Respond(
-                new WriteResult.Rejected(reason) { IsLeadershipInDoubt = clock.Elapsed >= raft.LeaseExpiresAt });
+            return new Verdict.Respond(new WriteResult.Rejected(reason) { IsLeadershipInDoubt = !raft.CanCommit });
         }
 
         return null;

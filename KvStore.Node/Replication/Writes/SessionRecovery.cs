@@ -10,8 +10,7 @@ namespace KvStore.Node.Replication;
 /// replies (Rule 23 in docs/replication.md; Ongaro's thesis, section 6.3). Used only on the replication loop.
 /// </summary>
 /// <remarks>
-/// The log is read on a worker thread, once for all the sessions that are waiting. A recovery that has not finished
-/// within the write timeout is <see cref="RecoveryResult.Unavailable"/>.
+/// The log is read on a worker thread, once for all the sessions that are waiting.
 /// </remarks>
 /// <param name="runOnWorker">Runs work on the thread pool, and then its continuation on the loop.</param>
 internal sealed class SessionRecovery(
@@ -20,9 +19,11 @@ internal sealed class SessionRecovery(
     AttemptFences fences,
     PendingReads reads,
     ClusterTime clock,
-    TimeSpan timeout,
     Action<Action, Action> runOnWorker)
 {
+    // After this, the proxy tries again. It would take a node that is silent for 5 s for unreachable.
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(3);
+
     private readonly Dictionary<long, Search> _awaitingScan = []; // By session, so that no reply is copied twice.
     private bool _isScanning;
 
@@ -43,7 +44,7 @@ internal sealed class SessionRecovery(
         var search = new Search(attempt, answeredPosition, lastIndex);
         reads.Add(
             () => Advance(search),
-            clock.Elapsed + timeout,
+            clock.Elapsed + Timeout,
             outcome => complete(outcome == ReadOutcome.Ready ? GetResult(search) : new RecoveryResult.Unavailable()));
     }
 
@@ -170,7 +171,7 @@ internal sealed class SessionRecovery(
                 return;
             }
 
-            Position = receipt.Position;
+            Position = Math.Max(Position, receipt.Position);
             Writes.Add(new Write(index, writeQuorum));
             for (var replies = receipt.Replies; !replies.IsEmpty;)
             {

@@ -46,12 +46,16 @@ internal sealed class TcpLink : IAsyncDisposable
         lock (_lock)
         {
             _isReset = fault == LinkFault.Reset;
-            Set(_requests, isOpen: fault is LinkFault.HeldResponses or LinkFault.Reset);
-            Set(_responses, isOpen: fault is LinkFault.HeldRequests or LinkFault.Reset);
             broken = _isReset ? [.. _connections.Keys] : [];
         }
 
+        // This comes first, so that a reset loses the bytes that were held back.
         broken.ForEach(connection => connection.Reset());
+        lock (_lock)
+        {
+            Set(_requests, isOpen: fault is LinkFault.HeldResponses or LinkFault.Reset);
+            Set(_responses, isOpen: fault is LinkFault.HeldRequests or LinkFault.Reset);
+        }
     }
 
     /// <summary>Removes the fault, and delivers the bytes that were held back.</summary>

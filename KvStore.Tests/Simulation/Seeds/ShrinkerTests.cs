@@ -8,15 +8,15 @@ public sealed class ShrinkerTests(ITestOutputHelper output)
     private const int MaxSeeds = 5_000;
 
     [Theory]
-    [InlineData(InjectedBug.StaleStoreKeepsId, "--nodes 3 --with StaleDisk", Fault.StaleDisk)]
-    [InlineData(InjectedBug.SilentPeerStaysActive, "--nodes 3 --with Permanent", Fault.Permanent)]
+    [InlineData(InjectedBug.StaleStoreKeepsId, "--seed 2185 --nodes 3 --with StaleDisk", Fault.StaleDisk)]
+    [InlineData(InjectedBug.SilentPeerStaysActive, "--seed 1 --nodes 3 --with Permanent", Fault.Permanent)]
     internal Task A_failing_seed_shrinks_to_a_few_faults_that_its_replay_command_reproduces(
         InjectedBug bug, string filter, Fault essential) =>
         MutantBuild.InvokeAsync<object?>(ShrinkAndReplay, bug, filter, essential, output);
 
     private static void ShrinkAndReplay(InjectedBug bug, string filter, Fault essential, ITestOutputHelper output)
     {
-        var (plan, result) = FindFailure(bug, filter);
+        var (plan, result) = FindFailure(bug, SimulateOptions.Parse(filter.Split(' ')));
 
         var (smallest, failure) = new Shrinker(plan, result, bug).Shrink();
 
@@ -28,9 +28,9 @@ public sealed class ShrinkerTests(ITestOutputHelper output)
         Assert.Equal(failure.Failure, Simulation.Run(replay.CreatePlan(replay.FirstSeed)!, replay.Bug).Failure);
     }
 
-    private static (SimulationPlan Plan, SimulationResult Result) FindFailure(InjectedBug bug, string filter) =>
-        Enumerable.Range(1, MaxSeeds)
-            .Select(SimulateOptions.Parse(filter.Split(' ')).CreatePlan)
+    private static (SimulationPlan Plan, SimulationResult Result) FindFailure(InjectedBug bug, SimulateOptions from) =>
+        Enumerable.Range(from.FirstSeed, MaxSeeds)
+            .Select(from.CreatePlan)
             .OfType<SimulationPlan>()
             .Where(plan => plan.Schedule.Count >= 10)
             .Select(plan => (Plan: plan, Result: Simulation.Run(plan, bug)))

@@ -156,7 +156,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
         }
 
         Requests.Advance(answeredPosition, replayPosition);
-        if (answeredPosition >= _inDoubtPosition)
+        if (answeredPosition + "\r\n".Length >= _inDoubtPosition) // An empty line is never answered.
         {
             Attempts.OnResolved();
         }

@@ -11,7 +11,7 @@ internal sealed class Election(
     private readonly Dictionary<Peer, VoteResponse> _votes = [];
     private readonly List<GrantedLease> _previousLeases = []; // Of this node and its voters, when they voted.
     private TimeSpan _campaignDeadline;
-    private bool _followsPreVote;
+    private TimeSpan? _activeSince; // A peer that has been silent since then is not expected to vote.
     private long _highestPreVoteTerm; // Pre-vote responses report terms but do not change this node's term.
 
     /// <summary>When the campaign of this candidate is decided or times out.</summary>
@@ -113,8 +113,8 @@ internal sealed class Election(
         }
 
         // After a split vote, waiting for the failed leader's would prolong the failover.
-        var outstanding =
-            state.Peers.Where(other => !_votes.ContainsKey(other) && (!_followsPreVote || state.IsActive(other)));
+        var outstanding = state.Peers.Where(other => !_votes.ContainsKey(other)
+            && (_activeSince is null || (other.IsConnected && other.LastContactAt > _activeSince)));
         if (!state.Quorum.CanElect(granted.Concat(outstanding)))
         {
             AbandonCampaign();
@@ -139,7 +139,7 @@ internal sealed class Election(
     /// <param name="followsPreVote">Whether the peers that are going to vote have just been heard from.</param>
     public void Campaign(bool followsPreVote, long minTerm = 0)
     {
-        _followsPreVote = followsPreVote;
+        _activeSince = followsPreVote ? state.Now - state.Timeouts.Inactivity : null;
         var nextTerm = Math.Max(state.Term, _highestPreVoteTerm) + 1;
         BecomeFollower(Math.Max(nextTerm, minTerm));
         state.VoteFor(state.Options.NodeId);

@@ -31,15 +31,21 @@ internal sealed class KeyCache
     // Dead records are squeezed out once there is one byte of them to so many that are alive.
     private const int LiveBytesPerDeadByte = 4;
 
+    // Missing keys count as garbage beyond this fraction of the cache. A job queue looks up several for each job, and
+    // never again, so they would fill any cache.
+    private const int BytesPerMissingByte = 16;
+
     private readonly Lock _lock = new();
     private readonly KeyIndex[] _indexes;
     private readonly byte[]?[] _slabs;
     private readonly int _slabBytes;
     private readonly int _slabShift;
+    private readonly long _maxMissingBytes;
     private byte[]? _spareSlab;
     private long _head; // Positions only grow, and wrap around the slabs.
     private long _tail;
     private long _deadBytes;
+    private long _missingBytes;
     private long _indexBytes;
     private long _bytes;
 
@@ -49,6 +55,7 @@ internal sealed class KeyCache
     {
         _slabShift = BitOperations.Log2((ulong)Math.Clamp(maxBytes / MinSlabCount, MinSlabBytes, MaxSlabBytes));
         _slabBytes = 1 << _slabShift;
+        _maxMissingBytes = maxBytes / BytesPerMissingByte;
         var slabCount = BitOperations.RoundUpToPowerOf2((ulong)(maxBytes >> _slabShift) + 4);
         _slabs = new byte[Math.Min((long)slabCount, KeyIndex.AddressLimit >> _slabShift)][];
         _indexes = [.. Enumerable.Range(0, shardCount).Select(_ => new KeyIndex())];
@@ -139,6 +146,7 @@ internal sealed class KeyCache
                 index.BeginChange();
                 Write(probe.Address, header, key, value);
                 index.EndChange();
+                _missingBytes += header.MissingBytes - old.MissingBytes;
                 return;
             }
 
@@ -154,10 +162,11 @@ internal sealed class KeyCache
                 {
                     Write(address, header, key, value);
                     index.Add(hash, address, isReferenced: isCached);
+                    _missingBytes += header.MissingBytes;
                 }
             }
 
-            Compact(isCached ? old.RecordBytes : 0);
+            Compact((isCached ? old.RecordBytes : 0) + header.MissingBytes);
         }
     }
 
@@ -199,7 +208,7 @@ internal sealed class KeyCache
         {
             Array.ForEach(_indexes, static index => index.Clear());
             Array.Clear(_slabs);
-            (_head, _tail, _deadBytes, _indexBytes) = (0, 0, 0, 0);
+            (_head, _tail, _deadBytes, _missingBytes, _indexBytes) = (0, 0, 0, 0, 0);
             Volatile.Write(ref _bytes, 0);
         }
     }
@@ -253,6 +262,7 @@ internal sealed class KeyCache
         _indexBytes += index.Remove(probe);
         MemoryMarshal.Write(GetBytes(probe.Address), header with { State = RecordState.Dead });
         _deadBytes += header.RecordBytes;
+        _missingBytes -= header.MissingBytes;
     }
 
     // Returns the address of room for a record at the tail, or null if there is none. No record spans two slabs.
@@ -283,14 +293,15 @@ internal sealed class KeyCache
         return (_tail - bytes) & (CapacityBytes - 1);
     }
 
-    // Compaction is incremental: each call advances the head in proportion to the dead bytes that it added.
-    private void Compact(int addedDeadBytes)
+    // Compaction is incremental: each call advances the head in proportion to the garbage that it added.
+    private void Compact(int addedBytes)
     {
-        var isDue = _deadBytes * (LiveBytesPerDeadByte + 1) > _tail - _head + _slabBytes;
-        Sweep(isDue ? 2L * (LiveBytesPerDeadByte + 1) * addedDeadBytes : 0, maxKeptBytes: null);
+        var garbageBytes = _deadBytes + Math.Max(0, _missingBytes - _maxMissingBytes);
+        var isDue = garbageBytes * (LiveBytesPerDeadByte + 1) > _tail - _head + _slabBytes;
+        Sweep(isDue ? 2L * (LiveBytesPerDeadByte + 1) * addedBytes : 0, maxKeptBytes: null);
     }
 
-    // Advances the head, and returns the number of evicted keys. Without a limit, all keys stay that have room.
+    // Advances the head, and returns the number of evicted keys. Without a limit, all existing keys stay.
     private int Sweep(long bytes, long? maxKeptBytes)
     {
         var evictedCount = 0;
@@ -305,16 +316,19 @@ internal sealed class KeyCache
                 var hash = KeyComparer.HashKey(record.Slice(HeaderBytes, header.KeyBytes));
                 var index = GetIndex(hash);
                 var probe = index.Locate(hash, _head & (CapacityBytes - 1));
-                var isKept = maxKeptBytes is null || (probe.IsReferenced && keptBytes < maxKeptBytes);
+                var isEvictable = maxKeptBytes is not null
+                    || (header.State == RecordState.Missing && _missingBytes > _maxMissingBytes);
+                var isKept = !isEvictable || (probe.IsReferenced && keptBytes < (maxKeptBytes ?? long.MaxValue));
                 if (isKept && TryAppend(record.Length) is { } address)
                 {
                     record.CopyTo(GetBytes(address));
-                    index.Move(probe, address, isReferenced: probe.IsReferenced && maxKeptBytes is null);
+                    index.Move(probe, address, isReferenced: probe.IsReferenced && !isEvictable);
                     keptBytes += record.Length;
                 }
                 else
                 {
                     _indexBytes += index.Remove(probe);
+                    _missingBytes -= header.MissingBytes;
                     evictedCount++;
                 }
             }
@@ -341,6 +355,8 @@ internal sealed class KeyCache
         long Term, long Index, long ExpiresAtMs, int ValueBytes, ushort KeyBytes, byte Type, RecordState State)
     {
         public int RecordBytes => (HeaderBytes + KeyBytes + ValueBytes + KeyIndex.Alignment - 1) & -KeyIndex.Alignment;
+
+        public int MissingBytes => State == RecordState.Missing ? RecordBytes : 0;
 
         public static Header Of(ReadOnlySpan<byte> key, in ReadResult row) => new(
             row.Position.Term,

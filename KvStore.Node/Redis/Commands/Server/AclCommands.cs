@@ -129,6 +129,7 @@ internal static class AclCommands
         var bits = request.GetOptionalInteger(2) ?? DefaultPasswordBits;
         CommandException.ThrowIf(
             bits is < 1 or > MaxPasswordBits, $"ERR ACL GENPASS takes a number of bits from 1 to {MaxPasswordBits}");
+        connection.Relay?.IsReplySecret = true;
         var hexDigits = (int)((bits + 3) / 4);
         return RandomNumberGenerator.GetHexString(hexDigits, lowercase: true);
     }

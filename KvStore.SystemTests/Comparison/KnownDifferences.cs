@@ -149,10 +149,10 @@ internal static class KnownDifferences
 
     private static string NormalizeScalar(string command, ServerReply reply)
     {
-        // Redis prints more digits than a score needs in ZSCAN, and for some large scores.
+        // Redis prints more digits than a score needs in ZSCAN, for some large scores, and for some long ones.
         var isScore = double.TryParse(reply.Text, CultureInfo.InvariantCulture, out var score)
             && command is ['Z', ..] or ['B', 'Z', ..];
-        if (isScore && (command == "ZSCAN" || Math.Abs(score) > 1e20))
+        if (isScore && (command == "ZSCAN" || Math.Abs(score) > 1e20 || reply.Text!.Length >= MaxDigits))
         {
             return $"{score}";
         }

@@ -40,6 +40,23 @@ public sealed class ElementOrderTests
             """
         },
         {
+            "hash whose TTLs are set again", """
+            HSETEX h EXAT 4000000001 FIELDS 4 x 1 y 2 z 3 y 4 → :1
+            HKEYS h → *3 $1 y $1 z $1 x
+            HEXPIREAT h 4000000001 FIELDS 1 x → *1 :1
+            HSETEX h KEEPTTL FIELDS 1 z 5 → :1
+            HKEYS h → *3 $1 x $1 y $1 z
+            """
+        },
+        {
+            "stored union", """
+            SADD large 10 c a → :3
+            SADD small b → :1
+            SUNIONSTORE u large small → :4
+            SMEMBERS u → *4 $2 10 $1 c $1 a $1 b
+            """
+        },
+        {
             "set", """
             SADD s 10 2 -5 → :3
             SMEMBERS s → *3 $2 -5 $1 2 $2 10

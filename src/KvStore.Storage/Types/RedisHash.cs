@@ -89,7 +89,7 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
     public bool Put(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> value, long expiresAtMs = 0)
     {
         var previous = Collection.Rows.Peek(name.Span);
-        Write(name, value, expiresAtMs, previous);
+        Write(name, value, expiresAtMs, previous, setsExpiry: expiresAtMs > 0);
         return previous is not { } replaced || !Collection.IsLive(replaced);
     }
 
@@ -164,13 +164,14 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
         return new Row(stored.Key, stored.Value[length..], stored.ExpiresAtMs);
     }
 
-    private void Write(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> value, long expiresAtMs, Row? previous)
+    private void Write(
+        ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> value, long expiresAtMs, Row? previous, bool setsExpiry = false)
     {
         Transaction.Budget.CheckMemberLength(name.Length);
         if (HasSequences || Collection.Count == 0)
         {
-            // As in Redis, a field keeps its position unless its expiry changes.
-            var sequence = previous is { } stored && stored.ExpiresAtMs == expiresAtMs
+            // As in Redis, a field keeps its position unless its expiry is removed or set, even to the same time.
+            var sequence = previous is { } stored && stored.ExpiresAtMs == expiresAtMs && !setsExpiry
                 ? InsertionOrder.Decode(stored.Value.Span, out _)
                 : ++Metadata.LastSequence;
             value = InsertionOrder.Encode(before: default, sequence, after: value.Span);

@@ -89,10 +89,14 @@ internal static class FieldExpiryCommands
         var isPast = txn.IsPast(expiry.ExpiresAtMs);
         foreach (var index in fieldIndexes)
         {
-            var expiresAtMs = expiry.HasKeyword
-                ? hash.FindField(request[index].Span)?.ExpiresAtMs ?? 0
-                : expiry.ExpiresAtMs;
-            hash.Put(request[index], request[index + 1], isPast ? 0 : expiresAtMs);
+            if (expiry.HasKeyword)
+            {
+                hash.Update(request[index], _ => request[index + 1].ToArray());
+            }
+            else
+            {
+                hash.Put(request[index], request[index + 1], isPast ? 0 : expiry.ExpiresAtMs);
+            }
         }
 
         hash.Collection.Notify(expiry.ExpiresAtMs == 0 || isPast ? ["hset"] : ["hset", "hexpire"]);

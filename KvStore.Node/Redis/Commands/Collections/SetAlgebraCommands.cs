@@ -91,10 +91,12 @@ internal static class SetAlgebraCommands
         return Array.ConvertAll(keys, key => SetOperand.Find(txn, key));
     }
 
-    // The scores of plain sets are never returned, so any aggregate function will do.
+    // The scores of plain sets are never returned, so any aggregate function will do. A union keeps the keys' order.
     private static IEnumerable<ScoredMember> CombineSets(
         Transaction txn, IEnumerable<ReadOnlyMemory<byte>> keys, Operation operation) =>
-        Combine(operation, FindSets(txn, keys), Math.Max);
+        operation == Operation.Union
+            ? Union(FindSets(txn, keys), Math.Max)
+            : Combine(operation, FindSets(txn, keys), Math.Max);
 
     /// <summary>
     /// <c>SUNIONSTORE destination key [key ...]</c>, and likewise <c>SINTERSTORE</c> and <c>SDIFFSTORE</c>.
@@ -156,15 +158,14 @@ internal static class SetAlgebraCommands
     private static IEnumerable<ScoredMember> Combine(
         Operation operation, SetOperand[] operands, Func<double, double, double> aggregate) => operation switch
         {
-            Operation.Union => Union(operands, aggregate),
+            // Smaller sets are aggregated first, as in Redis, because the order affects floating-point rounding.
+            Operation.Union => Union([.. operands.OrderBy(operand => operand.Count)], aggregate),
             Operation.Intersection => Intersect(operands, aggregate),
             _ => Subtract(operands),
         };
 
-    // Smaller sets are aggregated first, as in Redis, because the order affects floating-point rounding.
     private static IEnumerable<ScoredMember> Union(SetOperand[] operands, Func<double, double, double> aggregate) =>
         operands
-            .OrderBy(operand => operand.Count)
             .SelectMany(operand => operand.Members())
             .AggregateBy(
                 member => UnsafeByteOperations.UnsafeWrap(member.Member),

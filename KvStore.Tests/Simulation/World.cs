@@ -188,6 +188,7 @@ internal sealed class World
 
     // A learner becomes a voter only after its store has confirmed its promotion, so an empty store does no harm there.
     private static bool IsHarmed(Machine machine, ExpectedConfig config) => machine.IsDamaged
+        || Divergences.ReadStrayRow(machine) != "" // A snapshot can have copied it here.
         || (machine.IsAwaitingPromotion && config.Members.Any(
             member => member.NodeId == machine.Name && member is not { Role: MemberRole.Learner, StoreId: "" }));
 

@@ -357,7 +357,9 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         var incarnation = Incarnation;
         var completion = new TaskCompletionSource();
         var duration = (isLongRunning ? LongRunningTime : null) ?? world.PickDuration(world.MaxBackgroundWorkMs);
-        world.Time.Schedule(duration, () =>
+
+        // After an fsync the loop's clock is ahead, and the worker's must not be behind it.
+        world.Time.Schedule(_time.SyncDelay + duration, () =>
         {
             if (incarnation == Incarnation && IsRunning)
             {

@@ -369,7 +369,16 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
     // Between two increments, a command reads so many other keys that the cache has to evict.
     private static void UpdateKeyWhileOthersFillTheCache(Scenario cluster)
     {
-        var reads = Enumerable.Range(0, 1_000).Select(i => ($"other{i}", KeyOperation.PutIfExists));
+        // The keys must exist, because missing ones cannot fill the cache.
+        var others = Enumerable.Range(0, 1_000).Select(i => $"other{i}").ToList();
+        foreach (var (number, keys) in others.Select(key => (key, KeyOperation.Put)).Chunk(50).Index())
+        {
+            cluster.Submit("leader", new SimulatedCommand(Id: 1_000 + (ulong)number, keys));
+            cluster.Wait(0.1);
+        }
+
+        cluster.Wait(5);
+        var reads = others.Select(key => (key, KeyOperation.PutIfAbsent));
         cluster.Update("leader", KeyOperation.Increment, count: 1); // Applied at once; the next waits for an interval.
         cluster.Wait(0.02);
         cluster.Update("leader", KeyOperation.Increment, count: 1);

@@ -54,7 +54,7 @@ public sealed class ExactlyOnceTests(ITestOutputHelper output)
         Assert.Equal($":{_sharedCounts.Count + 1}", await cluster.Proxy.ExecuteAsync("INCR shared"));
     }
 
-    // The result is for docs/performance.md.
+    // This prints the pauses, which depend on the machine.
     [Fact]
     public async Task Writes_resume_after_the_leader_has_frozen()
     {

@@ -23,7 +23,7 @@ public sealed class AttemptHistoryTests
             }
             else
             {
-                canContinue &= _history.TryOutlive(CreateLeader(term));
+                canContinue &= _history.TryRecordLoss(CreateLeader(term));
             }
         }
 

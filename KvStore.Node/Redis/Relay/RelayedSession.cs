@@ -96,7 +96,7 @@ internal sealed class RelayedSession(
             return;
         }
 
-        // An error leaves the connection as it is, so it is logged for any command, and one that was not is new.
+        // Errors are logged for every command. One during a recovery therefore differs from the first reply.
         var isError = reply.Kind == ReplyKind.Error;
         if (isError)
         {

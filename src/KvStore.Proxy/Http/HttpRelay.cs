@@ -113,7 +113,7 @@ internal sealed class HttpRelay(
                 }
             }
 
-            if (attempt == Attempt.Lost && !history.TryOutlive(leader))
+            if (attempt == Attempt.Lost && !history.TryRecordLoss(leader))
             {
                 logger.RequestNotRepeated("HTTP", $"{context.Connection.RemoteIpAddress}", leader.NodeId);
                 await (request.IsRead

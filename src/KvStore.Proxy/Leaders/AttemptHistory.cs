@@ -46,7 +46,7 @@ internal sealed class AttemptHistory
 
     /// <summary>Counts a leader that has left without a word. One that outlives its connection counts once.</summary>
     /// <returns>False if the requests must not be sent again.</returns>
-    public bool TryOutlive(Leader leader)
+    public bool TryRecordLoss(Leader leader)
     {
         _lostLeaderCount += leader.Term == _lastLostTerm ? 0 : 1;
         _lastLostTerm = leader.Term;

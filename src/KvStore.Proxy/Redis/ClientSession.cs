@@ -152,7 +152,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         // Without a final frame, the node may have executed any of the unanswered requests.
         var isLost = finalFrame is null;
         var isInDoubt = finalFrame is not RelayFrame.Detached && _state.OnLeftInDoubt(leader, mayHavePublished: isLost);
-        if (isInDoubt && isLost && !_state.Attempts.TryOutlive(leader))
+        if (isInDoubt && isLost && !_state.Attempts.TryRecordLoss(leader))
         {
             endpoint.Logger.RequestNotRepeated("Redis", $"{client.RemoteEndPoint}", leader.NodeId);
             endpoint.Metrics.RecordRedisUnknownOutcome(UnknownOutcomeReason.RepeatedLoss);

@@ -4,7 +4,7 @@ namespace KvStore.Transport;
 /// One try of a proxy to have a leader serve a <i>session</i>: a Redis connection, or a single HTTP write. The leader
 /// logs a receipt with each write of the session, from which a later attempt recovers the replies that were lost.
 /// </summary>
-/// <param name="SessionId">A random number. Whoever knows it can read the session's receipts.</param>
+/// <param name="SessionId">A random number. It is secret, because it gives access to the receipts.</param>
 /// <param name="Number">Grows with each attempt of the session.</param>
 /// <param name="Term">The only term in which the attempt may write.</param>
 /// <param name="LostTerm">The latest term in which an unanswered request may have been logged; 0 for none.</param>

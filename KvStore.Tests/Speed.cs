@@ -1,10 +1,13 @@
 namespace KvStore.Tests;
 
-/// <summary>The trait of the tests that a plain <c>dotnet test</c> leaves to <c>.ci/nightly slow</c>.</summary>
+/// <summary>The trait of the tests that a plain <c>dotnet test</c> leaves out.</summary>
 internal static class Speed
 {
     public const string Trait = "Speed";
 
-    /// <summary>The test, or its class, takes about ten seconds or more on two cores.</summary>
+    /// <summary>Takes several seconds on two cores, and runs for every change, in <c>.ci/run</c>.</summary>
+    public const string Medium = "Medium";
+
+    /// <summary>Takes about ten seconds or more on two cores, and runs in <c>.ci/nightly slow</c>.</summary>
     public const string Slow = "Slow";
 }

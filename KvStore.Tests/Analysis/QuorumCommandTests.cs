@@ -8,6 +8,7 @@ public sealed class QuorumCommandTests(TestCluster cluster) : IClassFixture<Test
     private const int WritesPerQuorum = 6;
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task The_command_measures_a_running_cluster_and_restores_its_write_quorum()
     {
         await RunAndVerifyAsync(cluster.Leader.Url);

@@ -43,6 +43,7 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
     }
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task Data_that_the_cluster_cannot_store_is_listed_and_the_rest_is_imported()
     {
         // 0x80 introduces a 32-bit big-endian length, here 65 MiB.

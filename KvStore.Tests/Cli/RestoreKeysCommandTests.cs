@@ -9,6 +9,7 @@ using KvStore.Storage;
 namespace KvStore.Tests.Cli;
 
 /// <summary><c>kvstore backup restore-keys</c>, which is given only a follower's HTTP address and the secret.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
 {
     private readonly TemporaryFolder _backups = new();

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
 
 namespace KvStore.Tests.Hosting;
 
@@ -20,6 +21,9 @@ public sealed class ClusterHealthCheckTests
         var resource = builder.AddKvStore("shop").WithFollowers(0).Resource;
         Allocate(resource.Nodes[0].HttpEndpoint.EndpointAnnotation, cluster.Leader.Address);
         Allocate(resource.HttpEndpoint.EndpointAnnotation, proxy.Address);
+
+        // Disposing of an application that was never started waits for the whole timeout.
+        builder.Services.Configure<HostOptions>(host => host.ShutdownTimeout = TimeSpan.FromSeconds(1));
         await using var app = await builder.BuildAsync();
         var checks = app.Services.GetRequiredService<HealthCheckService>();
 

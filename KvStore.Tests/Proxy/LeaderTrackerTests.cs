@@ -55,6 +55,7 @@ public sealed class LeaderTrackerTests
     }
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task A_leader_that_was_silent_when_its_successor_appeared_has_vanished()
     {
         await using var test = await RelayScenario.StartAsync();

@@ -4,6 +4,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace KvStore.Tests.Proxy;
 
 /// <summary>Tests that a proxy's subscribers receive what its clients publish during a change of leader.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class PubSubHandoverTests
 {
     [Fact]

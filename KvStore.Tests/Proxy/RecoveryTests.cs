@@ -7,6 +7,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace KvStore.Tests.Proxy;
 
 /// <summary>Requests that are in flight when the proxy loses its leader get their true replies, exactly once.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class RecoveryTests
 {
     public enum Loss

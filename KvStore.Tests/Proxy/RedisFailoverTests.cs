@@ -7,6 +7,7 @@ using StackExchange.Redis;
 namespace KvStore.Tests.Proxy;
 
 /// <summary>What Redis clients of the primary endpoint experience when the leader changes.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class RedisFailoverTests
 {
     [Theory]

@@ -122,6 +122,7 @@ public sealed class RedisRelayTests
     [InlineData(false, "")]
     [InlineData(true, "")]
     [InlineData(true, "runtime")]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task A_client_can_send_a_huge_pipeline_before_it_reads(bool usesTls, string sockets)
     {
         const int Count = 20;

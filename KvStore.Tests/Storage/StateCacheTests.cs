@@ -57,6 +57,7 @@ public sealed class StateCacheTests
     }
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task Concurrent_readers_miss_no_write_while_a_follower_keeps_dropping_its_index()
     {
         using var folder = new TemporaryFolder();

@@ -4,6 +4,7 @@ namespace KvStore.Tests.Telemetry;
 public sealed class AvailabilityMetricsTests
 {
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task The_metrics_follow_a_leadership_transfer_and_the_loss_of_nodes()
     {
         await using var cluster = await TestCluster.StartAsync(

@@ -173,6 +173,7 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task A_side_that_provokes_frames_without_reading_them_is_disconnected()
     {
         const int MaxFloodBytes = 64 << 20; // Well above the kernel's buffers.

@@ -5,6 +5,7 @@ namespace KvStore.Tests.Web;
 public sealed class MemberViewTests
 {
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task The_view_follows_the_members_until_the_only_seed_is_replaced()
     {
         await using var cluster = await TestCluster.StartAsync(new() { Size = 1 });

@@ -22,7 +22,7 @@ public sealed class AdminTests(SecuredCluster fixture) : IAsyncLifetime
     [InlineData("/admin/scrub")]
     [InlineData("/config/lag")]
     [InlineData("/replicate")]
-    [Trait(Speed.Trait, Speed.Slow)]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task A_request_without_the_secret_is_401_on_every_node(string path)
     {
         AuthenticationHeaderValue?[] invalidHeaders =

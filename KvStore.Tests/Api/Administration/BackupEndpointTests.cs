@@ -15,6 +15,7 @@ public sealed class BackupEndpointTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task A_requested_snapshot_and_the_log_after_it_can_be_restored()
     {
         var settings = new Dictionary<string, string> { ["BACKUP_URL"] = _folder.Path };

@@ -10,6 +10,7 @@ public sealed class QuotaTests
     private const string OutOfSpace = "-OOM command not allowed";
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task A_full_cluster_refuses_growth_on_every_path_until_data_is_deleted()
     {
         await using var cluster = await TestCluster.StartAsync(
@@ -59,6 +60,7 @@ public sealed class QuotaTests
     }
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task Workers_may_exceed_the_quota_but_only_by_its_overdraft()
     {
         await using var cluster = await TestCluster.StartAsync(

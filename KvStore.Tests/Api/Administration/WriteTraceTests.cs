@@ -8,6 +8,7 @@ namespace KvStore.Tests.Api;
 /// <summary>
 /// The spans of a traced write. All nodes share this process, so each exporter also sends the other nodes' spans.
 /// </summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class WriteTraceTests : IAsyncLifetime
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);

@@ -5,6 +5,7 @@ namespace KvStore.Tests.Api;
 
 /// <summary>Any key that can be written can also be read, listed and deleted on every node.</summary>
 [Collection(SharedCluster.Name)]
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class KeyEncodingTests(TestCluster cluster)
 {
     private static readonly string[] Keys =

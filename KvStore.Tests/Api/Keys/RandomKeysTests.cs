@@ -15,6 +15,7 @@ public sealed class RandomKeysTests(TestCluster cluster)
 
     [Theory]
     [MemberData(nameof(Seeds))]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task Every_node_matches_the_model_after_random_writes_and_deletes(int seed)
     {
         var random = new Random(seed);

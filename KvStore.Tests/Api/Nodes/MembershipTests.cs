@@ -7,6 +7,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace KvStore.Tests.Api;
 
 /// <summary>Forming a cluster, and followers that rejoin it or are refused.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class MembershipTests
 {
     [Theory]

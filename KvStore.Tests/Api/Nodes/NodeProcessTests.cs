@@ -5,6 +5,7 @@ using System.Text.RegularExpressions;
 namespace KvStore.Tests.Api;
 
 /// <summary>Behaviour that needs a node in a process of its own: exit codes, fairness and process limits.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed partial class NodeProcessTests
 {
     private const string AliveRequest = "GET /alive HTTP/1.1\r\nHost: a\r\n\r\n";

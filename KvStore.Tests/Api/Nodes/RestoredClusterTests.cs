@@ -14,6 +14,7 @@ public sealed class RestoredClusterTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task Positions_of_writes_that_a_restore_has_undone_are_refused()
     {
         LogPosition kept, undone;

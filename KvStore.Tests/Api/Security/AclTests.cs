@@ -37,6 +37,7 @@ public sealed class AclTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task A_request_needs_credentials_and_the_permissions_of_the_equivalent_Redis_command()
     {
         await SetUserAsync("ana on >pw %R~mine:* %W~writeonly -@all +get +set +del +scan");

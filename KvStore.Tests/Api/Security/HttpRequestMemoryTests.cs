@@ -4,6 +4,7 @@ using KvStore.Transport;
 namespace KvStore.Tests.Api;
 
 /// <summary>What HTTP requests hold counts toward the budget of a node and of a proxy, with every transport.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class HttpRequestMemoryTests : IAsyncLifetime, IDisposable
 {
     private readonly TestCertificateAuthority _authority = new("trusted authority");

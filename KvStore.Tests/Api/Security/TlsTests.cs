@@ -3,6 +3,7 @@ using StackExchange.Redis;
 namespace KvStore.Tests.Api;
 
 /// <summary>TLS between nodes, for HTTP clients and for Redis clients.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class TlsTests : IDisposable
 {
     private const string Host = "127.0.0.1";

@@ -3,6 +3,7 @@ using static KvStore.Tests.Api.AdmissionScenario;
 namespace KvStore.Tests.Api;
 
 /// <summary>Who may open a tunnel to a node.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class TunnelAdmissionTests
 {
     [Theory]

@@ -2,6 +2,7 @@ namespace KvStore.Tests.Redis;
 
 /// <summary>Tests the behavior of a connection that is independent of individual commands.</summary>
 [Collection(FlushableCluster.Name)]
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class ConnectionTests(FlushableCluster cluster)
 {
     [Fact]

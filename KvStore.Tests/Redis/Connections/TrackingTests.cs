@@ -213,6 +213,7 @@ public sealed class TrackingTests(FlushableCluster cluster)
     [Theory]
     [InlineData("leader", 1)]
     [InlineData("follower1", 2)]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task No_cached_value_stays_older_than_the_visible_state(string node, int seed)
     {
         const int Keys = 5;

@@ -98,6 +98,7 @@ public sealed class FieldExpiryTests
     }
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public void Replies_do_not_depend_on_whether_the_sweep_has_run()
     {
         for (var seed = 1; seed <= 12; seed++)

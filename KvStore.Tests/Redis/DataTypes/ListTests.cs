@@ -159,6 +159,7 @@ public sealed class ListTests
     }
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public void A_pop_whose_reply_exceeds_the_size_limit_removes_nothing()
     {
         using var store = new CommandHarness();

@@ -4,6 +4,7 @@ namespace KvStore.Tests.Redis;
 public sealed class DeliveryLimitTests(TwoNodeCluster cluster) : IClassFixture<TwoNodeCluster>
 {
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task A_transaction_whose_messages_take_too_long_to_match_changes_nothing()
     {
         using var subscriber = await cluster.Nodes.Leader.ConnectRedisAsync();

@@ -97,6 +97,7 @@ public sealed class ScriptKillTests(ScriptKillTests.ImpatientCluster cluster)
     }
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task A_node_that_stops_ends_a_long_script()
     {
         await using var own = await TestCluster.StartAsync(new TestCluster { Size = 1 });

@@ -15,6 +15,7 @@ namespace KvStore.Tests.Redis;
 public sealed class ClientTests(AppHostFixture fixture, ITestOutputHelper output) : AppHostTest(fixture, output)
 {
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task A_client_resumes_writing_after_the_leader_is_killed()
     {
         var options = ConfigurationOptions.Parse(Cluster.NodesConnectionString);

@@ -7,6 +7,7 @@ using StackExchange.Redis;
 namespace KvStore.Tests.Redis;
 
 /// <summary>Tests that the leader never gives a Redis client a value that is stale or can be taken back.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class LinearizableReadTests
 {
     // Each way of reading, with the last reply once "balance" is 0, "name" is deleted and "log" has an entry.

@@ -4,6 +4,7 @@ using System.Net.Sockets;
 namespace KvStore.Tests.Redis;
 
 /// <summary>Tests the replies that Redis clients get when a write fails or the leader changes.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class OutcomeTests
 {
     [Fact]

@@ -61,6 +61,7 @@ public sealed class KeyspaceTests
         """);
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public void Values_beyond_the_read_limit_can_be_counted_and_deleted()
     {
         using var store = new CommandHarness();
@@ -109,6 +110,7 @@ public sealed class KeyspaceTests
     }
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public void Sampling_reaches_every_part_of_a_large_uneven_keyspace()
     {
         string[] outliers = ["a", "user", "user:", "user:5000:profile", "z"];

@@ -6,6 +6,7 @@ namespace KvStore.Tests.Redis;
 /// Counts the rows that each command reads, loads from disk and writes, at 1,000 and at 100,000 keys and elements. See
 /// <see cref="SizedStores"/> for the data.
 /// </summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class ComplexityTests(SizedStores stores) : IClassFixture<SizedStores>
 {
     /// <summary>A request for every data command that is neither linear nor trivial.</summary>

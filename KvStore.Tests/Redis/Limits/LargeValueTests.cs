@@ -3,6 +3,7 @@ using System.Text.Json;
 namespace KvStore.Tests.Redis;
 
 /// <summary>Values of several megabytes, which take other paths than small ones, on a cluster of two nodes.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class LargeValueTests(LargeValueTests.TwoNodes nodes) : IClassFixture<LargeValueTests.TwoNodes>
 {
     // No two pieces of it are alike, so a piece in the wrong place is noticed.

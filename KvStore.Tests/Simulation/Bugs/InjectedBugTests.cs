@@ -6,6 +6,7 @@ namespace KvStore.Tests.Simulation;
 /// Tests the oracle. For each <see cref="InjectedBug"/> a short scenario violates a guarantee with the bug, and passes
 /// without it.
 /// </summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class InjectedBugTests(ITestOutputHelper output)
 {
     private const string GuaranteePattern = "^(Election Safety|Log Matching|Leader Completeness|Durability|Write Quorum"

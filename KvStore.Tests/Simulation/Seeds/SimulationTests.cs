@@ -106,7 +106,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     // The seeds are fixed, so that a rare schedule cannot fail an unrelated change. .ci/nightly explores new seeds.
     [Fact]
-    [Trait(Speed.Trait, Speed.Slow)]
+    [Trait(Speed.Trait, Speed.Medium)]
     public void All_guarantees_hold_for_a_fixed_range_of_seeds()
     {
         var counts = new SimulationCounts();

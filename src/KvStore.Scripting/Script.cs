@@ -84,13 +84,17 @@ public sealed class Script
 
     /// <summary>Returns the name in a library's shebang line, without compiling it.</summary>
     /// <exception cref="CommandException">The line is missing or invalid.</exception>
-    public static string GetLibraryName(ReadOnlySpan<byte> source)
+    public static string GetLibraryName(ReadOnlySpan<byte> source) =>
+        ScriptHeader.ParseLibraryName(DecodeShebang(source, "library metadata"));
+
+    // Returns an empty string if there is no such line. It is limited because it is split, and errors repeat its words.
+    private static string DecodeShebang(ReadOnlySpan<byte> source, string subject)
     {
         var line = source.IndexOf((byte)'\n') is >= 0 and var end ? source[..end] : source;
         CommandException.ThrowIf(
             line.Length > Limits.MaxKeyBytes && line.StartsWith("#!"u8),
-            $"ERR Invalid library metadata: its line is longer than {Limits.MaxKeyBytes} bytes");
-        return ScriptHeader.ParseLibraryName(line.StartsWith("#!"u8) ? Encoding.Latin1.GetString(line) : "");
+            $"ERR Invalid {subject}: its line is longer than {Limits.MaxKeyBytes} bytes");
+        return line.StartsWith("#!"u8) ? Encoding.Latin1.GetString(line) : "";
     }
 
     private static int GetMaxConstantLength(Prototype function)
@@ -113,7 +117,7 @@ public sealed class Script
     {
         var text = Encoding.Latin1.GetString(source);
         var code = LuaCompiler.Compile(text);
-        var flags = ScriptHeader.ParseFlags(text);
+        var flags = ScriptHeader.ParseFlags(DecodeShebang(source, "script shebang"));
         return new Script(RedisLibrary.ComputeSha1(source), code)
         {
             IsReadOnly = flags.Contains(ScriptHeader.ReadOnlyFlag),

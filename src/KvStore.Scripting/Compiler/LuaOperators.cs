@@ -54,6 +54,12 @@ internal static class LuaOperators
         return low;
     }
 
+    /// <summary>Returns a table's metamethod, or null if the value is not a table or does not have it.</summary>
+    public static LuaValue? FindMetamethod(LuaValue value, string name) =>
+        value.TryRead<LuaTable>(out var table) && table.Metatable?[name] is { Type: not LuaValueType.Nil } found
+            ? found
+            : (LuaValue?)null;
+
     private static int CountLeadingItems(LuaTable table)
     {
         var count = 0;
@@ -99,7 +105,7 @@ internal static class LuaOperators
             else
             {
                 var culprit = LuaConvert.AsString(left) is null ? left : right;
-                var metamethod = FindConcatMetamethod(left) ?? FindConcatMetamethod(right)
+                var metamethod = FindMetamethod(left, "__concat") ?? FindMetamethod(right, "__concat")
                     ?? throw call.Error($"attempt to concatenate a {culprit.TypeToString()} value");
                 right = call.Invoke(metamethod, left, right).FirstOrDefault();
             }
@@ -107,11 +113,6 @@ internal static class LuaOperators
 
         return call.Return(right);
     }
-
-    private static LuaValue? FindConcatMetamethod(LuaValue value) =>
-        value.TryRead<LuaTable>(out var table) && table.Metatable?["__concat"] is { Type: not LuaValueType.Nil } found
-            ? found
-            : (LuaValue?)null;
 
     private static int Length(LuaCall call)
     {

@@ -90,8 +90,7 @@ internal static class MessagePackLibrary
     private static void PackTable(LuaCall call, StringBuilder output, LuaTable table, int depth)
     {
         call.Context.Charge(0); // Enforces the script limits: tables that share subtables expand exponentially.
-        var count = table.Count();
-        var isArray = count == LuaOperators.GetLength(table);
+        var isArray = IsArray(table, out var count);
         _ = count switch
         {
             < 16 => output.AppendByte((isArray ? FixArray : FixMap) | count),
@@ -114,6 +113,21 @@ internal static class MessagePackLibrary
             PackValue(call, output, key, depth);
             PackValue(call, output, value, depth);
         }
+    }
+
+    /// <summary>Whether a table's keys are exactly the integers from 1 to their count.</summary>
+    private static bool IsArray(LuaTable table, out int count)
+    {
+        count = 0;
+        var maxIndex = 0.0;
+        foreach (var (key, _) in table)
+        {
+            var isIndex = LuaConvert.IsNumber(key, out var index) && index >= 1 && double.IsInteger(index);
+            maxIndex = Math.Max(maxIndex, isIndex ? index : double.PositiveInfinity);
+            count++;
+        }
+
+        return maxIndex == count;
     }
 
     private static void PackNumber(StringBuilder output, double number)

@@ -56,10 +56,15 @@ internal static class TableLibrary
             return call.Return();
         }
 
-        ChargeTraversal(call, length);
         var index = call.GetInt32(1);
         call.ThrowIf(index < 1 || index > length + 1, "bad argument #2 to 'insert' (position out of bounds)");
-        table.Insert(index, call[2]);
+        if (index <= length)
+        {
+            table[length + 1] = table[length]; // Extends the array part if it is full.
+            MoveItems(call, table, from: index, to: index + 1, count: length - index);
+        }
+
+        table[index] = call[2];
         return call.Return();
     }
 
@@ -74,17 +79,35 @@ internal static class TableLibrary
         }
 
         var removed = table[index];
-        if (index == length)
+        MoveItems(call, table, from: index + 1, to: index, count: length - index);
+        table[length] = LuaValue.Nil;
+        return call.Return(removed);
+    }
+
+    /// <summary>Copies consecutive items to a range that may overlap them, wherever the table stores them.</summary>
+    private static void MoveItems(LuaCall call, LuaTable table, int from, int to, int count)
+    {
+        if (count == 0)
         {
-            table[index] = LuaValue.Nil;
-        }
-        else
-        {
-            ChargeTraversal(call, length);
-            table.RemoveAt(index);
+            return;
         }
 
-        return call.Return(removed);
+        var array = table.GetArraySpan();
+        if (Math.Max(from, to) - 1 + count <= array.Length)
+        {
+            ChargeTraversal(call, count);
+            array.Slice(from - 1, count).CopyTo(array[(to - 1)..]);
+            return;
+        }
+
+        // Some items are in the hash part. With holes, their number can far exceed the table's size.
+        var context = call.Context;
+        for (var i = 0; i < count; i++)
+        {
+            context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
+            var offset = to < from ? i : count - 1 - i;
+            table[to + offset] = table[from + offset];
+        }
     }
 
     private static int ForEachIndex(LuaCall call)

@@ -18,14 +18,17 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
     // Otherwise a command that blocks again would be retried forever.
     private readonly Queue<(DatabaseKey Key, long LastSequence)> _readyKeys = new();
 
+    // The blocked commands for which Retry has been called.
+    private readonly HashSet<PendingCommand> _retried = [];
+
     private long _lastSequence;
     private int _count;
 
     /// <summary>The number of blocked commands. Thread-safe.</summary>
     public int Count => Volatile.Read(ref _count);
 
-    /// <summary>Whether a key was written, so that <see cref="DequeueReady"/> might return a command.</summary>
-    public bool HasReadyKeys => _readyKeys.Count > 0;
+    /// <summary>Whether a write or a retry is waiting for <see cref="DequeueReady"/>.</summary>
+    public bool HasReadyKeys => _readyKeys.Count > 0 || _retried.Count > 0;
 
     /// <summary>Blocks a command on its keys, behind all commands that are already blocked.</summary>
     public void Add(PendingCommand command)
@@ -59,6 +62,7 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
             }
         }
 
+        _retried.Remove(command);
         command.OnUnblocked(time.GetTimestamp());
         Volatile.Write(ref _count, _count - 1);
         return true;
@@ -100,9 +104,18 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
         }
     }
 
+    /// <summary>Makes a command ready although none of its keys was written, unless it is not blocked.</summary>
+    public void Retry(PendingCommand command)
+    {
+        if (command.State == CommandState.Blocked)
+        {
+            _retried.Add(command);
+        }
+    }
+
     /// <summary>
-    /// Unblocks and returns the next command that a ready key might satisfy; null if there is none. If the command
-    /// still finds nothing, the caller blocks it again with <see cref="Add"/>.
+    /// Unblocks and returns the next command that a ready key or a retry might satisfy; null if there is none. If the
+    /// command still finds nothing, the caller blocks it again with <see cref="Add"/>.
     /// </summary>
     public PendingCommand? DequeueReady()
     {
@@ -118,7 +131,15 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
             _readyKeys.Dequeue();
         }
 
-        return null;
+        if (_retried.Count == 0)
+        {
+            return null;
+        }
+
+        var retried = _retried.First();
+        Remove(retried);
+        retried.DiscardExecution(); // Its keys are unchanged, so the last execution could pass validation.
+        return retried;
     }
 
     // Finds the longest-blocked command that accepts the key's current data type.

@@ -181,7 +181,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
 
     public void Fail(string reason) => Failure = reason;
 
-    /// <summary>Frees the writes of a large command that has to wait. It is executed again on its turn.</summary>
+    /// <summary>Frees the last execution, as of a large command that has to wait. It runs again on its turn.</summary>
     public void DiscardExecution()
     {
         Transaction = null;

@@ -63,7 +63,8 @@ public sealed class ExactlyOnceTests(ITestOutputHelper output)
         using var client = await cluster.Proxy.ConnectRedisAsync();
         for (var round = 1; round <= 5; round++)
         {
-            var leader = await cluster.Nodes.WaitForLeaderAsync();
+            // The node that has just been resumed claims to lead until it hears of its successor.
+            var leader = await cluster.Nodes.WaitForStableLeaderAsync();
             await leader.PauseAsync();
             var pause = Stopwatch.StartNew();
             Assert.Equal($":{round}", await client.ExecuteAsync("INCR n"));

@@ -14,8 +14,6 @@ internal sealed class UnrestrictedCaller : IRedisCaller
 
     public CommandTable Commands => BuiltInCommands.Table;
 
-    public bool CanReadAllKeys => true;
-
     public bool CanFlush => true;
 
     public LocalScriptCache LocalScripts => new(); // Tests share this caller, and must not share scripts.
@@ -43,7 +41,13 @@ internal sealed class UnrestrictedCaller : IRedisCaller
 
     public bool IsPermitted(Command command, Arguments request, Transaction txn) => true;
 
+    public bool CanReadAllKeys(Arguments request, Transaction txn) => true;
+
     public void TrackKeys(Command command, Arguments request)
+    {
+    }
+
+    public void TrackPinnedKeys(Command command, Arguments request, Transaction txn)
     {
     }
 

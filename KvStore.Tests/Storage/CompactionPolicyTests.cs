@@ -45,6 +45,10 @@ public sealed class CompactionPolicyTests
     public void A_hundredth_is_enough_when_space_is_short() =>
         Assert.True(Check(500 * Mb, garbageBytes: 5 * Mb, writtenBytes: 0, isShortOfSpace: true));
 
+    [Fact]
+    public void A_negative_estimate_counts_as_no_garbage() =>
+        Assert.False(Check(500 * Mb, garbageBytes: -100 * Mb, writtenBytes: 0, isShortOfSpace: false));
+
     private bool Check(long fileBytes, long garbageBytes, long writtenBytes, bool isShortOfSpace) =>
         _policy.Check(fileBytes, garbageBytes, new AppliedBytes(writtenBytes, writtenBytes, 0), isShortOfSpace);
 

@@ -232,6 +232,46 @@ public sealed class NodeStoreTests : IDisposable
     }
 
     [Fact]
+    public void A_partial_snapshot_is_deleted_once_the_state_machine_has_passed_its_index()
+    {
+        var disk = new MemoryDisk();
+        using var store = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1));
+
+        // The row is large enough to be ingested at once.
+        var value = ByteString.CopyFrom(new byte[32 << 20]);
+        var row = new SnapshotRow { Key = ByteString.CopyFromUtf8("abandoned"), Value = value };
+        store.Snapshots.AddChunk(new SnapshotChunk { Index = 2, Rows = { row } });
+        Append(store, 1, 3);
+        store.State.Apply(1, maxEntries: 100);
+        store.Commit(null);
+        Assert.Equal(1, disk[ColumnFamily.StateB].Count);
+
+        store.State.Apply(3, maxEntries: 100);
+        store.Commit(null);
+
+        Assert.Equal(0, disk[ColumnFamily.StateB].Count);
+        Assert.Equal(["k0=v3@3", "k1=v1@1", "k2=v2@2"], DescribeState(store));
+    }
+
+    [Fact]
+    public void Snapshots_and_backups_during_an_apply_have_exactly_the_idempotency_keys_up_to_their_index()
+    {
+        const int ChunkBytes = 32 << 10;
+        using var store = Open();
+        Append(store, 1, 4);
+        store.State.Apply(2, maxEntries: 100);
+        store.State.BeginApply(4, maxEntries: 100, out _);
+
+        using var snapshot = store.OpenSnapshot(ChunkBytes);
+        using var appliedBackup = store.OpenAppliedBackup(nowMs: 5, ChunkBytes);
+        using var backup = store.OpenBackup(timeMs: 5, ChunkBytes);
+
+        Assert.Equal(["id1", "id2"], snapshot.ReadChunk().Idempotency.Select(row => row.Key));
+        Assert.Equal(["id1", "id2"], appliedBackup.ReadChunk().Idempotency.Select(row => row.Key));
+        Assert.Equal(["id1", "id2", "id3", "id4"], backup.ReadChunk().Idempotency.Select(row => row.Key));
+    }
+
+    [Fact]
     public void Log_compaction_deletes_only_whole_files()
     {
         using (var store = Open())

@@ -25,6 +25,58 @@ public sealed class RocksDbEngineTests : IDisposable
         int CountLines(string text) => lines.Count(line => line.Contains(text, StringComparison.Ordinal));
     }
 
+    [Theory]
+    [InlineData("While pread offset 4096 len 512: /db/000012.sst: Input/output error", typeof(CorruptionException))]
+    [InlineData("While pread offset 4096 len 512: /db/000012.sst: Cannot allocate memory", typeof(StorageException))]
+    [InlineData("While fdatasync: /db/000013.log: Input/output error", typeof(StorageException))]
+    public void A_failed_write_is_corruption_if_a_compaction_has_met_an_unreadable_sector(string error, Type type) =>
+        Assert.IsType(type, RocksDbErrors.FromWrite($"IO error: {error}"));
+
+    [Theory]
+    [InlineData("CURRENT")]
+    [InlineData("MANIFEST-*")]
+    [InlineData("synced")]
+    public void A_database_with_an_unreadable_file_is_corrupt(string file)
+    {
+        if (!OperatingSystem.IsLinux())
+        {
+            return;
+        }
+
+        new RocksDbEngine(_folder.Path).Dispose();
+        foreach (var path in Directory.GetFiles(_folder.Path, file))
+        {
+            File.Delete(path);
+            File.CreateSymbolicLink(path, "/proc/self/mem"); // Address 0 is not mapped, so a read fails with EIO.
+        }
+
+        Assert.Throws<CorruptionException>(() => new RocksDbEngine(_folder.Path).Dispose());
+    }
+
+    [Fact]
+    public void A_refused_attempt_to_open_a_database_leaves_the_files_that_await_ingestion()
+    {
+        using var engine = new RocksDbEngine(_folder.Path);
+        using var batch = engine.CreateSortedBatch(ColumnFamily.StateA, splitAt: 0);
+        batch.Put(ColumnFamily.StateA, "key"u8, "value"u8);
+
+        Assert.Throws<StorageException>(() => new RocksDbEngine(_folder.Path).Dispose());
+
+        engine.Commit(batch, sync: false);
+        Assert.Equal("value"u8.ToArray(), engine.Get(ColumnFamily.StateA, "key"u8));
+    }
+
+    [Fact]
+    public void Opening_a_database_deletes_the_files_that_a_crash_has_left_before_their_ingestion()
+    {
+        var incoming = Directory.CreateDirectory(Path.Combine(_folder.Path, "incoming"));
+        File.WriteAllText(Path.Combine(incoming.FullName, "left"), "rows");
+
+        using var engine = new RocksDbEngine(_folder.Path);
+
+        Assert.Empty(incoming.GetFiles());
+    }
+
     [Fact]
     public void The_usage_of_the_block_cache_includes_the_rows_of_the_state_machine()
     {

@@ -42,6 +42,19 @@ public sealed class RowTreeTests
     }
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Slow)]
+    public void A_row_keeps_its_expiry_after_half_a_gibibyte_of_other_writes_to_its_leaf()
+    {
+        var large = new Row(CreateKey(0), new byte[512 << 20]);
+        var expiring = new Row(CreateKey(1), new byte[40], ExpiresAtMs: 5);
+
+        var tree = RowTree.CreateEmpty(version: 0).Write([large, expiring], version: 1);
+
+        var row = GetLeaves(tree).SelectMany(GetRows).Last();
+        Assert.Equal((1, 40, 5L), (ParseKey(row), row.Value.Length, row.ExpiresAtMs));
+    }
+
+    [Fact]
     public void A_tree_is_not_affected_by_later_writes_or_evictions()
     {
         var original = CreateTree(1_000);

@@ -15,6 +15,22 @@ public sealed class TransactionReuseTests
     private const string ReadOften = "redis.call('HSET', 'hash', 'f', 1) "
         + "for i = 1, 100 do redis.call('HLEN', 'hash') end";
 
+    [Fact]
+    public void A_reused_transaction_does_not_keep_the_buffer_of_many_long_keys()
+    {
+        using var leader = new CommandHarness();
+        var txn = leader.BeginTransaction();
+        var keys = Enumerable.Range(0, 32).Select(i => Encoding.UTF8.GetBytes($"{i}".PadRight(60_000))).ToList();
+        keys.ForEach(key => txn.Read(key));
+        txn.Rollback();
+
+        var before = GC.GetAllocatedBytesForCurrentThread();
+        keys.ForEach(key => txn.Read(key));
+
+        // Growing by doubling allocates twice the keys' 2 MB or more.
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 3_500_000, long.MaxValue);
+    }
+
     [Theory]
     [InlineData(450, "SET", "key#", "value")]
     [InlineData(1_500, "HSET", "hash", "field", "value#")]

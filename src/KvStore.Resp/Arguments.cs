@@ -16,6 +16,9 @@ public readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int Len
     /// </summary>
     public const int OverheadBytes = 160;
 
+    /// <summary>How much of an argument an error message repeats. No keyword is as long.</summary>
+    public const int MaxExcerptBytes = 128;
+
     /// <summary>The number of arguments, including the command name.</summary>
     public int Count => count;
 
@@ -66,6 +69,10 @@ public readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int Len
         return hasCanonicalStart && Utf8Parser.TryParse(text, out number, out var consumed) && consumed == text.Length;
     }
 
+    /// <summary>Decodes at most the first <see cref="MaxExcerptBytes"/> of a client's input as UTF-8.</summary>
+    public static string DecodeExcerpt(ReadOnlySpan<byte> text) =>
+        Encoding.UTF8.GetString(text[..Math.Min(text.Length, MaxExcerptBytes)]);
+
     /// <summary>Copies the request into memory of its own, unless it is there already.</summary>
     public Arguments Copy() => OwnsMemory ? this : new(bytes.ToArray(), ranges[..count], count);
 
@@ -77,6 +84,9 @@ public readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int Len
 
     /// <summary>Decodes an argument as UTF-8.</summary>
     public string GetString(int index) => Encoding.UTF8.GetString(this[index].Span);
+
+    /// <summary>Decodes the start of an argument, to repeat it in an error or to compare it with keywords.</summary>
+    public string GetExcerpt(int index) => DecodeExcerpt(this[index].Span);
 
     /// <summary>Parses an argument as an integer.</summary>
     /// <param name="error">The error reply for an invalid value.</param>

@@ -77,18 +77,21 @@ public readonly struct RequestOptions
     /// <summary>Decodes an option's first argument as UTF-8, or returns null if the option is absent.</summary>
     public string? GetString(string name) => this[name] is { } value ? Encoding.UTF8.GetString(value.Span) : null;
 
+    /// <summary>Decodes the start of an option's first argument, or returns null if the option is absent.</summary>
+    public string? GetExcerpt(string name) => this[name] is { } value ? Arguments.DecodeExcerpt(value.Span) : null;
+
     /// <summary>Parses an option's first argument as an integer, or returns null if the option is absent.</summary>
     /// <inheritdoc cref="Arguments.GetInteger"/>
     public long? GetInteger(string name, string error = CommandException.NotAnInteger, long min = long.MinValue) =>
         ArgumentIndex(name) is > 0 and var index ? _request.GetInteger(index, error, min) : null;
 
     /// <summary>Throws if an argument follows the options that were parsed.</summary>
-    /// <param name="describe">Returns the error reply for that argument.</param>
+    /// <param name="describe">Returns the error reply, given an excerpt of that argument.</param>
     public void ThrowIfAnyRemain(Func<string, string> describe)
     {
         if (NextIndex < _request.Count)
         {
-            throw new CommandException(describe(_request.GetString(NextIndex)));
+            throw new CommandException(describe(_request.GetExcerpt(NextIndex)));
         }
     }
 

@@ -190,6 +190,7 @@ public sealed class NodeStore : IDisposable
     /// <exception cref="StorageException">The state of the disk is unknown. No write may follow.</exception>
     public bool Commit(HardState? hardState)
     {
+        Snapshots.DiscardIfObsolete();
         if (hardState is not null)
         {
             Log.SaveHardState(hardState);
@@ -232,7 +233,7 @@ public sealed class NodeStore : IDisposable
     {
         var unapplied = State.Entries.Copy(_ => true);
         var firstChunk = CreateFirstBackupChunk(Log.Terms, timeMs);
-        var idempotencyRows = State.Idempotency.Applied.ToArray()
+        var idempotencyRows = State.Idempotency.CopyApplied(State.AppliedIndex)
             .Concat(unapplied.Where(entry => entry.IdempotencyKey.Length > 0).Select(IdempotencyKeys.CreateRow));
         var view = new StateView(State.OpenRows(), unapplied) { Index = State.LastIndex };
         return new SnapshotReader(view, firstChunk, idempotencyRows, chunkBytes) { MaxRawBlockBytes = 2 * chunkBytes };
@@ -295,7 +296,7 @@ public sealed class NodeStore : IDisposable
     {
         var state = State.OpenRows();
         var view = new StateView(state, []) { Index = State.AppliedIndex };
-        return new SnapshotReader(view, firstChunk, [.. State.Idempotency.Applied], chunkBytes)
+        return new SnapshotReader(view, firstChunk, State.Idempotency.CopyApplied(State.AppliedIndex), chunkBytes)
         {
             RawRows = state,
             MaxRawBlockBytes = maxBlockBytes,

@@ -36,7 +36,9 @@ internal sealed class CollectionJson
 
     /// <summary>Reads a key and, if it holds a collection, renders all of its elements.</summary>
     /// <param name="memory">Is charged for the value.</param>
-    /// <exception cref="ApiException">422: the collection is too large for one response.</exception>
+    /// <exception cref="ApiException">
+    /// 422: the collection is too large for one response, or has names that a JSON object cannot hold.
+    /// </exception>
     public static RenderedKey Read(Transaction txn, byte[] key, HttpMemory memory)
     {
         var result = txn.Read(key);
@@ -78,7 +80,12 @@ internal sealed class CollectionJson
         var json = new JsonObject();
         foreach (var (name, value) in properties)
         {
-            json[Encoding.UTF8.GetString(name.Span)] = value;
+            if (!Utf8.IsValid(name.Span) || !json.TryAdd(Encoding.UTF8.GetString(name.Span), value))
+            {
+                throw new ApiException(ApiProblem.Unprocessable(
+                    "The value has a field or member whose name is not UTF-8 or is repeated, "
+                    + "which a JSON object cannot hold. Read it with a Redis client."));
+            }
         }
 
         return json;

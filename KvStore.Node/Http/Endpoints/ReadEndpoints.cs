@@ -155,6 +155,7 @@ internal static class ReadEndpoints
         var caller = Caller.Authenticate(context);
         caller.Authorize("scan");
         var session = SessionToken.Read(context, allowQuery: false); // Here the "after" parameter is the page cursor.
+        RequestParameter.RejectLatest(context);
         var pageSize = limit is null
             ? MaxPageSize
             : (int)RequestParameter.ParseInteger("limit", limit, min: 1, MaxPageSize);

@@ -37,12 +37,7 @@ internal sealed class StateStreamer(ReplicationLoop loop, NodeStatus nodeStatus,
         HttpContext context, ViewFactory openView, Func<StateView, HttpContext, Task> writeResponse)
     {
         var session = SessionToken.Read(context);
-        if (context.Request.Query.ContainsKey("latest"))
-        {
-            throw new ApiException(ApiProblem.Unprocessable(
-                "The parameter 'latest' is supported only for a single key. Use GET /keys/{key}?latest=true."));
-        }
-
+        RequestParameter.RejectLatest(context);
         if (!_slots.Wait(0, CancellationToken.None))
         {
             throw new ApiException(ApiProblem.Unavailable(

@@ -28,10 +28,9 @@ internal sealed class WatchEndpoint(
     // Proxies typically close a connection that has been idle for a minute.
     private static readonly TimeSpan KeepAliveInterval = TimeSpan.FromSeconds(15);
 
-    // Guards the most recently started log read and the index at which it starts.
+    // Guards the most recently started log read.
     private readonly Lock _sharedReadLock = new();
-    private Task<Batch?>? _sharedRead;
-    private long _sharedReadIndex;
+    private SharedRead? _sharedRead;
 
     // Watchers reach a large write at different times, and a copy for each of them would exhaust the memory.
     private readonly SemaphoreSlim _largeWriteGate = new(1);
@@ -91,7 +90,7 @@ internal sealed class WatchEndpoint(
         StatusCodes.Status410Gone,
         $"{lost.Message} Watch without 'from', read the keys you need, and skip changes up to the versions you read."));
 
-    // A read that failed, or that timed out with no entries, has to be repeated. Any other result stays valid.
+    // A read that failed, or that ended with no entries, has to be repeated. Any other result stays valid.
     private static bool IsReusable(Task<Batch?> read) =>
         !read.IsCompleted || read is { IsCompletedSuccessfully: true, Result: null or { Entries.Count: > 0 } };
 
@@ -177,7 +176,7 @@ internal sealed class WatchEndpoint(
             var sentAt = time.GetTimestamp();
             do
             {
-                var batch = await GetSharedRead(cursor.NextIndex).WaitAsync(context.RequestAborted)
+                var batch = await JoinSharedRead(cursor.NextIndex).WaitAndLeaveAsync(context.RequestAborted)
                     ?? throw ChangesLostException.Compacted(cursor.NextIndex);
                 if (MustEnd)
                 {
@@ -231,14 +230,17 @@ internal sealed class WatchEndpoint(
     }
 
     // Most watchers wait for the same index, so they share one log read and its serialized events.
-    private Task<Batch?> GetSharedRead(long fromIndex)
+    private SharedRead JoinSharedRead(long fromIndex)
     {
         lock (_sharedReadLock)
         {
-            if (_sharedRead is null || _sharedReadIndex != fromIndex || !IsReusable(_sharedRead))
+            if (_sharedRead is null || _sharedRead.FromIndex != fromIndex || !IsReusable(_sharedRead.Completion))
             {
-                _sharedRead = ReadEntriesAsync(fromIndex);
-                _sharedReadIndex = fromIndex;
+                _sharedRead = new SharedRead(fromIndex, ReadEntriesAsync);
+            }
+            else
+            {
+                _sharedRead.Join();
             }
 
             return _sharedRead;
@@ -246,13 +248,14 @@ internal sealed class WatchEndpoint(
     }
 
     // Waits up to the keep-alive interval for entries that are committed and visible. Returns an empty batch if there
-    // are none, or null if the log has been compacted past the index.
-    private async Task<Batch?> ReadEntriesAsync(long fromIndex)
+    // are none, or null if the log has been compacted past the index. The wait ends with its last watcher, so that the
+    // limit on watchers also limits the waits that the loop checks in every iteration.
+    private async Task<Batch?> ReadEntriesAsync(SharedRead read)
     {
         var readChanges = await loop.ReadWhenAsync(
-            raft => raft.ApplicableIndex >= fromIndex || MustEnd,
+            raft => raft.ApplicableIndex >= read.FromIndex || MustEnd || !read.HasWatchers,
             KeepAliveInterval,
-            replica => replica.Views.CreateChangeReader(fromIndex));
+            replica => replica.Views.CreateChangeReader(read.FromIndex));
         await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
         if (readChanges() is not { } entries)
         {
@@ -284,6 +287,39 @@ internal sealed class WatchEndpoint(
         finally
         {
             _largeWriteGate.Release();
+        }
+    }
+
+    /// <summary>A read of the log, which counts the watchers that wait for it. Thread-safe.</summary>
+    private sealed class SharedRead
+    {
+        private int _watcherCount = 1;
+
+        /// <summary>Starts the read for its first watcher, which need not <see cref="Join"/> it.</summary>
+        public SharedRead(long fromIndex, Func<SharedRead, Task<Batch?>> start)
+        {
+            FromIndex = fromIndex;
+            Completion = start(this);
+        }
+
+        public long FromIndex { get; }
+
+        public Task<Batch?> Completion { get; }
+
+        public bool HasWatchers => Volatile.Read(ref _watcherCount) > 0;
+
+        public void Join() => Interlocked.Increment(ref _watcherCount);
+
+        public async Task<Batch?> WaitAndLeaveAsync(CancellationToken cancellationToken)
+        {
+            try
+            {
+                return await Completion.WaitAsync(cancellationToken);
+            }
+            finally
+            {
+                Interlocked.Decrement(ref _watcherCount);
+            }
         }
     }
 

@@ -67,7 +67,7 @@ internal sealed class EditRequest(int database, byte[] key, Arguments[] commands
         var reply = HandlerLimits.Run(RunCommands, txn, request: default);
         if (reply.Kind == ReplyKind.Error)
         {
-            txn.Rollback();
+            txn.DiscardWrites();
             Failure = ApiProblem.Unprocessable($"{reply.ToText().TrimEnd('.')}. Nothing was written.");
         }
     }

@@ -23,4 +23,15 @@ internal static class RequestParameter
 
         return number;
     }
+
+    /// <summary>Fails a request for many keys if it asks for a linearizable read, which it would not get.</summary>
+    /// <exception cref="ApiException">422: the request has the parameter <c>latest</c>.</exception>
+    public static void RejectLatest(HttpContext context)
+    {
+        if (context.Request.Query.ContainsKey("latest"))
+        {
+            throw new ApiException(ApiProblem.Unprocessable(
+                "The parameter 'latest' is supported only for a single key. Use GET /keys/{key}?latest=true."));
+        }
+    }
 }

@@ -107,7 +107,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
         // gives it a log entry.
         if (IsBatch && txn.Budget.WriteCount == 0)
         {
-            txn.DeleteRow(Writes[0].Key);
+            txn.DeleteMissing(Writes[0].Key, txn.ReadRow(Writes[0].Key));
         }
     }
 

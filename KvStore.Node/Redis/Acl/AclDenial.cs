@@ -12,7 +12,7 @@ internal enum DenialReason
 }
 
 /// <summary>Explains why a user may not execute a request.</summary>
-/// <param name="Subject">The name of the command, key or channel.</param>
+/// <param name="Subject">The name of the command, or an excerpt of the key or channel.</param>
 internal sealed record AclDenial(DenialReason Reason, string Subject)
 {
     /// <summary>The reason as <c>ACL LOG</c> reports it.</summary>

@@ -143,7 +143,7 @@ internal sealed class AclSelector
         {
             if (!_keys.Allows(key.Span, access, budget))
             {
-                return new AclDenial(DenialReason.Key, Encoding.UTF8.GetString(key.Span));
+                return new AclDenial(DenialReason.Key, Arguments.DecodeExcerpt(key.Span));
             }
         }
 
@@ -162,7 +162,7 @@ internal sealed class AclSelector
         {
             if (!AllowsChannel(request[i].Span, isPattern: command.Channels == ChannelArguments.Patterns, budget))
             {
-                return new AclDenial(DenialReason.Channel, request.GetString(i));
+                return new AclDenial(DenialReason.Channel, request.GetExcerpt(i));
             }
         }
 

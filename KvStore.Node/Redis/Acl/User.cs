@@ -40,9 +40,6 @@ internal sealed class User(string name, ByteString id)
     /// <summary>Whether a client can tell this user from the operator, by its name or its permissions.</summary>
     public bool DiffersFromOperator => IsRestricted || Name != DefaultName;
 
-    /// <summary>Whether the user has read access to every key.</summary>
-    public bool CanReadAllKeys => _selectors.Exists(static selector => selector.CanReadAllKeys);
-
     /// <summary>The selectors, starting with the root selector. A request is allowed if any one allows it.</summary>
     public IReadOnlyList<AclSelector> Selectors => _selectors;
 
@@ -76,7 +73,8 @@ internal sealed class User(string name, ByteString id)
 
         if (pending.Count > 0)
         {
-            throw new CommandException($"ERR Unmatched parenthesis in acl selector starting at '{pending[0]}'.");
+            throw new CommandException(
+                $"ERR Unmatched parenthesis in acl selector starting at '{Command.Truncate(pending[0])}'.");
         }
     }
 
@@ -157,6 +155,20 @@ internal sealed class User(string name, ByteString id)
         var budget = txn is null ? MatchBudget.ForNames(request.Count) : new MatchBudget(txn);
         var denials = _selectors.Select(selector => selector.Check(command, request, budget)).ToList();
         return denials.Contains(null) ? null : denials.MaxBy(static denial => denial!.Reason);
+    }
+
+    /// <summary>Returns whether a single selector both allows a request and grants read access to every key.</summary>
+    /// <param name="txn">The transaction that is charged for matching the request's names.</param>
+    public bool CanReadAllKeys(Command command, Arguments request, Transaction txn)
+    {
+        if (!IsRestricted)
+        {
+            return true;
+        }
+
+        var budget = new MatchBudget(txn);
+        return _selectors.Exists(
+            selector => selector.CanReadAllKeys && selector.Check(command, request, budget) is null);
     }
 
     /// <summary>Returns whether the user may subscribe to a channel or a pattern.</summary>

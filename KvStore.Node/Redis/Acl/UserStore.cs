@@ -150,7 +150,8 @@ internal sealed class UserStore(
                 // A reply can reach the log in a receipt, so it must not repeat a password.
                 var passwordStart = rule.AsSpan().IndexOfAny('<', '>') + 1;
                 var modifier = passwordStart > 0 ? $"{rule[..passwordStart]}..." : rule;
-                throw new CommandException($"ERR Error in ACL SETUSER modifier '{modifier}': {error}");
+                throw new CommandException(
+                    $"ERR Error in ACL SETUSER modifier '{Command.Truncate(modifier)}': {error}");
             }
         }
 

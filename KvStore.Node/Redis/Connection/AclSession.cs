@@ -220,7 +220,7 @@ internal sealed class AclSession(RedisConnection connection)
         }
         else if (user.Check(command, request, txn) is { } denial)
         {
-            LogDenial(denial.ReasonName, context, Command.Truncate(denial.Subject), user.Name, txn);
+            LogDenial(denial.ReasonName, context, denial.Subject, user.Name, txn);
             var prefix = context == AclContext.Lua ? "ERR ACL failure in script:" : "NOPERM";
             throw new CommandException($"{prefix} {denial.DescribeRedacted(user)}");
         }

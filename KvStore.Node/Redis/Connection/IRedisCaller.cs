@@ -14,9 +14,6 @@ internal interface IRedisCaller : ICommandCaller, IScriptCaller
     /// <summary>The command table in which the client's nested commands are looked up.</summary>
     CommandTable Commands { get; }
 
-    /// <summary>Whether the client has read access to every key.</summary>
-    bool CanReadAllKeys { get; }
-
     /// <summary>Whether the node's <c>ALLOW_FLUSH</c> setting lets the client delete all keys.</summary>
     bool CanFlush { get; }
 
@@ -46,6 +43,9 @@ internal interface IRedisCaller : ICommandCaller, IScriptCaller
     /// <summary>Returns whether the client may execute a request, without logging a denial.</summary>
     bool IsPermitted(Command command, Arguments request, Transaction txn);
 
+    /// <summary>Returns whether a request may read every key, besides those that it names.</summary>
+    bool CanReadAllKeys(Arguments request, Transaction txn);
+
     bool IScriptCaller.MayExecute(Arguments request, Transaction txn)
     {
         var command = Commands.Find(request[0].Span)
@@ -57,6 +57,12 @@ internal interface IRedisCaller : ICommandCaller, IScriptCaller
 
     /// <summary>Registers the keys that a command is about to read, if the client caches them.</summary>
     void TrackKeys(Command command, Arguments request);
+
+    /// <summary>
+    /// Registers the keys that a command is about to read from a pinned state, if the client caches them. Those that
+    /// may have changed since the pin are invalidated, because their change may have found no registration.
+    /// </summary>
+    void TrackPinnedKeys(Command command, Arguments request, Transaction txn);
 
     /// <summary>Returns how many followers had acknowledged the client's last write when it completed.</summary>
     /// <exception cref="CommandException">This node is not the leader.</exception>

@@ -194,8 +194,6 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
 
     CommandTable IRedisCaller.Commands => Server.Commands;
 
-    bool IRedisCaller.CanReadAllKeys => Session.User is { CanReadAllKeys: true };
-
     bool IRedisCaller.CanFlush => Server.Options.AllowFlush;
 
     void IRedisCaller.Authorize(Command command, Arguments request, string context, Transaction? txn) =>
@@ -203,6 +201,9 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
 
     bool IRedisCaller.IsPermitted(Command command, Arguments request, Transaction txn) =>
         Session.User is { } user && user.Check(command, request, txn) is null;
+
+    bool IRedisCaller.CanReadAllKeys(Arguments request, Transaction txn) =>
+        Session.User is { } user && user.CanReadAllKeys(Server.Commands.Get(request), request, txn);
 
     int IRedisCaller.CountReceivers(Publication publication, Transaction txn) =>
         Server.PubSub.CountReceivers(publication, txn);
@@ -332,6 +333,25 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         }
     }
 
+    /// <inheritdoc/>
+    public void TrackPinnedKeys(Command command, Arguments request, Transaction txn)
+    {
+        if (Tracking is { TracksReads: true } tracking && !command.IsWrite)
+        {
+            foreach (var key in command.Keys.GetKeys(request))
+            {
+                if (Server.Tracking.TrackKey(tracking, key) && MayHaveChanged(key))
+                {
+                    tracking.Invalidate(ByteString.CopyFrom(key.Span));
+                }
+            }
+        }
+
+        // One registration stands for the key in every database, and the script may select another one later.
+        bool MayHaveChanged(ReadOnlyMemory<byte> key) => Enumerable.Range(0, DatabaseCatalog.DatabaseCount)
+            .Any(database => txn.Source.WasWritten(txn.Catalog.GetNamespace(database), key.Span, txn.StartSequence));
+    }
+
     /// <summary>Turns client-side caching off.</summary>
     public void StopTracking()
     {
@@ -410,10 +430,20 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
                 Memory.OnBlocked(request);
             }
 
-            await Output.SendAsync();
-            if (isBlocking)
+            try
             {
-                await PushUntilAsync(reply);
+                await Output.SendAsync();
+                if (isBlocking)
+                {
+                    await PushUntilAsync(reply);
+                }
+            }
+            catch
+            {
+                // The handler uses the client's state and its receive buffer, so it must end before they are released.
+                Kill();
+                await ((Task)reply).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                throw;
             }
         }
 

@@ -143,6 +143,9 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         });
     }
 
+    /// <summary>Executes the command again if it is blocked, as if its key had been written. Thread-safe.</summary>
+    public void RetryIfBlocked() => _connection.Server.Loop.Post(replica => replica.Commands.Blocked.Retry(_pending));
+
     public async ValueTask<Reply> GetReplyAsync()
     {
         var result = await _pending.Completion;

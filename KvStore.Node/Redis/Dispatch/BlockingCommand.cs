@@ -73,6 +73,9 @@ internal sealed class BlockingCommand(
                 submitted.Unblock(Reply.NullArray); // The kill may have come before there was a command to unblock.
             }
 
+            using var retries = wait.RetryInterval is { } interval
+                ? connection.Server.Time.CreateTimer(_ => submitted.RetryIfBlocked(), state: null, interval, interval)
+                : null;
             await using (timeout.Token.Register(() => submitted.Unblock(Reply.NullArray)))
             {
                 reply = await submitted.GetReplyAsync();

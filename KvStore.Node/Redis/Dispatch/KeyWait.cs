@@ -20,6 +20,9 @@ internal sealed record KeyWait(DataType? Type, IEnumerable<ReadOnlyMemory<byte>>
     /// </summary>
     public ReadOnlyMemory<byte>[]? RelativeIds { get; init; }
 
+    /// <summary>How often to execute the command again without a write, if time alone can satisfy it.</summary>
+    public TimeSpan? RetryInterval { get; init; }
+
     /// <summary>Parses a request such as <c>BLPOP</c>, which starts with keys and ends with the timeout.</summary>
     /// <param name="count">The number of leading keys to wait for; 1 for <c>BLMOVE</c>.</param>
     public static KeyWait ForKeys(DataType type, Arguments request, int count = int.MaxValue) =>

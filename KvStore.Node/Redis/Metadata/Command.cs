@@ -10,8 +10,6 @@ namespace KvStore.Node.Redis;
 /// </summary>
 internal abstract class Command
 {
-    private const int MaxEchoedLength = 128;
-
     /// <param name="name">The name, in lower case.</param>
     /// <param name="arity">The number of arguments, including the name; negative for at least that many.</param>
     /// <param name="categories">
@@ -108,8 +106,8 @@ internal abstract class Command
 
     public bool IsWrite => Has(CommandFlags.Write);
 
-    /// <summary>Truncates client input to the length that error messages and the ACL log repeat.</summary>
-    public static string Truncate(string text) => text.Length <= MaxEchoedLength ? text : text[..MaxEchoedLength];
+    /// <summary>Truncates input that is already decoded to what error messages and the ACL log repeat.</summary>
+    public static string Truncate(string text) => text[..Math.Min(text.Length, Arguments.MaxExcerptBytes)];
 
     /// <summary>Returns whether the command has any of the given flags.</summary>
     public bool Has(CommandFlags flags) => (Flags & flags) != 0;

@@ -72,8 +72,8 @@ internal sealed class CommandTable
 
     private static CommandException CreateUnknownCommandError(Arguments request)
     {
-        var name = request.GetString(0);
-        var error = $"ERR unknown command '{Command.Truncate(name)}'";
+        var name = request.GetExcerpt(0);
+        var error = $"ERR unknown command '{name}'";
         if (UnsupportedCommands.FindAdvice(name) is { } advice)
         {
             return new CommandException($"{error}: {advice}");
@@ -86,7 +86,7 @@ internal sealed class CommandTable
 
         var arguments = request.Rest
             .Take(MaxEchoedArguments)
-            .Select(argument => $"'{Command.Truncate(Encoding.UTF8.GetString(argument.Span))}' ");
+            .Select(argument => $"'{Arguments.DecodeExcerpt(argument.Span)}' ");
         return new CommandException($"{error}, with args beginning with: {Command.Truncate(string.Concat(arguments))}");
     }
 }

@@ -26,7 +26,7 @@ internal record Subcommand(string Name, int Arity, AclCategories Categories, str
 
     /// <summary>Creates the error for a request that names no known subcommand.</summary>
     public static CommandException Unknown(Arguments request) =>
-        new($"ERR unknown subcommand '{request.GetString(1)}'. Try {request.GetString(0).ToUpperInvariant()} HELP.");
+        new($"ERR unknown subcommand '{request.GetExcerpt(1)}'. Try {request.GetString(0).ToUpperInvariant()} HELP.");
 
     /// <summary>Creates the error for a known subcommand with the wrong number of arguments.</summary>
     public static CommandException WrongArity(Arguments request)

@@ -10,6 +10,9 @@ internal sealed class ServerStatistics : IDisposable
 {
     private const int MaxErrorCodes = 128; // Scripts can return arbitrary error codes.
 
+    // As in Redis, an error counts as ERR unless its code ends within 32 bytes, including the leading '-'.
+    private const int MaxErrorCodeBytes = 30;
+
     // Each copy has one slot per Counter, followed by these slots for each command.
     private const int CallsSlot = 0;
     private const int TicksSlot = 1;
@@ -130,8 +133,8 @@ internal sealed class ServerStatistics : IDisposable
         }
 
         var message = error.Text.Span;
-        var space = message.IndexOf((byte)' ');
-        var code = Encoding.UTF8.GetString(space > 0 ? message[..space] : message);
+        var space = message[..Math.Min(message.Length, MaxErrorCodeBytes + 1)].IndexOf((byte)' ');
+        var code = space > 0 ? Encoding.UTF8.GetString(message[..space]) : "ERR";
         if (_errors.Count < MaxErrorCodes || _errors.ContainsKey(code))
         {
             _errors.AddOrUpdate(code, 1, static (_, count) => count + 1);

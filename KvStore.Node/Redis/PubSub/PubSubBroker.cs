@@ -265,9 +265,10 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     private static int Deliver(
         ChannelKind kind, ByteString name, Subscriber[] subscribers, params ReadOnlySpan<ReadOnlyMemory<byte>> elements)
     {
-        if (subscribers.Length == 0)
+        // One client can have thousands of matching patterns. Once their copies have evicted it, no more are made.
+        if (Array.TrueForAll(subscribers, static subscriber => subscriber.IsEvicted))
         {
-            return 0;
+            return subscribers.Length;
         }
 
         var items = new Reply[1 + elements.Length];

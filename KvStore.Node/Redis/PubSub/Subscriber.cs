@@ -45,6 +45,9 @@ internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
     /// <summary>Whether the client has at least one subscription.</summary>
     public bool IsActive => Array.Exists(_names, static names => names.Count > 0);
 
+    /// <summary>Whether the client is being disconnected for its memory, and so takes no more messages.</summary>
+    public bool IsEvicted => account.IsEvicted;
+
     /// <summary>Returns the subscribed channels or patterns. Only the client's connection may enumerate them.</summary>
     public IReadOnlyCollection<ByteString> GetNames(ChannelKind kind) => _names[(int)kind];
 
@@ -91,7 +94,7 @@ internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
     {
         lock (_lock)
         {
-            if (account.IsEvicted || !_names[(int)kind].Contains(name))
+            if (IsEvicted || !_names[(int)kind].Contains(name))
             {
                 return; // The client is being disconnected, or has just unsubscribed.
             }

@@ -73,8 +73,8 @@ internal sealed class PrefixSet
         if (added.Span.StartsWith(existing.Span) || existing.Span.StartsWith(added.Span))
         {
             throw new CommandException(
-                $"ERR Prefix '{added.ToStringUtf8()}' overlaps with an existing prefix "
-                + $"'{existing.ToStringUtf8()}'. Prefixes for a single client must not overlap.");
+                $"ERR Prefix '{Arguments.DecodeExcerpt(added.Span)}' overlaps with an existing prefix "
+                + $"'{Arguments.DecodeExcerpt(existing.Span)}'. Prefixes for a single client must not overlap.");
         }
     }
 }

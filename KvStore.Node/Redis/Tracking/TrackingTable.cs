@@ -93,7 +93,8 @@ internal sealed class TrackingTable
     /// <summary>
     /// Registers a key that a client is about to read. If the table is full, all caches are invalidated.
     /// </summary>
-    public void TrackKey(TrackingClient client, ReadOnlyMemory<byte> key)
+    /// <returns>False if the key was already registered for this client.</returns>
+    public bool TrackKey(TrackingClient client, ReadOnlyMemory<byte> key)
     {
         lock (_lock)
         {
@@ -115,12 +116,15 @@ internal sealed class TrackingTable
                 lookup[key.Span] = readers;
             }
 
-            if (readers.Add(client))
+            var isAdded = readers.Add(client);
+            if (isAdded)
             {
                 _registrationCount++;
                 _bytes += key.Length + RegistrationOverheadBytes;
                 _charge.Set(_bytes);
             }
+
+            return isAdded;
         }
     }
 
@@ -178,8 +182,15 @@ internal sealed class TrackingTable
 
     private void Invalidate(ByteString key, object? writer)
     {
+        var noLoopWriter = writer is TrackingClient { IsNoLoop: true } tracking ? tracking : null;
         if (_clientsByKey.Remove(key, out var readers))
         {
+            // The writer gets no invalidation, and its registration may be that of a read which followed its write.
+            if (noLoopWriter is not null && readers.Remove(noLoopWriter))
+            {
+                _clientsByKey[key] = [noLoopWriter];
+            }
+
             _registrationCount -= readers.Count;
             _bytes -= readers.Count * (key.Length + RegistrationOverheadBytes);
             _charge.Set(_bytes);
@@ -188,7 +199,7 @@ internal sealed class TrackingTable
         var broadcastClients = _broadcastClients.Where(client => client.Prefixes!.Matches(key));
         foreach (var client in broadcastClients.Concat(readers ?? []))
         {
-            if (!client.IsNoLoop || client != writer)
+            if (client != noLoopWriter)
             {
                 client.Invalidate(key);
             }

@@ -1,5 +1,7 @@
 using System.Net;
 using System.Net.Http.Json;
+using KvStore.Node.Http;
+using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Api;
 
@@ -110,6 +112,23 @@ public sealed class BatchTests(TestCluster cluster)
             Assert.Equal(original.GetInt64("version"), retry.GetInt64("version"));
             conflict.AssertProblem(HttpStatusCode.UnprocessableEntity);
         }
+    }
+
+    [Fact]
+    public void A_batch_that_deletes_an_expired_key_leaves_no_elements_and_records_the_expiry()
+    {
+        using var store = new CommandHarness();
+        store.SetKeyspaceEvents("Ex");
+        var rowCount = store.CountRows();
+        store.Run("HSETEX", "k", "EX", "60", "FIELDS", "1", "f", "v");
+        store.Run("PEXPIRE", "k", "10");
+        store.NowMs += 20;
+
+        store.Write(new WriteRequest(IsBatch: true, [new KeyWrite("k"u8.ToArray(), Value: null)]).Execute);
+
+        store.SweepExpired();
+        Assert.Equal(rowCount, store.CountRows());
+        Assert.Equal("expired k", store.DequeueEvents());
     }
 
     [Fact]

@@ -48,6 +48,21 @@ public sealed class CollectionTests(TestCluster cluster)
         (await cluster.Client.DeleteKeyAsync("some")).AssertOk();
     }
 
+    [Theory]
+    [InlineData("'HSET', KEYS[1], string.char(254), 1, string.char(255), 2")]
+    [InlineData("'ZADD', KEYS[1], 1, string.char(255)")]
+    [InlineData("'XADD', KEYS[1], '1-1', 'f', 1, 'f', 2")]
+    public async Task A_collection_with_names_that_a_JSON_object_cannot_hold_is_422(string arguments)
+    {
+        await cluster.Leader.ExecuteAsync($"EVAL \"redis.call({arguments})\" 1 unrepresentable");
+
+        var response = await cluster.Client.GetKeyAsync("unrepresentable");
+
+        (await cluster.Client.DeleteKeyAsync("unrepresentable")).AssertOk();
+        var problem = response.AssertProblem(HttpStatusCode.UnprocessableEntity);
+        Assert.Contains("Redis client", problem.GetString("detail"), StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task A_chunked_string_reads_like_any_other_string()
     {

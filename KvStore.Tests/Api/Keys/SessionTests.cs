@@ -99,6 +99,7 @@ public sealed class SessionTests(SessionTests.LaggingCluster fixture) : IClassFi
     [InlineData("/keys/k?latest=yes")]
     [InlineData("/state?after=x-y")]
     [InlineData("/state?latest=true")]
+    [InlineData("/keys?limit=1&latest=true")]
     public async Task An_invalid_consistency_parameter_is_422(string path) =>
         (await _cluster.Client.FetchAsync(path)).AssertProblem(HttpStatusCode.UnprocessableEntity);
 

@@ -1,6 +1,10 @@
+using System.Collections;
 using System.Net;
+using System.Reflection;
 using System.Text.Json;
+using KvStore.Node.Replication;
 using KvStore.Tests.Cli;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Api;
 
@@ -161,6 +165,36 @@ public sealed class WatchTests(TestCluster cluster)
 
         inQuery.AssertProblem(HttpStatusCode.UnprocessableEntity);
         inHeader.AssertProblem(HttpStatusCode.UnprocessableEntity);
+    }
+
+    [Fact]
+    public async Task Watchers_that_disconnect_leave_no_waits_on_the_replication_loop()
+    {
+        const int WatcherCount = 300;
+        var node = cluster.Followers[3];
+        var loop = node.Services.GetRequiredService<ReplicationLoop>();
+        var handler = new SocketsHttpHandler { UseProxy = false, ResponseDrainTimeout = TimeSpan.Zero };
+        using var client = new HttpClient(handler);
+
+        // Watchers at different indexes cannot share a wait.
+        foreach (var index in Enumerable.Range(1_000_000_000, WatcherCount))
+        {
+            await Eventually.IsTrueAsync("a free watcher slot", async () =>
+            {
+                var url = new Uri(node.Address, $"/watch?from={index}");
+                using var response = await client.GetAsync(url, HttpCompletionOption.ResponseHeadersRead);
+                return response.IsSuccessStatusCode;
+            });
+        }
+
+        // The node may have yet to notice the disconnection of up to 100 watchers.
+        await loop.InvokeAsync(_ => { });
+        var waitCount = await loop.QueryAsync(
+            replica => ((ICollection)GetField(GetField(replica, "_reads"), "_waiters")).Count);
+        Assert.InRange(waitCount, 0, WatcherCount - 50);
+
+        static object GetField(object owner, string name) =>
+            owner.GetType().GetField(name, BindingFlags.Instance | BindingFlags.NonPublic)!.GetValue(owner)!;
     }
 
     [Fact]

@@ -121,6 +121,21 @@ public sealed class AclTests(FlushableCluster cluster)
             ACL DELUSER ana → :1
             """
         },
+        {
+            "SORT with selectors", """
+            RPUSH sorted 1 → :1
+            SET secret:1 x → +OK
+            ACL SETUSER ana on >pw ~sorted +sort "(%R~* +strlen)" "(%R~* +sort_ro)" → +OK
+            AUTH ana pw → +OK
+            SORT sorted → *1 $1 1
+            SORT sorted GET secret:* → -ERR GET option of SORT denied due to insufficient ACL permissions.
+            SORT sorted BY secret:* ALPHA → -ERR BY option of SORT denied due to insufficient ACL permissions.
+            SORT_RO sorted GET secret:* → *1 $1 x
+            RESET → +RESET
+            DEL sorted secret:1 → :2
+            ACL DELUSER ana → :1
+            """
+        },
     };
 
     [Theory]

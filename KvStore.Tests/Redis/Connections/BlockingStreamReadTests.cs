@@ -60,6 +60,20 @@ public sealed class BlockingStreamReadTests(FlushableCluster cluster) : IAsyncLi
         Assert.Equal(":1", await _writer.ExecuteAsync("XACK s g 1"));
     }
 
+    [Fact]
+    public async Task A_claiming_consumer_stays_blocked_until_an_entry_is_idle()
+    {
+        await _writer.ExecuteAsync("XGROUP CREATE s g $ MKSTREAM");
+        await _reader.SendAsync(RedisClient.Encode("XREADGROUP GROUP g c BLOCK 0 CLAIM 200 STREAMS s >"));
+        await WaitForBlockedClientsAsync(1);
+
+        await _writer.ExecutePipelineAsync("MULTI", "XADD s 1 a 1", "XREADGROUP GROUP g other STREAMS s >", "EXEC");
+
+        Assert.StartsWith(
+            "*1 *2 $1 s *1 *4 $3 1-0 *2 $1 a $1 1 :", await _reader.ReadReplyAsync(), StringComparison.Ordinal);
+        Assert.Equal("*4 :1 $3 1-0 $3 1-0 *1 *2 $1 c $1 1", await _writer.ExecuteAsync("XPENDING s g"));
+    }
+
     [Theory]
     [InlineData("DEL s")]
     [InlineData("FLUSHALL")]

@@ -28,6 +28,21 @@ public sealed class MonitoringTests(FlushableCluster cluster)
     }
 
     [Fact]
+    public async Task INFO_counts_an_error_with_a_long_code_as_ERR()
+    {
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await client.ExecuteAsync("CONFIG RESETSTAT");
+        var longestCode = new string('X', 30);
+
+        await client.ExecuteAsync($"EVAL \"return {{err = '{longestCode} failed'}}\" 0");
+        await client.ExecuteAsync($"EVAL \"return {{err = '{longestCode}X failed'}}\" 0");
+
+        var info = await GetInfoAsync(client);
+        Assert.Equal("count=1", info.GetValueOrDefault($"errorstat_{longestCode}"));
+        Assert.Equal("count=1", info.GetValueOrDefault("errorstat_ERR"));
+    }
+
+    [Fact]
     public async Task INFO_tells_rejected_calls_from_failed_ones()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));

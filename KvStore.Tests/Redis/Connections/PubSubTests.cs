@@ -1,4 +1,6 @@
+using Google.Protobuf;
 using KvStore.Node.Peers;
+using KvStore.Node.Redis;
 using KvStore.Resp;
 using Microsoft.Extensions.DependencyInjection;
 
@@ -20,6 +22,25 @@ public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<Leaderles
         relay.Receive(new Publication(PublicationKind.Plain, "later"u8.ToArray(), "1"u8.ToArray()));
 
         Assert.Equal("*3 $7 message $5 later $1 1", await subscriber.ReadReplyAsync());
+    }
+
+    [Fact]
+    public void A_message_is_not_copied_for_an_evicted_subscriber()
+    {
+        var account = UnrestrictedCaller.Instance.Account;
+        var subscriber = new Subscriber(account, () => { });
+        var publication = new Publication(PublicationKind.Plain, "evicted"u8.ToArray(), new byte[1 << 20]);
+        var broker = new PubSubBroker(nodes.Services.GetRequiredService<PubSubRelay>());
+        broker.Subscribe(ChannelKind.Pattern, ByteString.CopyFromUtf8("evict*"), subscriber);
+        account.IsEvicted = true;
+
+        var allocatedBefore = GC.GetAllocatedBytesForCurrentThread();
+        var receiverCount = broker.DeliverLocally(publication);
+        var allocatedBytes = GC.GetAllocatedBytesForCurrentThread() - allocatedBefore;
+
+        broker.UnsubscribeAll(subscriber);
+        Assert.Equal(1, receiverCount);
+        Assert.InRange(allocatedBytes, 0, publication.Body.Length / 2);
     }
 
     [Fact]

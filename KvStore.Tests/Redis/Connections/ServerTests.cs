@@ -1,3 +1,7 @@
+using KvStore.Node.Redis;
+using KvStore.Resp;
+using Microsoft.Extensions.DependencyInjection;
+
 namespace KvStore.Tests.Redis;
 
 /// <summary>Tests the server commands that clients and tools send when they connect.</summary>
@@ -85,6 +89,65 @@ public sealed class ServerTests(FlushableCluster cluster)
         Assert.Equal(
             (":2", "+OK", "$1 3"),
             (await client.ReadReplyAsync(), await client.ReadReplyAsync(), await client.ReadReplyAsync()));
+    }
+
+    [Fact]
+    public async Task RESET_turns_replies_on_again()
+    {
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+
+        await client.SendPipelineAsync("CLIENT REPLY OFF", "RESET", "PING", "CLIENT REPLY ON");
+
+        Assert.Equal("+RESET", await client.ReadReplyAsync());
+        Assert.Equal("+PONG", await client.ReadReplyAsync());
+    }
+
+    [Theory]
+    [InlineData("@")]
+    [InlineData("CLIENT @")]
+    [InlineData("CLIENT SETINFO @ x")]
+    [InlineData("CLIENT LIST TYPE @")]
+    [InlineData("CLIENT KILL USER @")]
+    [InlineData("CLIENT TRACKING ON BCAST PREFIX @ PREFIX @x")]
+    [InlineData("HELLO 2 @")]
+    [InlineData("CONFIG SET @ 1")]
+    [InlineData("ACL CAT @")]
+    [InlineData("ACL DRYRUN @ PING")]
+    [InlineData("ACL DRYRUN default @")]
+    [InlineData("ACL SETUSER nobody @")]
+    [InlineData("FUNCTION LOAD @ x")]
+    [InlineData("EXPIRE none 1 @")]
+    [InlineData("HEXPIRE none 1 @ FIELDS 1 f")]
+    [InlineData("XPENDING @ @")]
+    public async Task An_error_repeats_only_the_start_of_a_long_argument(string command)
+    {
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+
+        var reply = await client.ExecuteAsync(command.Replace("@", new string('a', 1_000)));
+
+        Assert.Matches("^-.*a{128}", reply);
+        Assert.DoesNotMatch("a{129}", reply);
+    }
+
+    [Fact]
+    public async Task COMMAND_shares_the_descriptions_that_it_repeats()
+    {
+        using var client = await cluster.Nodes.Leader.ConnectRedisAsync();
+        await client.ExecuteAsync("PING");
+        var server = cluster.Nodes.Leader.Services.GetRequiredService<RedisServer>();
+
+        var commands = await ExecuteAsync("COMMAND INFO get GET");
+        var keys = await ExecuteAsync("COMMAND GETKEYSANDFLAGS MGET a b");
+
+        Assert.Same(commands[0].Items!, commands[1].Items);
+        Assert.Same(keys[0].Items![1].Items!, keys[1].Items![1].Items);
+
+        async Task<Reply[]> ExecuteAsync(string line)
+        {
+            var request = Arguments.Create([.. line.Split(' ').Select(Encoding.UTF8.GetBytes)]);
+            var command = ExecutableCommand.Resolve(server.Commands, request);
+            return (await command.ExecuteAfterTransactionAsync(server.Connections.First(), request)).Items!;
+        }
     }
 
     [Fact]

@@ -1,3 +1,8 @@
+using KvStore.Node.Redis;
+using KvStore.Resp;
+using KvStore.Storage;
+using Microsoft.Extensions.DependencyInjection;
+
 namespace KvStore.Tests.Redis;
 
 /// <summary>Tests client-side caching: <c>CLIENT TRACKING</c> and its invalidation messages.</summary>
@@ -130,6 +135,21 @@ public sealed class TrackingTests(FlushableCluster cluster)
             """
         },
         {
+            "a read behind the client's own write with NOLOOP", """
+            a HELLO 3 → *
+            a CLIENT TRACKING ON NOLOOP → +OK
+            a GET l → _
+            a MULTI → +OK
+            a SET k 1 → +QUEUED
+            a GET k → +QUEUED
+            a EXEC → *2 +OK $1 1
+            b SET k 2 → +OK
+            b SET l 1 → +OK
+            a < >2 $10 invalidate *1 $1 k
+            a < >2 $10 invalidate *1 $1 l
+            """
+        },
+        {
             "redirection", """
             b SUBSCRIBE __redis__:invalidate → *3 $9 subscribe $20 __redis__:invalidate :1
             a CLIENT TRACKING ON REDIRECT {b} → +OK
@@ -208,6 +228,35 @@ public sealed class TrackingTests(FlushableCluster cluster)
         Assert.Equal(">3 $7 message $6 alerts $1 a", await client.ReadReplyAsync());
         await writer.ExecuteAsync("RPUSH jobs j");
         Assert.Equal("*2 $4 jobs $1 j", await client.ReadReplyAsync());
+    }
+
+    [Fact]
+    public async Task A_key_that_changes_before_a_slow_script_reads_its_old_value_is_invalidated()
+    {
+        var server = cluster.Nodes.Leader.Services.GetRequiredService<RedisServer>();
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await client.ExecuteAsync("HELLO 3");
+        await client.ExecuteAsync("CLIENT TRACKING ON");
+        await client.ExecuteAsync("MGET before after");
+        var id = long.Parse((await client.ExecuteAsync("CLIENT ID"))[1..], CultureInfo.InvariantCulture);
+        var connection = server.Connections.Single(candidate => candidate.Id == id);
+        using var pinned = await server.Loop.QueryAsync(_ => server.Visible.Pin());
+        var txn = new Transaction(pinned.Source);
+        txn.BeginAt(nowUs: 0, pinned);
+
+        // The second write's invalidation shows that the node is done with those of the first.
+        await writer.ExecuteAsync("SET pinned 1");
+        await writer.ExecuteAsync("SET before 1");
+        Assert.Equal(">2 $10 invalidate *1 $6 before", await client.ReadReplyAsync());
+        var get = Arguments.Create("get"u8.ToArray(), "pinned"u8.ToArray());
+        Assert.Equal(ReplyKind.Null, connection.RunHandler(Call, txn, get, database: 0).Kind);
+        await writer.ExecuteAsync("SET after 1");
+
+        Assert.Equal(">2 $10 invalidate *1 $6 pinned", await client.ReadReplyAsync());
+
+        static Reply Call(Transaction txn, Arguments request) =>
+            ScriptCommands.ExecuteFromScript(txn, request, isReadOnly: true);
     }
 
     [Theory]

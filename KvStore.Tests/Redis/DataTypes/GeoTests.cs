@@ -36,6 +36,11 @@ public sealed class GeoTests
         ZSCORE r Palermo → $16 3479099956230698
         GEORADIUSBYMEMBER g Catania 200 km COUNT 1 STOREDIST r → :1
         ZRANGE r 0 -1 WITHSCORES → *2 $7 Catania $1 0
+        GEORADIUSBYMEMBER g Palermo 1 km STOREDIST first STORE r → :1
+        ZSCORE r Palermo → $16 3479099956230698
+        GEORADIUSBYMEMBER g Palermo 1 km STORE first STOREDIST r → :1
+        ZSCORE r Palermo → $1 0
+        EXISTS first → :0
         GEORADIUS g 15 37 200 km STORE r WITHDIST
             → -ERR STORE option in GEORADIUS is not compatible with WITHDIST, WITHHASH and WITHCOORD options
         GEORADIUS_RO g 15 37 200 km STORE r → -ERR syntax error

@@ -330,6 +330,19 @@ public sealed class StreamTests
     }
 
     [Fact]
+    public void Idempotent_IDs_of_short_lived_producers_with_ascending_names_expire()
+    {
+        using var store = new CommandHarness();
+        for (var i = 0; i < 20; i++)
+        {
+            store.NowMs += 60_000; // Only the previous producer's ID has not expired.
+            store.Run("XADD", "s", "IDMP", $"p{i:00}", "1", "*", "a", "1");
+        }
+
+        Assert.Equal(1 + 20 + 4, store.CountRows()); // The metadata, the entries, and two rows for each of two IDs.
+    }
+
+    [Fact]
     public void Stream_info_reports_the_idempotent_IDs_that_have_not_expired()
     {
         using var store = new CommandHarness();

@@ -1,3 +1,4 @@
+using KvStore.Node.Http;
 using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Storage;
@@ -60,6 +61,20 @@ public sealed class TransactionOutcomeTests : IDisposable
             () => HandlerLimits.Run(handler, txn, request: default));
 
         Assert.Equal(Interruption.Conflict, interruption.Reason);
+    }
+
+    [Fact]
+    public void An_edit_that_is_refused_for_the_type_of_its_key_depends_on_that_key()
+    {
+        var key = "elsewhere"u8.ToArray();
+        var edit = new EditRequest(2, key, [Arguments.Create(["sadd"u8.ToArray(), key, key])], precondition: null);
+        var txn = _store.BeginTransaction();
+
+        edit.Execute(txn);
+        _store.Run("DEL", "elsewhere");
+
+        Assert.NotNull(edit.Failure);
+        Assert.False(txn.Validate(_store.NowMs));
     }
 
     public void Dispose() => _store.Dispose();

@@ -27,6 +27,20 @@ public sealed class LargeCountTests : IDisposable
         Assert.Equal(Count, ReadGroup("CLAIM", "0", "STREAMS", "s", ">"));
     }
 
+    [Theory]
+    [InlineData("XNACK s g FAIL IDS 1 50000")]
+    [InlineData("XTRIM s MINID 50000")]
+    public void A_read_with_CLAIM_finds_the_longest_idle_entry_among_any_number_of_pending_ones(string setup)
+    {
+        CreateStream(count: 60_000);
+        ReadGroup("STREAMS", "s", ">");
+        _store.Run(setup.Split(' '));
+
+        var reply = ExecuteWithLimit(4 << 20, "XREADGROUP GROUP g d COUNT 1 CLAIM 0 STREAMS s >".Split(' '));
+
+        Assert.Equal("50000-0", Assert.Single(reply.Items![1].Items!).Items![0].ToText());
+    }
+
     [Fact]
     public void A_backlog_that_exceeds_one_reply_is_delivered_in_several()
     {
@@ -179,6 +193,55 @@ public sealed class LargeCountTests : IDisposable
         Assert.Equal(100_001, _store.Execute(command, "k", "-100001").ItemCount);
         Assert.StartsWith(ReadsTooMuch, _store.Run(command, "k", "-1000000000000"));
         Assert.StartsWith("-ERR value is out of range", _store.Run(command, "k", $"{long.MinValue}"));
+    }
+
+    [Theory]
+    [InlineData("XRANGE s - +")]
+    [InlineData("XREAD STREAMS s 0")]
+    [InlineData("XREADGROUP GROUP g c STREAMS s >")]
+    [InlineData("XCLAIM s g c 0 1-0 FORCE")]
+    public void The_fields_of_a_stream_entry_count_toward_the_read_limit(string command)
+    {
+        const int ItemCount = 2_000;
+        const long OverheadBytes = ItemCount * ExecutionBudget.ElementOverheadBytes;
+        _store.Run(["XADD", "s", "1-0", .. Enumerable.Repeat("a", ItemCount)]);
+        _store.Run("XGROUP", "CREATE", "s", "g", "0");
+
+        _store.Run(command.Split(' '));
+
+        Assert.InRange(ExecutionBudget.MinLimitBytes - _store.RemainingReadBytes, OverheadBytes, 2 * OverheadBytes);
+    }
+
+    [Fact]
+    public void An_entry_with_any_number_of_fields_is_delivered_whole()
+    {
+        _store.Run(["XADD", "s", "1-0", .. Enumerable.Repeat("a", 20_000)]);
+        _store.Run("XGROUP", "CREATE", "s", "g", "0");
+
+        var entries = ExecuteWithLimit(1 << 20, "XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">").Items![1];
+
+        Assert.Equal(20_000, entries.Items![0].Items![1].ItemCount);
+    }
+
+    [Theory]
+    [InlineData("XIDMPRECORD s @ i 1-0")]
+    [InlineData("XIDMPRECORD s p @ 1-0")]
+    [InlineData("FUNCTION LOAD \"#!lua name=x\nredis.register_function('@', function() end)\"")]
+    public void A_name_that_becomes_part_of_a_row_key_is_limited(string command)
+    {
+        CreateStream(count: 1);
+
+        var reply = _store.Run(RedisClient.SplitArguments(command.Replace("@", new string('n', 65_536))));
+
+        Assert.EndsWith("is too long: 65536 bytes, and the limit is 65535", reply);
+    }
+
+    [Fact]
+    public void The_header_of_a_script_is_not_split_into_any_number_of_words()
+    {
+        var reply = _store.Run("EVAL", $"#!lua{string.Concat(Enumerable.Repeat(" a", 40_000))}\nreturn 1", "0");
+
+        Assert.Equal("-ERR Invalid script shebang: its line is longer than 65536 bytes", reply);
     }
 
     [Fact]

@@ -11,15 +11,17 @@ public sealed class IdempotencyKeys
     private readonly Dictionary<string, IdempotencyRow> _byKey = new(StringComparer.Ordinal);
     private readonly Queue<IdempotencyRow> _applied = new();
 
-    /// <summary>The retained rows of applied entries, in ascending index order.</summary>
-    internal IReadOnlyCollection<IdempotencyRow> Applied => _applied;
-
     /// <summary>Creates the row that outlives an entry once the log is compacted.</summary>
     internal static IdempotencyRow CreateRow(Entry entry) =>
         new() { Key = entry.IdempotencyKey, Index = entry.Index, Fingerprint = entry.Fingerprint };
 
     /// <summary>Returns the row for an idempotency key, or null if the key is unknown.</summary>
     public IdempotencyRow? Find(string key) => _byKey.GetValueOrDefault(key);
+
+    /// <summary>Copies the retained rows of applied entries, in ascending index order.</summary>
+    /// <param name="appliedIndex">Excludes the rows that an apply in progress has already added.</param>
+    internal List<IdempotencyRow> CopyApplied(long appliedIndex) =>
+        [.. _applied.Where(row => row.Index <= appliedIndex)];
 
     /// <summary>Records the idempotency key of a newly appended entry, if it has one.</summary>
     internal void Add(Entry entry)

@@ -17,6 +17,7 @@ public sealed class SnapshotInstaller
     private long _rowBytes;
     private ArrayBufferWriter<byte>? _block; // The fragments of a large block so far.
     private KeyIndexer _keys = new();
+    private long? _partialIndex; // The index of the snapshot that is partly received, if there is one.
 
     internal SnapshotInstaller(IStorageEngine engine, LogStore log, StateMachine state)
     {
@@ -36,14 +37,11 @@ public sealed class SnapshotInstaller
             $"Convergence: the snapshot at {chunk.Index} arrived before the previous one was durable.");
         if (chunk.Number == 0)
         {
-            _idempotencyRows.Clear();
+            DiscardPartialSnapshot();
             _lineage = chunk.Lineage;
-            _block = null;
-            _keys = new KeyIndexer();
-            DiscardRows();
-            _state.ClearInactiveFamily();
         }
 
+        _partialIndex = chunk.IsLast ? null : chunk.Index;
         _idempotencyRows.AddRange(chunk.Idempotency);
         InstallRows(chunk);
         if (chunk.IsLast || _rowBytes >= MaxIngestBytes)
@@ -57,12 +55,35 @@ public sealed class SnapshotInstaller
         }
     }
 
+    /// <summary>Frees the space of a partial snapshot once the state machine has passed its index.</summary>
+    /// <remarks>
+    /// No further chunk of it can arrive. Raft accepts chunks only while the log ends before the snapshot's index, and
+    /// applied entries are never truncated.
+    /// </remarks>
+    internal void DiscardIfObsolete()
+    {
+        if (_partialIndex < _state.AppliedIndex)
+        {
+            DiscardPartialSnapshot();
+        }
+    }
+
     /// <summary>Discards the rows that have not been committed to the engine yet.</summary>
     internal void DiscardRows()
     {
         _rows?.Dispose();
         _rows = null;
         _rowBytes = 0;
+    }
+
+    private void DiscardPartialSnapshot()
+    {
+        _partialIndex = null;
+        _idempotencyRows.Clear();
+        _block = null;
+        _keys = new KeyIndexer();
+        DiscardRows();
+        _state.ClearInactiveFamily();
     }
 
     private void Switch(long index)

@@ -106,9 +106,7 @@ public static class ActiveExpiration
             return row.Type == DataType.Hash ? DeleteExpiredFields(txn, key, row, maxFields) : 0;
         }
 
-        // As in Redis, a hash that has lost its last field is deleted, not expired.
-        txn.DeleteElements(key.Span);
-        txn.DeleteRow(key, isExpiration: row.AsOf(txn.StartTimeMs).Value is null);
+        txn.DeleteMissing(key, row);
         return 0;
     }
 

@@ -144,6 +144,18 @@ public static class KeyOperations
     }
 
     /// <summary>
+    /// Writes the deletion of a key that reads as missing. If it has expired, that deletes its elements too, and
+    /// records the event of its expiry.
+    /// </summary>
+    /// <param name="row">The key's stored row, from <see cref="Transaction.ReadRow"/>.</param>
+    public static void DeleteMissing(this Transaction txn, ReadOnlyMemory<byte> key, in ReadResult row)
+    {
+        // As in Redis, a hash that has lost its last field is deleted, not expired.
+        txn.DeleteElements(key.Span);
+        txn.DeleteRow(key, isExpiration: row.Value is not null && row.AsOf(txn.StartTimeMs).Value is null);
+    }
+
+    /// <summary>
     /// Records <c>overwritten</c> and <c>type_changed</c>, as far as they apply, for a key that is about to receive a
     /// whole new value.
     /// </summary>

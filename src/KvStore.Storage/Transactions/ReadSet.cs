@@ -17,6 +17,7 @@ internal sealed class ReadSet(KeySource source)
 
     private const int MaxKeyBytes = 4 << 20;
     private const int MaxReusedReads = 1_000;
+    private const int MaxReusedKeyBytes = 256 << 10;
     private const int MaxIdleReads = 64;
     private const int MaxIdleKeyBytes = 4 << 10;
 
@@ -57,7 +58,7 @@ internal sealed class ReadSet(KeySource source)
         _hasKeyspaceAdvanced = false;
         _lastResult = default;
         IsIncomplete = false;
-        if (_reads.Capacity > MaxReusedReads)
+        if (_reads.Capacity > MaxReusedReads || _keys.Length > MaxReusedKeyBytes)
         {
             _reads = [];
             _keys = [];

@@ -101,6 +101,9 @@ public sealed class Transaction(KeySource source)
     public bool IsConsistent =>
         Pinned is not null || (!HasCacheMiss && (_reads.IsOneRead || _reads.Validate()) && IsCatalogCurrent);
 
+    /// <summary>Whether the transaction reads a <see cref="PinnedState"/>, and so sees no later write.</summary>
+    public bool IsPinned => Pinned is not null;
+
     /// <summary>Whether the transaction has read so many keys that it conflicts with every write.</summary>
     public bool ConflictsWithAllWrites => _reads.IsIncomplete;
 
@@ -218,6 +221,18 @@ public sealed class Transaction(KeySource source)
 
     /// <summary>Discards the reads and writes, for a command that answers with an error instead.</summary>
     public void Rollback() => Reset(_clock.StartUs);
+
+    /// <summary>Discards the writes but not the reads, for a command whose error depends on what it has read.</summary>
+    public void DiscardWrites()
+    {
+        Catalog = _startCatalog;
+        _growth = default;
+        _lazyFreeing = null;
+        _writes.Clear();
+        _metadata.BeginTransaction();
+        _modifiedCollections?.Clear();
+        CloseTrees();
+    }
 
     /// <summary>Returns whether executing the command now would give the same result. Any thread may call it.</summary>
     /// <param name="toleranceMs">How stale <see cref="NowMs"/> may be if the command has read it.</param>
@@ -546,7 +561,7 @@ public sealed class Transaction(KeySource source)
     {
         _reads.Begin(Pinned);
         _startCatalog = Pinned?.Catalog ?? source.Catalog;
-        Catalog = _startCatalog;
+        DiscardWrites();
         Database = 0;
         Namespace = Catalog.GetNamespace(0);
         _clock = new TransactionClock(nowUs);
@@ -554,13 +569,7 @@ public sealed class Transaction(KeySource source)
         Lookups = default;
         Entry = null;
         _budget.Reset();
-        _growth = default;
         CopiesSlices = false;
-        _lazyFreeing = null;
-        _writes.Clear();
-        _metadata.BeginTransaction();
-        _modifiedCollections?.Clear();
-        CloseTrees();
     }
 
     private ReadResult ReadFromSource(ReadOnlySpan<byte> storedKey)

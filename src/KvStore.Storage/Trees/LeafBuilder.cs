@@ -31,8 +31,10 @@ internal sealed class LeafBuilder
             length += sizeof(long);
         }
 
+        // An offset into the whole buffer can reach the bits of the flags. So they are added, not combined with OR, and
+        // are intact once CreateLeaf has subtracted the start of the leaf, even if the sum has overflowed.
         _offsets.Add(_data.WrittenCount);
-        _offsets.Add((_data.WrittenCount + key.Length) | flags);
+        _offsets.Add(_data.WrittenCount + key.Length + flags);
         _data.Advance(length);
     }
 

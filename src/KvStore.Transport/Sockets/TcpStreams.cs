@@ -27,13 +27,17 @@ public static class TcpStreams
             }
 
             // Connects synchronously, because ConnectAsync would register the socket with the runtime's own epoll.
-            await using var cancel =
-                cancellationToken.UnsafeRegister(static socket => ((Socket)socket!).Dispose(), socket);
-            await Task.Factory.StartNew(
-                () => socket.Connect(endpoint),
-                CancellationToken.None,
-                TaskCreationOptions.LongRunning,
-                TaskScheduler.Default);
+            await using (cancellationToken.UnsafeRegister(static socket => ((Socket)socket!).Dispose(), socket))
+            {
+                await Task.Factory.StartNew(
+                    () => socket.Connect(endpoint),
+                    CancellationToken.None,
+                    TaskCreationOptions.LongRunning,
+                    TaskScheduler.Default);
+            }
+
+            // The connection copies the descriptor, so no cancellation may have closed that, or close it from here on.
+            cancellationToken.ThrowIfCancellationRequested();
             EnableKeepAlive();
             return new ConnectionStream(new SocketConnection(socket, poller, MaxUnsentBytes));
         }

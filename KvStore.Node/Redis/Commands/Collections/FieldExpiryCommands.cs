@@ -202,7 +202,7 @@ internal static class FieldExpiryCommands
 
         int ParseOption(int index)
         {
-            var option = request.GetString(index).ToUpperInvariant();
+            var option = request.GetExcerpt(index).ToUpperInvariant();
             if (option is not ("NX" or "XX" or "GT" or "LT"))
             {
                 return 0;
@@ -315,7 +315,11 @@ internal static class FieldExpiryCommands
             else
             {
                 var consumed = parseOption(index);
-                CommandException.ThrowIf(consumed == 0, $"ERR unknown argument: {request.GetString(index)}");
+                if (consumed == 0)
+                {
+                    throw new CommandException($"ERR unknown argument: {request.GetExcerpt(index)}");
+                }
+
                 index += consumed;
             }
         }

@@ -38,7 +38,7 @@ internal static class GeoCommands
 
     /// <summary>Parses a unit of distance and returns its length in meters.</summary>
     /// <exception cref="CommandException">The unit is unknown.</exception>
-    public static double ParseUnit(Arguments request, int index) => request.GetString(index).ToUpperInvariant() switch
+    public static double ParseUnit(Arguments request, int index) => request.GetExcerpt(index).ToUpperInvariant() switch
     {
         "M" => 1,
         "KM" => 1_000,

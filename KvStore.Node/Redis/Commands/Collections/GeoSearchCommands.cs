@@ -90,7 +90,7 @@ internal static class GeoSearchCommands
         const string EventName = "georadiusstore";
         var set = RedisSortedSet.Find(txn, request[1]);
         var options = request.ParseOptions(radiusIndex + 2, RadiusOptions);
-        var destination = options["STORE"] ?? options["STOREDIST"];
+        var destination = options[StoresDistances(options) ? "STOREDIST" : "STORE"];
         CommandException.ThrowIf(destination is not null && !allowsStore);
         ValidateDestination(destination, options, "STORE option in GEORADIUS");
         if (radiusIndex == RadiusAfterPoint)
@@ -104,6 +104,10 @@ internal static class GeoSearchCommands
         var shape = set is null ? default : ParseCircle(request, radiusIndex);
         return Execute(txn, set, new Query(CenterPoint: null, request[2], shape, options, destination), EventName);
     }
+
+    // Of STORE and STOREDIST, the later option wins.
+    private static bool StoresDistances(RequestOptions options) =>
+        options.ArgumentIndex("STOREDIST") > options.ArgumentIndex("STORE");
 
     // The subject parameter is the command or option that the error message names.
     private static void ValidateDestination(ReadOnlyMemory<byte>? destination, RequestOptions options, string subject)
@@ -155,7 +159,7 @@ internal static class GeoSearchCommands
             return Reply.Array(matches.Select(match => ToReply(match, query)));
         }
 
-        var members = options.Has("STOREDIST")
+        var members = StoresDistances(options)
             ? matches.Select(match => match.Member with { Score = match.DistanceMeters / query.Shape.MetersPerUnit })
             : matches.Select(match => match.Member);
         return SortedSetCommands.Store(txn, destination, [.. members], storeEventName);

@@ -128,7 +128,7 @@ internal static class SetAlgebraCommands
             numKeysIndex + operands.Length + 1, $"WEIGHTS {operands.Length}", "AGGREGATE 1", "WITHSCORES");
         var withScores = options.Has("WITHSCORES");
         var weightsIndex = options.ArgumentIndex("WEIGHTS");
-        var aggregateName = options.GetString("AGGREGATE")?.ToUpperInvariant();
+        var aggregateName = options.GetExcerpt("AGGREGATE")?.ToUpperInvariant();
         CommandException.ThrowIf(withScores && isStore);
         CommandException.ThrowIf(operation == Operation.Difference && (weightsIndex > 0 || aggregateName is not null));
 

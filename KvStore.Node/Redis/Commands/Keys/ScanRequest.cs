@@ -28,7 +28,7 @@ internal readonly record struct ScanRequest(
             cursor,
             options["MATCH"] ?? "*"u8.ToArray(),
             (int)Math.Min(count, MaxCount),
-            options.GetString("TYPE")?.ToLowerInvariant(),
+            options.GetExcerpt("TYPE")?.ToLowerInvariant(),
             options.Has("NOVALUES"),
             new MatchBudget(txn));
     }

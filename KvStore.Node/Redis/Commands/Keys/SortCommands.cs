@@ -73,13 +73,11 @@ internal static class SortCommands
         var keepsOrder = byPattern is { } pattern && !pattern.Span.Contains((byte)'*');
 
         // The keys that a pattern expands to are not known in advance, so the user must be able to read every key.
-        if (!IRedisCaller.Require(txn).CanReadAllKeys)
+        var readsWeights = byPattern is not null && !keepsOrder;
+        if ((readsWeights || getPatterns.Count > 0) && !IRedisCaller.Require(txn).CanReadAllKeys(request, txn))
         {
-            CommandException.ThrowIf(
-                byPattern is not null && !keepsOrder,
-                "ERR BY option of SORT denied due to insufficient ACL permissions.");
-            CommandException.ThrowIf(
-                getPatterns.Count > 0, "ERR GET option of SORT denied due to insufficient ACL permissions.");
+            throw new CommandException(
+                $"ERR {(readsWeights ? "BY" : "GET")} option of SORT denied due to insufficient ACL permissions.");
         }
 
         // In the stored order, only the requested page has to be read.
@@ -87,7 +85,7 @@ internal static class SortCommands
             .Enumerate(txn, request[1], isDescending, keepsOrder ? offset : 0, keepsOrder ? limit : long.MaxValue)
             .ToList();
         var pageCount = keepsOrder ? elements.Count : Math.Clamp(elements.Count - offset, 0, limit);
-        var lookups = (pageCount * getPatterns.Count) + (byPattern is null || keepsOrder ? 0 : elements.Count);
+        var lookups = (pageCount * getPatterns.Count) + (readsWeights ? elements.Count : 0);
         txn.Budget.RemainingReadBytes -= lookups * ExecutionBudget.ElementOverheadBytes;
         if (txn.Budget.IsTooLarge)
         {

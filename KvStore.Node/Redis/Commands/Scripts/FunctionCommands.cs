@@ -52,7 +52,7 @@ internal static class FunctionCommands
         var replace = request.Count == 4 && request.Is(2, "REPLACE"u8);
         if (request.Count > 3 && !replace)
         {
-            return Reply.Error($"ERR Unknown option given: {request.GetString(2)}");
+            return Reply.Error($"ERR Unknown option given: {request.GetExcerpt(2)}");
         }
 
         txn.Growth.IsAddingData = true;
@@ -99,7 +99,7 @@ internal static class FunctionCommands
 
     private static Reply Restore(Transaction txn, Arguments request)
     {
-        var policy = request.Count == 4 ? request.GetString(3).ToUpperInvariant() : "APPEND";
+        var policy = request.Count == 4 ? request.GetExcerpt(3).ToUpperInvariant() : "APPEND";
         CommandException.ThrowIf(
             policy is not ("FLUSH" or "APPEND" or "REPLACE"),
             "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");

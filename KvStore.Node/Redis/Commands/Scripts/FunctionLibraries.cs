@@ -90,6 +90,8 @@ internal static class FunctionLibraries
         CommandException.ThrowIf(functions.Count == 0, "ERR No functions registered");
         foreach (var function in functions)
         {
+            CommandException.ThrowIfOverLimit(
+                "ERR the function name is too long", function.Name.Length, Limits.MaxNameBytes);
             var name = function.Name.ToLowerInvariant();
             if (!index.TryAdd(name, library.Name)
                 || (!isWholeIndex && OpenRows(txn).Find(CreateRowKey(FunctionTag, name)) is not null))

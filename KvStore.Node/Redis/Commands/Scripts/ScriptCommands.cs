@@ -60,7 +60,15 @@ internal static class ScriptCommands
             throw new ScriptLimitException(error);
         }
 
-        caller.TrackKeys(command, request);
+        if (txn.IsPinned)
+        {
+            caller.TrackPinnedKeys(command, request, txn);
+        }
+        else
+        {
+            caller.TrackKeys(command, request);
+        }
+
         var reply = command.ExecuteNested(txn, request);
         return reply is { Kind: ReplyKind.ReceiverCount, Publications: [var publication] }
             ? reply with { Number = caller.CountReceivers(publication, txn) }

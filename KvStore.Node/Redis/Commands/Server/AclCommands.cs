@@ -98,8 +98,8 @@ internal static class AclCommands
             return CommandRule.AllCategories.Select(each => (Reply)CommandRule.GetCategoryName(each)).ToArray();
         }
 
-        var category = CommandRule.ParseCategory(request.GetString(2));
-        CommandException.ThrowIf(category == AclCategories.None, $"ERR Unknown category '{request.GetString(2)}'");
+        var category = CommandRule.ParseCategory(request.GetExcerpt(2));
+        CommandException.ThrowIf(category == AclCategories.None, $"ERR Unknown category '{request.GetExcerpt(2)}'");
         var commands = connection.Server.Commands.All;
         var commandNames =
             from command in commands
@@ -116,10 +116,10 @@ internal static class AclCommands
     private static Reply DryRun(RedisConnection connection, Arguments request)
     {
         var user = connection.Server.Users.Current.Find(request.GetString(2))
-            ?? throw new CommandException($"ERR User '{request.GetString(2)}' not found");
+            ?? throw new CommandException($"ERR User '{request.GetExcerpt(2)}' not found");
         var simulated = request.Slice(3);
         var command = connection.Server.Commands.Find(simulated[0].Span)
-            ?? throw new CommandException($"ERR Command '{simulated.GetString(0)}' not found");
+            ?? throw new CommandException($"ERR Command '{simulated.GetExcerpt(0)}' not found");
         CommandException.ThrowIfWrongArity(!command.AcceptsArgumentCount(simulated.Count), simulated);
         return user.Check(command, simulated) is { } denial ? denial.Describe(user) : Reply.Ok;
     }

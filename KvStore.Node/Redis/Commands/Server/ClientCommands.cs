@@ -69,7 +69,7 @@ internal static class ClientCommands
 
     private static Reply SetInfo(RedisConnection connection, Arguments request)
     {
-        var attribute = request.GetString(2);
+        var attribute = request.GetExcerpt(2);
         var value = request.GetString(3);
         var isName = request.GetChoice(2, "LIB-NAME"u8, "LIB-VER"u8, $"ERR Unrecognized option '{attribute}'");
         CommandException.ThrowIfOverLimit("ERR the value is too long", value.Length, Limits.MaxNameBytes);
@@ -97,7 +97,7 @@ internal static class ClientCommands
 
     private static Reply SetReplyMode(RedisConnection connection, Arguments request)
     {
-        switch (request.GetString(2).ToUpperInvariant())
+        switch (request.GetExcerpt(2).ToUpperInvariant())
         {
             case "ON":
                 connection.Replies.EnableReplies();
@@ -179,16 +179,17 @@ internal static class ClientCommands
         var minAgeSeconds = filters.GetInteger("MAXAGE", "ERR maxage is not an integer or out of range");
         CommandException.ThrowIf(minAgeSeconds < 1, "ERR maxage should be greater than 0");
 
-        var type = filters.GetString("TYPE");
+        var type = filters.GetExcerpt("TYPE");
         CommandException.ThrowIf(
             type is not null && !ClientTypes.Contains(type.ToLowerInvariant()), $"ERR Unknown client type '{type}'");
 
         var userName = filters.GetString("USER");
         CommandException.ThrowIf(
-            userName is not null && server.Users.Current.Find(userName) is null, $"ERR No such user '{userName}'");
+            userName is not null && server.Users.Current.Find(userName) is null,
+            $"ERR No such user '{filters.GetExcerpt("USER")}'");
 
         var address = filters.GetString("ADDR");
-        var skipsSelf = filters.GetString("SKIPME")?.ToUpperInvariant() switch
+        var skipsSelf = filters.GetExcerpt("SKIPME")?.ToUpperInvariant() switch
         {
             null => skipsSelfByDefault,
             "YES" => true,

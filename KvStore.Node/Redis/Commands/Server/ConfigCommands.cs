@@ -130,7 +130,7 @@ internal static class ConfigCommands
         var parameters = new Dictionary<string, string>();
         for (var i = 2; i < request.Count; i += 2)
         {
-            var name = request.GetString(i).ToLowerInvariant();
+            var name = request.GetExcerpt(i).ToLowerInvariant();
             var value = request.GetString(i + 1);
             if (Validate(connection, name, value) is { } error)
             {

@@ -91,7 +91,7 @@ internal static class ConnectionCommands
             }
             else
             {
-                throw new CommandException($"ERR Syntax error in HELLO option '{request.GetString(i)}'");
+                throw new CommandException($"ERR Syntax error in HELLO option '{request.GetExcerpt(i)}'");
             }
         }
     }
@@ -121,6 +121,13 @@ internal static class ConnectionCommands
         connection.Name = "";
         connection.Replies.IsResp3 = false;
         connection.Session.Reset();
+
+        // As in Redis, CLIENT REPLY SKIP still applies to this reply.
+        if (connection.Replies.AreDisabled)
+        {
+            connection.Replies.EnableReplies();
+        }
+
         return Reply.Status("RESET");
     }
 

@@ -24,6 +24,12 @@ internal static class IntrospectionCommands
         (MovableKeys, "movablekeys"),
     ];
 
+    // A request can have a million keys, so their replies share these.
+    private static readonly Reply NoAccessFlags = CreateFlags("RO");
+    private static readonly Reply ReadFlags = CreateFlags("RO", "access");
+    private static readonly Reply WriteFlags = CreateFlags("OW", "update");
+    private static readonly Reply ReadWriteFlags = CreateFlags("RW", "access", "update");
+
     public static ConnectionCommand[] All { get; } =
     [
         new("command", arity: -1, Loading | Stale, AclCategories.Connection,
@@ -52,11 +58,10 @@ internal static class IntrospectionCommands
             return DescribeAll(connection);
         }
 
-        return request.Rest
-            .Skip(1)
-            .Select(name => connection.Server.Commands.Find(name.Span))
-            .Select(command => command is null ? Reply.Null : Describe(command))
-            .ToArray();
+        // A request can repeat a name a million times, so each command is described once.
+        var commands = request.Rest.Skip(1).Select(name => connection.Server.Commands.Find(name.Span)).ToList();
+        var descriptions = commands.OfType<Command>().Distinct().ToDictionary(command => command, Describe);
+        return commands.Select(command => command is null ? Reply.Null : descriptions[command]).ToArray();
     }
 
     private static Reply DescribeAll(RedisConnection connection) =>
@@ -110,15 +115,13 @@ internal static class IntrospectionCommands
         return keys;
     }
 
-    private static Reply DescribeAccess(KeyAccess access)
+    private static Reply DescribeAccess(KeyAccess access) => access switch
     {
-        string[] flags = access switch
-        {
-            KeyAccess.None => ["RO"],
-            KeyAccess.Read => ["RO", "access"],
-            KeyAccess.Write => ["OW", "update"],
-            _ => ["RW", "access", "update"],
-        };
-        return Reply.Set([.. flags.Select(Reply.Status)]);
-    }
+        KeyAccess.None => NoAccessFlags,
+        KeyAccess.Read => ReadFlags,
+        KeyAccess.Write => WriteFlags,
+        _ => ReadWriteFlags,
+    };
+
+    private static Reply CreateFlags(params string[] flags) => Reply.Set([.. flags.Select(Reply.Status)]);
 }

@@ -31,8 +31,8 @@ internal static class SentinelCommands
         var leader = status.IsWritableLeader ? self : peers.Find(peer => peer.Url == leaderUrl);
 
         // The master that the request names, or null if the name is wrong or there is no leader.
-        var master = request.Count == 3 && request.GetString(2) == ReplicationView.MasterName ? leader : null;
-        return request.GetString(1).ToUpperInvariant() switch
+        var master = request.Count == 3 && request.GetExcerpt(2) == ReplicationView.MasterName ? leader : null;
+        return request.GetExcerpt(1).ToUpperInvariant() switch
         {
             "MYID" when request.Count == 2 => self.RunId ?? "",
             "MASTERS" when request.Count == 2 =>

@@ -48,15 +48,15 @@ internal static class ConsumerGroupCommands
         }
 
         throw new CommandException(
-            $"NOGROUP No such key '{Encoding.UTF8.GetString(key.Span)}' or consumer group "
-            + $"'{Encoding.UTF8.GetString(groupName.Span)}'{errorSuffix}");
+            $"NOGROUP No such key '{Arguments.DecodeExcerpt(key.Span)}' or consumer group "
+            + $"'{Arguments.DecodeExcerpt(groupName.Span)}'{errorSuffix}");
     }
 
     /// <summary>Looks up the group in a request of the form <c>COMMAND SUBCOMMAND key group ...</c>.</summary>
     /// <exception cref="CommandException">The group does not exist.</exception>
     public static ConsumerGroup GetSubcommandGroup(RedisStream stream, Arguments request) =>
         ConsumerGroup.Find(stream, request[3]) ?? throw new CommandException(
-            $"NOGROUP No such consumer group '{request.GetString(3)}' for key name '{request.GetString(2)}'");
+            $"NOGROUP No such consumer group '{request.GetExcerpt(3)}' for key name '{request.GetExcerpt(2)}'");
 
     /// <summary>Records in a group's pending entries list that an entry was delivered to a consumer.</summary>
     public static void RecordDelivery(

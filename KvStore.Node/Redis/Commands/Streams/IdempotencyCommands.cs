@@ -56,6 +56,7 @@ internal static class IdempotencyCommands
         var id = StreamArguments.ParseId(request[4]);
         var stream = RedisStream.Find(txn, request[1]) ?? throw new CommandException("ERR no such key");
         CommandException.ThrowIf(!stream.Contains(id), "ERR No such message in stream");
+        IdempotencyOption.ValidateIds("XIDMPRECORD", request[2], request[3]);
         new IdempotentProducers(stream).Add(request[2], request[3], id);
         return Reply.Ok;
     }

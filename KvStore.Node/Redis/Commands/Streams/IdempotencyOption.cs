@@ -21,6 +21,15 @@ internal readonly record struct IdempotencyOption(ReadOnlyMemory<byte> ProducerI
         CommandException.ThrowIf(index + (isExplicit ? 2 : 1) >= request.Count);
         var producerId = request[index + 1];
         var idempotentId = isExplicit ? request[index + 2] : (ReadOnlyMemory<byte>?)null;
+        ValidateIds(keyword, producerId, idempotentId);
+        return new IdempotencyOption(producerId, idempotentId);
+    }
+
+    /// <summary>Checks the lengths of the IDs, which become part of a row key.</summary>
+    /// <param name="keyword">The option or command that the error names.</param>
+    /// <exception cref="CommandException">An ID is empty or too long.</exception>
+    public static void ValidateIds(string keyword, ReadOnlyMemory<byte> producerId, ReadOnlyMemory<byte>? idempotentId)
+    {
         CommandException.ThrowIf(producerId.IsEmpty, $"ERR syntax error, {keyword} requires a non-empty producer ID");
         CommandException.ThrowIf(
             idempotentId?.IsEmpty == true, $"ERR syntax error, {keyword} requires a non-empty idempotent ID");
@@ -28,7 +37,6 @@ internal readonly record struct IdempotencyOption(ReadOnlyMemory<byte> ProducerI
             "ERR the producer ID or idempotent ID is too long",
             Math.Max(producerId.Length, idempotentId?.Length ?? 0),
             Limits.MaxNameBytes);
-        return new IdempotencyOption(producerId, idempotentId);
     }
 
     /// <summary>Returns the entry that an earlier attempt added, or else records this one and returns null.</summary>

@@ -84,7 +84,7 @@ internal static class PendingEntryCommands
     private static Reply XNack(Transaction txn, Arguments request)
     {
         var (stream, group) = ConsumerGroupCommands.GetStreamAndGroup(txn, request[1], request[2]);
-        var mode = request.GetString(3).ToUpperInvariant();
+        var mode = request.GetExcerpt(3).ToUpperInvariant();
         CommandException.ThrowIf(
             mode is not ("SILENT" or "FAIL" or "FATAL"), "ERR mode must be SILENT, FAIL, or FATAL");
         var (ids, retryCount, isForced) = ParseNackArguments(request);

@@ -21,6 +21,10 @@ internal sealed record StreamReadRequest(
     List<(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Id)> Streams,
     long? ClaimMinIdleMs)
 {
+    // A blocked client with CLAIM looks for idle entries this many times per min-idle-time, but not too often.
+    private const int ClaimRetriesPerIdleTime = 4;
+    private const int MinClaimRetryMs = 100;
+
     private const string UnbalancedRead =
         "ERR Unbalanced 'xread' list of streams: for each stream key an ID, '+', or '$' must be specified.";
 
@@ -80,15 +84,14 @@ internal sealed record StreamReadRequest(
             return null;
         }
 
-        // No write signals that a pending entry has become idle, so a claiming client times out early and asks again.
-        if (ClaimMinIdleMs is { } minIdleMs)
-        {
-            timeoutMs = Math.Max(1, timeoutMs == 0 ? minIdleMs : Math.Min(timeoutMs, minIdleMs));
-        }
+        // No write signals that a pending entry has become idle.
+        TimeSpan? retryInterval = ClaimMinIdleMs is { } minIdleMs
+            ? KeyWait.ToTimeout(Math.Max(MinClaimRetryMs, minIdleMs / ClaimRetriesPerIdleTime) / 1_000.0)
+            : null;
 
         // A group read wakes on any change to the key, because deleting the stream must fail it with NOGROUP.
         var awaitedType = IsGroupRead ? (DataType?)null : DataType.Stream;
         var keys = Streams.Select(stream => stream.Key);
-        return new KeyWait(awaitedType, keys, KeyWait.ToTimeout(timeoutMs / 1_000.0));
+        return new KeyWait(awaitedType, keys, KeyWait.ToTimeout(timeoutMs / 1_000.0)) { RetryInterval = retryInterval };
     }
 }

@@ -8,6 +8,9 @@ internal static class StreamReplies
 {
     private const int ItemsPerStep = 32;
 
+    // The items of one entry count for at most a quarter of the read limit, so that every entry can be read alone.
+    private const int MinEntriesPerLimit = 4;
+
     // A range may hold far fewer entries than its COUNT, so a large reply starts at this size and grows.
     private const int MaxInitialEntries = 64;
 
@@ -22,15 +25,25 @@ internal static class StreamReplies
     }
 
     /// <summary>Converts an encoded entry to a flat array of its fields and values, without copying them.</summary>
+    /// <returns>An empty array if the transaction has exceeded its limit, so that its result is discarded.</returns>
     public static Reply[] FormatFields(RedisStream stream, ReadOnlyMemory<byte> entry)
     {
+        var txn = stream.Transaction;
         var encoded = entry.Span;
-        var items = new Reply[StreamEntryCodec.CountItems(encoded)];
-        if (items.Length >= ItemsPerStep)
+        var itemCount = StreamEntryCodec.CountItems(encoded);
+        var overheadBytes = (long)itemCount * ExecutionBudget.ElementOverheadBytes;
+        txn.Budget.RemainingReadBytes -= Math.Min(overheadBytes, txn.Budget.LimitBytes / MinEntriesPerLimit);
+        if (itemCount >= ItemsPerStep)
         {
-            stream.Transaction.Budget.Steps += items.Length / ItemsPerStep;
+            txn.Budget.Steps += itemCount / ItemsPerStep;
         }
 
+        if (txn.Budget.IsTooLarge)
+        {
+            return [];
+        }
+
+        var items = new Reply[itemCount];
         var offset = 0;
         for (var i = 0; i < items.Length; i++)
         {

@@ -41,7 +41,7 @@ internal readonly record struct BitFieldOperation(
         {
             if (keyword == "OVERFLOW")
             {
-                overflow = ParseOverflow(request.GetString(index));
+                overflow = ParseOverflow(request.GetExcerpt(index));
                 continue;
             }
 

@@ -89,7 +89,7 @@ internal static class BitmapCommands
     {
         // Each result byte is folded over the sources in a 16-bit accumulator, and then finished together with the
         // first source. Only ONE uses the high byte, to remember the bits that were set in more than one source.
-        var operation = request.GetString(1).ToUpperInvariant();
+        var operation = request.GetExcerpt(1).ToUpperInvariant();
         Func<int, int, int> accumulate = operation switch
         {
             "AND" => static (bits, source) => bits & source,

@@ -18,7 +18,7 @@ internal readonly record struct ValueCondition(ReadOnlyMemory<byte> Operand, boo
     /// <exception cref="CommandException">A digest has the wrong length.</exception>
     public static ValueCondition? FromOption(Arguments request, int index)
     {
-        var option = index + 1 < request.Count ? request.GetString(index).ToUpperInvariant() : null;
+        var option = index + 1 < request.Count ? request.GetExcerpt(index).ToUpperInvariant() : null;
         var isDigest = option is "IFDEQ" or "IFDNE";
         if (!isDigest && option is not ("IFEQ" or "IFNE"))
         {

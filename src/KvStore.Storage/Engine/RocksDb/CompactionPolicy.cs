@@ -31,6 +31,7 @@ internal sealed class CompactionPolicy(long minGarbageBytes, long minOverwritten
     /// <param name="applied">What was applied since the previous check.</param>
     public bool Check(long fileBytes, long garbageBytes, AppliedBytes applied, bool isShortOfSpace)
     {
+        garbageBytes = Math.Max(0, garbageBytes); // A wrong estimate must not stop the node.
         var newGarbageBytes = Math.Max(0, garbageBytes - _garbageBytes);
         _garbageBytes = garbageBytes;
         _surplusBytes = Math.Clamp(_surplusBytes + newGarbageBytes - applied.Written, 0, garbageBytes);

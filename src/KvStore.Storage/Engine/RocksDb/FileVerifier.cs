@@ -68,7 +68,6 @@ public sealed partial class FileVerifier(LiveFile file)
 
     private void Read(Span<byte> buffer, int length)
     {
-        const int InputOutputError = 5; // EIO
         try
         {
             using var direct = Open();
@@ -77,7 +76,7 @@ public sealed partial class FileVerifier(LiveFile file)
                 return;
             }
         }
-        catch (IOException e) when (e.HResult != InputOutputError)
+        catch (IOException e) when (!CorruptionException.IsCauseOf(e))
         {
             // Some file systems accept O_DIRECT and then refuse the read. An ordinary read decides.
         }

@@ -52,7 +52,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     /// Whether to turn compactions off. RocksDB refuses all writes once a compaction has met corrupt data.
     /// </param>
     /// <param name="quotaBytes">The node's quota, to which a small database scales its files; null for none.</param>
-    /// <exception cref="CorruptionException">The database is corrupt.</exception>
+    /// <exception cref="CorruptionException">The database is corrupt, or the disk cannot read it.</exception>
     /// <exception cref="DiskFullException">There is no room for the files that opening creates.</exception>
     /// <exception cref="StorageException">The database is open in another process.</exception>
     /// <exception cref="IOException">The directory cannot be used.</exception>
@@ -62,13 +62,19 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     {
         _ingestDirectory = Path.Combine(directory, "incoming");
         Directory.CreateDirectory(_ingestDirectory);
-        Array.ForEach(Directory.GetFiles(_ingestDirectory), File.Delete); // Left by a crash before their ingestion.
-        RocksDbManifest.ThrowIfLengthIsCorrupt(directory);
-
-        _syncedSequenceFile = File.OpenHandle(
-            Path.Combine(directory, "synced"), FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite);
         var syncedSequence = 0L;
-        RandomAccess.Read(_syncedSequenceFile, MemoryMarshal.AsBytes(new Span<long>(ref syncedSequence)), 0);
+        try
+        {
+            RocksDbManifest.ThrowIfLengthIsCorrupt(directory);
+            _syncedSequenceFile = File.OpenHandle(
+                Path.Combine(directory, "synced"), FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite);
+            RandomAccess.Read(_syncedSequenceFile, MemoryMarshal.AsBytes(new Span<long>(ref syncedSequence)), 0);
+        }
+        catch (IOException e) when (CorruptionException.IsCauseOf(e))
+        {
+            _syncedSequenceFile?.Dispose();
+            throw new CorruptionException($"The database in '{directory}' cannot be read: {e.Message}", e);
+        }
 
         _blockCacheBytes = blockCacheBytes;
         _volume = new Volume(directory);
@@ -77,9 +83,14 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         {
             _database = new RocksDbDatabase(directory, blockCacheBytes, budgetBytes, isDamaged);
         }
-        catch (StorageException)
+        catch (StorageException e)
         {
             _syncedSequenceFile.Dispose();
+            if (e is DiskFullException)
+            {
+                DeleteIncomingFiles(); // They may be what has filled the disk.
+            }
+
             throw;
         }
 
@@ -90,7 +101,20 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
                 $"The database in '{directory}' is corrupt: synced writes are missing from its write-ahead log.");
         }
 
+        try
+        {
+            DeleteIncomingFiles();
+        }
+        catch
+        {
+            Dispose();
+            throw;
+        }
+
         _reclaimer = isDamaged ? null : new SpaceReclaimer(_database, _volume, budgetBytes);
+
+        // A crash has left these before their ingestion. Before RocksDB takes its lock, they could be a running node's.
+        void DeleteIncomingFiles() => Array.ForEach(Directory.GetFiles(_ingestDirectory), File.Delete);
     }
 
     public Action<CorruptionException>? OnCorruption

@@ -12,7 +12,7 @@ internal static class RocksDbErrors
         }
     }
 
-    /// <summary>Creates the exception for a failed write. An I/O error leaves the state of the disk unknown.</summary>
+    /// <summary>Creates the exception for a failed write, which leaves the state of the disk unknown.</summary>
     public static StorageException FromWrite(string error)
     {
         if (Contains(error, "No space left on device") || Contains(error, "Disk quota exceeded")
@@ -21,8 +21,9 @@ internal static class RocksDbErrors
             return new DiskFullException(error);
         }
 
-        // A write also reports the corruption that a compaction in the background has met.
-        return Contains(error, "Corruption:")
+        // A write also reports the corruption, or the unreadable sector, that a compaction in the background has met.
+        var isUnreadable = Contains(error, "While pread") && Contains(error, "Input/output error");
+        return isUnreadable || Contains(error, "Corruption:")
             ? new CorruptionException(error)
             : new StorageException($"The database failed: {error}.");
     }

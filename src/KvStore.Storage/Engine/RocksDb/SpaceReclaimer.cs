@@ -185,7 +185,8 @@ internal sealed class SpaceReclaimer : IDisposable
         var (values, tombstones, rangeTombstones) = _database.CountRows(garbage.Family);
         if (garbage.TombstoneBytes is null && rangeTombstones > 0 && fileBytes <= MaxBytesCompactedAtStart)
         {
-            garbage.RangeBytes = fileBytes;
+            // Large ranges can overlap and so exceed the files, and each is subtracted once it is compacted.
+            garbage.RangeBytes = Math.Max(garbage.RangeBytes, fileBytes);
         }
 
         garbage.IdleTombstones = Math.Min(garbage.IdleTombstones, tombstones);

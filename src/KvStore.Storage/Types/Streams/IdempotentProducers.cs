@@ -119,6 +119,9 @@ public sealed class IdempotentProducers(RedisStream stream)
         }
 
         Evict(otherRows, isReverse: true, upToSequence: 0);
+
+        // If the names of short-lived producers ascend, the previous one is recent, and the expired rows come first.
+        Evict(otherRows, isReverse: false, upToSequence: 0);
     }
 
     private static byte[] GetLookupKey(ReadOnlyMemory<byte> producer, ReadOnlyMemory<byte> idempotentId) =>

@@ -19,6 +19,12 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
 {
     private const int BackfillBatchBytes = 1 << 20;
 
+    // Without the time index, each pass over the list finds a batch of the oldest items. The batches grow, because most
+    // reads need few items, and the largest holds more than fit into a reply.
+    private const int FirstSortedBatchCount = 1 << 10;
+    private const int SortedBatchGrowthFactor = 16;
+    private const int MaxSortedBatchCount = 1 << 18;
+
     private readonly byte[] _prefix = StreamRow.CreatePrefix(StreamRow.PendingTag, group.Name.Span);
     private bool _hasBackfilled;
 
@@ -71,16 +77,14 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
         ? ScanIndex(StreamRow.GetRange(GetConsumerPrefix(consumer.Span), from, to ?? StreamId.Max))
         : Scan(from, to).Where(item => item.Entry.Consumer.Span.SequenceEqual(consumer.Span));
 
-    /// <summary>Enumerates the items last delivered at or before a time, ordered by that time and then by ID.</summary>
+    /// <summary>
+    /// Lazily enumerates the items last delivered at or before a time, ordered by that time and then by ID, without
+    /// those whose entries have been deleted. Only the returned items count toward the transaction's read limit.
+    /// </summary>
     public IEnumerable<(StreamId Id, PendingEntry Entry)> ScanDeliveredBy(long timeMs)
     {
-        if (!IsIndexed || !group.State.HasTimeIndex)
-        {
-            return Scan().Where(item => item.Entry.DeliveryTimeMs <= timeMs).OrderBy(item => item.Entry.DeliveryTimeMs);
-        }
-
-        var start = StreamRow.CreatePrefix(StreamRow.PendingByTimeTag, group.Name.Span);
-        return ScanIndex(new KeyRange(start, KeyRange.Successor(GetTimeKey(StreamId.Max, timeMs))));
+        var ids = IsIndexed && group.State.HasTimeIndex ? ScanTimeIndex(timeMs) : SortByDeliveryTime(timeMs);
+        return FindItems(ids.Where(stream.Contains));
     }
 
     /// <summary>Starts or continues to build the index behind <see cref="ScanDeliveredBy"/>.</summary>
@@ -124,9 +128,76 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
         return true;
     }
 
-    // An index row lacks its item only if the transaction has become too large, and then the result is discarded.
     private IEnumerable<(StreamId Id, PendingEntry Entry)> ScanIndex(KeyRange range) =>
-        Rows.Scan(range).Select(StreamRow.GetId).Select(id => (id, Find(id) ?? new PendingEntry()));
+        FindItems(Rows.Scan(range).Select(StreamRow.GetId));
+
+    // An ID lacks its item only if the transaction has become too large, and then the result is discarded.
+    private IEnumerable<(StreamId Id, PendingEntry Entry)> FindItems(IEnumerable<StreamId> ids) =>
+        ids.Select(id => (id, Find(id) ?? new PendingEntry()));
+
+    private IEnumerable<StreamId> ScanTimeIndex(long maxTimeMs)
+    {
+        var start = StreamRow.CreatePrefix(StreamRow.PendingByTimeTag, group.Name.Span);
+        var range = new KeyRange(start, KeyRange.Successor(GetTimeKey(StreamId.Max, maxTimeMs)));
+        return ScanWithoutCharge(range).Select(StreamRow.GetId);
+    }
+
+    private IEnumerable<StreamId> SortByDeliveryTime(long maxTimeMs)
+    {
+        (long TimeMs, StreamId Id)? last = null;
+        var count = FirstSortedBatchCount;
+        while (true)
+        {
+            var batch = FindOldest(maxTimeMs, last, count);
+            foreach (var (_, id) in batch)
+            {
+                yield return id;
+            }
+
+            if (batch.Count < count)
+            {
+                yield break;
+            }
+
+            last = batch.Max;
+            count = Math.Min(SortedBatchGrowthFactor * count, MaxSortedBatchCount);
+        }
+    }
+
+    private SortedSet<(long TimeMs, StreamId Id)> FindOldest(
+        long maxTimeMs, (long TimeMs, StreamId Id)? after, int count)
+    {
+        var oldest = new SortedSet<(long TimeMs, StreamId Id)>();
+        foreach (var row in ScanWithoutCharge(KeyRange.WithPrefix(_prefix)))
+        {
+            var timeMs = PendingEntry.Parser.ParseFrom(row.Value.Span).DeliveryTimeMs;
+            var item = (TimeMs: timeMs, Id: StreamRow.GetId(row));
+            var isInRange = timeMs <= maxTimeMs && (after is null || item.CompareTo(after.Value) > 0);
+            if (isInRange && (oldest.Count < count || item.CompareTo(oldest.Max) < 0))
+            {
+                oldest.Add(item);
+                if (oldest.Count > count)
+                {
+                    oldest.Remove(oldest.Max);
+                }
+            }
+        }
+
+        return oldest;
+    }
+
+    // The rows do not count toward the read limit, but what the caller reads between them does.
+    private IEnumerable<Row> ScanWithoutCharge(KeyRange range)
+    {
+        var txn = stream.Transaction;
+        var remainingReadBytes = txn.Budget.RemainingReadBytes;
+        foreach (var row in Rows.Scan(range))
+        {
+            txn.Budget.RemainingReadBytes = remainingReadBytes;
+            yield return row;
+            remainingReadBytes = txn.Budget.RemainingReadBytes;
+        }
+    }
 
     private void Backfill()
     {

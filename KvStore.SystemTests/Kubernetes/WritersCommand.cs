@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Http.Json;
+using System.Net.Sockets;
 using System.Text.Json;
 
 namespace KvStore.SystemTests.Kubernetes;
@@ -75,10 +76,28 @@ internal static class WritersCommand
             var missing = keys.ToHashSet();
             foreach (var chunk in keys.Chunk(1000))
             {
-                missing.ExceptWith(await client.ExecuteAsync($"MGET {string.Join(' ', chunk)}", timeout.Token));
+                missing.ExceptWith(await ReadAsync(client, $"MGET {string.Join(' ', chunk)}", timeout.Token));
             }
 
             return [.. missing];
+        }
+    }
+
+    // A connection can fail like a writer's, for example while the Service still lists a proxy that is gone.
+    private static async Task<List<string>> ReadAsync(
+        ReconnectingClient client, string command, CancellationToken cancellationToken)
+    {
+        while (true)
+        {
+            try
+            {
+                return await client.ExecuteAsync(command, cancellationToken);
+            }
+            catch (Exception e) when (e is IOException or SocketException or OperationCanceledException)
+            {
+                await Console.Error.WriteLineAsync($"{DateTime.UtcNow:HH:mm:ss.fff} verifier: {e.Message}");
+                await Task.Delay(Writer.ConnectTimeout, cancellationToken);
+            }
         }
     }
 

@@ -30,8 +30,9 @@ internal static class StaleDiskFault
         var world = fault.World;
         var machine = fault.Victim;
 
-        // The log of a new store does not show what its predecessor has acknowledged.
-        if (world.AreFaultsOver || machine is not { HasIntactStore: true, Replica.Raft: { } raft })
+        // The log of a new store does not show what its predecessor has acknowledged. Nor does that of the empty
+        // placeholder, with which a node runs while it cannot open its store.
+        if (world.AreFaultsOver || machine is not { HasIntactStore: true, StoreProblem: null, Replica.Raft: { } raft })
         {
             return;
         }

@@ -180,7 +180,7 @@ internal sealed partial class Oracle
         _challenges.Clear();
     }
 
-    private void CheckRemoved(Machine machine, RaftStatus raft)
+    private void CheckRemoved(Machine machine, RaftStatus raft, bool hasCrashed)
     {
         if (!raft.IsRemoved)
         {
@@ -192,7 +192,8 @@ internal sealed partial class Oracle
             Fail($"Availability: {machine.Name} knows that it is removed, but is a {raft.Role}.");
         }
 
-        if (machine is { IsReachable: true, Replica.Unavailability: null })
+        // A node stops serving in the iteration in which it learns of its removal, and a dead process serves nothing.
+        if (!hasCrashed && machine is { IsReachable: true, Replica.Unavailability: null })
         {
             Fail($"Session Consistency: {machine.Name} knows that it is removed, but still serves reads.");
         }

@@ -109,11 +109,12 @@ internal sealed partial class Oracle(World world)
     }
 
     /// <summary>Checks a node's state, and the responses that it has sent, after an iteration of its loop.</summary>
-    public void CheckAfterStep(Machine machine)
+    /// <param name="hasCrashed">Whether the process has died partway through the iteration.</param>
+    public void CheckAfterStep(Machine machine, bool hasCrashed = false)
     {
         var raft = machine.Replica!.Raft;
         TrackConfigs(machine, raft);
-        CheckRemoved(machine, raft);
+        CheckRemoved(machine, raft, hasCrashed);
         CheckNotDeposedByRemovedNode(machine);
         if (raft.Role == Role.Leader)
         {

@@ -535,7 +535,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         {
             EndIteration();
             world.Count("crash during fsync");
-            world.Oracle.CheckAfterStep(this); // Checks the responses that were sent before the crash.
+            world.Oracle.CheckAfterStep(this, hasCrashed: true); // Checks the responses that were sent before.
             Crash();
             world.Time.Schedule(world.PickDuration(maxMs: 5_000), Start);
         }

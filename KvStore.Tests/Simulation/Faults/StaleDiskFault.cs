@@ -32,7 +32,9 @@ internal static class StaleDiskFault
 
         // The log of a new store does not show what its predecessor has acknowledged. Nor does that of the empty
         // placeholder, with which a node runs while it cannot open its store.
-        if (world.AreFaultsOver || machine is not { HasIntactStore: true, StoreProblem: null, Replica.Raft: { } raft })
+        if (world.AreFaultsOver
+            || machine is not { HasIntactStore: true, Replica.Raft: { } raft }
+            || machine.Replica.Health.StoreState == StoreState.Placeholder)
         {
             return;
         }

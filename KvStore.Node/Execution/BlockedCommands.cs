@@ -142,7 +142,7 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
         return retried;
     }
 
-    // Finds the longest-blocked command that accepts the key's current data type.
+    // Finds the longest-blocked command that accepts the key's data type. A canceled one is about to be removed.
     private PendingCommand? FindOldestMatch(DatabaseKey key)
     {
         if (!_byKey.TryGetValue(key, out var blocked))
@@ -150,10 +150,10 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
             return null;
         }
 
-        var current = read(key);
+        DataType? type = read(key) is { Value: not null } current ? current.Type : null;
         foreach (var command in blocked.Values)
         {
-            if (command.BlockingType is null || (current.Value is not null && current.Type == command.BlockingType))
+            if (!command.IsBlockingCanceled && (command.BlockingType is null || command.BlockingType == type))
             {
                 return command;
             }

@@ -97,8 +97,8 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <summary>The command's position in the FIFO order of blocked commands; 0 while it is not blocked.</summary>
     public long BlockSequence { get; private set; }
 
-    /// <summary>Whether the client has stopped waiting for the <see cref="BlockingKeys"/>.</summary>
-    public bool IsBlockingCanceled { get; private set; }
+    /// <summary>Whether the client has stopped waiting for the <see cref="BlockingKeys"/>. Thread-safe.</summary>
+    public bool IsBlockingCanceled { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
     /// <summary>The result; null until the command is <see cref="CommandState.Done"/>.</summary>
     public WriteResult? Result { get; private set; }
@@ -220,6 +220,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
         ArrivedAt = timestamp;
     }
 
+    /// <summary>Ensures that no later write wakes the command, and that it does not block again. Thread-safe.</summary>
     public void CancelBlocking() => IsBlockingCanceled = true;
 
     public void OnLogged()

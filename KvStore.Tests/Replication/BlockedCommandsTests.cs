@@ -59,6 +59,20 @@ public sealed class BlockedCommandsTests
     }
 
     [Fact]
+    public void A_write_passes_over_a_canceled_command_that_is_not_removed_yet()
+    {
+        var canceled = Block(DataType.List);
+        var next = Block(DataType.List);
+
+        canceled.CancelBlocking();
+        Write(DataType.List);
+
+        Assert.Same(next, _blocked.DequeueReady());
+        Assert.Null(_blocked.DequeueReady());
+        Assert.True(_blocked.Remove(canceled));
+    }
+
+    [Fact]
     public void A_deletion_retries_only_commands_blocked_on_any_change()
     {
         var anyChange = Block(type: null);

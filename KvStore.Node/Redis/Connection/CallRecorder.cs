@@ -16,9 +16,14 @@ internal sealed class CallRecorder(RedisConnection connection)
     private long _batchCalls;
     private long _batchTicks;
     private (int Hits, int Misses) _batchLookups;
+    private bool _isCurrentRecorded;
 
     /// <summary>The current or most recent command; null if that request was rejected before it could start.</summary>
-    public Command? Current { get; set; }
+    public Command? Current
+    {
+        get;
+        set => (field, _isCurrentRecorded) = (value, false);
+    }
 
     /// <summary>The timestamp from which the current command is timed.</summary>
     public long StartedAt { get; private set; } = connection.ConnectedAt;
@@ -70,7 +75,15 @@ internal sealed class CallRecorder(RedisConnection connection)
         }
     }
 
-    /// <summary>Records the current command, and starts timing the next one.</summary>
+    /// <summary>Records the current command before it waits, because it may never finish.</summary>
+    public void RecordBlockingCall(Arguments request)
+    {
+        RecordCall(request);
+        ReportBatch();
+        _isCurrentRecorded = true;
+    }
+
+    /// <summary>Records the current command unless that is done, and starts timing the next one.</summary>
     public void RecordCall(Arguments request)
     {
         if (Current is not { } command)
@@ -83,6 +96,11 @@ internal sealed class CallRecorder(RedisConnection connection)
         var ticks = isTimed ? now - StartedAt : 0;
         int? bucket = isTimed ? LatencyHistogram.GetBucket((long)(ticks * _microsecondsPerTick)) : null;
         StartedAt = now;
+        if (_isCurrentRecorded)
+        {
+            return;
+        }
+
         if (!ReferenceEquals(_batchCommand, command) || bucket != _batchBucket)
         {
             ReportBatch();

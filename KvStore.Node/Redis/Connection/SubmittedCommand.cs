@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using KvStore.Node.Execution;
 using KvStore.Node.Listeners;
 using KvStore.Node.Replication;
@@ -26,8 +27,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     private Reply _reply; // From the most recent execution.
     private (int Hits, int Misses) _lookups;
     private MemoryCharge _replyCharge;
-    private Reply? _unblockReply;
-    private volatile bool _isUnblocked;
+    private StrongBox<Reply>? _unblockReply;
 
     /// <summary>Prepares the command for <see cref="SubmitAsync"/>.</summary>
     /// <param name="key">The first key; empty if there is none.</param>
@@ -96,8 +96,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     /// </summary>
     public bool MustBlockAgain =>
         _pending.Completion is { IsCompletedSuccessfully: true, Result: WriteResult.Success }
-        && _pending.HasEmptyResult
-        && !_isUnblocked;
+        && _pending is { HasEmptyResult: true, IsBlockingCanceled: false };
 
     /// <summary>Whether the command has completed with a log entry, so that it may have taken effect.</summary>
     public bool IsLogged => _pending.Result is WriteResult.Logged;
@@ -133,14 +132,15 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
 
     /// <summary>Stops the command from blocking. Thread-safe.</summary>
     /// <param name="reply">The reply to send, unless the command has already been served.</param>
-    public void Unblock(Reply reply)
+    /// <returns>False if an earlier call has done so. Its reply stands.</returns>
+    public bool Unblock(Reply reply)
     {
-        _isUnblocked = true;
-        _connection.Server.Loop.Post(replica =>
-        {
-            _unblockReply = reply;
-            replica.CancelBlocking(_pending);
-        });
+        var isFirst = Interlocked.CompareExchange(ref _unblockReply, new StrongBox<Reply>(reply), null) is null;
+
+        // The loop may take the caller's next write before the posted action.
+        _pending.CancelBlocking();
+        _connection.Server.Loop.Post(replica => replica.CancelBlocking(_pending));
+        return isFirst;
     }
 
     /// <summary>Executes the command again if it is blocked, as if its key had been written. Thread-safe.</summary>
@@ -203,7 +203,8 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
 
         return result switch
         {
-            WriteResult.Success or WriteResult.Unchanged => _pending.HasEmptyResult ? _unblockReply ?? _reply : _reply,
+            WriteResult.Success or WriteResult.Unchanged =>
+                _pending.HasEmptyResult ? _unblockReply?.Value ?? _reply : _reply,
             WriteResult.Unknown unknown => Reply.Error(
                 $"UNKNOWN {unknown.ReplicatedTo} of {unknown.WriteQuorum} followers have acknowledged the write, "
                 + $"which may or may not take effect. {unknown.Reason}"),

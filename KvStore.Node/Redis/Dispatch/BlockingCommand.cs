@@ -55,6 +55,7 @@ internal sealed class BlockingCommand(
 
     private async Task<Reply> BlockAsync(RedisConnection connection, Arguments request, KeyWait wait)
     {
+        connection.Calls.RecordBlockingCall(request);
         var handler = WithSaveAndErrorReplies(AuthorizeAndRun);
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(connection.Disconnected);
         timeout.CancelAfter(wait.Timeout);

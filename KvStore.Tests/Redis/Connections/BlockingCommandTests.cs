@@ -132,6 +132,21 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
     }
 
     [Fact]
+    public async Task A_client_is_unblocked_once_and_takes_nothing_that_is_pushed_afterwards()
+    {
+        var client = await ConnectAsync();
+        var id = (await client.ExecuteAsync("CLIENT ID"))[1..];
+        await client.SendAsync(RedisClient.Encode("BLPOP l 0"));
+        await WaitForBlockedCountAsync(1);
+
+        var replies = await _writer.ExecutePipelineAsync(
+            $"CLIENT UNBLOCK {id}", $"CLIENT UNBLOCK {id} ERROR", "RPUSH l a", "LLEN l");
+
+        Assert.Equal([":1", ":0", ":1", ":1"], replies);
+        Assert.Equal("*-1", await client.ReadReplyAsync());
+    }
+
+    [Fact]
     public async Task Each_element_goes_to_exactly_one_of_many_blocked_clients()
     {
         const int Elements = 1_000;

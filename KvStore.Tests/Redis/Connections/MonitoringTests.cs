@@ -187,6 +187,27 @@ public sealed class MonitoringTests(FlushableCluster cluster)
             await monitor.ReadReplyAsync());
     }
 
+    [Theory]
+    [InlineData("blpop", "BLPOP never 0")]
+    [InlineData("wait", "WAIT 99 0")]
+    public async Task A_blocking_command_is_reported_once_when_it_starts(string name, string command)
+    {
+        using var monitor = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var observer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        var unblock = $"CLIENT UNBLOCK {(await client.ExecuteAsync("CLIENT ID"))[1..]}";
+        await observer.ExecuteAsync("CONFIG RESETSTAT");
+        await monitor.ExecuteAsync("MONITOR");
+
+        await client.SendAsync(RedisClient.Encode(command));
+
+        Assert.Contains($"\"{name}\"", await monitor.ReadReplyAsync(), StringComparison.OrdinalIgnoreCase);
+        await Eventually.IsTrueAsync("the client to wait", async () => await observer.ExecuteAsync(unblock) == ":1");
+        Assert.StartsWith("calls=1,", (await GetInfoAsync(observer))[$"cmdstat_{name}"], StringComparison.Ordinal);
+        await client.ReadReplyAsync();
+        Assert.StartsWith("calls=1,", (await GetInfoAsync(client))[$"cmdstat_{name}"], StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task The_slow_log_records_commands_above_the_threshold()
     {

@@ -121,13 +121,7 @@ internal static class ClientCommands
             && request.GetChoice(3, "ERROR"u8, "TIMEOUT"u8, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
         var target = connection.Server.Connections.FirstOrDefault(client => client.Id == id);
         var reply = isError ? Reply.Error("UNBLOCKED client unblocked via CLIENT UNBLOCK") : Reply.NullArray;
-        if (target?.BlockedCommand is not { } blocked)
-        {
-            return target?.WaitUnblocking?.TrySetResult(reply) == true ? 1 : 0;
-        }
-
-        blocked.Unblock(reply);
-        return 1;
+        return (target?.BlockedCommand?.Unblock(reply) ?? target?.WaitUnblocking?.TrySetResult(reply)) == true ? 1 : 0;
     }
 
     private static Reply List(RedisConnection connection, Arguments request)

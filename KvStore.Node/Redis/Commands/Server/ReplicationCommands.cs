@@ -81,6 +81,7 @@ internal static class ReplicationCommands
                 return _format(replicatedTo); // The write itself has already waited for enough followers.
             }
 
+            connection.Calls.RecordBlockingCall(request);
             var index = connection.LastWrite.Index;
             var disconnected = connection.Disconnected;
             var unblocking = connection.WaitUnblocking = new TaskCompletionSource<Reply>();

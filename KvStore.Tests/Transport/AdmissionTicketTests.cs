@@ -33,6 +33,19 @@ public sealed class AdmissionTicketTests
     }
 
     [Fact]
+    public void Displaced_connections_are_a_backlog_until_they_have_closed()
+    {
+        var displaced = Enumerable.Range(0, 1_000).Select(_ => Enter()).ToList();
+        Assert.False(_admission.HasClosingBacklog);
+
+        _time.Advance(LoginTimeout);
+        Assert.True(_admission.HasClosingBacklog);
+
+        displaced.ForEach(ticket => ticket.Dispose());
+        Assert.False(_admission.HasClosingBacklog);
+    }
+
+    [Fact]
     public void A_connection_in_use_is_displaced_after_an_idle_one()
     {
         var scraper = Enter();

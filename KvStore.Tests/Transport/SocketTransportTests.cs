@@ -117,6 +117,18 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
     }
 
     [Fact]
+    public async Task An_aborted_connection_does_not_receive_what_had_arrived_before()
+    {
+        await _client.SendAsync(new byte[1_000]);
+        var socket = ((SocketConnection)_connection).Socket;
+        await Eventually.IsTrueAsync("the data to arrive", () => Task.FromResult(socket.Available > 0));
+
+        _connection.Abort();
+
+        Assert.True(await _connection.Transport.Input.ReadAsync() is { IsCompleted: true, Buffer.IsEmpty: true });
+    }
+
+    [Fact]
     public async Task A_reset_by_the_client_fails_the_pending_read()
     {
         var read = _connection.Transport.Input.ReadAsync();

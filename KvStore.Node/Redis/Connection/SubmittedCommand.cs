@@ -132,15 +132,16 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
 
     /// <summary>Stops the command from blocking. Thread-safe.</summary>
     /// <param name="reply">The reply to send, unless the command has already been served.</param>
-    /// <returns>False if an earlier call has done so. Its reply stands.</returns>
+    /// <returns>False if the command has completed, or an earlier call has stopped it.</returns>
     public bool Unblock(Reply reply)
     {
+        var isWaiting = !Completion.IsCompleted;
         var isFirst = Interlocked.CompareExchange(ref _unblockReply, new StrongBox<Reply>(reply), null) is null;
 
         // The loop may take the caller's next write before the posted action.
         _pending.CancelBlocking();
         _connection.Server.Loop.Post(replica => replica.CancelBlocking(_pending));
-        return isFirst;
+        return isWaiting && isFirst;
     }
 
     /// <summary>Executes the command again if it is blocked, as if its key had been written. Thread-safe.</summary>

@@ -17,7 +17,6 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
 {
     private const int MinBufferBytes = 1 << 10;
     private const int SmallBufferBytes = 32 << 10; // A log of this size is never dropped.
-    private const int MaxPooledBytes = 256 << 10; // The pool would keep larger buffers, where no budget sees them.
 
     private readonly Lock _gate = new();
     private MemoryCharge _charge = new(account, MemoryUse.Request);
@@ -138,9 +137,7 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
             return false;
         }
 
-        var buffer = capacity <= MaxPooledBytes
-            ? ArrayPool<byte>.Shared.Rent((int)capacity)
-            : GC.AllocateUninitializedArray<byte>((int)capacity);
+        var buffer = BufferPool.Rent((int)capacity);
         _buffer.AsSpan(_offset, _count).CopyTo(buffer);
         ReplaceBuffer(buffer);
         return true;
@@ -154,11 +151,7 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
 
     private void ReplaceBuffer(byte[] buffer)
     {
-        if (_buffer.Length <= MaxPooledBytes)
-        {
-            ArrayPool<byte>.Shared.Return(_buffer);
-        }
-
+        BufferPool.Return(_buffer);
         _buffer = buffer;
         _offset = 0;
 

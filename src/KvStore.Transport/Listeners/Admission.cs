@@ -28,6 +28,9 @@ public sealed class Admission
     private const int BudgetBytesPerTunnel = 512 << 10;
     private const int BudgetBytesPerAnonymousTunnel = 4 << 20;
 
+    // A displaced connection holds its memory, outside the budget, until its socket thread gets to close it.
+    private const int MaxClosing = 512;
+
     // Otherwise requests, which are cheaper than connections, could make a newcomer the oldest in no time.
     private static readonly TimeSpan MinRenewalInterval = TimeSpan.FromSeconds(1);
 
@@ -42,6 +45,7 @@ public sealed class Admission
     private readonly BufferShare _buffers = new();
     private readonly List<AdmissionTicket> _tunnels = [];
     private int _clientCount;
+    private int _closingCount; // Without the streams of tunnels, which are opened by the thread that closes them.
     private long _dropCount;
     private long? _loggedAt;
 
@@ -90,6 +94,9 @@ public sealed class Admission
         + $"open files (ulimit -n) and its {MemoryBudget.Setting}.";
 
     internal int ClientCount => Volatile.Read(ref _clientCount);
+
+    /// <summary>Whether connections are displaced faster than they close, so that fewer should be accepted.</summary>
+    internal bool HasClosingBacklog => Volatile.Read(ref _closingCount) > MaxClosing;
 
     internal long DropCount => Volatile.Read(ref _dropCount);
 
@@ -190,6 +197,15 @@ public sealed class Admission
         }
     }
 
+    internal void Leave(AdmissionTicket ticket)
+    {
+        lock (_gate)
+        {
+            ChangeState(ticket, AdmissionState.Closed);
+            _closingCount -= _tickets.Remove(ticket) && ticket.Tunnel is null ? 1 : 0;
+        }
+    }
+
     internal void Renew(AdmissionTicket ticket)
     {
         lock (_gate)
@@ -263,7 +279,7 @@ public sealed class Admission
                 _clientCount++;
                 break;
             case AdmissionState.Closed:
-                _tickets.Remove(ticket);
+                _closingCount += ticket.Tunnel is null ? 1 : 0;
                 if (ticket.IsTunnel)
                 {
                     _tunnels.Remove(ticket);

@@ -169,7 +169,7 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     /// <summary>Frees the connection's room.</summary>
     public void Dispose()
     {
-        _admission.SetState(this, AdmissionState.Closed);
+        _admission.Leave(this);
         _deadline.Dispose();
     }
 

@@ -12,6 +12,7 @@ internal sealed class HttpTransport(
     SocketThreads socketThreads,
     IMemoryPoolFactory<byte> memoryPools,
     MemoryBudget budget,
+    Admission admission,
     TcpKeepAlive keepAlive,
     ILoggerFactory loggerFactory) : IConnectionListenerFactory
 {
@@ -28,7 +29,8 @@ internal sealed class HttpTransport(
         IConnectionListenerFactory transport = isLayered
             ? new SocketTransportFactory(new OptionsWrapper<SocketTransportOptions>(socketOptions), loggerFactory)
             : epoll;
-        return new LayeredListener(await transport.BindAsync(endpoint, cancellationToken), keepAlive, Prepare);
+        var listener = await transport.BindAsync(endpoint, cancellationToken);
+        return new LayeredListener(listener, admission, keepAlive, Prepare);
 
         ConnectionContext Prepare(ConnectionContext connection)
         {

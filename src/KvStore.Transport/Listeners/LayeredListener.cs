@@ -6,16 +6,18 @@ namespace KvStore.Transport;
 
 /// <summary>
 /// A listener that enables keepalive on each accepted connection, and passes it through a function, which may wrap it.
-/// It slows down when file descriptors run short, because displaced connections take a moment to close.
+/// Displaced connections take a moment to close, so it slows down when they pile up or file descriptors run short.
 /// </summary>
 internal sealed class LayeredListener(
-    IConnectionListener inner, TcpKeepAlive keepAlive, Func<ConnectionContext, ConnectionContext> addLayer)
-    : IConnectionListener
+    IConnectionListener inner,
+    Admission admission,
+    TcpKeepAlive keepAlive,
+    Func<ConnectionContext, ConnectionContext> addLayer) : IConnectionListener
 {
     // The runtime never retries an assembly that it has once failed to open.
     private const int MinFreeFiles = 80;
 
-    private static readonly TimeSpan PauseWhenShort = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(20);
 
     private bool _isShortOfFiles;
 
@@ -23,9 +25,9 @@ internal sealed class LayeredListener(
 
     public async ValueTask<ConnectionContext?> AcceptAsync(CancellationToken cancellationToken = default)
     {
-        if (_isShortOfFiles)
+        if (_isShortOfFiles || admission.HasClosingBacklog)
         {
-            await Task.Delay(PauseWhenShort, cancellationToken);
+            await Task.Delay(Pause, cancellationToken);
         }
 
         if (await inner.AcceptAsync(cancellationToken) is not { } connection)

@@ -12,6 +12,7 @@ public sealed class RedisBinding(
     SocketThreads socketThreads,
     IMemoryPoolFactory<byte> memoryPools,
     MemoryBudget budget,
+    Admission admission,
     TcpKeepAlive keepAlive,
     IConfiguration configuration,
     ILoggerFactory loggerFactory)
@@ -72,7 +73,7 @@ public sealed class RedisBinding(
         try
         {
             var listener = await transport.BindAsync(new IPEndPoint(GetBindAddress(), port), cancellationToken);
-            return new LayeredListener(listener, keepAlive, isLayered ? AddLayer : static connection => connection);
+            return new LayeredListener(listener, admission, keepAlive, isLayered ? AddLayer : static client => client);
         }
         catch (Exception e) when (e is AddressInUseException or SocketException)
         {

@@ -97,16 +97,17 @@ internal sealed class SocketConnection
             _output.OnWritable();
         }
 
-        if ((events & Linux.HungUp) != 0 && !_closed.IsCancellationRequested)
+        if ((events & Linux.HungUp) != 0)
         {
-            ThreadPool.UnsafeQueueUserWorkItem(static closed => closed.Cancel(), _closed, preferLocal: false);
+            SignalClosed();
         }
 
         _input.OnReadable((events & Linux.HungUp) != 0);
     }
 
     /// <summary>
-    /// Shuts the socket down and discards unsent data. Pending reads and sends complete on the poller's thread.
+    /// Shuts the socket down, and discards what it has yet to send or receive. Pending reads and sends complete on the
+    /// poller's thread.
     /// </summary>
     public override void Abort(ConnectionAbortedException abortReason)
     {
@@ -116,6 +117,11 @@ internal sealed class SocketConnection
             {
                 _output.Abort();
                 Shutdown();
+
+                // The kernel would still hand over megabytes, and its event waits behind those of all other sockets.
+                _input.Complete();
+                ScheduleRead();
+                SignalClosed();
             }
         }
     }
@@ -145,6 +151,14 @@ internal sealed class SocketConnection
     }
 
     private static int CountOrError(int result) => result >= 0 ? result : -Marshal.GetLastPInvokeError();
+
+    private void SignalClosed()
+    {
+        if (!_closed.IsCancellationRequested)
+        {
+            ThreadPool.UnsafeQueueUserWorkItem(static closed => closed.Cancel(), _closed, preferLocal: false);
+        }
+    }
 
     private void Shutdown()
     {

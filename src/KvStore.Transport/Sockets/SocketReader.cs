@@ -306,11 +306,11 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
         var unread = _end - _start;
         if (_buffer is null)
         {
-            _buffer = ArrayPool<byte>.Shared.Rent(BufferBytes);
+            _buffer = BufferPool.Rent(BufferBytes);
         }
         else if (_end == _buffer.Length)
         {
-            var larger = ArrayPool<byte>.Shared.Rent(Math.Max(BufferBytes, 2 * unread));
+            var larger = BufferPool.Rent(Math.Max(BufferBytes, 2 * unread));
             _buffer.AsSpan(_start, unread).CopyTo(larger);
             ReturnBuffer();
             _buffer = larger;
@@ -328,7 +328,7 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
             _buffer = null;
             _start = 0;
             _end = 0;
-            ArrayPool<byte>.Shared.Return(buffer);
+            BufferPool.Return(buffer);
         }
     }
 }

@@ -164,7 +164,7 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
     {
         if (_buffer is null)
         {
-            _buffer = ArrayPool<byte>.Shared.Rent(Math.Max(bytes, BufferBytes));
+            _buffer = BufferPool.Rent(Math.Max(bytes, BufferBytes));
         }
         else if (_buffer.Length - _written < Math.Max(1, bytes))
         {
@@ -179,9 +179,9 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
     {
         if (full.Length < LargeBufferBytes)
         {
-            var larger = ArrayPool<byte>.Shared.Rent(Math.Max(_written + bytes, LargeBufferBytes));
+            var larger = BufferPool.Rent(Math.Max(_written + bytes, LargeBufferBytes));
             full.AsSpan(0, _written).CopyTo(larger);
-            ArrayPool<byte>.Shared.Return(full);
+            BufferPool.Return(full);
             return larger;
         }
 
@@ -190,7 +190,7 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
             EnqueueBuffer();
         }
 
-        return ArrayPool<byte>.Shared.Rent(Math.Max(bytes, LargeBufferBytes));
+        return BufferPool.Rent(Math.Max(bytes, LargeBufferBytes));
     }
 
     private FlushResult CreateResult()
@@ -222,7 +222,7 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
             if (_unsent.Count > 0 && _written < BufferBytes / 2)
             {
                 Enqueue(new Segment(buffer.AsSpan(0, _written).ToArray(), PooledArray: null, Shared: null));
-                ArrayPool<byte>.Shared.Return(buffer);
+                BufferPool.Return(buffer);
             }
             else
             {
@@ -247,7 +247,7 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
         segment.Shared?.Charge.Release(account!, MemoryUse.Output);
         if (segment.PooledArray is { } array)
         {
-            ArrayPool<byte>.Shared.Return(array);
+            BufferPool.Return(array);
         }
     }
 

@@ -205,7 +205,7 @@ public sealed class TunnelStream
 
             if (_end + data.Length > _received.Length)
             {
-                ReplaceBuffer(ArrayPool<byte>.Shared.Rent(unreadBytes));
+                ReplaceBuffer(BufferPool.Rent(unreadBytes));
             }
 
             data.CopyTo(_received.AsSpan(_end));
@@ -302,7 +302,7 @@ public sealed class TunnelStream
     private void ReplaceBuffer(byte[] buffer)
     {
         _received.AsSpan(_start.._end).CopyTo(buffer);
-        ArrayPool<byte>.Shared.Return(_received);
+        BufferPool.Return(_received);
         _received = buffer;
         _charge.Set(buffer.Length);
         _end -= _start;

@@ -96,7 +96,7 @@ public sealed partial class BenchCommandTests : IDisposable
         var exitCode = await new BenchCommand(console).ExecuteAsync(null!, settings, CancellationToken.None);
 
         Assert.True(exitCode == 0, writer.ToString());
-        Assert.Equal(2, Regex.Count(writer.ToString(), "all 4 nodes are identical, .*\"count\":50000"));
+        Assert.Equal(2, Regex.Count(writer.ToString(), @"all 4 nodes are identical, index \d+, 50000 keys,"));
     }
 
     [Fact]
@@ -131,7 +131,7 @@ public sealed partial class BenchCommandTests : IDisposable
         Assert.Equal(0, exitCode);
         Assert.Equal(expectedRows, rows.Count);
         Assert.All(rows, row => Assert.Equal("0", row.Groups["errors"].Value));
-        Assert.Matches($"KvStore: all {expectedNodes} nodes are identical, .*\"count\":{settings.Keys}", output);
+        Assert.Matches($@"KvStore: all {expectedNodes} nodes are identical, index \d+, {settings.Keys} keys,", output);
         return output;
     }
 

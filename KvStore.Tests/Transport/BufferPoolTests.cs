@@ -6,8 +6,8 @@ namespace KvStore.Tests.Transport;
 public sealed class BufferPoolTests
 {
     [Theory]
-    [InlineData(1 << 16, 1 << 16)]
-    [InlineData((1 << 16) + 1, 1 << 17)]
+    [InlineData(1 << 14, 1 << 14)]
+    [InlineData((1 << 14) + 1, 1 << 15)]
     [InlineData(1 << 22, 1 << 22)]
     [InlineData((1 << 22) + 1, (1 << 22) + 1)]
     public void A_size_is_rounded_up_only_if_the_buffer_can_be_kept(int requested, int expected)

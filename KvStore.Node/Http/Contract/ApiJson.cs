@@ -11,12 +11,18 @@ internal static class ApiJson
 {
     public const string ContentType = "application/json; charset=utf-8";
 
+    private const int MaxIdleBytes = 64 << 10;
+
     /// <summary>
     /// Leaves non-ASCII keys and values readable. It escapes what JSON requires and characters beyond U+FFFF.
     /// </summary>
     public static readonly JavaScriptEncoder Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping;
 
-    private static readonly JsonSerializerOptions Options = Configure(new JsonSerializerOptions());
+    private static readonly JsonSerializerOptions Options =
+        Configure(new JsonSerializerOptions { Converters = { new SegmentedStringConverter() } });
+
+    [ThreadStatic]
+    private static (ArrayBufferWriter<byte> Buffer, Utf8JsonWriter Writer)? _idle;
 
     /// <summary>Decodes a value as UTF-8 or, if it is not valid UTF-8, encodes it as base64.</summary>
     /// <returns>A pair in which exactly one element is not null.</returns>
@@ -35,6 +41,48 @@ internal static class ApiJson
 
     /// <summary>Serializes a response body or the data of a server-sent event to UTF-8.</summary>
     /// <typeparam name="T">A type that is registered in <see cref="ApiJsonContext"/>.</typeparam>
-    public static byte[] Serialize<T>(T value) =>
-        JsonSerializer.SerializeToUtf8Bytes(value, (JsonTypeInfo<T>)Options.GetTypeInfo(typeof(T)));
+    /// <remarks>
+    /// By itself, the serializer rents up to 50 bytes for each character of a string that needs escaping. The shared
+    /// array pool would keep those for each thread, where no budget sees them.
+    /// </remarks>
+    public static byte[] Serialize<T>(T value)
+    {
+        var (buffer, writer) = _idle ?? CreateWriter();
+        _idle = null;
+        JsonSerializer.Serialize(writer, value, (JsonTypeInfo<T>)Options.GetTypeInfo(typeof(T)));
+        var json = buffer.WrittenSpan.ToArray();
+        if (buffer.Capacity <= MaxIdleBytes)
+        {
+            buffer.ResetWrittenCount();
+            writer.Reset();
+            _idle = (buffer, writer);
+        }
+
+        return json;
+    }
+
+    private static (ArrayBufferWriter<byte>, Utf8JsonWriter) CreateWriter()
+    {
+        var buffer = new ArrayBufferWriter<byte>();
+        return (buffer, new Utf8JsonWriter(buffer, new JsonWriterOptions { Encoder = Encoder }));
+    }
+
+    private sealed class SegmentedStringConverter : JsonConverter<string>
+    {
+        private const int SegmentLength = 4 << 10;
+
+        public override string? Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
+            reader.GetString();
+
+        public override void Write(Utf8JsonWriter writer, string value, JsonSerializerOptions options)
+        {
+            var rest = value.AsSpan();
+            for (; rest.Length > SegmentLength; rest = rest[SegmentLength..])
+            {
+                writer.WriteStringValueSegment(rest[..SegmentLength], isFinalSegment: false);
+            }
+
+            writer.WriteStringValueSegment(rest, isFinalSegment: true);
+        }
+    }
 }

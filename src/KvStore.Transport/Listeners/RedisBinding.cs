@@ -43,6 +43,7 @@ public sealed class RedisBinding(
             {
                 logger.AcceptFailed(e);
                 client?.Abort();
+                client?.Features.Get<AdmissionTicket>()?.Dispose();
 
                 // The usual cause is a lack of file descriptors, which lasts until another client disconnects.
                 await Task.Delay(AcceptRetryDelay, stopping);

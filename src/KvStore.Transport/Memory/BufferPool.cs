@@ -3,7 +3,7 @@ using System.Numerics;
 namespace KvStore.Transport;
 
 /// <summary>
-/// Lends the buffers of connections, and keeps at most 24 MiB of large ones that are not in use. Thread-safe.
+/// Lends the buffers of connections, and keeps at most 32 MiB of large ones that are not in use. Thread-safe.
 /// </summary>
 /// <remarks>
 /// No <see cref="MemoryBudget"/> sees an idle buffer. <see cref="ArrayPool{T}.Shared"/> keeps 32 of each size for each
@@ -11,7 +11,7 @@ namespace KvStore.Transport;
 /// </remarks>
 public static class BufferPool
 {
-    private const int MaxSmallBytes = 64 << 10;
+    private const int MaxSmallBytes = 16 << 10;
     private const int MaxIdleBytesPerSize = 4 << 20;
 
     // Indexed by the binary logarithm of the size.

@@ -64,8 +64,7 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
     private static void Preload(LocalCluster cluster, BenchSettings settings, CancellationToken cancellationToken)
     {
         var target = CreateWriteTargets(cluster, settings.ValueBytes)[0];
-        var keys = Enumerable.Range(0, settings.Keys);
-        Measurement.Run(target, PreloadConnections, keys, TimeSpan.MaxValue, cancellationToken);
+        Measurement.Preload(target, PreloadConnections, Enumerable.Range(0, settings.Keys), cancellationToken);
     }
 
     private static BenchTarget[] CreateReadTargets(LocalCluster cluster) => cluster switch

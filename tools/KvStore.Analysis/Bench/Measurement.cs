@@ -18,6 +18,17 @@ internal sealed record Measurement(long Requests, double Throughput, double Medi
     /// <summary>This process's CPU time for each successful request, in microseconds.</summary>
     public double ClientCpuUs { get; init; }
 
+    /// <summary>Writes each key once. Blocks the calling thread until that is done.</summary>
+    /// <exception cref="AnalysisException">A connection or a write failed.</exception>
+    public static void Preload(
+        BenchTarget target, int connections, IEnumerable<int> keys, CancellationToken cancellationToken)
+    {
+        if (Run(target, connections, keys, TimeSpan.MaxValue, cancellationToken).FirstError is { } error)
+        {
+            throw new AnalysisException($"{target.Cluster.Name} did not accept every key. First error: {error}");
+        }
+    }
+
     /// <summary>Puts a target under load and measures it. Blocks the calling thread for the whole run.</summary>
     /// <exception cref="AnalysisException">A connection failed, or no request succeeded.</exception>
     public static Measurement Run(

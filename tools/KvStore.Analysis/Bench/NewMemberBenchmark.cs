@@ -74,11 +74,7 @@ internal sealed class NewMemberBenchmark(IAnsiConsole console, BenchSettings set
         int[] keys = [.. Enumerable.Range(0, settings.Keys)];
         new Random(1).Shuffle(keys);
         var target = new BenchTarget(cluster.Name, cluster, RedisProtocol.CreateWrite(0, settings.ValueBytes));
-        var load = Measurement.Run(target, LoadConnections, keys, TimeSpan.MaxValue, cancellationToken);
-        if (load.FirstError is { } error)
-        {
-            throw new AnalysisException($"{cluster.Name} did not accept every key. First error: {error}");
-        }
+        Measurement.Preload(target, LoadConnections, keys, cancellationToken);
     }
 
     /// <returns>The time that the new node took, in seconds.</returns>

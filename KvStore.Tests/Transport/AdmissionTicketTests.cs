@@ -75,6 +75,7 @@ public sealed class AdmissionTicketTests
         _time.Advance(LoginTimeout);
 
         Assert.False(silent.TryAdmit(isOperator: true));
+        Assert.Contains(Admission.TimeoutSetting, silent.RefusalMessage, StringComparison.Ordinal);
         Assert.All(spared, ticket => Assert.False(ticket.Dropped.IsCancellationRequested));
     }
 

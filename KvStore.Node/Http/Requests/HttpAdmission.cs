@@ -25,5 +25,5 @@ internal static class HttpAdmission
 
     /// <summary>Creates the 503 for a client for which there is no room.</summary>
     public static ApiException CreateRefusal(HttpContext context) =>
-        new(ApiProblem.WriteRejected(context.RequestServices.GetRequiredService<Admission>().LimitMessage));
+        new(ApiProblem.WriteRejected(context.GetTicket().RefusalMessage));
 }

@@ -273,8 +273,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         {
             IsClosing = true;
             Server.Statistics.Add(Counter.RejectedConnections);
-            var reason = Ticket.IsForOperatorOnly ? "The proxy has no room for more." : Server.Admission.LimitMessage;
-            throw new CommandException($"ERR max number of clients reached. {reason}");
+            throw new CommandException($"ERR max number of clients reached. {Ticket.RefusalMessage}");
         }
 
         Relay?.OnAuthenticated(isOperator);

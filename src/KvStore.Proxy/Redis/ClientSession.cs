@@ -331,7 +331,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     {
         if (!_ticket.TryAdmit(isOperator))
         {
-            throw new IOException(endpoint.Admission.LimitMessage);
+            throw new IOException(_ticket.RefusalMessage);
         }
 
         _loginWait?.TrySetResult();

@@ -215,7 +215,7 @@ internal sealed class SessionAttacher(
         switch ((RelayFrame)response.FirstSpan[0])
         {
             case RelayFrame.Attached when !_ticket.TryAdmit(isOperator: false):
-                Refuse($"ERR max number of clients reached. {endpoint.Admission.LimitMessage}");
+                Refuse($"ERR max number of clients reached. {_ticket.RefusalMessage}");
                 return false;
             case RelayFrame.Attached or RelayFrame.AttachedUnauthenticated:
                 endpoint.RequiresLogin = (RelayFrame)response.FirstSpan[0] == RelayFrame.AttachedUnauthenticated;

@@ -89,7 +89,7 @@ public sealed class Admission
     public bool IsCrowded => _buffers.Bytes > _budget.UnauthenticatedBytes / 2;
 
     /// <summary>Explains to a client that there is no room for it.</summary>
-    public string LimitMessage =>
+    internal string LimitMessage =>
         $"This server has reached its maximum of {MaxClients} clients; close idle connections, or check its limit of "
         + $"open files (ulimit -n) and its {MemoryBudget.Setting}.";
 

@@ -42,6 +42,12 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     /// <summary>A token that is canceled when the connection is displaced, or misses its deadline.</summary>
     public CancellationToken Dropped => _dropped.Token;
 
+    /// <summary>Explains to the client why <see cref="TryAdmit"/> has failed.</summary>
+    public string RefusalMessage => _state == AdmissionState.Closed
+        ? $"This connection did not authenticate before {Admission.TimeoutSetting} had passed or newer connections "
+            + "needed the room; connect again."
+        : IsForOperatorOnly ? "The proxy has no room for more." : _admission.LimitMessage;
+
     /// <summary>Whether the current request has no effect, so that it can be displaced while it is served.</summary>
     public bool IsRequestRepeatable
     {

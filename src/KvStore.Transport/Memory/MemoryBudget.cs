@@ -34,6 +34,7 @@ public sealed class MemoryBudget
     private readonly ILogger _logger;
     private readonly Lock _gate = new();
     private readonly HashSet<MemoryAccount> _accounts = [];
+    private readonly HashSet<MemoryAccount> _largeHolders = []; // Of more than SmallBytes. Few, even in a flood.
     private readonly ReservationQueue _reservations = new();
     private readonly Dictionary<MemoryAccount, OutputWait> _outputWaits = [];
     private readonly StallDetector _stalls;
@@ -155,7 +156,7 @@ public sealed class MemoryBudget
             _usedBytes += affectsTotal ? bytes : 0;
             if (!account.IsDisposed)
             {
-                account.Record(use, bytes);
+                RecordInAccount(account, use, bytes);
                 account.SharedBytes += bytes;
                 _releasingBytes += account.IsEvicted ? bytes : 0;
             }
@@ -174,6 +175,7 @@ public sealed class MemoryBudget
             }
 
             account.IsDisposed = true;
+            _largeHolders.Remove(account);
             _stalls.Forget(account);
             _usedBytes -= account.Bytes - account.SharedBytes;
             _releasingBytes -= account.ReleasingBytes;
@@ -285,9 +287,23 @@ public sealed class MemoryBudget
     {
         if (!account.IsDisposed)
         {
-            account.Record(use, bytes);
+            RecordInAccount(account, use, bytes);
             _usedBytes += bytes;
             _releasingBytes += account.IsEvicted || use == MemoryUse.Writing ? bytes : 0;
+        }
+    }
+
+    private void RecordInAccount(MemoryAccount account, MemoryUse use, long bytes)
+    {
+        var wasLarge = account.Bytes > SmallBytes;
+        account.Record(use, bytes);
+        if (account.Bytes > SmallBytes)
+        {
+            _largeHolders.Add(account);
+        }
+        else if (wasLarge)
+        {
+            _largeHolders.Remove(account);
         }
     }
 
@@ -314,8 +330,13 @@ public sealed class MemoryBudget
         _wasScarce = IsScarce;
     }
 
-    private MemoryAccount? FindLargestHolder() =>
-        _accounts.Where(static account => !account.IsEvicted).MaxBy(static account => account.Bytes);
+    private MemoryAccount? FindLargestHolder()
+    {
+        return FindIn(_largeHolders) ?? FindIn(_accounts);
+
+        static MemoryAccount? FindIn(HashSet<MemoryAccount> accounts) =>
+            accounts.Where(static account => !account.IsEvicted).MaxBy(static account => account.Bytes);
+    }
 
     private Reservation? FindGrantable() =>
         _reservations.GetCandidates().FirstOrDefault(candidate => GetMissingBytes(candidate) <= 0).Reservation;

@@ -84,5 +84,8 @@ internal static class ApiJson
 
             writer.WriteStringValueSegment(rest, isFinalSegment: true);
         }
+
+        public override void WriteAsPropertyName(Utf8JsonWriter writer, string value, JsonSerializerOptions options) =>
+            writer.WritePropertyName(value);
     }
 }

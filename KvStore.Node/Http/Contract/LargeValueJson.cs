@@ -6,7 +6,7 @@ using KvStore.Storage;
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// Streams a string of more than <see cref="Limits.LargeBytes"/>, or a collection of such a size, as JSON. Only a Redis
+/// Streams a string of more than <see cref="Limits.LargeBytes"/>, or a large collection, as JSON. Only a Redis
 /// client can have written it. Serializing it in one piece would take up to ten times its size in memory.
 /// </summary>
 internal static class LargeValueJson

@@ -18,8 +18,8 @@ internal static class ReadEndpoints
     private const int MaxPageBytes = MaxPageSize * Limits.MaxTextKeyBytes;
     private const int PageKeyOverheadBytes = 32;
 
-    // The rendered elements of a collection take twice its size.
-    private const int MaxBufferedCollectionBytes = 2 * Limits.LargeBytes;
+    // Of rendered elements. Escaping an element in one piece leaves six times as much in the shared array pool.
+    private const int MaxBufferedCollectionBytes = 256 << 10;
 
     public static void MapReadEndpoints(this IEndpointRouteBuilder app)
     {

@@ -85,6 +85,21 @@ public sealed class CollectionTests(TestCluster cluster)
     }
 
     [Fact]
+    public async Task A_collection_with_a_long_element_is_streamed()
+    {
+        var text = new string('v', 200_000);
+        using var redis = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await redis.ExecuteAsync($"RPUSH streamed {text}");
+
+        using var response = await cluster.Client.GetAsync("/keys/streamed");
+
+        Assert.True(response.Headers.TransferEncodingChunked);
+        var json = await response.Content.ReadAsStringAsync();
+        Assert.Contains($"\"value\":[\"{text}\"]", json, StringComparison.Ordinal);
+        await redis.ExecuteAsync("DEL streamed");
+    }
+
+    [Fact]
     public async Task The_version_of_a_hash_changes_when_a_field_does()
     {
         using var redis = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));

@@ -46,6 +46,20 @@ public sealed class AdmissionTicketTests
     }
 
     [Fact]
+    public async Task A_listener_pauses_only_while_displaced_connections_pile_up()
+    {
+        var listener = new LayeredListener(new EagerListener(), _admission, new TcpKeepAlive(0), accepted => accepted);
+        var endsAnyPause = new CancellationToken(canceled: true);
+        var displaced = Enumerable.Range(0, 1_000).Select(_ => Enter()).ToList();
+        _time.Advance(LoginTimeout);
+
+        await Assert.ThrowsAsync<TaskCanceledException>(async () => await listener.AcceptAsync(endsAnyPause));
+
+        displaced.ForEach(ticket => ticket.Dispose());
+        Assert.NotNull(await listener.AcceptAsync(endsAnyPause));
+    }
+
+    [Fact]
     public void A_connection_in_use_is_displaced_after_an_idle_one()
     {
         var scraper = Enter();
@@ -212,6 +226,18 @@ public sealed class AdmissionTicketTests
             using var ticket = Enter(address);
             ticket.OnLoginFailed();
         }
+    }
+
+    private sealed class EagerListener : IConnectionListener
+    {
+        public EndPoint EndPoint { get; } = new IPEndPoint(IPAddress.Loopback, 0);
+
+        public ValueTask<ConnectionContext?> AcceptAsync(CancellationToken cancellationToken = default) =>
+            new(new DefaultConnectionContext());
+
+        public ValueTask UnbindAsync(CancellationToken cancellationToken = default) => default;
+
+        public ValueTask DisposeAsync() => default;
     }
 
     private sealed class UnreadConnection : DefaultConnectionContext

@@ -42,8 +42,8 @@ internal static class ApiJson
     /// <summary>Serializes a response body or the data of a server-sent event to UTF-8.</summary>
     /// <typeparam name="T">A type that is registered in <see cref="ApiJsonContext"/>.</typeparam>
     /// <remarks>
-    /// By itself, the serializer rents up to 50 bytes for each character of a string that needs escaping. The shared
-    /// array pool would keep those for each thread, where no budget sees them.
+    /// By itself, the serializer rents many times the size of a string that needs escaping. The shared array pool
+    /// would keep that for each thread, where no budget sees it.
     /// </remarks>
     public static byte[] Serialize<T>(T value)
     {

@@ -18,7 +18,7 @@ internal static class ReadEndpoints
     private const int MaxPageBytes = MaxPageSize * Limits.MaxTextKeyBytes;
     private const int PageKeyOverheadBytes = 32;
 
-    // Of rendered elements. Escaping an element in one piece leaves six times as much in the shared array pool.
+    // Of rendered elements. Escaping an element in one piece leaves several times as much in the shared array pool.
     private const int MaxBufferedCollectionBytes = 256 << 10;
 
     public static void MapReadEndpoints(this IEndpointRouteBuilder app)

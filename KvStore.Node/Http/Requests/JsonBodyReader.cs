@@ -25,6 +25,8 @@ internal sealed class JsonBodyReader
     // The body itself, the values that are decoded from it, and their log entry.
     private const int BodyCopies = 3;
 
+    private const int MaxThreadPoolBytes = 1 << 20;
+
     private Dictionary<string, string[]>? _errors;
     private JsonElement _currentObject;
     private string _pathPrefix = ""; // The path of the current object, such as "writes[2]."; empty for the root.
@@ -50,17 +52,22 @@ internal sealed class JsonBodyReader
         else
         {
             var body = await HttpMemory.Of(context).ReadBodyAsync(context, BodyCopies, context.GetTicket().IsAdmitted);
-            if (SocketThreads.ExceedsInlineLimit(body.Length))
-            {
-                await Task.Yield(); // Parse a large body on the thread pool, not on a socket thread.
-            }
-
-            result = reader.Parse(body, readFields);
+            result = await reader.ParseAsync(body, readFields);
         }
 
         reader.ThrowIfInvalid(detail);
         return result!;
     }
+
+    /// <summary>Parses a body and reads its fields, on a thread that suits its size. Errors are recorded.</summary>
+    /// <remarks>
+    /// <see cref="JsonDocument"/> rents arrays as large as the body. The shared array pool keeps them for as long as
+    /// the thread lives, where no budget sees them, so a very large body gets a thread that ends afterwards.
+    /// </remarks>
+    public ValueTask<T?> ParseAsync<T>(ReadOnlyMemory<byte> body, Func<JsonBodyReader, T> readFields) =>
+        SocketThreads.ExceedsInlineLimit(body.Length)
+            ? new(ParseOnAnotherThreadAsync(body, readFields))
+            : new(Parse(body, readFields));
 
     /// <summary>Returns whether the current object has a field, even one whose value is null.</summary>
     public bool Has(string name) => _currentObject.TryGetProperty(name, out _);
@@ -243,6 +250,13 @@ internal sealed class JsonBodyReader
         JsonValueKind.True or JsonValueKind.False => "a boolean",
         _ => "null",
     };
+
+    private Task<T?> ParseOnAnotherThreadAsync<T>(ReadOnlyMemory<byte> body, Func<JsonBodyReader, T> readFields) =>
+        Task.Factory.StartNew(
+            () => Parse(body, readFields),
+            CancellationToken.None,
+            body.Length > MaxThreadPoolBytes ? TaskCreationOptions.LongRunning : TaskCreationOptions.None,
+            TaskScheduler.Default);
 
     private T? Parse<T>(ReadOnlyMemory<byte> body, Func<JsonBodyReader, T> readFields)
     {

@@ -27,7 +27,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     private Reply _reply; // From the most recent execution.
     private (int Hits, int Misses) _lookups;
     private MemoryCharge _replyCharge;
-    private StrongBox<Reply>? _unblockReply;
+    private StrongBox<Reply>? _unblockReply; // Set once: by Unblock, or when it is too late for that.
 
     /// <summary>Prepares the command for <see cref="SubmitAsync"/>.</summary>
     /// <param name="key">The first key; empty if there is none.</param>
@@ -92,11 +92,10 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     public bool CanSubmit => _isWrite || _connection.Server is { Status.IsWritableLeader: true, IsStopping: false };
 
     /// <summary>
-    /// Whether a blocking command has completed only because it wrote something, and has found nothing to return.
+    /// Whether a blocking command has completed only because it wrote something, has found nothing to return, and has
+    /// not been unblocked. Set by <see cref="GetReplyAsync"/>.
     /// </summary>
-    public bool MustBlockAgain =>
-        _pending.Completion is { IsCompletedSuccessfully: true, Result: WriteResult.Success }
-        && _pending is { HasEmptyResult: true, IsBlockingCanceled: false };
+    public bool MustBlockAgain { get; private set; }
 
     /// <summary>Whether the command has completed with a log entry, so that it may have taken effect.</summary>
     public bool IsLogged => _pending.Result is WriteResult.Logged;
@@ -108,6 +107,9 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
 
     public (long Term, Reply Reply)? Unconfirmed =>
         _pending.Result is WriteResult.NotLeader { UnchangedInTerm: { } term } ? (term, _reply) : null;
+
+    private bool HasWrittenWithoutResult =>
+        _pending is { BlockingKeys: not null, HasEmptyResult: true, Result: WriteResult.Success };
 
     /// <summary>Returns whether the command has completed with a committed log entry of a term.</summary>
     public bool HasCommittedIn(long term) => _pending.Result is WriteResult.Success success && success.Term == term;
@@ -132,16 +134,18 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
 
     /// <summary>Stops the command from blocking. Thread-safe.</summary>
     /// <param name="reply">The reply to send, unless the command has already been served.</param>
-    /// <returns>False if the command has completed, or an earlier call has stopped it.</returns>
+    /// <returns>False if the call has no effect, because the command has ended or has been stopped before.</returns>
     public bool Unblock(Reply reply)
     {
-        var isWaiting = !Completion.IsCompleted;
-        var isFirst = Interlocked.CompareExchange(ref _unblockReply, new StrongBox<Reply>(reply), null) is null;
+        if ((Completion.IsCompleted && !HasWrittenWithoutResult) || !TrySetUnblockReply(reply))
+        {
+            return false;
+        }
 
         // The loop may take the caller's next write before the posted action.
         _pending.CancelBlocking();
         _connection.Server.Loop.Post(replica => replica.CancelBlocking(_pending));
-        return isWaiting && isFirst;
+        return true;
     }
 
     /// <summary>Executes the command again if it is blocked, as if its key had been written. Thread-safe.</summary>
@@ -150,6 +154,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     public async ValueTask<Reply> GetReplyAsync()
     {
         var result = await _pending.Completion;
+        MustBlockAgain = HasWrittenWithoutResult && TrySetUnblockReply(_reply);
         _connection.Output.OnWriting(_replyCharge.Bytes);
         TryChargeReply(0);
         if (_isWrite)
@@ -237,6 +242,9 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         _pending.HasShortReply = _isWrite && _reply.Kind is ReplyKind.Status or ReplyKind.Integer or ReplyKind.Null;
     }
 
+    private bool TrySetUnblockReply(Reply reply) =>
+        Interlocked.CompareExchange(ref _unblockReply, new StrongBox<Reply>(reply), null) is null;
+
     private bool TryChargeReply(long bytes)
     {
         var previousBytes = _replyCharge.Bytes;
@@ -252,9 +260,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     // An unknown outcome is no error for a proxy's client: the next leader that can commit recovers the reply.
     private void ThrowIfLeadershipLost(RelayedSession relay, WriteResult result)
     {
-        var isStillWaiting = result is WriteResult.Success
-            && _pending is { HasEmptyResult: true, BlockingKeys: not null, IsBlockingCanceled: false };
-        relay.HasUnansweredWrite |= IsLogged && !isStillWaiting;
+        relay.HasUnansweredWrite |= IsLogged && !MustBlockAgain;
         relay.LoggedPosition = IsLogged ? _relayedRequest.End : relay.LoggedPosition;
         if (result.NeedsAnotherLeader
             || result is WriteResult.Unknown { IsCommitted: false }

@@ -147,6 +147,28 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
     }
 
     [Fact]
+    public async Task CLIENT_UNBLOCK_reports_what_it_did_to_a_client_that_is_logging_a_new_consumer()
+    {
+        var client = await ConnectAsync();
+        var unblock = $"CLIENT UNBLOCK {(await client.ExecuteAsync("CLIENT ID"))[1..]} ERROR";
+        await _writer.ExecuteAsync("XGROUP CREATE s g $ MKSTREAM");
+        for (var consumer = 0; consumer < 500; consumer++)
+        {
+            await client.SendAsync(RedisClient.Encode($"XREADGROUP GROUP g {consumer} BLOCK 0 STREAMS s >"));
+            var reply = client.ReadReplyAsync();
+
+            // The attempts fall at any point of the write and of the wait that follows it.
+            await _writer.ExecuteAsync($"SET other {consumer}");
+            while (await _writer.ExecuteAsync(unblock) == ":0")
+            {
+                Assert.False(reply.IsCompleted);
+            }
+
+            Assert.StartsWith("-UNBLOCKED", await reply, StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
     public async Task Each_element_goes_to_exactly_one_of_many_blocked_clients()
     {
         const int Elements = 1_000;

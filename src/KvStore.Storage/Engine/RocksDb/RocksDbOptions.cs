@@ -8,7 +8,7 @@ internal static class RocksDbOptions
     /// <summary>The number of files in level 0 that starts a compaction. A scan seeks in each of them.</summary>
     public const int Level0Files = 8;
 
-    /// <summary>The same on a node without readers. Each compaction can rewrite the whole next level.</summary>
+    /// <summary>That number on a node without readers. Each compaction can rewrite the whole next level.</summary>
     public const int LargeLevel0Files = 32;
 
     private const long MinBudgetBytes = 32 << 20;

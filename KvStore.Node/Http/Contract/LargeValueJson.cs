@@ -6,8 +6,8 @@ using KvStore.Storage;
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// Streams a string of more than <see cref="Limits.LargeBytes"/>, or a large collection, as JSON. Only a Redis
-/// client can have written it. Serializing it in one piece would take up to ten times its size in memory.
+/// Streams a string of more than <see cref="Limits.LargeBytes"/>, or a large collection, as JSON. Serializing it in
+/// one piece would take up to ten times its size in memory.
 /// </summary>
 internal static class LargeValueJson
 {

@@ -27,6 +27,8 @@ internal sealed class JsonBodyReader
 
     private const int MaxThreadPoolBytes = 1 << 20;
 
+    private static readonly SemaphoreSlim DedicatedThreads = new(initialCount: 4);
+
     private Dictionary<string, string[]>? _errors;
     private JsonElement _currentObject;
     private string _pathPrefix = ""; // The path of the current object, such as "writes[2]."; empty for the root.
@@ -66,7 +68,7 @@ internal sealed class JsonBodyReader
     /// </remarks>
     public ValueTask<T?> ParseAsync<T>(ReadOnlyMemory<byte> body, Func<JsonBodyReader, T> readFields) =>
         SocketThreads.ExceedsInlineLimit(body.Length)
-            ? new(ParseOnAnotherThreadAsync(body, readFields))
+            ? ParseOnAnotherThreadAsync(body, readFields)
             : new(Parse(body, readFields));
 
     /// <summary>Returns whether the current object has a field, even one whose value is null.</summary>
@@ -251,12 +253,29 @@ internal sealed class JsonBodyReader
         _ => "null",
     };
 
-    private Task<T?> ParseOnAnotherThreadAsync<T>(ReadOnlyMemory<byte> body, Func<JsonBodyReader, T> readFields) =>
-        Task.Factory.StartNew(
-            () => Parse(body, readFields),
-            CancellationToken.None,
-            body.Length > MaxThreadPoolBytes ? TaskCreationOptions.LongRunning : TaskCreationOptions.None,
-            TaskScheduler.Default);
+    private async ValueTask<T?> ParseOnAnotherThreadAsync<T>(
+        ReadOnlyMemory<byte> body, Func<JsonBodyReader, T> readFields)
+    {
+        await Task.Yield(); // The rest of the request must not run on a socket thread either.
+        if (body.Length <= MaxThreadPoolBytes)
+        {
+            return Parse(body, readFields);
+        }
+
+        await DedicatedThreads.WaitAsync();
+        try
+        {
+            return await Task.Factory.StartNew(
+                () => Parse(body, readFields),
+                CancellationToken.None,
+                TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously,
+                TaskScheduler.Default);
+        }
+        finally
+        {
+            DedicatedThreads.Release();
+        }
+    }
 
     private T? Parse<T>(ReadOnlyMemory<byte> body, Func<JsonBodyReader, T> readFields)
     {

@@ -83,7 +83,7 @@ internal sealed class BlockingCommand(
                 await Task.Yield(); // The completing thread has other clients' replies to send.
             }
         }
-        while (submitted.MustBlockAgain);
+        while (submitted.MustBlockAgain && !timeout.IsCancellationRequested && !connection.IsKilled);
 
         connection.BlockedCommand = null;
 

@@ -154,6 +154,7 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
         await _writer.ExecuteAsync("XGROUP CREATE s g $ MKSTREAM");
         for (var consumer = 0; consumer < 500; consumer++)
         {
+            _clients.ForEach(each => each.RenewDeadline());
             await client.SendAsync(RedisClient.Encode($"XREADGROUP GROUP g {consumer} BLOCK 0 STREAMS s >"));
             var reply = client.ReadReplyAsync();
 

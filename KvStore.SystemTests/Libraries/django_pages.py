@@ -10,6 +10,7 @@ from cluster import URL, repeat_during_failover
 settings.configure(
     ALLOWED_HOSTS=["testserver"],
     ROOT_URLCONF=__name__,
+    SECRET_KEY="unused",  # Without one, Django fails while it logs a view's error, and raises that failure instead.
     CACHES={"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": f"{URL}/1", "KEY_PREFIX": "pages"}},
 )
 django.setup()

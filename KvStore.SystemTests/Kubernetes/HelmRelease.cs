@@ -8,6 +8,10 @@ internal sealed class HelmRelease(string name, string namespaceName)
 {
     public string GetHost(string suffix) => $"{name}-{suffix}.{namespaceName}.svc";
 
+    /// <summary>Returns the IP address of the Service that <see cref="GetHost"/> names.</summary>
+    public Task<string> GetClusterAddressAsync(string suffix) =>
+        KubectlAsync($"get service {name}-{suffix} --output jsonpath={{.spec.clusterIP}}");
+
     public Task<string> KubectlAsync(string arguments) =>
         KubernetesCluster.KubectlAsync($"--namespace {namespaceName} {arguments}");
 

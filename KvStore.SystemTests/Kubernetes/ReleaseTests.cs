@@ -102,12 +102,21 @@ public sealed class ReleaseTests : IAsyncLifetime
         using var folder = new TemporaryFolder();
         var authority = Path.Combine(folder.Path, "ca.crt");
         await File.WriteAllTextAsync(authority, await release.GetSecretAsync("ca.crt", "-tls"));
+
+        // A reinstalled Service has a new address. DNS caches the old one, and curl keeps it through all its retries.
+        var host = release.GetHost("primary");
+        var address = await release.GetClusterAddressAsync("primary");
+        await Eventually.IsTrueAsync(
+            $"{host} to resolve to {address}",
+            async () => (await KubernetesCluster.RunAsync("run", "sh", "-c", $"getent hosts {host} || true"))
+                .StartsWith($"{address} ", StringComparison.Ordinal));
+
         return await KubernetesCluster.RunAsync(
         [
             "run", "curl", "--silent", "--show-error", "--fail-with-body", "--noproxy", "*", "--cacert", authority,
             "--retry", "20", "--retry-delay", "2", "--retry-all-errors", "--max-time", "5",
             "--user", $"default:{await release.GetSecretAsync("redis-password")}",
-            $"https://{release.GetHost("primary")}:8090{path}", .. arguments,
+            $"https://{host}:8090{path}", .. arguments,
         ]);
     }
 }

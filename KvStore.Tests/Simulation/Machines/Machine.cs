@@ -22,6 +22,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     private TimeSpan _busyUntil; // The loop is blocked by an fsync or a process pause until this time.
     private TimeSpan _iterationSyncTime; // The duration of each fsync of the current iteration; zero outside one.
     private TimeSpan _syncEndsAt;
+    private double? _deferredDrift;
     private long _syncCountBeforeIteration;
     private long _staleUntilIndex; // A rolled-back store is not intact until it has committed this index.
 
@@ -85,7 +86,19 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     public TimeSpan WallClockSkew { get => _time.WallClockSkew; set => _time.WallClockSkew = value; }
 
     /// <inheritdoc cref="MachineTime.Drift"/>
-    public double ClockDrift { get => _time.Drift; set => _time.Drift = value; }
+    /// <remarks>
+    /// The loop has already read the clock at the end of an fsync in progress. Slowing the clock before then would make
+    /// it step back, so that waits for the next iteration.
+    /// </remarks>
+    public double ClockDrift
+    {
+        get => _time.Drift;
+        set
+        {
+            _deferredDrift = value < 0 && RemainingSyncTime > TimeSpan.Zero ? value : null;
+            _time.Drift = _deferredDrift is null ? value : _time.Drift;
+        }
+    }
 
     /// <inheritdoc cref="MachineTime.TotalDriftError"/>
     public TimeSpan TotalDriftError => _time.TotalDriftError;
@@ -497,6 +510,11 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         {
             WakeAt(_busyUntil);
             return;
+        }
+
+        if (_deferredDrift is { } drift)
+        {
+            ClockDrift = drift;
         }
 
         _iterationSyncTime = SyncTime ?? TimeSpan.FromMilliseconds(world.Random.NextDouble() * world.MaxSyncMs);

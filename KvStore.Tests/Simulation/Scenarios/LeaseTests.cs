@@ -161,6 +161,22 @@ public sealed class LeaseTests
         Assert.StartsWith("Linearizability:", failure, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public void A_simulated_clock_slows_down_only_after_the_fsync_in_progress()
+    {
+        var cluster = new Scenario();
+        var leader = cluster.World.GetMachine("leader");
+        leader.SyncTime = TimeSpan.FromMilliseconds(300);
+        cluster.Write("leader");
+        Assert.True(leader.RemainingSyncTime > TimeSpan.Zero);
+
+        leader.ClockDrift = -LeaderLease.MaxClockDrift;
+        cluster.Wait(leader.RemainingSyncTime.TotalSeconds);
+        Assert.Equal(TimeSpan.Zero, leader.TotalDriftError);
+
+        cluster.WaitUntil(() => leader.TotalDriftError > TimeSpan.Zero);
+    }
+
     internal static void ElectAnotherLeaderDuringLease(Scenario cluster) =>
         ElectAnotherLeaderDuringLease(cluster, drift: 0);
 

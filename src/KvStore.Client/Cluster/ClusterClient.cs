@@ -57,6 +57,50 @@ public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
     public Task<NodeResponse> WaitForLeaderAsync(CancellationToken cancellationToken) =>
         SendToLeaderAsync(Task.FromResult, cancellationToken);
 
+    /// <summary>Sends a request to the leader, and up to twice more if it fails while the leader changes.</summary>
+    /// <param name="send">Sends the request to an address. A failed attempt may have taken effect.</param>
+    /// <param name="leaderTimeout">The longest wait for a leader before each attempt.</param>
+    /// <param name="cancellationToken">Stops waiting.</param>
+    /// <exception cref="TimeoutException">There was no leader for the first attempt.</exception>
+    /// <exception cref="NodeException">The failure of the last attempt.</exception>
+    public async Task<T> FollowLeaderAsync<T>(
+        Func<Uri, Task<T>> send, TimeSpan leaderTimeout, CancellationToken cancellationToken)
+    {
+        const int MaxAttempts = 3;
+        var leader = await TryWaitForLeaderAsync() ?? throw new TimeoutException(WaitReason);
+        for (var attempt = 1; ; attempt++)
+        {
+            try
+            {
+                return await send(leader.Address);
+            }
+            catch (NodeException e)
+                when (attempt < MaxAttempts && (e.IsTransient || e.StatusCode == HttpStatusCode.NotFound))
+            {
+                if (await TryWaitForLeaderAsync() is not { } next || next.Info.Term == leader.Info.Term)
+                {
+                    throw;
+                }
+
+                leader = next;
+            }
+        }
+
+        async Task<NodeResponse?> TryWaitForLeaderAsync()
+        {
+            using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+            deadline.CancelAfter(leaderTimeout);
+            try
+            {
+                return await WaitForLeaderAsync(deadline.Token);
+            }
+            catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+            {
+                return null;
+            }
+        }
+    }
+
     /// <summary>Returns the members as the leader knows them, or else as another node does. It does not wait.</summary>
     public async Task<MembersInfo> GetMembersAsync(CancellationToken cancellationToken)
     {

@@ -49,20 +49,18 @@ internal static class ClusterAccess
         this KvStoreNodeResource node, CancellationToken cancellationToken) =>
         await PollAsync(GetAddresses([node]), cancellationToken) is [var info] ? info : null;
 
-    /// <summary>Returns a client and the leader's address, after waiting up to 10 s for an election.</summary>
-    /// <exception cref="NodeException">There is no leader.</exception>
-    internal static async Task<(NodeClient Client, Uri Leader)> FindLeaderAsync(
-        this KvStoreResource cluster, CancellationToken cancellationToken)
+    /// <summary>Sends a request to the leader, and waits up to 10 s for each election.</summary>
+    /// <exception cref="NodeException">There is no leader, or the request has failed.</exception>
+    internal static async Task<T> SendToLeaderAsync<T>(
+        this KvStoreResource cluster, Func<NodeClient, Uri, Task<T>> send, CancellationToken cancellationToken)
     {
         var client = await cluster.CreateClientAsync(cancellationToken);
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        deadline.CancelAfter(LeaderTimeout);
         try
         {
-            var leader = await client.WaitForLeaderAsync(deadline.Token);
-            return (client.Nodes, leader.Address);
+            return await client.FollowLeaderAsync(
+                leader => send(client.Nodes, leader), LeaderTimeout, cancellationToken);
         }
-        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        catch (TimeoutException)
         {
             throw new NodeException($"{await cluster.PollAsync(cancellationToken)}.");
         }

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Aspire.Hosting;
@@ -178,58 +179,83 @@ internal static class ResourceCommands
         KvStoreResource cluster, ExecuteCommandContext context)
     {
         var quorum = context.Arguments.GetInt32("quorum");
-        var (client, leader) = await cluster.FindLeaderAsync(context.CancellationToken);
-        var change = await client.SetWriteQuorumAsync(leader, quorum, context.CancellationToken);
+        var token = context.CancellationToken;
+        var change = await cluster.SendToLeaderAsync(
+            (client, leader) => client.SetWriteQuorumAsync(leader, quorum, token), token);
         return Success($"{change.NewQuorum} of {change.TotalFollowers} followers must acknowledge a write.", change);
     }
 
     private static async Task<ExecuteCommandResult> SetLagAsync(KvStoreResource cluster, ExecuteCommandContext context)
     {
         var wanted = new LagInfo(context.Arguments.GetInt32("min"), context.Arguments.GetInt32("max"));
-        var (client, leader) = await cluster.FindLeaderAsync(context.CancellationToken);
-        var lag = await client.SetLagAsync(leader, wanted, context.CancellationToken);
+        var token = context.CancellationToken;
+        var lag = await cluster.SendToLeaderAsync(
+            (client, leader) => client.SetLagAsync(leader, wanted, token), token);
         return Success($"The simulated lag is {lag.MinDelayMs} to {lag.MaxDelayMs} ms.", lag);
     }
 
     private static async Task<ExecuteCommandResult> BackUpAsync(KvStoreResource cluster, ExecuteCommandContext context)
     {
-        var (client, leader) = await cluster.FindLeaderAsync(context.CancellationToken);
-        var backup = await client.CreateBackupAsync(leader, context.CancellationToken);
+        var token = context.CancellationToken;
+        var backup = await cluster.SendToLeaderAsync(
+            (client, leader) => client.CreateBackupAsync(leader, token), token);
         return Success($"Backed up the cluster at index {backup.Version}.", backup);
     }
 
     private static async Task<ExecuteCommandResult> RemoveMemberAsync(
         KvStoreResource cluster, string id, ExecuteCommandContext context)
     {
-        var (client, leader) = await cluster.FindLeaderAsync(context.CancellationToken);
-        var members = await client.RemoveMemberAsync(leader, id, context.CancellationToken);
-        await ClusterMonitor.RefreshAsync(cluster, context.Services, context.CancellationToken);
+        var token = context.CancellationToken;
+        var mayHaveRemoved = false;
+        var members = await cluster.SendToLeaderAsync(RemoveAsync, token);
+        await ClusterMonitor.RefreshAsync(cluster, context.Services, token);
         return Success($"{id} was removed from the cluster.", members);
+
+        async Task<MembersInfo> RemoveAsync(NodeClient client, Uri leader)
+        {
+            try
+            {
+                return await client.RemoveMemberAsync(leader, id, token);
+            }
+            catch (NodeException e) when (mayHaveRemoved && e.StatusCode == HttpStatusCode.NotFound)
+            {
+                // An earlier attempt has succeeded, and only its response was lost.
+                return await client.GetMembersAsync(leader, token);
+            }
+            catch (NodeException e) when (e.IsTransient)
+            {
+                mayHaveRemoved = true;
+                throw;
+            }
+        }
     }
 
     private static async Task<ExecuteCommandResult> AddMemberAsync(
         KvStoreNodeResource node, ExecuteCommandContext context)
     {
         var member = new MemberBody(node.Id, KvStoreNodeResource.GetPeerUrl(node.Id));
-        var (client, leader) = await node.Cluster.FindLeaderAsync(context.CancellationToken);
-        var members = await client.AddMemberAsync(leader, member, context.CancellationToken);
-        await ClusterMonitor.RefreshAsync(node.Cluster, context.Services, context.CancellationToken);
+        var token = context.CancellationToken;
+        var members = await node.Cluster.SendToLeaderAsync(
+            (client, leader) => client.AddMemberAsync(leader, member, token), token);
+        await ClusterMonitor.RefreshAsync(node.Cluster, context.Services, token);
         return Success($"{node.Id} was added, and becomes a voter once it has caught up.", members);
     }
 
     private static async Task<ExecuteCommandResult> TransferLeadershipAsync(
         KvStoreResource cluster, string id, ExecuteCommandContext context)
     {
-        var (client, leader) = await cluster.FindLeaderAsync(context.CancellationToken);
-        var response = await client.TransferLeadershipAsync(leader, id, context.CancellationToken);
+        var token = context.CancellationToken;
+        var response = await cluster.SendToLeaderAsync(
+            (client, leader) => client.TransferLeadershipAsync(leader, id, token), token);
         return Success($"{id} is now the leader.", response);
     }
 
     private static async Task<ExecuteCommandResult> SetPausedAsync(
         KvStoreNodeResource node, bool isPaused, ExecuteCommandContext context)
     {
-        var (client, leader) = await node.Cluster.FindLeaderAsync(context.CancellationToken);
-        var response = await client.SetPausedAsync(leader, node.Id, isPaused, context.CancellationToken);
+        var token = context.CancellationToken;
+        var response = await node.Cluster.SendToLeaderAsync(
+            (client, leader) => client.SetPausedAsync(leader, node.Id, isPaused, token), token);
         return Success($"Replication to {node.Id} {(isPaused ? "is paused" : "has resumed")}.", response);
     }
 

@@ -28,6 +28,44 @@ public sealed class ClusterClockTests
         Assert.InRange(_clock.GetTimeMs(Seconds(2)), LogTimeMs + 5_980, LogTimeMs + 6_000);
     }
 
+    [Theory]
+    [InlineData(false, -8_000, false)]
+    [InlineData(false, -100, true)]
+    [InlineData(false, 8_000, false)] // The wall clock may be further behind than the reading.
+    [InlineData(true, -8_000, false)]
+    [InlineData(true, -100, true)]
+    [InlineData(true, 8_000, true)]
+    public void A_reading_of_unknown_age_is_used_only_if_it_cannot_leave_the_clock_behind(
+        bool isSynchronized, long aheadByMs, bool isPlausible)
+    {
+        _clock.ObserveWallClock(LogTimeMs, Seconds(1));
+        if (isSynchronized)
+        {
+            _clock.ObserveLeaderTime(LogTimeMs, Seconds(1));
+        }
+
+        Assert.Equal(isPlausible, _clock.IsPlausible(LogTimeMs + aheadByMs, Seconds(1)));
+    }
+
+    [Fact]
+    public void A_transfer_is_ignored_by_a_node_that_has_the_time_only_from_an_earlier_term()
+    {
+        var config = TestNodes.CreateConfig(["a", "b", "c"], writeQuorum: 1);
+        var node = TestNodes.CreateFollower("b", config);
+        var probe = new Probe([new(1, 1)], LastIndex: 1, Number: 1, HasMajority: true, config);
+        var heartbeat = new AppendEntries(FirstIndex: 2, Count: 0, Terms: [], Configs: [], LagMs: null);
+        node.Receive("a", term: 2, probe);
+        node.Receive("a", term: 2, heartbeat);
+
+        node.Receive("c", term: 3, probe);
+        node.Receive("c", term: 3, new TimeoutNow());
+        Assert.Equal(3, node.Status.Term);
+
+        node.Receive("c", term: 3, heartbeat);
+        node.Receive("c", term: 3, new TimeoutNow());
+        Assert.Equal(4, node.Status.Term);
+    }
+
     [Fact]
     public void A_new_leader_continues_the_cluster_time_if_any_node_knows_it()
     {

@@ -83,7 +83,7 @@ internal sealed class MessageDispatcher(
                 }
 
                 break;
-            case TimeoutNow when IsCurrentLeader(peer) && state.CanCampaign && state.Clock.IsSynchronized:
+            case TimeoutNow when IsCurrentLeader(peer) && state.CanCampaign && state.Clock.IsSynchronizedInTerm:
                 election.Campaign(followsPreVote: false);
                 break;
             case Probe probe:

@@ -82,7 +82,7 @@ public sealed record VoteResponse(bool IsGranted, bool IsLearner) : Message
 
 /// <summary>
 /// Tells the target of a leadership transfer to campaign immediately, without a pre-vote. A target that has not
-/// received the cluster time ignores it.
+/// received the cluster time in this term ignores it.
 /// </summary>
 public sealed record TimeoutNow : Message;
 

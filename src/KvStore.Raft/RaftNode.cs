@@ -88,7 +88,8 @@ public sealed class RaftNode
     {
         CheckAcceptsInput();
         var elapsed = now - _state.Now;
-        _state.WasProcessPaused = _hasTicked && elapsed > 2 * _state.Timeouts.Heartbeat;
+        var maxStepInterval = 2 * _state.Timeouts.Heartbeat;
+        _state.WasProcessPaused = _hasTicked && elapsed > maxStepInterval;
         if (!_hasTicked)
         {
             // Grants are not persisted, and the previous process may have made one just before it exited.
@@ -98,6 +99,8 @@ public sealed class RaftNode
         _hasTicked = true;
         if (_state.WasProcessPaused)
         {
+            // The driver may read what has arrived in the meantime only after this step.
+            _state.BacklogEndsAt = now + maxStepInterval;
             _timer.OnProcessPause(elapsed);
             _election.OnProcessPause(elapsed);
             _state.Leader?.Transfer.OnProcessPause();
@@ -106,6 +109,7 @@ public sealed class RaftNode
         _state.Now = now;
         _state.WallClockMs = wallClockMs;
         _state.Clock.ObserveWallClock(wallClockMs, now);
+        _state.Output.UpdateHeartbeatTimes();
     }
 
     /// <summary>Processes a message from a connected node, which need not be a member.</summary>

@@ -86,8 +86,11 @@ internal sealed class RaftState(
     /// <summary>The wall clock of the current step, in Unix milliseconds.</summary>
     public long WallClockMs { get; set; }
 
-    /// <summary>Whether a process pause preceded this step, so that its messages may be old.</summary>
+    /// <summary>Whether a process pause preceded this step.</summary>
     public bool WasProcessPaused { get; set; }
+
+    /// <summary>Until when a message may have waited through the last process pause.</summary>
+    public TimeSpan BacklogEndsAt { get; set; } = TimeSpan.MinValue;
 
     public LogTerms Terms => Log.Terms;
 

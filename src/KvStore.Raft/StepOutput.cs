@@ -44,6 +44,22 @@ internal sealed class StepOutput(RaftState state)
         }
     }
 
+    /// <summary>
+    /// Gives the current cluster time to the heartbeats that were requested since the last step. They carry that step's
+    /// time, which a process pause can have made much too early (Rule 15).
+    /// </summary>
+    public void UpdateHeartbeatTimes()
+    {
+        for (var i = 0; i < _sendRequests.Count; i++)
+        {
+            if (_sendRequests[i] is SendRequest.WithoutPayload { Message: AppendEntries heartbeat } request)
+            {
+                var timeMs = state.Clock.GetTimeMs(state.Now);
+                _sendRequests[i] = request with { Message = heartbeat with { ClusterTimeMs = timeMs } };
+            }
+        }
+    }
+
     public void Emit(RaftEvent raftEvent) => _events.Add(raftEvent);
 
     public void ReportProgress(string followerId, long firstIndex, long lastIndex, bool isVisible) =>

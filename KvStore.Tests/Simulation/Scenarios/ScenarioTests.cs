@@ -109,6 +109,53 @@ public sealed class ScenarioTests
     }
 
     [Fact]
+    public void Messages_that_are_read_just_after_a_pause_do_not_set_the_clock()
+    {
+        var cluster = new Scenario();
+        List<Message> backlog = [];
+        cluster.Crash("follower1");
+        cluster.World.Network.Filter = (_, to, message) =>
+        {
+            var isHeld = to == "follower1" && message is AppendEntries;
+            backlog.AddRange(isHeld ? [message] : []);
+            return !isHeld;
+        };
+        cluster.Start("follower1");
+        cluster.WaitUntil(() => backlog.Count > 0);
+        var follower = cluster.World.GetMachine("follower1");
+        follower.Pause(TimeSpan.FromSeconds(8));
+        cluster.WaitUntil(() => cluster.GetRaft("follower1").State.WasProcessPaused);
+
+        // The loop has resumed before the thread that reads the socket.
+        follower.Post(replica => replica.Receive("leader", backlog[0]));
+        cluster.Wait(0.1);
+
+        Assert.InRange(follower.Replica!.NowMs - cluster.World.Time.NowMs, -100, 100);
+
+        // A node whose wall clock agrees with no message still learns the time once the backlog is over.
+        follower.WallClockSkew = TimeSpan.FromHours(1);
+        cluster.Heal();
+        cluster.WaitUntil(() => cluster.GetRaft("follower1").State.Clock.IsSynchronized);
+    }
+
+    [Fact]
+    public void A_heartbeat_for_a_read_that_arrives_during_a_pause_has_the_time_after_the_pause()
+    {
+        var cluster = new Scenario();
+        List<long> agesMs = [];
+        cluster.World.Network.Filter = (_, _, message) =>
+        {
+            agesMs.AddRange(message is AppendEntries sent ? [cluster.World.Time.NowMs - sent.ClusterTimeMs] : []);
+            return true;
+        };
+        cluster.World.Leader!.Pause(TimeSpan.FromSeconds(0.8));
+
+        cluster.ReadLinearizable("leader");
+
+        Assert.InRange(agesMs.Max(), -100, 100);
+    }
+
+    [Fact]
     public void Two_concurrent_settings_changes_both_take_effect()
     {
         var cluster = new Scenario();

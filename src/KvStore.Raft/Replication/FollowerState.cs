@@ -72,8 +72,8 @@ internal sealed class FollowerState(
     {
         timer.OnLeaderContact(message.HasMajority);
 
-        // Before the probe or after a process pause, the message may be too old for its time to be trusted.
-        if (_isProbed && !state.WasProcessPaused)
+        // Before the probe or just after a process pause, the message may be too old for its time to be trusted.
+        if (_isProbed && (state.Now > state.BacklogEndsAt || state.Clock.IsPlausible(message.ClusterTimeMs, state.Now)))
         {
             state.Clock.ObserveLeaderTime(message.ClusterTimeMs, state.Now);
         }

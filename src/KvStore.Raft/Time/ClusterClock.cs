@@ -16,11 +16,16 @@ internal sealed class ClusterClock(long minTimeMs)
     // A larger difference means that the new leader has reinitialized the cluster time.
     private static readonly TimeSpan ResetThreshold = RaftState.ResponseTimeout;
 
+    // A reading that is this close to the local estimate does no harm, however long it has waited.
+    private static readonly TimeSpan AgreementThreshold = TimeSpan.FromMilliseconds(500);
+
     private TimeSpan _adjustedAt;
-    private bool _isSynchronizedInTerm;
 
     /// <summary>Whether this process has received the cluster time from a leader, or has set it as leader.</summary>
     public bool IsSynchronized { get; private set; }
+
+    /// <summary>Whether it has done so in the current term, whose leader may have reinitialized the time.</summary>
+    public bool IsSynchronizedInTerm { get; private set; }
 
     /// <summary>The cluster time since the Unix epoch, minus the monotonic time.</summary>
     public TimeSpan Offset { get; private set; }
@@ -38,7 +43,17 @@ internal sealed class ClusterClock(long minTimeMs)
     }
 
     /// <summary>Allows the first reading from the new term's leader to reset the clock.</summary>
-    public void OnNewTerm() => _isSynchronizedInTerm = false;
+    public void OnNewTerm() => IsSynchronizedInTerm = false;
+
+    /// <summary>
+    /// Returns whether a reading of unknown age is safe to use: it agrees with the local estimate, or it advances a
+    /// clock that is synchronized. Any other could leave the clock behind by the reading's age.
+    /// </summary>
+    public bool IsPlausible(long leaderTimeMs, TimeSpan now)
+    {
+        var aheadBy = TimeSpan.FromMilliseconds(leaderTimeMs - GetTimeMs(now));
+        return aheadBy >= -AgreementThreshold && (IsSynchronized || aheadBy <= AgreementThreshold);
+    }
 
     /// <summary>
     /// Adjusts the clock to a reading from the leader. Network delay can only make a reading too early, so the clock
@@ -49,11 +64,11 @@ internal sealed class ClusterClock(long minTimeMs)
         var leaderOffset = TimeSpan.FromMilliseconds(leaderTimeMs) - now;
         var minOffset = Offset - GetMaxSlew(now);
         var isReset = !IsSynchronized
-            || (!_isSynchronizedInTerm && (leaderOffset - minOffset).Duration() > ResetThreshold);
+            || (!IsSynchronizedInTerm && (leaderOffset - minOffset).Duration() > ResetThreshold);
         Offset = isReset || leaderOffset > minOffset ? leaderOffset : minOffset;
         _adjustedAt = now;
         IsSynchronized = true;
-        _isSynchronizedInTerm = true;
+        IsSynchronizedInTerm = true;
     }
 
     /// <summary>
@@ -71,7 +86,7 @@ internal sealed class ClusterClock(long minTimeMs)
             : LowerMedian(all.Select(reading => reading.TimeMs));
         SetTime(Math.Max(timeMs, minTimeMs), now);
         IsSynchronized = true;
-        _isSynchronizedInTerm = true;
+        IsSynchronizedInTerm = true;
         return clusterTimes.Count > 0;
     }
 

@@ -54,6 +54,11 @@ internal sealed class JsonBodyReader
         else
         {
             var body = await HttpMemory.Of(context).ReadBodyAsync(context, BodyCopies, context.GetTicket().IsAdmitted);
+            if (SocketThreads.ExceedsInlineLimit(body.Length))
+            {
+                await Task.Yield(); // Leaves the socket thread, whose other clients would wait.
+            }
+
             result = await reader.ParseAsync(body, readFields);
         }
 
@@ -67,9 +72,7 @@ internal sealed class JsonBodyReader
     /// the thread lives, where no budget sees them, so a very large body gets a thread that ends afterwards.
     /// </remarks>
     public ValueTask<T?> ParseAsync<T>(ReadOnlyMemory<byte> body, Func<JsonBodyReader, T> readFields) =>
-        SocketThreads.ExceedsInlineLimit(body.Length)
-            ? ParseOnAnotherThreadAsync(body, readFields)
-            : new(Parse(body, readFields));
+        body.Length > MaxThreadPoolBytes ? ParseOnOwnThreadAsync(body, readFields) : new(Parse(body, readFields));
 
     /// <summary>Returns whether the current object has a field, even one whose value is null.</summary>
     public bool Has(string name) => _currentObject.TryGetProperty(name, out _);
@@ -253,15 +256,8 @@ internal sealed class JsonBodyReader
         _ => "null",
     };
 
-    private async ValueTask<T?> ParseOnAnotherThreadAsync<T>(
-        ReadOnlyMemory<byte> body, Func<JsonBodyReader, T> readFields)
+    private async ValueTask<T?> ParseOnOwnThreadAsync<T>(ReadOnlyMemory<byte> body, Func<JsonBodyReader, T> readFields)
     {
-        await Task.Yield(); // The rest of the request must not run on a socket thread either.
-        if (body.Length <= MaxThreadPoolBytes)
-        {
-            return Parse(body, readFields);
-        }
-
         await DedicatedThreads.WaitAsync();
         try
         {

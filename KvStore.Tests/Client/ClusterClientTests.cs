@@ -24,14 +24,39 @@ public sealed class ClusterClientTests
         Assert.NotEqual(attempts[0], attempts[^1]);
         Assert.Equal($"Attempt {attempts.Count} failed.", failure.Message);
 
-        async Task<bool> RefuseAsync(Uri leader)
+        async Task<bool> RefuseAsync(NodeResponse leader)
         {
-            attempts.Add(leader);
+            attempts.Add(leader.Address);
             await cluster.TransferLeadershipAsync(next);
             throw new NodeException($"Attempt {attempts.Count} failed.")
             {
                 StatusCode = HttpStatusCode.ServiceUnavailable,
             };
         }
+    }
+
+    [Fact]
+    public async Task A_removal_succeeds_if_an_earlier_attempt_may_have_removed_the_member()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new() { Size = 3, Settings = new() { ["WRITE_QUORUM"] = "1" } });
+        using var http = new HttpClient();
+        var client = new ClusterClient(new NodeClient(http), [.. cluster.Nodes.Select(node => node.Address)]);
+        var removal = new MemberRemoval("follower2");
+        var leader = await client.WaitForLeaderAsync(CancellationToken.None);
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(
+            () => removal.SendAsync(client.Nodes, leader, new CancellationToken(canceled: true)));
+        (await cluster.RemoveMemberAsync(cluster.Leader, "follower2")).AssertOk();
+
+        var remaining = await SendAsync(removal);
+        var failure = await Assert.ThrowsAsync<NodeException>(() => SendAsync(new MemberRemoval("follower2")));
+
+        Assert.Equal(["leader", "follower1"], remaining.Members.Select(member => member.Id));
+        Assert.Equal(HttpStatusCode.NotFound, failure.StatusCode);
+
+        Task<MembersInfo> SendAsync(MemberRemoval request) => client.FollowLeaderAsync(
+            node => request.SendAsync(client.Nodes, node, CancellationToken.None),
+            Eventually.Deadline,
+            CancellationToken.None);
     }
 }

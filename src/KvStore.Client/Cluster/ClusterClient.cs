@@ -58,13 +58,13 @@ public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
         SendToLeaderAsync(Task.FromResult, cancellationToken);
 
     /// <summary>Sends a request to the leader, and up to twice more if it fails while the leader changes.</summary>
-    /// <param name="send">Sends the request to an address. A failed attempt may have taken effect.</param>
+    /// <param name="send">Sends the request to a leader. A failed attempt may have taken effect.</param>
     /// <param name="leaderTimeout">The longest wait for a leader before each attempt.</param>
     /// <param name="cancellationToken">Stops waiting.</param>
     /// <exception cref="TimeoutException">There was no leader for the first attempt.</exception>
     /// <exception cref="NodeException">The failure of the last attempt.</exception>
     public async Task<T> FollowLeaderAsync<T>(
-        Func<Uri, Task<T>> send, TimeSpan leaderTimeout, CancellationToken cancellationToken)
+        Func<NodeResponse, Task<T>> send, TimeSpan leaderTimeout, CancellationToken cancellationToken)
     {
         const int MaxAttempts = 3;
         var leader = await TryWaitForLeaderAsync() ?? throw new TimeoutException(WaitReason);
@@ -72,7 +72,7 @@ public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
         {
             try
             {
-                return await send(leader.Address);
+                return await send(leader);
             }
             catch (NodeException e)
                 when (attempt < MaxAttempts && (e.IsTransient || e.StatusCode == HttpStatusCode.NotFound))
@@ -143,23 +143,8 @@ public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
     /// <summary>Removes a member, and returns once the removal is complete.</summary>
     public Task<MembersInfo> RemoveMemberAsync(string id, CancellationToken cancellationToken)
     {
-        var mayHaveRemoved = false;
-        return SendAsync(RemoveAsync, cancellationToken);
-
-        async Task<MembersInfo> RemoveAsync(NodeResponse node)
-        {
-            var isRepetition = mayHaveRemoved;
-            mayHaveRemoved |= node.FindMember(id) is not null;
-            try
-            {
-                return await nodes.RemoveMemberAsync(node.Address, id, cancellationToken);
-            }
-            catch (NodeException e) when (isRepetition && e.StatusCode == HttpStatusCode.NotFound)
-            {
-                // An earlier attempt has succeeded, and only its response was lost.
-                return await nodes.GetMembersAsync(node.Address, cancellationToken);
-            }
-        }
+        var removal = new MemberRemoval(id);
+        return SendAsync(node => removal.SendAsync(nodes, node, cancellationToken), cancellationToken);
     }
 
     /// <summary>Repeats a request that a follower does not forward, until the leader has accepted it.</summary>

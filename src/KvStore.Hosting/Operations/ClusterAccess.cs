@@ -52,7 +52,7 @@ internal static class ClusterAccess
     /// <summary>Sends a request to the leader, and waits up to 10 s for each election.</summary>
     /// <exception cref="NodeException">There is no leader, or the request has failed.</exception>
     internal static async Task<T> SendToLeaderAsync<T>(
-        this KvStoreResource cluster, Func<NodeClient, Uri, Task<T>> send, CancellationToken cancellationToken)
+        this KvStoreResource cluster, Func<NodeClient, NodeResponse, Task<T>> send, CancellationToken cancellationToken)
     {
         var client = await cluster.CreateClientAsync(cancellationToken);
         try

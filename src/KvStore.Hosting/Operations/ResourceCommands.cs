@@ -1,4 +1,3 @@
-using System.Net;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Aspire.Hosting;
@@ -181,7 +180,7 @@ internal static class ResourceCommands
         var quorum = context.Arguments.GetInt32("quorum");
         var token = context.CancellationToken;
         var change = await cluster.SendToLeaderAsync(
-            (client, leader) => client.SetWriteQuorumAsync(leader, quorum, token), token);
+            (client, leader) => client.SetWriteQuorumAsync(leader.Address, quorum, token), token);
         return Success($"{change.NewQuorum} of {change.TotalFollowers} followers must acknowledge a write.", change);
     }
 
@@ -190,7 +189,7 @@ internal static class ResourceCommands
         var wanted = new LagInfo(context.Arguments.GetInt32("min"), context.Arguments.GetInt32("max"));
         var token = context.CancellationToken;
         var lag = await cluster.SendToLeaderAsync(
-            (client, leader) => client.SetLagAsync(leader, wanted, token), token);
+            (client, leader) => client.SetLagAsync(leader.Address, wanted, token), token);
         return Success($"The simulated lag is {lag.MinDelayMs} to {lag.MaxDelayMs} ms.", lag);
     }
 
@@ -198,7 +197,7 @@ internal static class ResourceCommands
     {
         var token = context.CancellationToken;
         var backup = await cluster.SendToLeaderAsync(
-            (client, leader) => client.CreateBackupAsync(leader, token), token);
+            (client, leader) => client.CreateBackupAsync(leader.Address, token), token);
         return Success($"Backed up the cluster at index {backup.Version}.", backup);
     }
 
@@ -206,28 +205,11 @@ internal static class ResourceCommands
         KvStoreResource cluster, string id, ExecuteCommandContext context)
     {
         var token = context.CancellationToken;
-        var mayHaveRemoved = false;
-        var members = await cluster.SendToLeaderAsync(RemoveAsync, token);
+        var removal = new MemberRemoval(id);
+        var members = await cluster.SendToLeaderAsync(
+            (client, leader) => removal.SendAsync(client, leader, token), token);
         await ClusterMonitor.RefreshAsync(cluster, context.Services, token);
         return Success($"{id} was removed from the cluster.", members);
-
-        async Task<MembersInfo> RemoveAsync(NodeClient client, Uri leader)
-        {
-            try
-            {
-                return await client.RemoveMemberAsync(leader, id, token);
-            }
-            catch (NodeException e) when (mayHaveRemoved && e.StatusCode == HttpStatusCode.NotFound)
-            {
-                // An earlier attempt has succeeded, and only its response was lost.
-                return await client.GetMembersAsync(leader, token);
-            }
-            catch (NodeException e) when (e.IsTransient)
-            {
-                mayHaveRemoved = true;
-                throw;
-            }
-        }
     }
 
     private static async Task<ExecuteCommandResult> AddMemberAsync(
@@ -236,7 +218,7 @@ internal static class ResourceCommands
         var member = new MemberBody(node.Id, KvStoreNodeResource.GetPeerUrl(node.Id));
         var token = context.CancellationToken;
         var members = await node.Cluster.SendToLeaderAsync(
-            (client, leader) => client.AddMemberAsync(leader, member, token), token);
+            (client, leader) => client.AddMemberAsync(leader.Address, member, token), token);
         await ClusterMonitor.RefreshAsync(node.Cluster, context.Services, token);
         return Success($"{node.Id} was added, and becomes a voter once it has caught up.", members);
     }
@@ -246,7 +228,7 @@ internal static class ResourceCommands
     {
         var token = context.CancellationToken;
         var response = await cluster.SendToLeaderAsync(
-            (client, leader) => client.TransferLeadershipAsync(leader, id, token), token);
+            (client, leader) => client.TransferLeadershipAsync(leader.Address, id, token), token);
         return Success($"{id} is now the leader.", response);
     }
 
@@ -255,7 +237,7 @@ internal static class ResourceCommands
     {
         var token = context.CancellationToken;
         var response = await node.Cluster.SendToLeaderAsync(
-            (client, leader) => client.SetPausedAsync(leader, node.Id, isPaused, token), token);
+            (client, leader) => client.SetPausedAsync(leader.Address, node.Id, isPaused, token), token);
         return Success($"Replication to {node.Id} {(isPaused ? "is paused" : "has resumed")}.", response);
     }
 

@@ -35,7 +35,7 @@ public sealed class ClusterClockTests
     [InlineData(true, -8_000, false)]
     [InlineData(true, -100, true)]
     [InlineData(true, 8_000, true)]
-    public void A_reading_of_unknown_age_is_used_only_if_it_cannot_leave_the_clock_behind(
+    public void A_reading_of_unknown_age_must_agree_with_the_clock_or_advance_a_synchronized_one(
         bool isSynchronized, long aheadByMs, bool isPlausible)
     {
         _clock.ObserveWallClock(LogTimeMs, Seconds(1));

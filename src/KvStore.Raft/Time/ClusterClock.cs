@@ -16,7 +16,7 @@ internal sealed class ClusterClock(long minTimeMs)
     // A larger difference means that the new leader has reinitialized the cluster time.
     private static readonly TimeSpan ResetThreshold = RaftState.ResponseTimeout;
 
-    // A reading that is this close to the local estimate does no harm, however long it has waited.
+    // A reading that is this close to the local estimate is recent, unless the estimate is just as far behind.
     private static readonly TimeSpan AgreementThreshold = TimeSpan.FromMilliseconds(500);
 
     private TimeSpan _adjustedAt;
@@ -46,8 +46,8 @@ internal sealed class ClusterClock(long minTimeMs)
     public void OnNewTerm() => IsSynchronizedInTerm = false;
 
     /// <summary>
-    /// Returns whether a reading of unknown age is safe to use: it agrees with the local estimate, or it advances a
-    /// clock that is synchronized. Any other could leave the clock behind by the reading's age.
+    /// Returns whether a reading of unknown age agrees with the local estimate, or advances a synchronized clock. Any
+    /// other is likely to leave the clock behind by the reading's age.
     /// </summary>
     public bool IsPlausible(long leaderTimeMs, TimeSpan now)
     {

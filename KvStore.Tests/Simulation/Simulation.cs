@@ -96,6 +96,7 @@ internal static class Simulation
                 .FindAll(machine => machine.RebuildCount >= StoreSupervisor.MaxRebuilds
                     && machine.Replica?.Health.Damage is not null)
                 .ForEach(machine => machine.Restart());
+            world.Divergences.RemoveIfLeftInClusterOfTwo();
             world.Time.RunUntil(world.Time.Now + ConvergencePollInterval);
         }
     }

@@ -28,6 +28,9 @@ internal sealed class Divergences(World world)
 
     // Machines have the same group if snapshots have connected them, directly or not. The default is a machine's name.
     private readonly Dictionary<string, string> _snapshotGroups = [];
+
+    // The processes that were outvoted while the cluster had more than two members.
+    private readonly HashSet<(Machine Machine, int Incarnation)> _outvoted = [];
     private int _faultCount;
 
     // A range's hash covers the key at which the next range starts, but not that key's value. If that is the stray row,
@@ -109,9 +112,29 @@ internal sealed class Divergences(World world)
             CheckOutvotedCorrectStore(machine);
         }
 
+        if (eventName == "StateDiverged" && ReadStrayRow(machine) != "" && world.Members.Count > 2)
+        {
+            _outvoted.Add((machine, machine.Incarnation));
+        }
+
         if (eventName == "StateDisputed" && _faultCount == 0)
         {
             world.Oracle.Fail($"Convergence: {machine.Name} reports a divergence, but all nodes have correct data.");
+        }
+    }
+
+    /// <summary>
+    /// Does what docs/how-to/repair-corruption.md says if a store was outvoted while the cluster was shrinking to two
+    /// members, too few to rebuild it: the operator asks the other member to remove it.
+    /// </summary>
+    public void RemoveIfLeftInClusterOfTwo()
+    {
+        if (world.Members is { Count: 2 } members
+            && members.Find(machine => _outvoted.Contains((machine, machine.Incarnation))) is { } outvoted
+            && outvoted.Replica?.Health.Damage is not null
+            && world.Leader is { HasIntactStore: true } leader)
+        {
+            leader.Post(replica => world.RemoveMember(replica, outvoted));
         }
     }
 

@@ -47,6 +47,28 @@ public sealed class NewLeaderTests
         Assert.False(_node.Status.HasActiveLeader);
     }
 
+    [Fact]
+    public void A_removal_is_put_off_instead_of_refused_while_followers_have_had_no_time_to_respond()
+    {
+        foreach (var (to, message) in _node.FinishStep().Sent)
+        {
+            if (message is Probe probe && to is "a" or "c" or "d")
+            {
+                _node.Receive(to, _node.Status.Term, new AppendResponse(1, 1, null) { ProbeNumber = probe.Number });
+                _node.FinishStep();
+                _node.Receive(to, _node.Status.Term, new AppendResponse(2, 2, null));
+            }
+        }
+
+        RunStep(LeaderLease.GrantDuration);
+        Assert.Equal(2, _node.Status.CommitIndex);
+        Assert.Equal(RefusalKind.Busy, _node.RemoveMember("a")?.Kind);
+
+        _node.SetConnected("e", false);
+        _node.SetConnected("f", false);
+        Assert.Equal(RefusalKind.Conflict, _node.RemoveMember("a")?.Kind);
+    }
+
     [Theory]
     [InlineData("another cluster")]
     [InlineData("")] // The node holds a restored snapshot.

@@ -139,6 +139,11 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
         var needed = Math.Max(Quorums.ForClusterSize(remaining.Count).Election, canWriteNow ? writeQuorum + 1 : 0);
         if (healthyCount < needed)
         {
+            if (healthyCount + unhealthy.Count(MayProveHealthy) >= needed)
+            {
+                return new(RefusalKind.Busy, "The leader is new, and has not heard from every voter yet. Try again.");
+            }
+
             return Conflict($"Without {removed.NodeId}, {healthyCount} of {remaining.Count} voters would be healthy, "
                 + $"but {needed} are needed to elect a leader and confirm writes. Start or remove "
                 + $"{string.Join(", ", unhealthy.Select(member => member.NodeId))} first.");
@@ -153,6 +158,10 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
     private bool IsHealthy(Member member) => member.NodeId == state.Options.NodeId
         ? !state.IsDamaged
         : leader.FindFollower(member.NodeId) is { IsPaused: false } follower && rebuildGrants.IsHealthy(follower);
+
+    private bool MayProveHealthy(Member member) =>
+        leader.FindFollower(member.NodeId) is { IsPaused: false, IsDamaged: false } follower
+        && leader.IsInGracePeriod(follower.Peer);
 
     private void Start(Request request)
     {

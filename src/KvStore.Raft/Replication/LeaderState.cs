@@ -126,6 +126,9 @@ internal sealed class LeaderState(
     public Progress? FindFollower(string id) =>
         state.Roster.Find(id) is { IsMember: true } peer ? GetProgress(peer) : null;
 
+    /// <summary>Whether a peer is connected, and this leader is too new to be sure of having heard from it.</summary>
+    public bool IsInGracePeriod(Peer peer) => peer.IsConnected && state.Now - _electedAt < state.Timeouts.Inactivity;
+
     /// <summary>Whether a follower has every entry that this leader had at its previous heartbeat.</summary>
     public bool IsKeepingUp(Progress follower) => follower.MatchIndex >= _lastIndexAtPreviousHeartbeat;
 
@@ -267,6 +270,5 @@ internal sealed class LeaderState(
 
     // Not every node has responded to a new leader yet. Without this grace period the leader could report that it
     // lacks a majority, and its followers would immediately start another election.
-    private bool IsPresumedActive(Peer peer) =>
-        state.IsActive(peer) || (peer.IsConnected && state.Now - _electedAt < state.Timeouts.Inactivity);
+    private bool IsPresumedActive(Peer peer) => state.IsActive(peer) || IsInGracePeriod(peer);
 }

@@ -50,23 +50,30 @@ public sealed class NewLeaderTests
     [Fact]
     public void A_removal_is_put_off_instead_of_refused_while_followers_have_had_no_time_to_respond()
     {
-        foreach (var (to, message) in _node.FinishStep().Sent)
-        {
-            if (message is Probe probe && to is "a" or "c" or "d")
-            {
-                _node.Receive(to, _node.Status.Term, new AppendResponse(1, 1, null) { ProbeNumber = probe.Number });
-                _node.FinishStep();
-                _node.Receive(to, _node.Status.Term, new AppendResponse(2, 2, null));
-            }
-        }
-
-        RunStep(LeaderLease.GrantDuration);
-        Assert.Equal(2, _node.Status.CommitIndex);
+        CommitWith("a", "c", "d");
         Assert.Equal(RefusalKind.Busy, _node.RemoveMember("a")?.Kind);
 
         _node.SetConnected("e", false);
         _node.SetConnected("f", false);
         Assert.Equal(RefusalKind.Conflict, _node.RemoveMember("a")?.Kind);
+    }
+
+    [Fact]
+    public void A_follower_that_the_write_quorum_needs_is_not_removed_before_it_has_responded()
+    {
+        CommitWith("c", "d");
+        _node.SetConnected("e", false);
+        _node.SetConnected("f", false);
+
+        Assert.Equal(RefusalKind.Busy, _node.RemoveMember("a")?.Kind);
+    }
+
+    [Fact]
+    public void An_addition_is_put_off_instead_of_refused_while_no_follower_has_responded()
+    {
+        RunStep(LeaderLease.GrantDuration);
+
+        Assert.Equal(RefusalKind.Busy, _node.AddMember("g", "http://g")?.Kind);
     }
 
     [Theory]
@@ -95,6 +102,22 @@ public sealed class NewLeaderTests
 
         Assert.True(_node.Status.HasLostQuorum);
         Assert.False(_node.Status.HasActiveLeader);
+    }
+
+    private void CommitWith(params string[] followers)
+    {
+        foreach (var (to, message) in _node.FinishStep().Sent)
+        {
+            if (message is Probe probe && followers.Contains(to))
+            {
+                _node.Receive(to, _node.Status.Term, new AppendResponse(1, 1, null) { ProbeNumber = probe.Number });
+                _node.FinishStep();
+                _node.Receive(to, _node.Status.Term, new AppendResponse(2, 2, null));
+            }
+        }
+
+        RunStep(LeaderLease.GrantDuration);
+        Assert.Equal(2, _node.Status.CommitIndex);
     }
 
     private List<Message> RunStep(TimeSpan now)

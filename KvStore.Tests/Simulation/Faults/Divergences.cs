@@ -132,7 +132,8 @@ internal sealed class Divergences(World world)
         if (world.Members is { Count: 2 } members
             && members.Find(machine => _outvoted.Contains((machine, machine.Incarnation))) is { } outvoted
             && outvoted.Replica?.Health.Damage is not null
-            && world.Leader is { HasIntactStore: true } leader)
+            && world.Leader is { HasIntactStore: true } leader
+            && ReadStrayRow(leader) == "")
         {
             leader.Post(replica => world.RemoveMember(replica, outvoted));
         }

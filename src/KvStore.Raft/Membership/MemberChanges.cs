@@ -59,8 +59,8 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
     {
         if (leader.HasLostQuorum)
         {
-            return Conflict("The leader reaches too few voters to commit a membership change. Start the nodes that are "
-                + "down first.");
+            return RefuseForHealth("The leader reaches too few voters to commit a membership change. Start the nodes "
+                + "that are down first.");
         }
 
         // A transfer that starts in the same step does not revoke the acceptance.
@@ -135,18 +135,14 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
     {
         var unhealthy = remaining.FindAll(member => !IsHealthy(member));
         var healthyCount = remaining.Count - unhealthy.Count;
-        var canWriteNow = healthyCount + (IsHealthy(removed) ? 1 : 0) > Config.Settings.WriteQuorum;
+        var canWriteNow = remaining.Append(removed).Count(member => IsHealthy(member) || IsUndecided(member))
+            > Config.Settings.WriteQuorum;
         var needed = Math.Max(Quorums.ForClusterSize(remaining.Count).Election, canWriteNow ? writeQuorum + 1 : 0);
         if (healthyCount < needed)
         {
-            if (healthyCount + unhealthy.Count(MayProveHealthy) >= needed)
-            {
-                return new(RefusalKind.Busy, "The leader is new, and has not heard from every voter yet. Try again.");
-            }
-
-            return Conflict($"Without {removed.NodeId}, {healthyCount} of {remaining.Count} voters would be healthy, "
-                + $"but {needed} are needed to elect a leader and confirm writes. Start or remove "
-                + $"{string.Join(", ", unhealthy.Select(member => member.NodeId))} first.");
+            return RefuseForHealth($"Without {removed.NodeId}, {healthyCount} of {remaining.Count} "
+                + $"voters would be healthy, but {needed} are needed to elect a leader and confirm writes. "
+                + $"Start or remove {string.Join(", ", unhealthy.Select(member => member.NodeId))} first.");
         }
 
         return removed.NodeId == state.Options.NodeId && !leader.HasMajority
@@ -159,9 +155,15 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
         ? !state.IsDamaged
         : leader.FindFollower(member.NodeId) is { IsPaused: false } follower && rebuildGrants.IsHealthy(follower);
 
-    private bool MayProveHealthy(Member member) =>
-        leader.FindFollower(member.NodeId) is { IsPaused: false, IsDamaged: false } follower
-        && leader.IsInGracePeriod(follower.Peer);
+    // Whether a voter may only seem unhealthy, because it has had no time to respond to a new leader.
+    private bool IsUndecided(Member member) => member.Role != MemberRole.Learner
+        && leader.FindFollower(member.NodeId) is { IsPaused: false, IsDamaged: false } follower
+        && leader.IsInGracePeriod(follower.Peer)
+        && !IsHealthy(member);
+
+    private MemberChangeRefusal RefuseForHealth(string reason) => Config.Members.Any(IsUndecided)
+        ? new(RefusalKind.Busy, "The leader is new, and does not know yet which voters are healthy. Try again.")
+        : Conflict(reason);
 
     private void Start(Request request)
     {

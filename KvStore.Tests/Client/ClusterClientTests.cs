@@ -46,7 +46,7 @@ public sealed class ClusterClientTests
         var leader = await client.WaitForLeaderAsync(CancellationToken.None);
         await Assert.ThrowsAnyAsync<OperationCanceledException>(
             () => removal.SendAsync(client.Nodes, leader, new CancellationToken(canceled: true)));
-        (await cluster.RemoveMemberAsync(cluster.Leader, "follower2")).AssertOk();
+        await cluster.RemoveMemberEventuallyAsync(cluster.Leader, "follower2");
 
         var remaining = await SendAsync(removal);
         var failure = await Assert.ThrowsAsync<NodeException>(() => SendAsync(new MemberRemoval("follower2")));

@@ -6,7 +6,8 @@ namespace KvStore.Node.Backups;
 /// <summary>Copies the committed log to the target during one term as leader.</summary>
 /// <remarks>
 /// Segments are written one at a time, and each is read back before the next begins. Whatever precedes a segment has
-/// therefore been checked, so a new leader checks only the last one. The properties are thread-safe.
+/// therefore been checked, unless a snapshot or a <see cref="GapMarker"/> covers it, so a new leader checks only the
+/// last one. The properties are thread-safe.
 /// </remarks>
 internal sealed class LogArchiver(BackupContext context) : IDisposable
 {
@@ -27,6 +28,7 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
     private long _archivedIndex = Unknown;
     private long _completeUntilMs = context.NowMs; // Everything that was committed by this time is archived.
     private long _restartIndex;
+    private long _loggedGapIndex; // A target that is down makes the archiver meet the same gap again and again.
     private volatile string? _failure;
 
     /// <summary>The index after which the archive continues; null until the end of the archive is known.</summary>
@@ -92,7 +94,8 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
     {
         try
         {
-            if (ArchivedIndex is not null && _failure is null)
+            // A log that has been compacted since the term ended is no gap: the successor may have archived it.
+            if (_failure is null && await CanContinueAfterAsync(ArchivedIndex))
             {
                 await ArchiveAsync(cancellationToken);
             }
@@ -115,8 +118,7 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
             replica => (replica.Views.OpenCommittedLog(firstIndex), replica.Raft.Format));
         if (reader is null)
         {
-            context.Log.BackupGap(firstIndex);
-            await RestartAsync();
+            await SkipGapAsync(firstIndex, cancellationToken);
             return true;
         }
 
@@ -203,7 +205,7 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
         }
         else
         {
-            await RestartAsync();
+            RestartAfter(await GetRestartIndexAsync());
         }
 
         context.Log.ArchivingStarted(Target.Location, _archivedIndex + 1);
@@ -282,10 +284,25 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
     private async Task<bool> CanContinueAfterAsync(long? index) =>
         index + 1 >= await context.QueryAsync(static replica => replica.Raft.FirstIndex);
 
-    // Skips to the applied index, which is where the next snapshot will be at the earliest.
-    private async Task RestartAsync()
+    private async Task SkipGapAsync(long firstIndex, CancellationToken cancellationToken)
     {
-        var index = await context.QueryAsync(static replica => replica.StatusPublisher.Refresh().AppliedIndex);
+        if (_loggedGapIndex != firstIndex)
+        {
+            _loggedGapIndex = firstIndex;
+            context.Log.BackupGap(firstIndex);
+        }
+
+        var restartIndex = await GetRestartIndexAsync();
+        await GapMarker.WriteAsync(context.Location, restartIndex, cancellationToken);
+        RestartAfter(restartIndex);
+    }
+
+    // The applied index is where the next snapshot will be at the earliest.
+    private Task<long> GetRestartIndexAsync() =>
+        context.QueryAsync(static replica => replica.StatusPublisher.Refresh().AppliedIndex);
+
+    private void RestartAfter(long index)
+    {
         ForgetSmallSegments();
         AdvanceTo(index);
         Volatile.Write(ref _restartIndex, index);

@@ -172,7 +172,9 @@ internal sealed class SnapshotScheduler(
         var isIntact = latest is not null
             && await CheckAsync(latest, () => latest.ReadPartNamesAsync(Target, cancellationToken));
         _latest = isIntact ? latest : null;
-        _hasGap = history.Ranges is [.., var range] && range.LastIndex < archivedIndex;
+        _hasGap = (history.Ranges is [.., var range] && range.LastIndex < archivedIndex)
+            || restartIndex > latest?.Index
+            || history.GapMarkers.Any(marker => marker.Index > latest?.Index && marker.Index <= archivedIndex);
         _damagedFolders.IntersectWith(history.Snapshots.Select(snapshot => snapshot.Folder));
         _damage = _damagedFolders.Count > 0 ? _damage : DescribeMissingPart(history);
         Volatile.Write(ref _listedRestartIndex, restartIndex);

@@ -14,6 +14,7 @@ public sealed class BackupHistory
         Snapshots = snapshots.FindAll(snapshot => snapshot.IsComplete);
         IncompleteSnapshots = snapshots.FindAll(snapshot => !snapshot.IsComplete);
         Segments = [.. listing.Select(LogSegment.Parse).OfType<LogSegment>().OrderBy(segment => segment.FirstIndex)];
+        GapMarkers = [.. listing.Select(GapMarker.Parse).OfType<GapMarker>()];
         SizeBytes = snapshots.Sum(snapshot => snapshot.SizeBytes) + Segments.Sum(segment => segment.Source.SizeBytes);
         Ranges = FindRanges();
         Gaps = FindGaps();
@@ -33,6 +34,9 @@ public sealed class BackupHistory
 
     /// <summary>The archived log, ordered by first index.</summary>
     public IReadOnlyList<LogSegment> Segments { get; }
+
+    /// <summary>Where leaders have skipped entries, ordered by index.</summary>
+    public IReadOnlyList<GapMarker> GapMarkers { get; }
 
     /// <summary>
     /// The points that can be restored, oldest first. A range starts at a snapshot, and ends where the log that follows

@@ -26,7 +26,10 @@ public static class Retention
     {
         var snapshots = history.AllSnapshots.Where(snapshot => Precedes(snapshot, kept));
         var segments = history.Segments.Where(segment => segment.LastIndex <= kept.Index);
-        return snapshots.SelectMany(snapshot => snapshot.Objects).Concat(segments.Select(segment => segment.Source));
+        var markers = history.GapMarkers.Where(marker => marker.Index <= kept.Index);
+        return snapshots.SelectMany(snapshot => snapshot.Objects)
+            .Concat(segments.Select(segment => segment.Source))
+            .Concat(markers.Select(marker => marker.Source));
     }
 
     private static IEnumerable<BackupObject> FindAbandoned(BackupHistory history)

@@ -171,14 +171,52 @@ public sealed class BackupScenarioTests
         Assert.Contains("have a gap", Assert.Single(_cluster.World.Leader!.Replica!.Alarms.Active).Message);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_damaged_upload_that_cannot_be_deleted_does_not_hide_a_gap(bool isLeaderReplaced)
+    {
+        StartBackups();
+        Backups.Storage.Fault = BackupStorageFault.Undeletable;
+        var large = new SimulatedCommand(1_000, [("large", KeyOperation.ChangeScores)]) { MemberBytes = 900 };
+        _cluster.Submit("leader", large);
+        _cluster.WaitUntil(() => Backups.History.Segments.Count > 0);
+        var index = Backups.History.Segments[0].LastIndex;
+        DamageLastSegment();
+        _cluster.WaitUntil(() => Backups.GetAgent("leader").FailureCount > 0);
+
+        // Uncommitted entries push the segment's entries out of the log, so nothing lies between it and the next one.
+        Backups.Storage.Fault = BackupStorageFault.Down;
+        _cluster.DropEntriesAbove(index);
+        _cluster.Write("leader", count: 300);
+        Assert.Equal(index, _cluster.GetRaft("leader").CommitIndex);
+        Assert.Equal(index + 1, _cluster.GetRaft("leader").FirstIndex);
+        Backups.Storage.PartDelay = isLeaderReplaced ? TimeSpan.FromHours(1) : TimeSpan.Zero;
+        Backups.Storage.Fault = BackupStorageFault.None;
+        _cluster.Wait(10);
+        _cluster.Heal();
+        _cluster.Wait(20);
+        if (isLeaderReplaced)
+        {
+            _cluster.Crash("leader");
+            Backups.Storage.PartDelay = TimeSpan.Zero;
+            _cluster.Wait(20);
+        }
+
+        Assert.Equal(LastIndex, Backups.Restore(new RestorePoint()).Index);
+        Assert.Equal(2, Backups.History.Snapshots.Count);
+        Assert.Contains(
+            Assert.Single(Backups.History.GapMarkers).Source.Name,
+            Retention.FindExpired(Backups.History, Backups.History.Snapshots[^1]));
+    }
+
     [Fact]
     public void A_new_leader_replaces_a_last_segment_that_is_damaged()
     {
         StartBackups();
         _cluster.Write("leader");
         _cluster.Wait(2);
-        Target.Damage(Backups.History.Segments[^1].Name);
-        Backups.Storage.Unreliable.Add(Backups.History.Segments[^1].Name);
+        DamageLastSegment();
         _cluster.Crash("leader");
         _cluster.Wait(15);
 
@@ -507,6 +545,13 @@ public sealed class BackupScenarioTests
         }
 
         _cluster.Wait(1.5);
+    }
+
+    private void DamageLastSegment()
+    {
+        var name = Backups.History.Segments[^1].Name;
+        Target.Damage(name);
+        Backups.Storage.Unreliable.Add(name);
     }
 
     private BackupSnapshot TakeSnapshot()

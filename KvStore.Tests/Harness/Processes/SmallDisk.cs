@@ -30,9 +30,10 @@ internal sealed class SmallDisk(string path, int megabytes)
         });
     }
 
-    /// <summary>Also takes any space that the nodes free later, until <see cref="FreeAsync"/>.</summary>
+    /// <summary>Fills the disk, and then takes any space that the nodes free, until <see cref="FreeAsync"/>.</summary>
     public void KeepFull()
     {
+        Fill(); // On a busy machine, this takes longer than a test would wait for the nodes to notice.
         _isKeptFull = true;
         _filling = Task.Run(async () =>
         {

@@ -91,14 +91,14 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
     private async Task LeadAsync(BackupContext context, long term, CancellationToken cancellationToken)
     {
         using var termEnded = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        using var archiver = new LogArchiver(context);
+        using var archiver = new LogArchiver(context, term);
         var scheduler = new SnapshotScheduler(context, archiver, _requests);
         _archiver = archiver;
         _scheduler = scheduler;
         Task[] tasks = [archiver.RunAsync(termEnded.Token), scheduler.RunAsync(termEnded.Token)];
         try
         {
-            // A task ends by itself only with an unexpected exception, which is rethrown below.
+            // Within the term, a task ends only with an unexpected exception, which is rethrown below.
             while (replica.Status is { IsLeader: true } status && status.Term == term && !tasks.Any(t => t.IsCompleted))
             {
                 UpdateAlarm(archiver, scheduler);

@@ -16,7 +16,7 @@ internal static partial class BackupLog
 
     [LoggerMessage(4403, LogLevel.Warning,
         "The previous leader's archive had reached index {Index}, but the backups in {Location} end earlier. "
-        + "Unless that leader failed before its first upload, check that all nodes share one BACKUP_URL. "
+        + "Unless that leader failed before its first backup, check that all nodes share one BACKUP_URL. "
         + "A directory must be on a file system that all of them mount.")]
     public static partial void ArchiveNotShared(this ILogger logger, long index, string location);
 
@@ -31,4 +31,7 @@ internal static partial class BackupLog
 
     [LoggerMessage(4407, LogLevel.Error, "The backed-up snapshot at index {Index} is damaged: {Reason}")]
     public static partial void BackupSnapshotDamaged(this ILogger logger, long index, string reason);
+
+    [LoggerMessage(4408, LogLevel.Warning, "Passing over the damaged log segment at index {FirstIndex}: {Reason}")]
+    public static partial void BackupSegmentDamaged(this ILogger logger, long firstIndex, string reason);
 }

@@ -9,7 +9,7 @@ namespace KvStore.Node.Backups;
 /// therefore been checked, unless a snapshot or a <see cref="GapMarker"/> covers it, so a new leader checks only the
 /// last one. The properties are thread-safe.
 /// </remarks>
-internal sealed class LogArchiver(BackupContext context) : IDisposable
+internal sealed class LogArchiver(BackupContext context, long leaderTerm) : IDisposable
 {
     private const long Unknown = -1;
     private const long MsPerHour = 3_600_000;
@@ -29,6 +29,7 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
     private long _completeUntilMs = context.NowMs; // Everything that was committed by this time is archived.
     private long _restartIndex;
     private long _loggedGapIndex; // A target that is down makes the archiver meet the same gap again and again.
+    private bool _hasLoggedShortArchive;
     private volatile string? _failure;
 
     /// <summary>The index after which the archive continues; null until the end of the archive is known.</summary>
@@ -53,7 +54,7 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
 
     private IBackupTarget Target => context.Location.Target;
 
-    /// <summary>Archives until it is canceled, and retries whatever fails.</summary>
+    /// <summary>Archives until it is canceled or finds that its term is over, and retries whatever fails.</summary>
     public async Task RunAsync(CancellationToken cancellationToken)
     {
         for (var failureCount = 0; ;)
@@ -94,8 +95,7 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
     {
         try
         {
-            // A log that has been compacted since the term ended is no gap: the successor may have archived it.
-            if (_failure is null && await CanContinueAfterAsync(ArchivedIndex))
+            if (ArchivedIndex is not null && _failure is null)
             {
                 await ArchiveAsync(cancellationToken);
             }
@@ -118,7 +118,14 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
             replica => (replica.Views.OpenCommittedLog(firstIndex), replica.Raft.Format));
         if (reader is null)
         {
-            await SkipGapAsync(firstIndex, cancellationToken);
+            var restartIndex = await GetRestartIndexAsync();
+            if (_loggedGapIndex != firstIndex)
+            {
+                _loggedGapIndex = firstIndex;
+                context.Log.BackupGap(firstIndex);
+            }
+
+            await SkipToAsync(restartIndex, cancellationToken);
             return true;
         }
 
@@ -194,8 +201,9 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
             }
         }
 
-        if ((endIndex ?? 0) < expectedIndex)
+        if ((endIndex ?? 0) < expectedIndex && !_hasLoggedShortArchive)
         {
+            _hasLoggedShortArchive = true;
             context.Log.ArchiveNotShared(expectedIndex, Target.Location);
         }
 
@@ -205,7 +213,8 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
         }
         else
         {
-            RestartAfter(await GetRestartIndexAsync());
+            // This is marked like a gap, because a predecessor's late uploads could seem to cover the skipped entries.
+            await SkipToAsync(await GetRestartIndexAsync(), cancellationToken);
         }
 
         context.Log.ArchivingStarted(Target.Location, _archivedIndex + 1);
@@ -238,8 +247,9 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
             }
             catch (DamagedObjectException e)
             {
-                // Its writer failed before it could read it back. If it stayed, listings would hide the hole.
+                // Its writer failed before it could read it back. Its entries are archived again, or skipped.
                 context.OnFailure(e);
+                context.Log.BackupSegmentDamaged(segment.FirstIndex, e.Message);
                 await Target.DeleteIfDamagedAsync(segment.Name, cancellationToken);
             }
         }
@@ -284,25 +294,19 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
     private async Task<bool> CanContinueAfterAsync(long? index) =>
         index + 1 >= await context.QueryAsync(static replica => replica.Raft.FirstIndex);
 
-    private async Task SkipGapAsync(long firstIndex, CancellationToken cancellationToken)
+    /// <summary>Returns the applied index, which is where the next snapshot will be at the earliest.</summary>
+    /// <exception cref="OperationCanceledException">The term is over; the successor decides what to skip.</exception>
+    private async Task<long> GetRestartIndexAsync()
     {
-        if (_loggedGapIndex != firstIndex)
-        {
-            _loggedGapIndex = firstIndex;
-            context.Log.BackupGap(firstIndex);
-        }
-
-        var restartIndex = await GetRestartIndexAsync();
-        await GapMarker.WriteAsync(context.Location, restartIndex, cancellationToken);
-        RestartAfter(restartIndex);
+        var status = await context.QueryAsync(static replica => replica.StatusPublisher.Refresh());
+        return status.IsLeader && status.Term == leaderTerm
+            ? status.AppliedIndex
+            : throw new OperationCanceledException();
     }
 
-    // The applied index is where the next snapshot will be at the earliest.
-    private Task<long> GetRestartIndexAsync() =>
-        context.QueryAsync(static replica => replica.StatusPublisher.Refresh().AppliedIndex);
-
-    private void RestartAfter(long index)
+    private async Task SkipToAsync(long index, CancellationToken cancellationToken)
     {
+        await GapMarker.WriteAsync(context.Location, index, cancellationToken);
         ForgetSmallSegments();
         AdvanceTo(index);
         Volatile.Write(ref _restartIndex, index);

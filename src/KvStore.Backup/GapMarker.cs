@@ -1,9 +1,9 @@
 namespace KvStore.Backup;
 
-/// <summary>An empty object which says that a leader has skipped entries that it could no longer archive.</summary>
+/// <summary>An empty object which says that a leader has skipped entries instead of archiving them.</summary>
 /// <remarks>
 /// Its name is <c>CLUSTER/gaps/INDEX-…</c>. The names of the segments do not always show such a gap, because a failed
-/// upload can leave a damaged segment that seems to fill it.
+/// upload can leave a damaged segment that seems to fill it. A leader that finds no backups writes one too.
 /// </remarks>
 /// <param name="Index">The last skipped index. The gap is closed by a snapshot at this index or a later one.</param>
 public sealed record GapMarker(BackupObject Source, long Index)

@@ -104,17 +104,27 @@ public static class VerifiedObjects
         return stored;
     }
 
-    /// <summary>Deletes an object if two downloads return the same wrong bytes.</summary>
-    /// <remarks>One bad download proves nothing, and another node may have read the object and rely on it.</remarks>
+    /// <summary>Tries to delete an object if two downloads return the same wrong bytes.</summary>
+    /// <remarks>
+    /// One bad download proves nothing, and another node may have read the object and rely on it. A failure is ignored,
+    /// so that backups go on in a target that refuses deletions.
+    /// </remarks>
     public static async Task DeleteIfDamagedAsync(
         this IBackupTarget target, string name, CancellationToken cancellationToken)
     {
-        if (await target.GetAsync(name, cancellationToken) is { } first
-            && !MatchesName(first, name)
-            && await target.GetAsync(name, cancellationToken) is { } second
-            && first.AsSpan().SequenceEqual(second))
+        try
         {
-            await target.DeleteAsync(name, cancellationToken);
+            if (await target.GetAsync(name, cancellationToken) is { } first
+                && !MatchesName(first, name)
+                && await target.GetAsync(name, cancellationToken) is { } second
+                && first.AsSpan().SequenceEqual(second))
+            {
+                await target.DeleteAsync(name, cancellationToken);
+            }
+        }
+        catch (BackupTargetException)
+        {
+            // The caller reports the damage, a restore passes over the object, and retention deletes it later.
         }
     }
 

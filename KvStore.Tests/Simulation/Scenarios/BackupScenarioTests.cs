@@ -206,8 +206,69 @@ public sealed class BackupScenarioTests
         Assert.Equal(LastIndex, Backups.Restore(new RestorePoint()).Index);
         Assert.Equal(2, Backups.History.Snapshots.Count);
         Assert.Contains(
-            Assert.Single(Backups.History.GapMarkers).Source.Name,
+            Backups.History.GapMarkers[^1].Source.Name,
             Retention.FindExpired(Backups.History, Backups.History.Snapshots[^1]));
+    }
+
+    [Fact]
+    public void Late_uploads_of_the_first_leader_do_not_hide_a_gap()
+    {
+        StartBackups();
+        var firstIndex = LastIndex + 1;
+        Backups.Storage.Unlisted.UnionWith(Target.Objects.Keys);
+        Backups.Storage.PartDelay = TimeSpan.FromHours(1);
+        _cluster.Crash("leader");
+        _cluster.Wait(15);
+
+        // The second leader has found no backups. Now the snapshot arrives, and a segment that seems to continue it.
+        Backups.Storage.Unlisted.Clear();
+        var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
+        var slice = new LogSlice(firstIndex, (int)(LastIndex - firstIndex + 1), ByteString.Empty);
+        Complete(LogSegment.WriteAsync(location, slice, _cluster.World.Time.NowMs, 0, default));
+        DamageLastSegment();
+        _cluster.Write(_cluster.Leader);
+        _cluster.Wait(2);
+        _cluster.Crash(_cluster.Leader);
+        Backups.Storage.PartDelay = TimeSpan.Zero;
+        _cluster.Wait(20);
+
+        Assert.Equal(LastIndex, Backups.Restore(new RestorePoint()).Index);
+    }
+
+    [Fact]
+    public void A_deposed_leader_leaves_it_to_its_successor_to_mark_a_gap()
+    {
+        // The old leader's agent sleeps until its log has been compacted.
+        _ = new BackupWorkload(_cluster.World, options => options with { ArchiveInterval = TimeSpan.FromMinutes(4) });
+        _cluster.Wait(3);
+        var start = Assert.Single(Backups.History.GapMarkers);
+        var index = LastIndex;
+        _cluster.Partition("leader | follower1 follower2 follower3 follower4 follower5");
+        _cluster.Wait(15);
+        _cluster.Write(_cluster.Leader, count: 400);
+        _cluster.Heal();
+        _cluster.WaitUntil(() => _cluster.GetRaft("leader").FirstIndex > index + 1);
+        Assert.NotNull(Backups.GetAgent("leader").ArchiveLag);
+
+        _cluster.World.Machines.Skip(1).ToList().ForEach(machine => _cluster.Crash(machine.Name));
+        _cluster.Wait(120);
+
+        Assert.Null(Backups.GetAgent("leader").ArchiveLag);
+        Assert.Equal([start], Backups.History.GapMarkers);
+    }
+
+    [Fact]
+    public void A_new_leader_goes_on_after_a_damaged_segment_that_cannot_be_deleted()
+    {
+        StartBackups();
+        _cluster.Write("leader");
+        _cluster.Wait(2);
+        DamageLastSegment();
+        Backups.Storage.Fault = BackupStorageFault.Undeletable;
+        _cluster.Crash("leader");
+        _cluster.Wait(15);
+
+        Assert.Equal(LastIndex, Backups.Restore(new RestorePoint()).Index);
     }
 
     [Fact]

@@ -18,6 +18,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     // Leaves time for the last pause to end, for the core to catch up, and for failbacks to a flapping node.
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(120);
 
+    private readonly List<Machine> _core = [];
     private readonly HashSet<(string From, string To)> _deadLinks = [];
     private readonly HashSet<string> _cutOff = []; // The nodes whose flapping network is down at the moment.
     private ulong _probeCount;
@@ -37,7 +38,8 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             return; // The cluster has become too small.
         }
 
-        var core = string.Join(", ", world.Members.Except(outside).Select(machine => machine.Name));
+        _core.AddRange(world.Members.Except(outside));
+        var core = string.Join(", ", _core.Select(machine => machine.Name));
         world.Trace($"The liveness phase starts with the core {core}");
         world.Count("liveness phase");
 
@@ -218,9 +220,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         outside.ForEach(machine => machine.Crash());
         world.Network.Heal();
         var deadline = world.Time.Now + Timeout;
-
-        // A stray row can have reached the core unnoticed, in a snapshot. It is then no healthy quorum after all.
-        while (outside.Find(world.IsMember) is { } lost && !world.Members.Except(outside).Any(m => m.IsDamaged))
+        while (outside.Find(world.IsMember) is { } lost && !HasCoreLostStore(outside))
         {
             if (world.Time.Now >= deadline)
             {
@@ -236,6 +236,11 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             world.Time.RunUntil(world.Time.Now + PollInterval);
         }
     }
+
+    // A stray row can have reached the core unnoticed, in a snapshot. It is then no healthy quorum after all, until the
+    // node has been rebuilt and the others have promoted it (Rule 11).
+    private bool HasCoreLostStore(List<Machine> outside) => world.Members.Except(outside)
+        .Any(machine => machine.IsDamaged || (machine.IsAwaitingPromotion && _core.Contains(machine)));
 
     // An operator lowers the write quorum to the commit quorum. The log is kept for further followers only within a
     // bound, so if writes outrun them they can need one snapshot after another (Rule 12).

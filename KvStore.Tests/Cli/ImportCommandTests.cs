@@ -131,6 +131,20 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
     }
 
     [Fact]
+    public async Task Missing_keys_are_listed_by_database_and_name()
+    {
+        var file = WriteRdbFile([SelectDatabase, 1, .. Invalid('a'), SelectDatabase, 0, .. "cdb".SelectMany(Invalid)]);
+
+        var report = (await KvStoreCli.RunAsync("import", file, "--to", Target, "--json")).AssertExitCode(3).Json;
+
+        var names = report.GetProperty("missing").EnumerateArray().Select(item => item.GetString("key"));
+        Assert.Equal(["b", "c", "d", "a"], names);
+
+        // A set that has a member twice.
+        static byte[] Invalid(char name) => [SetType, 1, (byte)name, 2, 1, .. "x"u8, 1, .. "x"u8];
+    }
+
+    [Fact]
     public async Task Another_cluster_is_imported_with_a_password_over_TLS()
     {
         using var authority = new TestCertificateAuthority("test authority");

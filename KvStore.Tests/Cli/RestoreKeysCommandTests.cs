@@ -223,6 +223,24 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task Rejected_keys_are_listed_by_name()
+    {
+        await ExecuteAsync("ACL SETUSER nokeys reset on nopass +@all");
+        var restorer = new KeyRestorer(replaces: true, isDryRun: false);
+
+        await RestoreSmallAndLargeAsync(restorer, (command, server) =>
+        {
+            if (command[0] == "MULTI")
+            {
+                server.ExecuteOrThrow("AUTH", "nokeys", "x");
+            }
+        });
+
+        await ExecuteAsync("ACL DELUSER nokeys");
+        Assert.Equal(["large", "small"], restorer.Failed.Select(item => item.Key));
+    }
+
+    [Fact]
     public async Task A_time_is_resolved_to_an_index_that_resumes_the_run_and_expired_keys_are_counted()
     {
         await ExecuteAsync("SET lasting 1", "SET brief 1 PX 100");

@@ -28,7 +28,7 @@ internal sealed class KeyCopier(
     {
         var missing = new ConcurrentQueue<ReportItem>();
         ForEachBatch(keys, (connection, batch) => VerifyBatch(connection, batch, reread, missing));
-        return [.. missing.OrderBy(item => item.Database)];
+        return ReportItem.Sort(missing);
     }
 
     /// <param name="missing">Receives the keys that the target rejects, or that differ after the last attempt.</param>

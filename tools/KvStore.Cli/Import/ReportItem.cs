@@ -11,6 +11,9 @@ internal sealed record ReportItem(int? Database, string Reason)
 {
     private const int MaxListedItems = 20;
 
+    private static readonly Comparer<byte[]?> NameOrder =
+        Comparer<byte[]?>.Create(static (first, second) => first.AsSpan().SequenceCompareTo(second));
+
     /// <summary>The name of a text key, or null for any other item.</summary>
     public string? Key => Name is { } name && Limits.IsTextKey(name) ? Encoding.UTF8.GetString(name) : null;
 
@@ -24,6 +27,13 @@ internal sealed record ReportItem(int? Database, string Reason)
 
     public static ReportItem ForKey(int database, ReadOnlyMemory<byte> name, string reason) =>
         new(database, reason) { Name = name.ToArray() };
+
+    /// <summary>
+    /// Orders items by database, then by the bytes of their names, so that a report does not depend on which of the
+    /// parallel batches finished first.
+    /// </summary>
+    public static List<ReportItem> Sort(IEnumerable<ReportItem> items) =>
+        [.. items.OrderBy(item => item.Database).ThenBy(item => item.Name, NameOrder)];
 
     /// <summary>Returns one line that is safe to print. A server's error can quote a key, so it is escaped.</summary>
     public override string ToString()

@@ -28,7 +28,7 @@ internal sealed class KeyRestorer(bool replaces, bool isDryRun)
     public long KeptCount => Interlocked.Read(ref _keptCount);
 
     /// <summary>The keys that the cluster has rejected.</summary>
-    public IReadOnlyList<ReportItem> Failed => [.. _failed];
+    public IReadOnlyList<ReportItem> Failed => ReportItem.Sort(_failed);
 
     /// <exception cref="IOException">The cluster is full, or has not accepted writes for a minute.</exception>
     public void Restore(TargetConnection connection, List<RdbKey> batch)

@@ -9,7 +9,11 @@ internal sealed class CommandAborts(RedisConnection connection)
     private const int MaxStepsWhileStopping = 1_000_000; // About a second, for which a shutdown can wait.
     private const string StoppingError = "TRYAGAIN The node is stopping. Nothing was changed.";
 
+    // On a busy machine the steps can take so long that the connection is closed before it has the error.
+    private static readonly TimeSpan MaxShutdownDelay = TimeSpan.FromSeconds(1);
+
     private volatile bool _isHandingOver;
+    private long _shutdownTimestamp;
 
     /// <inheritdoc cref="ICommandCaller.ThrowIfAborted"/>
     public void ThrowIfAborted(long steps)
@@ -21,7 +25,7 @@ internal sealed class CommandAborts(RedisConnection connection)
 
         // A proxy's client would wait for a result that this node cannot log.
         if ((connection.RequiresLeader && !connection.Server.Status.IsWritableLeader)
-            || (steps > MaxStepsWhileStopping && connection.Server.IsStopping))
+            || (connection.Server.IsStopping && (steps > MaxStepsWhileStopping || HasDelayedShutdown())))
         {
             _isHandingOver = connection.RequiresLeader;
             throw new ExecutionAbortedException(StoppingError);
@@ -40,5 +44,13 @@ internal sealed class CommandAborts(RedisConnection connection)
         {
             throw new LeadershipLostException();
         }
+    }
+
+    // The delay counts from the first call.
+    private bool HasDelayedShutdown()
+    {
+        var time = connection.Server.Time;
+        Interlocked.CompareExchange(ref _shutdownTimestamp, time.GetTimestamp(), 0);
+        return time.GetElapsedTime(Interlocked.Read(ref _shutdownTimestamp)) > MaxShutdownDelay;
     }
 }

@@ -13,6 +13,7 @@ public static class Score
     public const int MaxTextBytes = 32;
 
     private const ulong SignBit = 1UL << 63;
+    private const double MaxFormattedInteger = 1L << 62; // Redis formats a larger integer like any other number.
 
     /// <summary>Maps a score to an integer with the same order. Both 0 and -0 map to the same integer.</summary>
     internal static ulong ToSortable(double score)
@@ -47,7 +48,7 @@ public static class Score
         {
             var isValid = TryParseHexadecimal(magnitude[2..], out score);
             score = text[0] == '-' ? -score : score;
-            return isValid;
+            return isValid && double.IsFinite(score);
         }
 
         // double.TryParse ignores trailing NUL characters, and Redis does not.
@@ -56,7 +57,7 @@ public static class Score
             && text is not [.., 0];
     }
 
-    /// <summary>Formats a score in the shortest form that round-trips, with an exponent where Redis uses one.</summary>
+    /// <summary>Formats a score as Redis does: a text that round-trips, and is nearly always the shortest.</summary>
     public static string Format(double score)
     {
         Span<byte> text = stackalloc byte[MaxTextBytes];
@@ -68,7 +69,7 @@ public static class Score
     /// <returns>The number of bytes written.</returns>
     public static int Format(double score, Span<byte> text)
     {
-        if (Math.Abs(score) < long.MaxValue && double.IsInteger(score))
+        if (Math.Abs(score) <= MaxFormattedInteger && double.IsInteger(score))
         {
             ((long)score).TryFormat(text, out var length, provider: CultureInfo.InvariantCulture);
             return length;
@@ -90,8 +91,11 @@ public static class Score
         return name.Length;
     }
 
-    // Parses what follows "0x" in C's notation: digits with an optional point, and an optional binary exponent.
-    private static bool TryParseHexadecimal(ReadOnlySpan<byte> text, out double magnitude)
+    /// <summary>
+    /// Parses what follows <c>0x</c> in C's notation: digits with an optional point, and an optional binary exponent.
+    /// A number that overflows is infinite.
+    /// </summary>
+    public static bool TryParseHexadecimal(ReadOnlySpan<byte> text, out double magnitude)
     {
         magnitude = 0;
         var exponent = 0;
@@ -128,17 +132,18 @@ public static class Score
         }
 
         magnitude = Math.ScaleB((double)mantissa, exponent);
-        return text.Length > (pointIndex >= 0 ? 1 : 0) && double.IsFinite(magnitude);
+        return text.Length > (pointIndex >= 0 ? 1 : 0);
     }
 
-    // Lays out .NET's shortest round-trip digits by the rules of fpconv_dtoa, which Redis uses.
+    // Lays out the digits by the rules of fpconv_dtoa, which Redis uses.
     private static int FormatMagnitude(double magnitude, Span<byte> text)
     {
         var culture = CultureInfo.InvariantCulture;
 
         // The magnitude is digits * 10^scale, or d.ddd * 10^exponent in scientific notation.
         Span<byte> buffer = stackalloc byte[MaxTextBytes];
-        ReadOnlySpan<byte> digits = GetShortestDigits(magnitude, buffer, out var scale);
+        Grisu.GetDigits(magnitude, out var scale).TryFormat(buffer, out var digitCount, provider: culture);
+        ReadOnlySpan<byte> digits = buffer[..digitCount];
         var exponent = digits.Length + scale - 1;
         var zeros = "0000000"u8;
         var isPositional = scale < 0 ? scale > -7 || Math.Abs(exponent) < 4 : scale <= zeros.Length;
@@ -162,26 +167,5 @@ public static class Score
         }
 
         return length;
-    }
-
-    private static Span<byte> GetShortestDigits(double magnitude, Span<byte> buffer, out int scale)
-    {
-        magnitude.TryFormat(buffer, out var length, provider: CultureInfo.InvariantCulture);
-        var digits = buffer[..length];
-        scale = 0;
-        if (digits.IndexOf((byte)'E') is >= 0 and var exponentIndex)
-        {
-            scale = int.Parse(digits[(exponentIndex + 1)..], CultureInfo.InvariantCulture);
-            digits = digits[..exponentIndex];
-        }
-
-        if (digits.IndexOf((byte)'.') is >= 0 and var pointIndex)
-        {
-            scale -= digits.Length - pointIndex - 1;
-            digits[(pointIndex + 1)..].CopyTo(digits[pointIndex..]);
-            digits = digits[..^1];
-        }
-
-        return digits.TrimStart((byte)'0');
     }
 }

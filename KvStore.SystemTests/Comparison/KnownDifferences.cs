@@ -25,7 +25,7 @@ internal static class KnownDifferences
 
     // Fragments of the errors for input that Redis accepts and KvStore does not.
     private static readonly string[] LimitErrors =
-        ["ERR invalid cursor", "unknown subcommand", "found invalid token", "a string value"];
+        ["ERR invalid cursor", "unknown subcommand", "found invalid token"];
 
     private static readonly HashSet<string> UnorderedCommands =
     [
@@ -151,11 +151,8 @@ internal static class KnownDifferences
 
     private static string NormalizeScalar(string command, ServerReply reply)
     {
-        // Redis prints more digits than a score needs in ZSCAN, for some large scores, and for some long ones.
-        var isScore = double.TryParse(reply.Text, CultureInfo.InvariantCulture, out var score)
-            && command is ['Z', ..] or ['B', 'Z', ..];
-        var isLongFraction = reply.Text is { Length: >= MaxDigits } text && text.Contains('.');
-        if (isScore && (command == "ZSCAN" || Math.Abs(score) > 1e20 || isLongFraction))
+        // Redis prints more digits than a score needs in ZSCAN.
+        if (command == "ZSCAN" && double.TryParse(reply.Text, CultureInfo.InvariantCulture, out var score))
         {
             return $"\"{score}\"";
         }

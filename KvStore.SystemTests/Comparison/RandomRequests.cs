@@ -76,7 +76,10 @@ internal sealed class RandomRequests(ServerReply docs, string[] functions)
 
         if (random.Next(2) == 0)
         {
-            return ["EVAL", RandomScripts.Generate(random, functions), "0"];
+            var script = random.Next(3) == 0
+                ? RandomScripts.GenerateWithNumber(random)
+                : RandomScripts.Generate(random, functions);
+            return ["EVAL", script, "0"];
         }
 
         var wrapper = random.GetItems(RandomScripts.CommandWrappers, 1)[0];

@@ -98,7 +98,38 @@ internal static class RandomScripts
         "function(a, b) return a end", "function(a, b) return a > b end",
     ];
 
-    private static readonly string[] Operators = ["+", "-", "*", "/", "^", "..", "==", "~=", "<", "<=", "and", "or"];
+    private static readonly string[] Operators =
+        ["+", "-", "*", "/", "%", "^", "..", "==", "~=", "<", "<=", "and", "or"];
+
+    private static readonly string[] SpecialNumbers =
+        ["0", "-tonumber('0')", "1/0", "-1/0", "0/0", "2^53 + 2", "2^62", "-2^62", "2^62 + 1024", "-2^63", "2^63"];
+
+    // The prefix keeps the comparison from reading the text as a number or a time.
+    private static readonly string[] NumberUses =
+    [
+        "return 'n' .. redis.call('echo', n)",
+        "redis.call('hset', 'n', 'f', n) return 'n' .. redis.call('hget', 'n', 'f')",
+        "redis.call('sadd', 'n', n) return 'n' .. redis.call('smembers', 'n')[1]",
+        "redis.call('zadd', 'n', n, n) return 'n' .. table.concat(redis.call('zrange', 'n', 0, -1, 'withscores'), ' ')",
+        "redis.call('incrby', 'n', n) return 'n' .. redis.call('get', 'n')",
+        "redis.call('rpush', 'n', 'a', 'b') return redis.call('lrange', 'n', n, -1)",
+    ];
+
+    /// <summary>Generates a script that passes a number of any kind to a command, and reads back the effect.</summary>
+    public static string GenerateWithNumber(Random random)
+    {
+        var number = random.Next(6) switch
+        {
+            0 => random.GetItems(SpecialNumbers, 1)[0],
+            1 => $"{random.Next(-100_000, 100_000) / 100.0}",
+            2 => $"{random.Next(-2_000_000_000, 2_000_000_000)} * 1e{random.Next(13)}",
+            3 => $"2^{random.Next(-1_074, 1_024)} - {random.Next(2)}",
+            4 => $"{random.NextDouble()}e{random.Next(-10, 25)}",
+            _ => $"tonumber('{BitConverter.Int64BitsToDouble(random.NextInt64(0x7FF0_0000_0000_0000))}')",
+        };
+        return $"local n = {number} local reply = (function() {random.GetItems(NumberUses, 1)[0]} end)() "
+            + "redis.call('del', 'n') return reply";
+    }
 
     /// <summary>Generates a script that returns a random expression, or a description of its value.</summary>
     public static string Generate(Random random, string[] functions)

@@ -27,17 +27,6 @@ public sealed class ReplyTableTests
         await ReplyTable.AssertRepliesAsync(server.Port, subject, table);
     }
 
-    [Fact]
-    public async Task Redis_gives_these_replies_to_functions()
-    {
-        await using var server = await RedisServer.StartAsync(Prerequisites.RedisServer);
-        using var client = await RedisClient.ConnectAsync(server.Port);
-        foreach (var (command, reply) in FunctionTests.Table)
-        {
-            Assert.Equal($"{command} → {reply}", $"{command} → {await client.ExecuteAsync(command)}");
-        }
-    }
-
     [Theory]
     [MemberData(nameof(TrackingTests.Scenarios), MemberType = typeof(TrackingTests))]
     public async Task Redis_sends_these_invalidations(string subject, string scenario)

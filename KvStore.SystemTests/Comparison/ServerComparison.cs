@@ -20,7 +20,7 @@ internal sealed class ServerComparison : IDisposable
     private static readonly string[] ExcludedLuaFunctions =
     [
         "string.rep", "table.insert", "string.dump",
-        "struct.size", "tostring", "next", "pcall", "xpcall", "error", "getmetatable", "select", "load", "loadstring",
+        "struct.size", "tostring", "next", "pcall", "xpcall", "error", "getmetatable", "load", "loadstring",
         "math.random", "math.randomseed", "math.frexp", "os.clock", "collectgarbage", "gcinfo",
         "cjson.new",
         "cjson.encode_keep_buffer",

@@ -8,6 +8,7 @@ namespace KvStore.Scripting;
 /// <summary>A compiled <c>EVAL</c> script or function library. Immutable, and shared between threads.</summary>
 public sealed class Script
 {
+    private const string LibraryChunkName = "@user_function";
     private const int MaxCacheBytes = 4 << 20;
     private const int MinCacheEntryBytes = 4 << 10; // A short script is counted as this large.
 
@@ -16,6 +17,10 @@ public sealed class Script
 
     private static readonly ConcurrentDictionary<ByteString, Script>.AlternateLookup<ReadOnlySpan<byte>> CacheBySpan =
         Cache.GetAlternateLookup<ReadOnlySpan<byte>>();
+
+    // Those of them that EVALSHA has run, by their name, which is faster to look up than a long source.
+    private static readonly ConcurrentDictionary<ByteString, Script>.AlternateLookup<ReadOnlySpan<byte>> CacheBySha1 =
+        new ConcurrentDictionary<ByteString, Script>(KeyComparer.Instance).GetAlternateLookup<ReadOnlySpan<byte>>();
 
     private static long _cacheBytes;
 
@@ -55,7 +60,7 @@ public sealed class Script
             return script;
         }
 
-        if (LuaCompiler.CheckSize(txn, source.Length, source.Count((byte)'#')) is { } error)
+        if (LuaCompiler.CheckSize(txn, source.Length, source.CountAny("#%"u8)) is { } error)
         {
             throw new CommandException($"ERR {error}");
         }
@@ -68,17 +73,36 @@ public sealed class Script
         catch (LuaCompileException e)
         {
             var kind = isLibrary ? "function" : "script (new function)";
-            throw new CommandException($"ERR Error compiling {kind}: {LuaCompiler.FormatError(e)}");
+            var message = CompileError.Format(e, isLibrary ? LibraryChunkName : LuaCompiler.ScriptChunkName);
+            throw new CommandException($"ERR Error compiling {kind}: {message}");
         }
 
         // Clearing is simpler than LRU eviction, and the scripts in use are recompiled by their next call.
         if (Interlocked.Add(ref _cacheBytes, Math.Max(source.Length, MinCacheEntryBytes)) > MaxCacheBytes)
         {
             Cache.Clear();
+            CacheBySha1.Dictionary.Clear();
             Interlocked.Exchange(ref _cacheBytes, 0);
         }
 
         CacheBySpan[source] = script;
+        return script;
+    }
+
+    /// <summary>Returns the compiled form of a stored script, without reading its source if it is cached.</summary>
+    /// <param name="sha1">The SHA-1 of the source in hexadecimal. Only lowercase digits find a cached script.</param>
+    /// <inheritdoc cref="GetOrCompile(ReadOnlySpan{byte}, Transaction, bool)"/>
+    public static Script GetOrCompile(ReadOnlySpan<byte> sha1, ReadOnlySpan<byte> source, Transaction txn)
+    {
+        if (!CacheBySha1.TryGetValue(sha1, out var script))
+        {
+            script = GetOrCompile(source, txn);
+            if (Ascii.Equals(sha1, script.Name))
+            {
+                CacheBySha1.TryAdd(sha1, script);
+            }
+        }
+
         return script;
     }
 
@@ -94,8 +118,13 @@ public sealed class Script
         CommandException.ThrowIf(
             line.Length > Limits.MaxKeyBytes && line.StartsWith("#!"u8),
             $"ERR Invalid {subject}: its line is longer than {Limits.MaxKeyBytes} bytes");
+        CommandException.ThrowIf(line.Length == source.Length && line.StartsWith("#!"u8), $"ERR Invalid {subject}");
         return line.StartsWith("#!"u8) ? Encoding.Latin1.GetString(line) : "";
     }
+
+    // The line feed after a shebang stays, so that the code keeps its line numbers.
+    private static string DecodeCode(ReadOnlySpan<byte> source) => Encoding.Latin1.GetString(
+        !source.StartsWith("#!"u8) ? source : source.IndexOf((byte)'\n') is >= 0 and var end ? source[end..] : []);
 
     private static int GetMaxConstantLength(Prototype function)
     {
@@ -115,8 +144,7 @@ public sealed class Script
 
     private static Script CompileScript(ReadOnlySpan<byte> source)
     {
-        var text = Encoding.Latin1.GetString(source);
-        var code = LuaCompiler.Compile(text);
+        var code = LuaCompiler.Compile(DecodeCode(source));
         var flags = ScriptHeader.ParseFlags(DecodeShebang(source, "script shebang"));
         return new Script(RedisLibrary.ComputeSha1(source), code)
         {
@@ -128,7 +156,7 @@ public sealed class Script
     private static Script CompileLibrary(ReadOnlySpan<byte> source)
     {
         var name = GetLibraryName(source);
-        var code = LuaCompiler.Compile(Encoding.Latin1.GetString(source), "@user_function");
+        var code = LuaCompiler.Compile(DecodeCode(source), LibraryChunkName);
         return new Script(name, code) { IsLibrary = true };
     }
 }

@@ -29,15 +29,11 @@ public sealed class ScriptEngine
 
     private ScriptEngine()
     {
-        // Method calls such as ("text"):upper() use the table that OpenStringLibrary creates, so its contents are
-        // replaced in place.
-        _state.OpenStringLibrary();
-        var stringMethods = _state.Environment["string"].Read<LuaTable>();
-        stringMethods.Clear();
-        foreach (var (name, value) in StringLibrary.Members)
-        {
-            stringMethods[name] = value;
-        }
+        // Lua-CSharp sets the metatable of strings only through its debug library.
+        var methods = LuaFactory.CreateTable(StringLibrary.Members);
+        var setMetatable = new LuaFunction(DebugLibrary.Instance.SetMetatable);
+        LuaCall.GetResult(_state.CallAsync(setMetatable, ["", Metatables.CreateForStrings(methods)]));
+        _state.Environment["string"] = methods;
     }
 
     /// <summary>
@@ -95,7 +91,7 @@ public sealed class ScriptEngine
                 return converted;
             });
         }
-        catch (LuaRuntimeException e)
+        catch (LuaError e)
         {
             context.Charge(0); // Settles the CPU time, as a reply does.
             reply = CreateErrorReply(e, script, functionName);
@@ -128,10 +124,10 @@ public sealed class ScriptEngine
             context.Charge(0);
             return functions;
         }
-        catch (LuaRuntimeException e)
+        catch (LuaError e)
         {
             context.Charge(0);
-            throw new CommandException($"ERR Error registering functions: {BaseLibrary.GetErrorValue(e)}");
+            throw new CommandException($"ERR Error registering functions: {DescribeError(e.ErrorObject)}");
         }
     }
 
@@ -178,6 +174,10 @@ public sealed class ScriptEngine
 
             return result;
         }
+        catch (LuaRuntimeException e) when (e is not LuaError)
+        {
+            throw LuaError.From(e, engine._state);
+        }
         catch (OperationCanceledException e)
         {
             ExceptionDispatchInfo.Throw(Unwrap(e));
@@ -194,21 +194,17 @@ public sealed class ScriptEngine
         e is LuaCanceledException or { InnerException: StorageException } ? Unwrap(e.InnerException!) : e;
 
     /// <summary>Formats an uncaught Lua error as Redis does, with the script's name and the line number.</summary>
-    private static Reply CreateErrorReply(LuaRuntimeException e, Script script, string? functionName)
+    private static Reply CreateErrorReply(LuaError e, Script script, string? functionName)
     {
-        var error = BaseLibrary.GetErrorValue(e);
-        var message = error.TryRead<LuaTable>(out var table)
-            ? LuaConvert.AsString(table["err"]) ?? "ERR unknown error"
-            : $"ERR {error}";
-
-        // The exception's message has the form "Lua-CSharp: user_script:12: ...".
-        var chunkName = script.IsLibrary ? "user_function" : "user_script";
-        var location = e.Message.Split(':', 4) is [_, var chunk, var line, ..] && chunk == $" {chunkName}"
-            ? $"{chunkName}:{line}"
-            : chunkName;
+        var location = e.Site is { } site ? $"{site.Function.Proto.ChunkName}:{site.Line}" : script.Code.ChunkName;
         return ReplyConverter.CreateSingleLineReply(
-            ReplyKind.Error, $"{message} script: {functionName ?? script.Name}, on @{location}.");
+            ReplyKind.Error, $"{DescribeError(e.ErrorObject)} script: {functionName ?? script.Name}, on {location}.");
     }
+
+    // The message starts with an error code.
+    private static string DescribeError(LuaValue error) => error.TryRead<LuaTable>(out var table)
+        ? LuaConvert.AsString(table["err"]) ?? "ERR unknown error"
+        : $"ERR {BaseLibrary.ToPlainString(error)}";
 
     /// <summary>Runs compiled code and returns its first result, or nil if it has none.</summary>
     private LuaValue RunChunk(Script script, ScriptContext context)

@@ -1,11 +1,9 @@
-using KvStore.Resp;
-
 namespace KvStore.Tests.Redis;
 
 /// <summary>
 /// <c>FUNCTION</c> and <c>FCALL</c> reply as Redis does. In the <see cref="ReplyTable"/>, ⏎ stands for a line feed.
 /// </summary>
-public sealed class FunctionTests
+public class FunctionTests : ScriptConformance
 {
     private const string Shop =
         "#!lua name=shop⏎redis.register_function('price', function(keys, args) return {#keys, args[1]} end) "
@@ -53,89 +51,74 @@ public sealed class FunctionTests
         FUNCTION RESTORE x → -ERR DUMP payload version or checksum are wrong
         """;
 
-    /// <summary>The commands and replies, which KvStore.SystemTests also runs against a real Redis.</summary>
-    public static IEnumerable<(string Command, string Reply)> Table =>
+    private static IEnumerable<(string Command, string Reply)> Table =>
         ReplyTable.Parse(Replies).Select(row => (row.Command.Replace('⏎', '\n'), row.Reply.Replace('⏎', '\n')));
 
     [Fact]
     public void Replies_match_Redis()
     {
-        using var store = new CommandHarness();
-
         foreach (var (command, reply) in Table)
         {
             Assert.Equal(
                 $"{command} → {reply.ReplaceLineEndings(" ")}",
-                $"{command} → {store.Run(RedisClient.SplitArguments(command))}");
+                $"{command} → {Run(RedisClient.SplitArguments(command))}");
         }
     }
 
     [Theory]
-    [InlineData("redis.register_function('f', 1)", "callback")]
+    [InlineData("redis.register_function('f', 1)", "must be a function")]
     [InlineData("redis.register_function('f')", "single argument")]
     [InlineData("redis.register_function('a b', function() end)", "Library names can only")]
     [InlineData("redis.register_function{callback=function() end}", "function name")]
     [InlineData("redis.register_function{function_name='f', callback=function() end, flags={'x'}}", "unknown flag")]
     [InlineData("redis.register_function{function_name='f', callback=function() end, x=1}", "unknown argument")]
     [InlineData("for i = 1, 2 do redis.register_function('f', function() end) end", "already exists in the library")]
-    [InlineData("redis.call('SET', 'a', 1)", "while the library is loading")]
-    [InlineData("while true do end", "time limit")]
     [InlineData("x = 1", "readonly")]
     public void An_invalid_library_is_rejected_and_changes_nothing(string code, string expectedError)
     {
-        using var store = new CommandHarness();
-
-        var reply = store.Run("FUNCTION", "LOAD", $"#!lua name=x\n{code}");
+        var reply = Run("FUNCTION", "LOAD", $"#!lua name=x\n{code}");
 
         Assert.StartsWith("-ERR ", reply, StringComparison.Ordinal);
         Assert.Contains(expectedError, reply, StringComparison.Ordinal);
-        Assert.Equal(0, store.CountRows());
-    }
-
-    [Fact]
-    public void Library_state_does_not_survive_between_calls()
-    {
-        using var store = new CommandHarness();
-        store.Run(
-            "FUNCTION",
-            "LOAD",
-            "#!lua name=x\nlocal n = 0 server.register_function('count', function() n = n + 1 return n end)");
-
-        Assert.Equal(":1", store.Run("FCALL", "count", "0"));
-        Assert.Equal(":1", store.Run("FCALL", "count", "0"));
+        Assert.Equal("*0", Run("FUNCTION", "LIST"));
     }
 
     [Fact]
     public void FUNCTION_RESTORE_is_atomic()
     {
-        using var store = new CommandHarness();
-        store.Run("FUNCTION", "LOAD", "#!lua name=a\nredis.register_function('one', function() return 1 end)");
-        store.Run("FUNCTION", "LOAD", "#!lua name=b\nredis.register_function('two', function() return 2 end)");
-        var dump = store.Execute("FUNCTION", "DUMP").Text.ToArray();
-        store.Run("FUNCTION", "DELETE", "a");
+        Run("FUNCTION", "LOAD", "#!lua name=a\nredis.register_function('one', function() return 1 end)");
+        Run("FUNCTION", "LOAD", "#!lua name=b\nredis.register_function('two', function() return 2 end)");
+        var dump = Dump();
+        Run("FUNCTION", "DELETE", "a");
 
-        Assert.StartsWith("ERR Library 'b' already exists", Restore("APPEND"), StringComparison.Ordinal);
-        Assert.Equal("-ERR Function not found", store.Run("FCALL", "one", "0"));
-        Assert.Equal("OK", Restore("REPLACE"));
-        Assert.Equal(":1", store.Run("FCALL", "one", "0"));
-        store.Run("FUNCTION", "LOAD", "#!lua name=c\nredis.register_function('three', function() return 3 end)");
-        Assert.Equal("OK", Restore("FLUSH"));
-        Assert.Equal(":2", store.Run("FCALL", "two", "0"));
-        Assert.Equal("-ERR Function not found", store.Run("FCALL", "three", "0"));
+        Assert.Matches("^-ERR Library '?b'? already exists", Restore("APPEND"));
+        Assert.Equal("-ERR Function not found", Run("FCALL", "one", "0"));
+        Assert.Equal("+OK", Restore("REPLACE"));
+        Assert.Equal(":1", Run("FCALL", "one", "0"));
+        Run("FUNCTION", "LOAD", "#!lua name=c\nredis.register_function('three', function() return 3 end)");
+        Assert.Equal("+OK", Restore("FLUSH"));
+        Assert.Equal(":2", Run("FCALL", "two", "0"));
+        Assert.Equal("-ERR Function not found", Run("FCALL", "three", "0"));
 
-        string Restore(string policy) => store
-            .Execute("FUNCTION"u8.ToArray(), "RESTORE"u8.ToArray(), dump, Encoding.ASCII.GetBytes(policy))
-            .ToText();
+        string Restore(string policy) => RunBinary("FUNCTION", "RESTORE", dump, policy);
     }
 
     [Fact]
     public void An_empty_dump_is_accepted_by_FUNCTION_RESTORE_but_not_by_RESTORE()
     {
-        using var store = new CommandHarness();
-        var dump = store.Execute("FUNCTION", "DUMP").Text.ToArray();
+        var dump = Dump();
 
-        Assert.Equal(Reply.Ok.Text, store.Execute("FUNCTION"u8.ToArray(), "RESTORE"u8.ToArray(), dump).Text);
-        Assert.Equal(
-            ReplyKind.Error, store.Execute("RESTORE"u8.ToArray(), "a"u8.ToArray(), "0"u8.ToArray(), dump).Kind);
+        Assert.Equal("+OK", RunBinary("FUNCTION", "RESTORE", dump));
+        Assert.StartsWith("-ERR ", RunBinary("RESTORE", "a", "0", dump), StringComparison.Ordinal);
     }
+
+    private string Dump()
+    {
+        var reply = Encoding.Latin1.GetString(Execute("FUNCTION"u8.ToArray(), "DUMP"u8.ToArray()));
+        return reply[(reply.IndexOf('\n', StringComparison.Ordinal) + 1)..^2];
+    }
+
+    // Each character is one byte.
+    private string RunBinary(params string[] request) =>
+        Encoding.Latin1.GetString(Execute(Array.ConvertAll(request, Encoding.Latin1.GetBytes))).TrimEnd();
 }

@@ -1,10 +1,7 @@
-using KvStore.Scripting;
-using Lua.CodeAnalysis;
-
 namespace KvStore.Tests.Redis;
 
-/// <summary>Calls, varargs and captured locals behave as in Lua 5.1.</summary>
-public sealed class LuaLanguageTests
+/// <summary>The syntax, assignments, calls, varargs and metamethods behave as in Lua 5.1.</summary>
+public class LuaLanguageTests : ScriptConformance
 {
     // Describes its arguments, including trailing nils. A table is described by its name.
     private const string Show = """
@@ -38,11 +35,6 @@ public sealed class LuaLanguageTests
         { "meta.__index = f pcall(function() x:m() end)", "x,m" },
         { "meta.__newindex = f x[y] = 1", "x,y,1" },
         { "meta.__newindex = f local _ = (function() x[y] = 1 end)()", "x,y,1" },
-    };
-
-    /// <summary>Statements that use <c>f</c> to compare two named tables, and the arguments that it receives.</summary>
-    public static TheoryData<string, string> Comparisons { get; } = new()
-    {
         { "meta.__eq = f assert(x ~= y)", "x,y" },
         { "meta.__lt = f assert(not (x < y))", "x,y" },
         { "meta.__le = f assert(not (x <= y))", "x,y" },
@@ -51,14 +43,66 @@ public sealed class LuaLanguageTests
     };
 
     [Theory]
-    [MemberData(nameof(Calls))]
-    public void A_vararg_function_gets_its_arguments_however_it_is_called(string statement, string arguments) =>
-        AssertArguments(statement, arguments, maxNamedCount: Names.Length);
+    [InlineData("return show(0x10+1, ({5})[0x1], 0XfF .. '', 3., .5e1, 1e999)", "(17,5,255,3,5,inf)")]
+    [InlineData(@"return show('\.\x41\z\65', ""\'"", [[\.]], [==[]]]==])", @"(.x41zA,',\.,]])")]
+    [InlineData("return show(1--[[\n]]+--[==[]]]==]2, '--' --[ '\n)", "(3,--)")]
+    [InlineData("local goto = {goto = 1} function goto:m() return self.goto end return show(goto:m())", "(1)")]
+    [InlineData("return show(next({goto = 1}), ({['_ENV'] = 2})._ENV)", "(goto,2)")]
+    [InlineData("local _ENV = 5 return (function() return show(_ENV, type(_ENV)) end)()", "(5,number)")]
+    [InlineData("return (function(a, ...) if a then end return show(arg.n, arg[2]) end)(1, 2, 3)", "(2,3)")]
+    [InlineData("local arg = 1 return (function(...) return show(arg, ...) end)(2)", "(nil,2)")]
+    public void The_tokens_are_those_of_Lua_5_1(string statements, string expected) =>
+        AssertResult(expected, statements);
 
     [Theory]
-    [MemberData(nameof(Comparisons))]
-    public void A_vararg_comparison_gets_its_operands(string statement, string arguments) =>
-        AssertArguments(statement, arguments, maxNamedCount: 2);
+    [InlineData("local t, i = {}, 1 t[i], i = 'a', i + 1 return show(t[1], t[2], i)", "(a,nil,2)")]
+    [InlineData("local node = x node.next, node = y, y return show(x.next, y.next, node)", "(y,nil,y)")]
+    [InlineData("local t = x; (function() t.next, t = 1, y end)() return show(x.next, y.next)", "(1,nil)")]
+    [InlineData("local k, j = 1, 2 x[j or k], x[k], k = j or k, 5, j and k + 2 return show(x[1], x[2], k)", "(5,2,3)")]
+    [InlineData("local k = 1 local copy, value = k, 'a' k = 2 x[k] = value return show(x[1], x[2])", "(nil,a)")]
+    public void An_assignment_evaluates_its_targets_before_it_changes_any(string statements, string expected) =>
+        AssertResult(expected, statements);
+
+    [Theory]
+    [InlineData("meta.__eq = show return show(x == nil, x == {}, x == y)", "(false,false,true)")]
+    [InlineData("meta.__lt = rawequal return show((pcall(function() return x < 1 end)))", "(false)")]
+    [InlineData("meta.__index = setmetatable({name = 'z'}, {__index = show}) return x.k", "(z,k)")]
+    [InlineData("meta.__index = {a = 'b'} return (('a'):gsub('.', x))", "b")]
+    [InlineData("meta.__lt = function(a, b) return a.name > b.name end y = {x, y} table.sort(y) return y[1].name", "y")]
+    [InlineData(
+        "meta.__index = function(...) error('a', 2) end\nreturn select(2, pcall(function() return x.k end))",
+        "user_script:12: a")]
+    public void A_metamethod_is_chosen_as_in_Lua_5_1(string statements, string expected) =>
+        AssertResult(expected, statements);
+
+    [Fact]
+    public void A_method_can_be_found_by_a_metamethod_that_grows_the_stack() => AssertResult(
+        "(x,7)",
+        """
+        local function descend(n) return n > 0 and 1 + descend(n - 1) or 0 end
+        meta.__index = function() descend(10000) return show end
+        return (x:m(7))
+        """);
+
+    [Fact]
+    public void A_loop_of_comparisons_does_not_fill_the_stack() =>
+        AssertResult("done", "meta.__lt = rawequal for i = 1, 6e5 do if x < x then end end return 'done'");
+
+    [Theory]
+    [InlineData("local function f(n) if n > 0 then return f(n - 1) end end")]
+    [InlineData("local f, g function f(n) return g(n) end function g(n) if n > 0 then return f(n - 1) end end")]
+    public void A_tail_call_needs_no_stack(string function) =>
+        AssertResult("done", $"{function} f(3e5) return 'done'");
+
+    [Fact]
+    public void A_loop_with_a_step_of_0_counts_down() => AssertResult(
+        "(0,2)",
+        "local a, b = 0 for i = 1, 2, a do a = 1 break end for i = 2, 1, 0 do b = i break end return show(a, b)");
+
+    [Theory]
+    [MemberData(nameof(Calls))]
+    public void A_vararg_function_gets_its_arguments_however_it_is_called(string statement, string arguments) =>
+        AssertArguments(statement, arguments);
 
     [Theory]
     [InlineData("meta.__lt = function(...) return #{...} == 2 end return show(x < y, x <= y)", "(true,false)")]
@@ -66,7 +110,7 @@ public sealed class LuaLanguageTests
     [InlineData("meta.__index = function() return show end local s = x:m(1) return s", "(x,1)")]
     [InlineData("meta.__index = function(...) return ... and show end local s = x:m(1) return s", "(x,1)")]
     [InlineData(
-        "meta.__index = function(...) error((...)) end return show(pcall(function() return x.k end))", "(false,x)")]
+        "meta.__index = function(_, ...) error(..., 0) end return show(pcall(function() return x.k end))", "(false,k)")]
     public void A_metamethod_gives_its_outcome_to_the_expression(string statements, string expected) =>
         AssertResult(expected, statements);
 
@@ -114,8 +158,7 @@ public sealed class LuaLanguageTests
             push('key', 'a')
             return redis.call('lrange', 'key', 0, -1)
             """;
-        using var store = new CommandHarness();
-        Assert.Equal("*1 $1 a", store.Run("EVAL", Script, "0"));
+        Assert.Equal("*1 $1 a", Eval(Script));
     }
 
     [Fact]
@@ -131,29 +174,6 @@ public sealed class LuaLanguageTests
         """);
 
     [Theory]
-    [InlineData("return ...", 0, true)]
-    [InlineData("return 1", 0, false)]
-    [InlineData("return function(a, ...) return ... end", 1, true)]
-    [InlineData("return function(a, b, c, d, ...) return ... end", 2, true)]
-    [InlineData("return function(a, b, c, d, ...) return d end", 4, false)]
-    public void A_vararg_function_declares_at_most_two_parameters(string source, int parameterCount, bool isVarArg)
-    {
-        var chunk = LuaCompiler.Compile(source);
-        var function = chunk.ChildPrototypes is [var nested] ? nested : chunk;
-
-        Assert.Equal(parameterCount, function.ParameterCount);
-        Assert.Equal(isVarArg, function.HasVariableArguments);
-    }
-
-    [Fact]
-    public void A_captured_local_has_no_reserved_name()
-    {
-        var upValue = new UpValueDesc { Name = "_ENV", IsLocal = true, Index = 1 };
-
-        Assert.NotEqual(upValue.Name, BytecodeRewriter.RenameCapturedLocal(upValue).Name);
-    }
-
-    [Theory]
     [InlineData("t, omitted")]
     [InlineData("t, omitted, ...")]
     public void An_omitted_parameter_stays_nil_while_a_metamethod_runs(string parameters) => AssertResult(
@@ -167,10 +187,10 @@ public sealed class LuaLanguageTests
     private static string ListParameters(int namedCount) => string.Join(", ", [.. Names[..namedCount], "..."]);
 
     // Whichever parameters are named, they and the varargs together are the arguments, padded with nil.
-    private static void AssertArguments(string statement, string arguments, int maxNamedCount)
+    private void AssertArguments(string statement, string arguments)
     {
         var values = arguments.Split(',');
-        for (var namedCount = 0; namedCount <= maxNamedCount; namedCount++)
+        for (var namedCount = 0; namedCount <= Names.Length; namedCount++)
         {
             var parameters = ListParameters(namedCount);
             var padding = Enumerable.Repeat("nil", Math.Max(namedCount - values.Length, 0));
@@ -180,7 +200,7 @@ public sealed class LuaLanguageTests
         }
     }
 
-    private static void AssertResult(string expected, string statements)
+    private void AssertResult(string expected, string statements)
     {
         var script = $$"""
             {{Show}}
@@ -188,7 +208,6 @@ public sealed class LuaLanguageTests
             local x, y = setmetatable({name = 'x'}, meta), setmetatable({name = 'y'}, meta)
             {{statements}}
             """;
-        using var store = new CommandHarness();
-        Assert.Equal((statements, $"${expected.Length} {expected}"), (statements, store.Run("EVAL", script, "0")));
+        Assert.Equal((statements, $"${expected.Length} {expected}"), (statements, Eval(script)));
     }
 }

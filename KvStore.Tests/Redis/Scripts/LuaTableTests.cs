@@ -1,7 +1,7 @@
 namespace KvStore.Tests.Redis;
 
 /// <summary>The libraries see a table's keys and values, and not how the interpreter stores them.</summary>
-public sealed class LuaTableTests
+public class LuaTableTests : ScriptConformance
 {
     // A table that is filled backwards keeps its higher indexes in the hash part.
     [Theory]
@@ -26,8 +26,7 @@ public sealed class LuaTableTests
             end
             return 1
             """;
-        using var store = new CommandHarness();
-        Assert.Equal(":1", store.Run("EVAL", script, "0"));
+        Assert.Equal(":1", Eval(script));
     }
 
     [Theory]
@@ -35,10 +34,22 @@ public sealed class LuaTableTests
     [InlineData("table.insert(t, 1, 9)", "*3 :9 :2 :7")]
     public void Insert_and_remove_leave_an_item_beyond_the_length_in_place(string statement, string reply)
     {
-        using var store = new CommandHarness();
         var script = $"local t = {{}} t[1] = 1 t[2] = 2 t[7] = 7 {statement} return {{t[1], t[3] or 0, t[7]}}";
-        Assert.Equal(reply, store.Run("EVAL", script, "0"));
+        Assert.Equal(reply, Eval(script));
     }
+
+    [Theory]
+    [InlineData("table.insert(t, 5, 9) return {#t >= 2, t[5]}", "*2 :1 :9")]
+    [InlineData("table.insert(t, 0, 9) return {t[0], t[1] or 0, t[2], t[3]}", "*4 :9 :0 :1 :2")]
+    [InlineData("t.a = 3 table.foreach(t, function(k) t[k] = nil end) return next(t) == nil", ":1")]
+    public void The_table_library_accepts_what_Lua_5_1_does(string statements, string reply) =>
+        Assert.Equal(reply, Eval($"local t = {{1, 2}} {statements}"));
+
+    [Fact]
+    public void Sort_leaves_equal_items_in_the_order_that_Lua_does() => Assert.Equal(
+        "$9 936714825",
+        Eval("local t = {1, 2, 3, 4, 5, 6, 7, 8, 9} table.sort(t, function(a, b) return a % 3 < b % 3 end) "
+            + "return table.concat(t)"));
 
     [Theory]
     [InlineData("table.sort(t, function(a, b) return a > b end) return {t[1], t[20]}", "*2 :20 :1")]
@@ -48,8 +59,7 @@ public sealed class LuaTableTests
     [InlineData("return cmsgpack.pack(t):byte()", ":220")]
     public void A_table_that_was_filled_backwards_is_a_sequence(string statements, string reply)
     {
-        using var store = new CommandHarness();
-        Assert.Equal(reply, store.Run("EVAL", $"local t = {{}} for i = 20, 1, -1 do t[i] = i end {statements}", "0"));
+        Assert.Equal(reply, Eval($"local t = {{}} for i = 20, 1, -1 do t[i] = i end {statements}"));
     }
 
     [Theory]
@@ -69,8 +79,7 @@ public sealed class LuaTableTests
             for key, value in pairs(t) do assert(copy[key] == value) end
             return packed:byte()
             """;
-        using var store = new CommandHarness();
-        Assert.Equal($":{formatCode}", store.Run("EVAL", script, "0"));
+        Assert.Equal($":{formatCode}", Eval(script));
     }
 
     [Theory]
@@ -79,7 +88,6 @@ public sealed class LuaTableTests
     [InlineData("return (pcall(cjson.encode, {[1] = 1, [2] = 2, [4] = 4, [100] = 5}))", "$-1")]
     public void JSON_drops_no_key_of_a_table_with_holes(string script, string reply)
     {
-        using var store = new CommandHarness();
-        Assert.Equal(reply, store.Run("EVAL", script, "0"));
+        Assert.Equal(reply, Eval(script));
     }
 }

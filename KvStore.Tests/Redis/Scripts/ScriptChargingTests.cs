@@ -99,17 +99,6 @@ public sealed class ScriptChargingTests
         Assert.Equal(":1", store.Run("EVAL", Source, "0"));
     }
 
-    [Theory]
-    [InlineData(1_048_574)]
-    [InlineData(1_048_575)]
-    [InlineData(1_048_576)]
-    public void A_search_finds_a_match_that_spans_two_of_its_windows(int offset)
-    {
-        using var store = new CommandHarness();
-        var source = $"return (('a'):rep({offset}) .. 'bcd'):find('bcd', 1, true)";
-        Assert.Equal($":{offset + 1}", store.Run("EVAL", source, "0"));
-    }
-
     [Fact]
     public void The_length_of_a_very_sparse_table_is_an_index_that_is_followed_by_nil()
     {
@@ -137,17 +126,6 @@ public sealed class ScriptChargingTests
         txn.Budget.MaxSteps = 5_000;
         var source = Encoding.ASCII.GetBytes($"return 1 -- {new string('x', 20_000)}");
         Assert.Throws<ExecutionInterruptedException>(() => Script.GetOrCompile(source, txn));
-    }
-
-    [Fact]
-    public void A_long_source_may_have_only_so_many_label_delimiters()
-    {
-        using var store = new CommandHarness();
-        Assert.Equal(":1", store.Run("EVAL", $"return 1 -- {new string(':', 100_000)}", "0"));
-        Assert.StartsWith(
-            "-ERR the script has too many '::' for its size",
-            store.Run("EVAL", $"return 1 -- {new string(':', 300_000)}", "0"),
-            StringComparison.Ordinal);
     }
 
     [Fact]

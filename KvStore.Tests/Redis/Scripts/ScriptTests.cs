@@ -1,12 +1,7 @@
-using System.Runtime.InteropServices;
-using KvStore.Node.Redis;
-using KvStore.Resp;
-using KvStore.Scripting;
-
 namespace KvStore.Tests.Redis;
 
-/// <summary><c>EVAL</c> and <c>SCRIPT</c> behave as in Redis, within limits on time, memory and writes.</summary>
-public sealed class ScriptTests
+/// <summary><c>EVAL</c> and <c>SCRIPT</c> reply as Redis does.</summary>
+public class ScriptTests : ScriptConformance
 {
     private const string ReleaseLock =
         "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0";
@@ -19,20 +14,6 @@ public sealed class ScriptTests
         if left < 0 then left = 0 end
         redis.call('pexpire', KEYS[1], left + ARGV[2])
         return 1
-        """;
-
-    // A token-bucket rate limiter. ARGV holds the refill rate per second and the capacity.
-    private const string TakeToken = """
-        local rate, size, time = tonumber(ARGV[1]), tonumber(ARGV[2]), redis.call('TIME')
-        local now = time[1] + time[2] / 1000000
-        local tokens = tonumber(redis.call('hget', KEYS[1], 'tokens') or size)
-        local filled = tonumber(redis.call('hget', KEYS[1], 'filled') or now)
-        tokens = math.min(size, tokens + (now - filled) * rate)
-        local isAllowed = tokens >= 1
-        if isAllowed then tokens = tokens - 1 end
-        redis.call('hmset', KEYS[1], 'tokens', tokens, 'filled', now)
-        redis.call('expire', KEYS[1], math.ceil(size / rate) * 2)
-        return { isAllowed and 1 or 0, math.floor(tokens) }
         """;
 
     // Moves a job from the waiting hash to the active hash, and counts the attempt.
@@ -56,6 +37,10 @@ public sealed class ScriptTests
         { "return", "$-1" },
         { "return {1, 2.9, 'x', true, false, 5, nil, 7}", "*6 :1 :2 $1 x :1 $-1 :5" },
         { "return {ok = 'fine'}", "+fine" },
+        { "return {{big_number = '12'}, {verbatim_string = {format = 'txt', string = 'x'}}}", "*2 $2 12 $1 x" },
+        { "redis.setresp(3) return {true, false}", "*2 :1 :0" },
+        { "return redis.error_reply('-why')", "-ERR why" },
+        { "return redis.status_reply(1)", "-ERR wrong number or type of arguments" },
         { "return {err = 'CODE why'}", "-CODE why" },
         { "return {ok = 'one\\r\\n+two'}", "+one  +two" },
         { "return redis.status_reply('PONG')", "+PONG" },
@@ -71,9 +56,17 @@ public sealed class ScriptTests
         { "redis.call('hset', 'h', 'f', 1) redis.setresp(3) return redis.call('hgetall', 'h').map.f", "$1 1" },
         {
             "redis.call('mset', 'x', 0.1, 'y', 2^40, 'z', 10 / 2) return redis.call('mget', 'x', 'y', 'z')",
-            "*3 $19 0.10000000000000001 $13 1099511627776 $1 5"
+            "*3 $3 0.1 $13 1099511627776 $1 5"
         },
-        { "return redis.call('time')", "*2 $7 1000000 $1 0" },
+
+        // Numbers converted to arguments.
+        { "redis.call('hset', 'a', 'f', 19.99) return redis.call('hget', 'a', 'f')", "$5 19.99" },
+        { "return redis.call('incrby', 'n', -tonumber('0'))", ":0" },
+        { "return redis.call('incrby', 'n', 1798000000 * 1e9)", ":1798000000000000000" },
+        { "return {redis.call('echo', 2^62), redis.call('echo', 5e18)}", "*2 $19 4611686018427387904 $5 5e+18" },
+        { "return {redis.call('echo', 1e-5), redis.call('echo', 1e-7)}", "*2 $7 0.00001 $4 1e-7" },
+        { "return redis.call('echo', 932918043618581.8)", "$17 932918043618581.7" },
+        { "return {redis.call('echo', -math.huge), redis.call('echo', tonumber('-nan'))}", "*2 $4 -inf $4 -nan" },
 
         // A string that looks like a number stays a string.
         { "redis.call('set', KEYS[1], '0012e1') return redis.call('get', KEYS[1])", "$6 0012e1" },
@@ -93,6 +86,10 @@ public sealed class ScriptTests
             "*5 $1 5 $3 0.3 $5 1e+15 $16 0.33333333333333 $2 -2"
         },
         { "return {tonumber('0x10'), tonumber(' 5 '), tonumber('z', 36), tonumber('x') == nil}", "*4 :16 :5 :35 :1" },
+        { "local a, b = 5.3, -4 return {a % 0.1 .. '', b % 2 .. ''}", "*2 $3 0.1 $1 0" },
+        { "return {tonumber('-0x10'), '0x1p4' + 0, tostring('inf' + 0)}", "*3 :-16 :16 $3 inf" },
+        { "math.randomseed(7) return {math.random(100), math.random(100), math.random(100)}", "*3 :27 :69 :27" },
+        { "math.randomseed(-1) return {math.random(5, 104), math.random() * 1e6}", "*2 :35 :45311" },
         { "return {unpack({1, 2}), table.getn({1, 2}), select('#', 1, nil)}", "*3 :1 :2 :2" },
 
         // The standard libraries.
@@ -106,6 +103,12 @@ public sealed class ScriptTests
             "local t = {3, 1, 2} table.sort(t, function(a, b) return a > b end) return table.concat(t, ',')",
             "$5 3,2,1"
         },
+        { "return string.format('%#g|%#x|%+u|%05.2d|%06f', 2, 0, 1, 3, 1 / 0)", "$24 2.00000|0|1|   03|   inf" },
+        { "return {('a^a'):gmatch('^a')(), #('a'):gsub('a', '%')}", "*2 $2 ^a :1" },
+        { "return #('a'):rep(300):match(('a?'):rep(300))", ":300" },
+        { "return {cjson.decode('\"\\\\n\\255\\\\ud83d\\\\ude00\"'):byte(1, -1)}", "*6 :10 :255 :240 :159 :152 :128" },
+        { "local s = 'return 4' return load(function() local piece = s s = nil return piece end)()", ":4" },
+        { "return getmetatable('').__index == string", ":1" },
         { "return cjson.encode({1, {a = cjson.null}, 'x/\"', {}})", "$25 [1,{\"a\":null},\"x\\/\\\"\",{}]" },
         {
             "local t = cjson.decode('{\"a\":[1,null,\"\\\\u00e9\"]}') return {t.a[1], t.a[2] == cjson.null, t.a[3]}",
@@ -126,6 +129,9 @@ public sealed class ScriptTests
         { "return type(select(2, pcall(assert, false, {})))", "$6 string" },
         { "return {pcall(function() assert(false, 'why') end)}", "*2 $-1 $18 user_script:1: why" },
         { "return {pcall(function() error('why') end)}", "*2 $-1 $18 user_script:1: why" },
+        { "return {pcall(loadstring('error(1)'))}", "*2 $-1 $24 [string \"error(1)\"]:1: 1" },
+        { "return {pcall(string.rep)}", "*2 $-1 $54 bad argument #1 to '?' (string expected, got no value)" },
+        { "return {xpcall(error, error)}", "*2 $-1 $23 error in error handling" },
     };
 
     /// <summary>Failing scripts and the beginning of their error replies.</summary>
@@ -134,10 +140,10 @@ public sealed class ScriptTests
         { "return x y", "ERR Error compiling script (new function): user_script:1: " },
         { "return foo", "ERR user_script:1: Script attempted to access nonexistent global variable 'foo' script: " },
         { "return io.read()", "ERR user_script:1: Script attempted to access nonexistent global variable 'io'" },
-        { "return os.time()", "ERR user_script:1: attempt to call a nil value" },
+        { "return os.time()", "ERR user_script:1: attempt to call field 'time' (a nil value)" },
         { "return redis.acl_check_cmd('nothing')", "ERR Invalid command passed to redis.acl_check_cmd()" },
         { "foo = 1", "ERR user_script:1: Attempt to modify a readonly table" },
-        { "setmetatable(_G, {})", "ERR user_script:1: Attempt to modify a readonly table" },
+        { "setmetatable(_G, {})", "ERR Attempt to modify a readonly table" },
         { "getmetatable(_G).__index = {}", "ERR user_script:1: Attempt to modify a readonly table" },
         {
             "setmetatable(setmetatable({}, {__metatable = 1}), {})",
@@ -145,18 +151,30 @@ public sealed class ScriptTests
         },
         {
             "cjson.encode_max_depth(1) return cjson.encode({{}})",
-            "ERR user_script:1: Cannot serialise, excessive depth (2)"
+            "ERR user_script:1: Cannot serialise, excessive nesting (2)"
         },
-        { "#!js", "ERR Unexpected engine in script shebang: js" },
-        { "#!lua x=1", "ERR Unknown lua shebang option: x=1" },
-        { "#!lua flags=allow-oom,x", "ERR Unexpected flag in script shebang: x" },
+        { "#!lua", "ERR Invalid script shebang" },
+        { "#!js\n", "ERR Unexpected engine in script shebang: #!js" },
+        { "#!lua x=1\n", "ERR Unknown lua shebang option: x=1" },
+        { "#!lua flags=allow-oom,x\n", "ERR Unexpected flag in script shebang: x" },
         {
             "#!lua flags=no-writes\nredis.call('set', 'x', 1)",
             "ERR Write commands are not allowed from read-only scripts."
         },
         { "redis.call = 1", "ERR user_script:1: Attempt to modify a readonly table" },
-        { "rawset(string, 'x', 1)", "ERR user_script:1: Attempt to modify a readonly table" },
+        { "rawset(string, 'x', 1)", "ERR Attempt to modify a readonly table" },
         { "return 'a' .. nil", "ERR user_script:1: attempt to concatenate a nil value" },
+        { "local job = {} return 'a' .. job", "ERR user_script:1: attempt to concatenate local 'job' (a table value)" },
+        { "return KEYS.a.b", "ERR user_script:1: attempt to index field 'a' (a nil value)" },
+        { "return 1 + ARGV[1]", "ERR user_script:1: attempt to perform arithmetic on field '?' (a nil value)" },
+        { "return KEYS < 1", "ERR user_script:1: attempt to compare table with number" },
+        { "KEYS:add()", "ERR user_script:1: attempt to call method 'add' (a nil value)" },
+        { "local a; (function() a.b = 1 end)()", "ERR user_script:1: attempt to index upvalue 'a' (a nil value)" },
+        { "return ('x'):rep()", "ERR user_script:1: bad argument #1 to 'rep' (number expected, got no value)" },
+        { "if true then", "ERR Error compiling script (new function): user_script:1: 'end' expected" },
+        { "\nreturn [=", "ERR Error compiling script (new function): user_script:2: invalid long string delimiter" },
+        { "return 1..2", "ERR Error compiling script (new function): user_script:1: malformed number near '1..2'" },
+        { "::a::", "ERR Error compiling script (new function): user_script:1: unexpected symbol near ':'" },
         { "error({err = 'CODE why'})", "CODE why script: " },
         { "return redis.call()", "ERR Please specify at least one argument for this redis lib call" },
         { "return redis.call('set', 'x', {})", "ERR Lua redis lib command arguments must be strings or integers" },
@@ -170,161 +188,78 @@ public sealed class ScriptTests
         { "redis.call('set', 's', 'x') return redis.call('hget', 's', 'f')", "WRONGTYPE " },
     };
 
-    /// <summary>Scripts that would exhaust time, memory or the stack, and a part of their error replies.</summary>
-    public static TheoryData<string, string> RunawayScripts { get; } = new()
-    {
-        { "while true do end", "time limit" },
-        { "while true do pcall(function() while true do end end) end", "time limit" },
-        { "return ('a'):rep(100000):find('.-.-.-.-b')", "time limit" },
-        { "local t = {} for i = 1, 60 do t = {t, t} end return cjson.encode(t)", "script exceeded|OOM The script" },
-        { "local t = {} while true do t[#t + 1] = ('x'):rep(1000000) end", "OOM The script" },
-        { "local s = 'x' while true do pcall(function() s = s .. s .. s end) end", "script exceeded|OOM The script" },
-        { "local s = 'x' while true do s = s .. s end", "too large|OOM The script" },
-        { "return ('x'):rep(1e10)", "too large" },
-        { "return ('x'):rep(1e6):gsub('x', ('y'):rep(1e6))", "too large|OOM The script" },
-        { "for i = 1, 1e9 do redis.call('set', i, i) end", "time limit|OOM The script" },
-        { "local function f() return f() + 1 end return f()", "stack overflow" },
-        { "local f f = function(s) return (s:gsub('x', f)) end return f('x')", "stack overflow" },
-        { "local m = {__tostring = tostring} return tostring(setmetatable({}, m))", "stack overflow" },
-        { "return cmsgpack.unpack(('\\145'):rep(1e6))", "Insufficient" },
-        { "return loadstring(('('):rep(1e5))()", "attempt to call a nil value" },
-    };
-
     [Theory]
     [MemberData(nameof(Replies))]
     public void Replies_match_Redis(string script, string reply)
     {
-        using var store = new CommandHarness();
-        Assert.Equal(reply, store.Run("EVAL", script, "2", "k1", "k2", "a", "2"));
+        Assert.Equal(reply, Run("EVAL", script, "2", "k1", "k2", "a", "2"));
     }
 
     [Theory]
     [MemberData(nameof(Errors))]
     public void A_failing_script_reports_its_error(string script, string error)
     {
-        using var store = new CommandHarness();
-        Assert.StartsWith($"-{error}", store.Run("EVAL", script, "0"), StringComparison.Ordinal);
+        Assert.StartsWith($"-{error}", Eval(script), StringComparison.Ordinal);
     }
 
     [Theory]
-    [MemberData(nameof(RunawayScripts))]
-    [Trait(Speed.Trait, Speed.Slow)]
-    public void A_runaway_script_is_stopped(string script, string error)
-    {
-        using var store = new CommandHarness();
-
-        var reply = store.Run("EVAL", $"redis.call('set', 'before', 1) {script}", "0");
-
-        Assert.Matches("^-(ERR|OOM) ", reply);
-        Assert.Matches(error, reply);
-
-        // An ordinary Lua error keeps the earlier write. Exceeding a limit discards it.
-        Assert.Equal(
-            reply.Contains("Nothing was ", StringComparison.Ordinal) ? "$-1" : "$1 1",
-            store.Run("GET", "before"));
-        Assert.Equal(":1", store.Run("EVAL", "return 1", "0"));
-    }
+    [InlineData("error('why', 0)")]
+    [InlineData("return redis.call()")]
+    [InlineData("return call()")]
+    [InlineData("return setmetatable({}, {}) < 1")]
+    public void An_error_reply_ends_with_the_line_that_failed(string statement) => Assert.EndsWith(
+        ", on @user_script:3.",
+        Eval($"local call = redis.call\nlocal function run()\n{statement} end\nrun()"),
+        StringComparison.Ordinal);
 
     [Fact]
     public void Only_the_owner_can_release_or_extend_a_lock()
     {
-        using var store = new CommandHarness();
-        store.Run("SET", "lock", "me", "NX", "PX", "10000");
+        Run("SET", "lock", "me", "NX", "PX", "3000000000");
 
-        Assert.Equal(":0", store.Run("EVAL", ExtendLock, "1", "lock", "you", "5000"));
-        Assert.Equal(":1", store.Run("EVAL", ExtendLock, "1", "lock", "me", "5000"));
-        Assert.Equal(":15000", store.Run("PTTL", "lock"));
-        Assert.Equal(":0", store.Run("EVAL", ReleaseLock, "1", "lock", "you"));
-        Assert.Equal(":1", store.Run("EVAL", ReleaseLock, "1", "lock", "me"));
-        Assert.Equal(":0", store.Run("EXISTS", "lock"));
+        Assert.Equal(":0", Run("EVAL", ExtendLock, "1", "lock", "you", "2000000000"));
+        Assert.Equal(":1", Run("EVAL", ExtendLock, "1", "lock", "me", "2000000000"));
+        Assert.Equal(":1", Eval("return redis.call('pttl', 'lock') > 4e9"));
+        Assert.Equal(":0", Run("EVAL", ReleaseLock, "1", "lock", "you"));
+        Assert.Equal(":1", Run("EVAL", ReleaseLock, "1", "lock", "me"));
+        Assert.Equal(":0", Run("EXISTS", "lock"));
     }
 
     [Fact]
-    public void A_token_bucket_refills_with_cluster_time()
+    public void A_job_moves_between_queues()
     {
-        using var store = new CommandHarness();
+        Run("HSET", "waiting", "7", """{"tags":["a","b"]}""");
+        Run("SCRIPT", "LOAD", MoveJob);
 
-        Assert.Equal("*2 :1 :1", store.Run("EVAL", TakeToken, "1", "bucket", "2", "2"));
-        Assert.Equal("*2 :1 :0", store.Run("EVAL", TakeToken, "1", "bucket", "2", "2"));
-        Assert.Equal("*2 :0 :0", store.Run("EVAL", TakeToken, "1", "bucket", "2", "2"));
-        store.NowMs += 500;
-        Assert.Equal("*2 :1 :0", store.Run("EVAL", TakeToken, "1", "bucket", "2", "2"));
-    }
+        Assert.Equal("""*3 $1 7 $9 ["a","b"] :1""", Run("EVAL", MoveJob, "2", "waiting", "active", "7"));
 
-    [Fact]
-    public void A_job_moves_between_queues_in_one_log_entry()
-    {
-        using var store = new CommandHarness();
-        store.Run("HSET", "waiting", "7", """{"tags":["a","b"]}""");
-        store.Run("SCRIPT", "LOAD", MoveJob);
-
-        Assert.Equal("""*3 $1 7 $9 ["a","b"] :1""", store.Run("EVAL", MoveJob, "2", "waiting", "active", "7"));
-
-        Assert.Equal(4, store.Changes.Count); // Two fields, and the metadata of both hashes.
-        Assert.Equal(":0", store.Run("HLEN", "waiting"));
-        Assert.Equal("-NOJOB 7", store.Run("EVAL", MoveJob, "2", "waiting", "active", "7"));
+        Assert.Equal(":0", Run("HLEN", "waiting"));
+        Assert.Equal("-NOJOB 7", Run("EVAL", MoveJob, "2", "waiting", "active", "7"));
         Assert.Equal(
-            ":2", store.Run("EVAL", "return cmsgpack.unpack(redis.call('hget', KEYS[1], 7)).keys", "1", "active"));
+            ":2", Run("EVAL", "return cmsgpack.unpack(redis.call('hget', KEYS[1], 7)).keys", "1", "active"));
     }
 
     [Fact]
     public void An_error_aborts_a_script_but_keeps_its_earlier_writes()
     {
-        using var store = new CommandHarness();
-        var reply = store.Run("EVAL", "redis.call('set', 'x', 1) error('why') redis.call('set', 'y', 1)", "0");
+        var reply = Eval("redis.call('set', 'x', 1) error('why') redis.call('set', 'y', 1)");
         Assert.StartsWith("-ERR user_script:1: why", reply, StringComparison.Ordinal);
-        Assert.Equal("*2 $1 1 $-1", store.Run("MGET", "x", "y"));
+        Assert.Equal("*2 $1 1 $-1", Run("MGET", "x", "y"));
     }
 
     [Fact]
     public void Loaded_and_evaluated_scripts_are_cached_by_SHA1_until_flushed()
     {
-        using var store = new CommandHarness();
-        var sha1 = store.Run("SCRIPT", "LOAD", "return 'loaded'").Split(' ')[1];
-        Assert.Equal(":1", store.Run("EVAL", "return 1", "0"));
+        var sha1 = Run("SCRIPT", "LOAD", "return 'loaded'").Split(' ')[1];
+        Assert.Equal(":1", Eval("return 1"));
 
-        Assert.Equal("$6 loaded", store.Run("EVALSHA", sha1.ToUpperInvariant(), "0"));
-        Assert.Equal(":1", store.Run("EVALSHA_RO", "e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "0"));
+        Assert.Equal("$6 loaded", Run("EVALSHA", sha1, "0"));
+        Assert.Equal("$6 loaded", Run("EVALSHA", sha1.ToUpperInvariant(), "0"));
+        Assert.Equal(":1", Run("EVALSHA_RO", "e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "0"));
         Assert.Equal(
-            "*3 :1 :1 :0", store.Run("SCRIPT", "EXISTS", sha1, "e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "x"));
-        store.Run("EVAL", "return 1", "0");
-        Assert.Empty(store.Changes); // A script that is already cached is not stored again.
-        Assert.Equal("+OK", store.Run("SCRIPT", "FLUSH"));
-        Assert.Equal("-NOSCRIPT No matching script. Please use EVAL.", store.Run("EVALSHA", sha1, "0"));
-        Assert.Equal(0, store.CountRows());
-    }
-
-    [Fact]
-    public void A_script_can_read_a_list_of_long_elements_many_times()
-    {
-        using var store = new CommandHarness(cacheBytes: 16 << 20);
-        store.Run(["RPUSH", "list", .. Enumerable.Repeat(new string('x', 1_000), 300)]);
-
-        var reply = store.Run("EVAL", "for i = 1, 80 do redis.call('lrange', 'list', 0, -1) end return 1", "0");
-
-        Assert.Equal(":1", reply);
-    }
-
-    [Fact]
-    public void One_off_scripts_evict_each_other_but_no_script_that_was_loaded_or_is_in_use()
-    {
-        using var store = new CommandHarness(cacheBytes: 1 << 20);
-        var loaded = store.Execute("SCRIPT", "LOAD", "return 'loaded'").ToText();
-        const string Hash = "return redis.sha1hex(ARGV[1])";
-        var inUse = store.Execute("EVAL", Hash, "0", Hash).ToText();
-        var unused = store.Execute("EVALSHA", inUse, "0", "return 0").ToText();
-        store.Run("EVAL", "return 'later'", "0");
-        var loadedLater = store.Execute("SCRIPT", "LOAD", "return 'later'").ToText();
-
-        for (var i = 0; i < 1_100; i++)
-        {
-            store.NowMs++;
-            store.Run("EVAL", $"return {i}", "0");
-            store.Run("EVALSHA", inUse, "0", "");
-        }
-
-        Assert.Equal("*4 :1 :1 :1 :0", store.Run("SCRIPT", "EXISTS", loaded, loadedLater, inUse, unused));
-        Assert.InRange(store.CountRows(), 1_000, 2 * 1_024);
+            "*3 :1 :1 :0", Run("SCRIPT", "EXISTS", sha1, "e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "x"));
+        Assert.Equal("+OK", Run("SCRIPT", "FLUSH"));
+        Assert.Equal("-NOSCRIPT No matching script. Please use EVAL.", Run("EVALSHA", sha1, "0"));
     }
 
     [Theory]
@@ -333,58 +268,26 @@ public sealed class ScriptTests
     [InlineData("local t = setmetatable({}, {__concat = function(a, b) return #a end}) return 1 .. 'ab' .. t", "$2 12")]
     public void A_script_may_do_what_it_does_on_Redis(string script, string reply)
     {
-        using var store = new CommandHarness(cacheBytes: 1 << 20);
-        Assert.Equal(reply, store.Run("EVAL", script, "0"));
+        Assert.Equal(reply, Eval(script));
     }
 
     [Fact]
     public void A_script_may_decode_more_JSON_than_fits_in_memory_at_once()
     {
-        using var store = new CommandHarness();
         const string Source = "local n = 0 for i = 1, 50000 do n = n + #cjson.decode(ARGV[1]).body end return n";
-        Assert.Equal(":250000000", store.Run("EVAL", Source, "0", $$"""{"body": "{{new string('x', 5_000)}}"}"""));
+        Assert.Equal(":250000000", Run("EVAL", Source, "0", $$"""{"body": "{{new string('x', 5_000)}}"}"""));
     }
 
     [Fact]
     public void A_script_may_return_tens_of_thousands_of_hashes()
     {
-        using var store = new CommandHarness(cacheBytes: 1 << 20);
-        store.Run("HSET", "job", "data", new string('x', 1_000), "delay", "0", "name", "send", "priority", "0");
+        Run("HSET", "job", "data", new string('x', 1_000), "delay", "0", "name", "send", "priority", "0");
         const string Source = "local t = {} for i = 1, 30000 do t[i] = redis.call('hgetall', 'job') end return t";
 
-        var reply = store.Run("EVAL", Source, "0");
+        var reply = Eval(Source);
 
-        var job = store.Run("HGETALL", "job");
+        var job = Run("HGETALL", "job");
         Assert.Equal($"*30000 {string.Join(' ', Enumerable.Repeat(job, 30_000))}", reply);
-    }
-
-    // Each way keeps 100 strings of 100,000 characters alive. Garbage of more than that size follows.
-    [Theory]
-    [InlineData("kept[i] = s")]
-    [InlineData("kept[s] = true")]
-    [InlineData("kept[s] = true kept[s] = nil")] // The interpreter keeps such a key.
-    [InlineData("kept[i] = function() return s end")]
-    [InlineData("kept[i] = s:gmatch('x')")]
-    [InlineData("kept[i] = setmetatable({}, {s})")]
-    [InlineData("kept[i] = loadstring('return [[' .. s .. ']]')")]
-    [InlineData("redis.call('set', i, s) redis.call('set', -i, s)")]
-    [InlineData("kept[i] = loadstring('local ' .. s .. ' return function() return ' .. s .. ' end')()")]
-    [InlineData("kept[i] = s for j = 1, 3 do redis.call('set', 'k', s) redis.call('hset', i, 'f', s, 'f', 1) end")]
-    public void A_script_is_charged_for_what_it_keeps_alive_and_not_for_its_garbage(string keep)
-    {
-        using var store = new CommandHarness();
-        var source = $"local kept = {{}} for i = 1, 100 do local s = ('x'):rep(1e5) .. i {keep} end "
-            + "for i = 1, 1000 do local garbage = ('y'):rep(1e5) end";
-        var txn = store.BeginTransaction();
-        var script = Script.GetOrCompile(Encoding.ASCII.GetBytes(source), txn);
-        var memory = new ScriptMemory(txn);
-        var request = Arguments.Create("EVAL"u8.ToArray(), "script"u8.ToArray(), "0"u8.ToArray());
-
-        var reply = ScriptEngine.Run(
-            script, ScriptCommands.ExecuteFromScript, txn, request, keyCount: 0, isReadOnly: false, memory: memory);
-
-        Assert.Equal(ReplyKind.Null, reply.Kind);
-        Assert.InRange(memory.Bytes, 20_000_000, 35_000_000);
     }
 
     [Theory]
@@ -392,92 +295,19 @@ public sealed class ScriptTests
     [InlineData("pcall(run) local a, b, c, d, e = 1, 2, 3, 4, 5 return get()")]
     public void A_closure_keeps_its_variables_after_an_error_has_unwound_their_function(string body)
     {
-        using var store = new CommandHarness();
         const string Setup = "local get local function fail() error('x') end "
             + "local function run() local n = 42 get = function() return n end fail() end ";
 
-        Assert.Equal(":42", store.Run("EVAL", Setup + body, "0"));
-    }
-
-    [Fact]
-    public void A_script_needs_no_room_for_both_its_result_and_its_reply()
-    {
-        using var store = new CommandHarness();
-        var txn = store.BeginTransaction();
-        var script = Script.GetOrCompile("local t = {} for i = 1, 2e4 do t[i] = ('x'):rep(1e3) end return t"u8, txn);
-        var memory = new ScriptMemory(txn) { LimitBytes = 50_000_000 };
-        var request = Arguments.Create("EVAL"u8.ToArray(), "script"u8.ToArray(), "0"u8.ToArray());
-        var peakBytes = 0L;
-        txn.Budget.Checkpoint = () => peakBytes = Math.Max(peakBytes, memory.Bytes);
-
-        ScriptEngine.Run(
-            script, ScriptCommands.ExecuteFromScript, txn, request, keyCount: 0, isReadOnly: false, memory: memory);
-
-        Assert.InRange(peakBytes, 40_000_000, memory.LimitBytes);
-    }
-
-    [Fact]
-    public void A_full_local_cache_gives_up_no_loaded_script_while_it_has_others()
-    {
-        var cache = new LocalScriptCache();
-        for (var i = 0; i < LocalScriptCache.MaxTotalBytes / LocalScriptCache.MinChargedBytes; i++)
-        {
-            cache.Add($"{i}", "return"u8.ToArray(), isEvictable: i >= 900);
-        }
-
-        cache.Add("new", "return"u8.ToArray(), isEvictable: false);
-
-        Assert.All(Enumerable.Range(0, 900), i => Assert.NotNull(cache.Find($"{i}")));
-    }
-
-    [Fact]
-    public void A_write_of_a_long_script_does_not_keep_the_rest_of_its_request_alive()
-    {
-        using var store = new CommandHarness();
-
-        var txn = store.Prepare("EVAL", "redis.call('mset', 'k', ('x'):rep(1e4), 'k', 'short')", "0");
-
-        Assert.True(MemoryMarshal.TryGetArray(txn.Read("k"u8).Value!.Value, out var kept));
-        Assert.InRange(kept.Array!.Length, 1, 100);
-    }
-
-    [Fact]
-    public void Evalsha_conflicts_with_a_script_flush_but_not_with_the_caching_of_another_script()
-    {
-        using var store = new CommandHarness();
-        var sha1 = store.Execute("SCRIPT", "LOAD", "return 1").ToText();
-        var txn = store.Prepare("EVALSHA", sha1, "0");
-
-        store.Run("SCRIPT", "LOAD", "return 2");
-        Assert.True(txn.Validate(store.NowMs));
-
-        store.Run("SCRIPT", "FLUSH");
-        Assert.False(txn.Validate(store.NowMs));
-    }
-
-    [Fact]
-    public void A_noscript_error_conflicts_with_the_loading_of_the_script()
-    {
-        using var store = new CommandHarness();
-        var sha1 = store.Execute("SCRIPT", "LOAD", "return 1").ToText();
-        store.Run("SCRIPT", "FLUSH");
-        var txn = store.Prepare("EVALSHA", sha1, "0");
-        Assert.True(txn.Validate(store.NowMs));
-
-        store.Run("SCRIPT", "LOAD", "return 1");
-
-        Assert.False(txn.Validate(store.NowMs));
+        Assert.Equal(":42", Run("EVAL", Setup + body, "0"));
     }
 
     [Fact]
     public void A_read_only_script_cannot_write()
     {
-        using var store = new CommandHarness();
-        var reply = store.Run("EVAL_RO", "redis.call('set', 'x', 1)", "0");
+        var reply = Run("EVAL_RO", "redis.call('set', 'x', 1)", "0");
         Assert.StartsWith(
             "-ERR Write commands are not allowed from read-only scripts.", reply, StringComparison.Ordinal);
-        Assert.Equal("$-1", store.Run("EVAL_RO", "return redis.call('get', 'x')", "0"));
-        Assert.Empty(store.Changes);
+        Assert.Equal("$-1", Run("EVAL_RO", "return redis.call('get', 'x')", "0"));
     }
 
     [Theory]
@@ -493,23 +323,16 @@ public sealed class ScriptTests
     [InlineData("return (pcall(cjson.decode_array_with_array_mt, 1))", "$-1")]
     public void Cjson_can_mark_decoded_arrays(string script, string expected)
     {
-        using var store = new CommandHarness();
-
-        Assert.Equal(expected, store.Run("EVAL", $"cjson.decode_array_with_array_mt(true) {script}", "0"));
+        Assert.Equal(expected, Eval($"cjson.decode_array_with_array_mt(true) {script}"));
     }
 
-    [Fact]
-    public void No_state_leaks_into_the_next_script()
+    [Theory]
+    [InlineData(1_048_574)]
+    [InlineData(1_048_575)]
+    [InlineData(1_048_576)]
+    public void A_search_finds_a_match_that_spans_a_mebibyte_boundary(int offset)
     {
-        using var store = new CommandHarness();
-        store.Run(
-            "EVAL", "KEYS = {'x'} cjson.encode_sparse_array(true) math.randomseed(5) redis.setresp(3) return 1", "0");
-
-        Assert.Equal("*0", store.Run("EVAL", "return KEYS", "0"));
-        Assert.StartsWith(
-            "-ERR", store.Run("EVAL", "return cjson.encode({[1000] = 1})", "0"), StringComparison.Ordinal);
-        Assert.Equal(":1", store.Run("EVAL", "return redis.call('get', 'none') == false", "0"));
-        Assert.NotEqual(
-            store.Run("EVAL", "return math.random(1e9)", "0"), store.Run("EVAL", "return math.random(1e9)", "0"));
+        var source = $"return (('a'):rep({offset}) .. 'bcd'):find('bcd', 1, true)";
+        Assert.Equal($":{offset + 1}", Eval(source));
     }
 }

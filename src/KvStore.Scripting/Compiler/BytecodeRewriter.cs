@@ -1,212 +1,231 @@
 using Lua;
-using Lua.CodeAnalysis;
 using Lua.Runtime;
 
 namespace KvStore.Scripting;
 
-/// <summary>Replaces the parts of compiled code whose Lua-CSharp implementation does not suit Redis scripts.</summary>
+/// <summary>Replaces the instructions whose Lua-CSharp implementation does not suit Redis scripts.</summary>
 /// <remarks>
 /// <list type="bullet">
+/// <item><c>a .. b</c>, <c>#a</c>, <c>a % b</c> and <c>...</c> become calls of the <see cref="LuaOperators"/>.</item>
 /// <item>
-/// <c>a .. b</c> becomes a call of <see cref="LuaOperators.ConcatOperator"/>. The built-in instruction has no length
-/// limit and formats numbers as .NET does.
+/// A tail call stays one only if it calls a local function of an enclosing scope, which is how a loop by recursion
+/// looks. Otherwise an error in a library function would not know the caller's line.
 /// </item>
 /// <item>
-/// <c>#a</c> becomes a call of <see cref="LuaOperators.LengthOperator"/>. The built-in instruction scans the table.
+/// A vararg function declares at most two parameters, and a prologue loads the rest, because the interpreter cannot
+/// call an iterator with fewer arguments than it declares. One that never uses <c>...</c> becomes an ordinary function.
 /// </item>
-/// <item>A tail call becomes an ordinary call, so that an error reports the caller's line.</item>
-/// <item>
-/// <c>...</c> becomes a call of <see cref="VarArgOperators.ReadOperator"/>. Unlike the built-in instruction, a call
-/// leaves the top of the stack at its last result, from which the next instruction counts the values.
-/// </item>
-/// <item>
-/// A vararg function declares at most <see cref="VarArgOperators.MaxDeclaredParameters"/> parameters, and a prologue
-/// loads the rest. One that never uses <c>...</c> becomes an ordinary function.
-/// </item>
-/// <item><c>a:b()</c> copies <c>a</c> first. The built-in instruction loses it if <c>__index</c> is a function.</item>
-/// <item>A captured local has no name with a meaning for the interpreter.</item>
+/// <item><c>a:b()</c> copies and indexes <c>a</c>. The built-in instruction loses both if the stack grows.</item>
+/// <item>A <c>for</c> loop with a step of 0 counts down, as in Lua 5.1.</item>
 /// </list>
 /// </remarks>
-internal static class BytecodeRewriter
+internal sealed class BytecodeRewriter
 {
-    // Calling an operator needs one register for the function and one for its argument or second result.
-    private const int ScratchRegisters = 2;
+    private const int MaxVarArgParameters = 2;
 
-    /// <summary>Rewrites a compiled chunk and all functions nested in it.</summary>
-    /// <exception cref="LuaCompileException">A constant index or jump no longer fits in an instruction.</exception>
-    public static Prototype Rewrite(Prototype chunk) => Rewrite(chunk, chunk.UpValues.ToArray());
+    // Calling an operator or an iterator needs up to three registers beyond those of the original code.
+    private const int ScratchRegisters = 3;
 
-    /// <summary>Gives an upvalue that captures a local a name that is not reserved.</summary>
-    public static UpValueDesc RenameCapturedLocal(UpValueDesc upValue) =>
-        upValue is { IsLocal: true, Name: "_ENV" } ? upValue with { Name = "(local _ENV)" } : upValue;
+    private readonly Prototype _function;
+    private readonly CodeLayout _layout;
+    private readonly List<LuaValue> _addedConstants = [];
+    private readonly Prototype[] _children;
+    private readonly bool[] _isLocalFunction; // By upvalue.
+    private readonly Instruction[] _origins; // By register: the instruction that last produced its value.
+    private readonly int _scratch;
+    private readonly bool _usesVarArgs;
+    private readonly int _parameterCount;
 
-    private static Prototype RewriteNested(Prototype function) =>
-        Rewrite(function, Array.ConvertAll(function.UpValues.ToArray(), RenameCapturedLocal));
-
-    private static Prototype Rewrite(Prototype function, UpValueDesc[] upValues)
+    private BytecodeRewriter(Prototype function, bool[] isLocalFunction)
     {
-        var usesVarArgs = UsesVarArgs(function);
-        var parameterCount = usesVarArgs
-            ? Math.Min(function.ParameterCount, VarArgOperators.MaxDeclaredParameters)
-            : function.ParameterCount;
-        var undeclaredCount = function.ParameterCount - parameterCount;
-        var scratchRegister = Math.Max(function.MaxStackSize, VarArgOperators.ArgumentRegisters);
-
-        // The operators, and what they need, are appended to the function's constants.
-        var concatConstant = function.Constants.Length;
-        var lengthConstant = concatConstant + 1;
-        var enterConstant = concatConstant + 2;
-        var readConstant = concatConstant + 3;
-        ReadOnlySpan<LuaValue> varArgConstants = usesVarArgs
-            ? [VarArgOperators.EnterOperator, VarArgOperators.ReadOperator, undeclaredCount]
-            : [];
-        LuaValue[] constants =
-            [.. function.Constants, LuaOperators.ConcatOperator, LuaOperators.LengthOperator, .. varArgConstants];
-        if (constants.Length > Instruction.MaxArgBx)
-        {
-            throw FunctionTooLong(function);
-        }
-
-        var code = new List<Instruction>(
-            usesVarArgs ? CreatePrologue(enterConstant, scratchRegister, undeclaredCount) : []);
-        if (!usesVarArgs && parameterCount > 0)
-        {
-            // Raises the top of the stack above omitted parameters, which a metamethod's call would overwrite.
-            code.Add(Instruction.CreateABC(OpCode.Move, parameterCount - 1, parameterCount - 1, 0));
-        }
-
-        var lines = new List<int>(Enumerable.Repeat(function.LineInfo[0], code.Count));
-
-        // Maps the position (pc) of each original instruction, and the end of the code, to its new position.
-        var newPc = new int[function.Code.Length + 1];
-        for (var pc = 0; pc < function.Code.Length; pc++)
-        {
-            newPc[pc] = code.Count;
-            var instruction = function.Code[pc];
-            code.AddRange(instruction.OpCode switch
-            {
-                OpCode.Concat => CallConcatOperator(instruction, concatConstant),
-                OpCode.Len => CallLengthOperator(instruction, lengthConstant, scratchRegister),
-                OpCode.VarArg => CallReadOperator(instruction, readConstant, scratchRegister),
-                OpCode.Self => CopyReceiverFirst(instruction),
-                OpCode.TailCall => [Instruction.CreateABC(OpCode.Call, instruction.A, instruction.B, 0)],
-                _ => [instruction],
-            });
-            lines.AddRange(Enumerable.Repeat(function.LineInfo[pc], code.Count - newPc[pc]));
-        }
-
-        newPc[^1] = code.Count;
-        RetargetJumps(function, code, newPc);
-
-        var locals = Array.ConvertAll(
-            function.LocalVariables.ToArray(),
-            local => local with { StartPc = newPc[local.StartPc], EndPc = newPc[local.EndPc] });
-        return new Prototype(
-            function.ChunkName,
-            function.LineDefined,
-            function.LastLineDefined,
-            parameterCount,
-            scratchRegister + ScratchRegisters,
-            usesVarArgs,
-            constants,
-            [.. code],
-            Array.ConvertAll(function.ChildPrototypes.ToArray(), RewriteNested),
-            [.. lines],
-            locals,
-            upValues);
-    }
-
-    private static bool UsesVarArgs(Prototype function)
-    {
+        _function = function;
+        _layout = new CodeLayout(function);
+        _children = new Prototype[function.ChildPrototypes.Length];
+        _isLocalFunction = isLocalFunction;
+        _scratch = function.MaxStackSize;
+        _origins = new Instruction[_scratch + ScratchRegisters];
         foreach (var instruction in function.Code)
         {
-            if (instruction.OpCode == OpCode.VarArg)
+            _usesVarArgs |= instruction.OpCode == OpCode.VarArg;
+        }
+
+        _parameterCount = Math.Min(function.ParameterCount, _usesVarArgs ? MaxVarArgParameters : int.MaxValue);
+    }
+
+    private int UndeclaredParameterCount => _function.ParameterCount - _parameterCount;
+
+    /// <summary>Rewrites a chunk that is within the limits of Lua 5.1, and all functions nested in it.</summary>
+    public static Prototype Rewrite(Prototype chunk) =>
+        new BytecodeRewriter(chunk, new bool[chunk.UpValues.Length]).Rewrite();
+
+    private static LuaValue RestoreName(LuaValue constant) =>
+        constant.TryRead<string>(out var text) ? SourceTranslator.RestoreName(text) : constant;
+
+    private Prototype Rewrite()
+    {
+        AddPrologue();
+        var original = MultipleAssignments.Repair(_function);
+        for (var pc = 0; pc < original.Length; pc++)
+        {
+            var instruction = original[pc];
+            _layout.MoveTo(pc);
+            Replace(instruction);
+            var (first, count) = instruction.WrittenRegisters;
+            var origin = instruction.OpCode == OpCode.Move ? _origins[instruction.B] : instruction;
+            _origins.AsSpan(first, count).Fill(origin);
+            if (instruction.OpCode == OpCode.Closure)
             {
-                return true;
+                RewriteChild(instruction.Bx);
             }
         }
 
-        return false;
+        // Variables keep the suffix of a renamed word, because the interpreter gives the name _ENV a meaning.
+        var (code, lines) = _layout.Finish();
+        var locals = Array.ConvertAll(
+            _function.LocalVariables.ToArray(),
+            local => local with { StartPc = _layout.GetNewPc(local.StartPc), EndPc = _layout.GetNewPc(local.EndPc) });
+        return new Prototype(
+            _function.ChunkName,
+            _function.LineDefined,
+            _function.LastLineDefined,
+            _parameterCount,
+            _scratch + ScratchRegisters,
+            _usesVarArgs,
+            [.. Array.ConvertAll(_function.Constants.ToArray(), RestoreName), .. _addedConstants],
+            code,
+            _children,
+            lines,
+            locals,
+            _function.UpValues.ToArray());
     }
 
-    // Returns at once if the operator has made the call, and otherwise loads the parameters that are not declared.
-    private static IEnumerable<Instruction> CreatePrologue(int enterConstant, int scratchRegister, int undeclaredCount)
+    // A local without a value is taken for the forward declaration of a function.
+    private void RewriteChild(int index)
     {
-        yield return Instruction.CreateABx(OpCode.LoadK, scratchRegister, enterConstant);
-        yield return CreateCall(scratchRegister, argumentCount: 0, resultCount: 2);
-        yield return Instruction.CreateABC(OpCode.Test, scratchRegister, 0, 1); // Skips one instruction if false.
-        yield return Instruction.CreateABC(OpCode.Return, scratchRegister + 1, 2, 0);
-        if (undeclaredCount > 0)
+        var child = _function.ChildPrototypes[index];
+        var isLocalFunction = Array.ConvertAll(child.UpValues.ToArray(), upValue => upValue.IsLocal
+            ? _origins[upValue.Index].OpCode is OpCode.Closure or OpCode.LoadNil
+            : _isLocalFunction[upValue.Index]);
+        _children[index] = new BytecodeRewriter(child, isLocalFunction).Rewrite();
+    }
+
+    private void AddPrologue()
+    {
+        if (UndeclaredParameterCount > 0)
         {
-            var first = VarArgOperators.MaxDeclaredParameters;
-            yield return Instruction.CreateABC(OpCode.VarArg, first, undeclaredCount + 1, 0);
+            Add(OpCode.VarArg, _parameterCount, UndeclaredParameterCount + 1);
+        }
+        else if (_parameterCount > 0)
+        {
+            // Raises the top of the stack above omitted parameters, which a metamethod's call would overwrite.
+            Add(OpCode.Move, _parameterCount - 1, _parameterCount - 1);
         }
     }
 
-    // A jump's offset is relative to the instruction that follows it.
-    private static void RetargetJumps(Prototype function, List<Instruction> code, int[] newPc)
+    private void Replace(Instruction instruction)
     {
-        for (var pc = 0; pc < function.Code.Length; pc++)
+        var a = instruction.A;
+        switch (instruction.OpCode)
         {
-            var jump = function.Code[pc];
-            if (jump.OpCode is OpCode.Jmp or OpCode.ForLoop or OpCode.ForPrep or OpCode.TForLoop)
-            {
-                var offset = newPc[pc + 1 + jump.SBx] - (newPc[pc] + 1);
-                jump.SBx = Math.Abs(offset) < Instruction.MaxArgSBx ? offset : throw FunctionTooLong(function);
-                code[newPc[pc]] = jump;
-            }
+            case OpCode.Concat:
+                CallConcatOperator(a, first: instruction.B, last: instruction.C);
+                break;
+            case OpCode.Len:
+                CallOperator(LuaOperators.LengthOperator, a, instruction.B);
+                break;
+            case OpCode.Mod:
+                CallOperator(LuaOperators.ModuloOperator, a, instruction.B, instruction.C);
+                break;
+            case OpCode.VarArg:
+                CallVarArgOperator(a, resultCount: instruction.B - 1);
+                break;
+            case OpCode.Self:
+                Add(OpCode.Move, a + 1, instruction.B);
+                Add(OpCode.GetTable, a, a + 1, instruction.C);
+                break;
+            case OpCode.TailCall when _origins[a] is not { OpCode: OpCode.GetUpVal } load || !_isLocalFunction[load.B]:
+                Add(OpCode.Call, a, instruction.B, 0);
+                break;
+            case OpCode.ForPrep:
+                ReplaceZeroStep(register: a + 2);
+                _layout.Add(instruction);
+                break;
+            default:
+                _layout.Add(instruction);
+                break;
         }
     }
 
-    // CONCAT's operands are temporaries in registers B to C. They shift up by one to make room for the function.
-    private static IEnumerable<Instruction> CallConcatOperator(Instruction concat, int constant)
+    // The operands are temporaries. They shift up by one to make room for the operator.
+    private void CallConcatOperator(int target, int first, int last)
     {
-        var first = concat.B;
-        var last = concat.C;
         for (var register = last; register >= first; register--)
         {
-            yield return Instruction.CreateABC(OpCode.Move, register + 1, register, 0);
+            Add(OpCode.Move, register + 1, register);
         }
 
-        yield return Instruction.CreateABx(OpCode.LoadK, first, constant);
-        yield return CreateCall(first, argumentCount: last - first + 1);
-        yield return Instruction.CreateABC(OpCode.Move, concat.A, first, 0);
+        LoadConstant(first, LuaOperators.ConcatOperator);
+        AddCall(first, argumentCount: last - first + 1, resultCount: 1, target);
     }
 
-    private static Instruction[] CallLengthOperator(Instruction length, int constant, int scratchRegister) =>
-    [
-        Instruction.CreateABx(OpCode.LoadK, scratchRegister, constant),
-        Instruction.CreateABC(OpCode.Move, scratchRegister + 1, length.B, 0),
-        CreateCall(scratchRegister, argumentCount: 1),
-        Instruction.CreateABC(OpCode.Move, length.A, scratchRegister, 0),
-    ];
+    private void CallOperator(LuaFunction function, int target, params ReadOnlySpan<int> operands)
+    {
+        LoadConstant(_scratch, function);
+        for (var i = 0; i < operands.Length; i++)
+        {
+            _layout.Add(Instruction.IsConstant(operands[i])
+                ? Instruction.CreateABx(OpCode.LoadK, _scratch + 1 + i, Instruction.ConstantIndex(operands[i]))
+                : Instruction.CreateABC(OpCode.Move, _scratch + 1 + i, operands[i], 0));
+        }
 
-    // The constant after the operator is its argument. VARARG encodes the number of values plus one, as CALL does.
-    private static IEnumerable<Instruction> CallReadOperator(Instruction varArg, int constant, int scratchRegister)
+        AddCall(_scratch, operands.Length, resultCount: 1, target);
+    }
+
+    private void CallVarArgOperator(int target, int resultCount)
     {
         // A call overwrites the registers above its own. Only a single value can have a target below one in use.
-        var resultCount = varArg.B - 1;
-        var register = resultCount == 1 ? scratchRegister : varArg.A;
-        yield return Instruction.CreateABx(OpCode.LoadK, register, constant);
-        yield return Instruction.CreateABx(OpCode.LoadK, register + 1, constant + 1);
-        yield return CreateCall(register, argumentCount: 1, resultCount);
-        if (register != varArg.A)
+        var register = resultCount == 1 ? _scratch : target;
+        LoadConstant(register, LuaOperators.VarArgOperator);
+        LoadConstant(register + 1, UndeclaredParameterCount);
+        AddCall(register, argumentCount: 1, resultCount, target);
+    }
+
+    // The smallest negative number reverses the loop's condition, and is too small to change its variable.
+    private void ReplaceZeroStep(int register)
+    {
+        LoadConstant(_scratch, 0);
+        LoadConstant(_scratch + 1, -double.Epsilon);
+        Add(OpCode.Eq, 1, register, _scratch); // Skips one instruction unless they are equal.
+        Add(OpCode.Move, register, _scratch + 1);
+    }
+
+    // CALL encodes both counts plus one. A result count of -1 keeps all results.
+    private void AddCall(int register, int argumentCount, int resultCount, int target)
+    {
+        Add(OpCode.Call, register, argumentCount + 1, resultCount + 1);
+        if (register != target)
         {
-            yield return Instruction.CreateABC(OpCode.Move, varArg.A, register, 0);
+            Add(OpCode.Move, target, register);
         }
     }
 
-    // SELF puts the method in register A, and the receiver from register B in A + 1.
-    private static Instruction[] CopyReceiverFirst(Instruction self) =>
-    [
-        Instruction.CreateABC(OpCode.Move, self.A + 1, self.B, 0),
-        Instruction.CreateABC(OpCode.Self, self.A, self.A + 1, self.C),
-    ];
+    private void LoadConstant(int register, LuaValue value)
+    {
+        if (!_addedConstants.Contains(value))
+        {
+            _addedConstants.Add(value);
+        }
 
-    // CALL encodes both the argument count and the result count plus one. A result count of -1 keeps all results.
-    private static Instruction CreateCall(int functionRegister, int argumentCount, int resultCount = 1) =>
-        Instruction.CreateABC(OpCode.Call, functionRegister, argumentCount + 1, resultCount + 1);
+        var index = _function.Constants.Length + _addedConstants.IndexOf(value);
+        if (index <= Instruction.MaxArgBx)
+        {
+            _layout.Add(Instruction.CreateABx(OpCode.LoadK, register, index));
+            return;
+        }
 
-    private static LuaCompileException FunctionTooLong(Prototype function) =>
-        new("user_script", new SourcePosition { Line = function.LineDefined }, 0, "function too long", nearToken: null);
+        Add(OpCode.LoadKX, register, 0);
+        _layout.Add(Instruction.CreateAx(OpCode.ExtraArg, index));
+    }
+
+    private void Add(OpCode opCode, int a, int b, int c = 0) => _layout.Add(Instruction.CreateABC(opCode, a, b, c));
 }

@@ -5,26 +5,33 @@ using Lua.Runtime;
 
 namespace KvStore.Scripting;
 
-/// <summary>Compiles Lua source into the bytecode that scripts run.</summary>
+/// <summary>Compiles Lua 5.1 source into verified bytecode. All of a client's code passes through here.</summary>
 internal static class LuaCompiler
 {
+    /// <summary>The chunk name of an <c>EVAL</c> script.</summary>
+    public const string ScriptChunkName = "@user_script";
+
     private const int MemoryPerSourceByte = 16;
-    private const int MemoryPerLengthOperator = 128;
+    private const int MemoryPerOperator = 128;
     private const int SourceBytesPerStep = 20;
 
     // The size of a source predicts only its usual compile time. Up to this size, the worst case is short too.
     private const int MaxShortSourceBytes = 16 << 10;
 
-    // The timeout cannot interrupt the parser while it resolves labels, which Redis's Lua 5.1 does not even have.
-    private const long MaxLabelDelimitersTimesBytes = 20_000_000_000;
+    // The limits of one function in Redis's Lua 5.1. Lua-CSharp itself enforces those on nesting, active locals and
+    // jumps, but not these, although its instructions have no room for more registers, constants or functions.
+    private const int MaxRegisters = 249;
+    private const int MaxUpValues = 60;
+    private const int MaxDeclaredLocals = short.MaxValue;
+    private const int MaxConstantsOrFunctions = Instruction.MaxArgBx;
 
-    private static readonly TimeSpan CompileTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan CompileTimeout = TimeSpan.FromSeconds(30);
 
     /// <summary>Returns an error if compiling a source would not fit the transaction's read limit, or null.</summary>
-    /// <param name="lengthOperatorCount">The number of <c>#</c>, each of which becomes several instructions.</param>
-    public static string? CheckSize(Transaction txn, int sourceBytes, int lengthOperatorCount)
+    /// <param name="operatorCount">The number of <c>#</c> and <c>%</c>, which become several instructions each.</param>
+    public static string? CheckSize(Transaction txn, int sourceBytes, int operatorCount)
     {
-        var bytes = ((long)sourceBytes * MemoryPerSourceByte) + ((long)lengthOperatorCount * MemoryPerLengthOperator);
+        var bytes = ((long)sourceBytes * MemoryPerSourceByte) + ((long)operatorCount * MemoryPerOperator);
         var maxBytes = txn.Budget.RemainingReadBytes;
         return sourceBytes > MaxShortSourceBytes && bytes > maxBytes
             ? $"{CommandException.DescribeLimit("the script is too long to compile", bytes, maxBytes)}, "
@@ -43,13 +50,8 @@ internal static class LuaCompiler
     /// <param name="chunkName">The name that error messages use for the source.</param>
     /// <exception cref="LuaCompileException">The source has a syntax error or is too large.</exception>
     /// <exception cref="ScriptLimitException">The compilation takes too long.</exception>
-    public static Prototype Compile(string source, string chunkName = "@user_script")
+    public static Prototype Compile(string source, string chunkName = ScriptChunkName)
     {
-        if ((long)source.AsSpan().Count("::") * source.Length > MaxLabelDelimitersTimesBytes)
-        {
-            throw new ScriptLimitException("ERR the script has too many '::' for its size. Nothing was changed.");
-        }
-
         using var timeout = source.Length > MaxShortSourceBytes ? new CancellationTokenSource(CompileTimeout) : null;
         return Compile(source, chunkName, timeout?.Token ?? CancellationToken.None);
     }
@@ -57,14 +59,22 @@ internal static class LuaCompiler
     /// <inheritdoc cref="Compile(string, string)"/>
     public static Prototype Compile(string source, string chunkName, CancellationToken timeout)
     {
+        var parsed = Parse(SourceTranslator.Translate(source), chunkName, timeout);
+        CheckLimits(parsed);
+        var chunk = BytecodeRewriter.Rewrite(parsed);
+        BytecodeVerifier.Verify(chunk);
+        return chunk;
+    }
+
+    private static Prototype Parse(char[] text, string chunkName, CancellationToken timeout)
+    {
         // The parser has no hook, but it reads the text in place. Overwriting the text makes it fail at its next token.
-        var text = source.ToCharArray();
         using var registration = timeout.Register(() => Array.Fill(text, '@'));
         try
         {
             var code = LuaState.Create().Load(text, chunkName).Proto;
-            timeout.ThrowIfCancellationRequested(); // Only a comment may have been overwritten, or made longer.
-            return BytecodeRewriter.Rewrite(code);
+            timeout.ThrowIfCancellationRequested(); // Only a string may have been overwritten.
+            return code;
         }
         catch (Exception) when (timeout.IsCancellationRequested)
         {
@@ -72,12 +82,41 @@ internal static class LuaCompiler
                 $"ERR script exceeded the time limit of {CompileTimeout.TotalSeconds} s while compiling. "
                 + "Nothing was changed.");
         }
+        catch (Exception e) when (e is NullReferenceException or ArgumentException or IndexOutOfRangeException)
+        {
+            // The parser can fail while it describes a syntax error.
+            throw CompileError.Create(line: 1, "syntax error in this line or a later one");
+        }
     }
 
-    /// <summary>
-    /// Returns the message for a compile error. Lua-CSharp prints some tokens as internal non-ASCII characters, and
-    /// such a message is replaced with a generic one.
-    /// </summary>
-    public static string FormatError(LuaCompileException e) =>
-        e.Message.All(char.IsAscii) ? e.Message : $"{e.ChunkName}:{e.Position.Line}: syntax error near {e.NearToken}";
+    private static void CheckLimits(Prototype function)
+    {
+        var line = function.LineDefined;
+        if (function.MaxStackSize > MaxRegisters)
+        {
+            var pc = Array.FindIndex(function.Code.ToArray(), static instruction => instruction.A >= MaxRegisters);
+            throw CompileError.Create(pc < 0 ? line : function.LineInfo[pc], "function or expression too complex");
+        }
+
+        // Lua 5.1 needs no upvalue for the globals.
+        if (function.UpValues.ToArray().Count(static upValue => upValue.Name != CallSite.GlobalsName) > MaxUpValues)
+        {
+            throw CompileError.Create(line, $"function at line {line} has more than {MaxUpValues} upvalues");
+        }
+
+        if (function.LocalVariables.Length > MaxDeclaredLocals)
+        {
+            throw CompileError.Create(line, "too many local variables");
+        }
+
+        if (Math.Max(function.Constants.Length, function.ChildPrototypes.Length) > MaxConstantsOrFunctions)
+        {
+            throw CompileError.Create(line, "constant table overflow");
+        }
+
+        foreach (var child in function.ChildPrototypes)
+        {
+            CheckLimits(child);
+        }
+    }
 }

@@ -5,11 +5,20 @@ namespace KvStore.Scripting;
 /// <summary>The operators that <see cref="BytecodeRewriter"/> puts in the place of Lua-CSharp's own.</summary>
 internal static class LuaOperators
 {
-    /// <summary>Implements <c>a .. b .. c</c>.</summary>
-    public static readonly LuaFunction ConcatOperator = LuaFactory.CreateFunction("concat", Concat);
+    /// <summary>Implements <c>a .. b .. c</c>. The instruction has no length limit, and other number formats.</summary>
+    public static readonly LuaFunction ConcatOperator = new OperatorFunction("concat", Concat);
 
-    /// <summary>Implements <c>#a</c>.</summary>
-    public static readonly LuaFunction LengthOperator = LuaFactory.CreateFunction("length", Length);
+    /// <summary>Implements <c>#a</c>. The instruction scans the table.</summary>
+    public static readonly LuaFunction LengthOperator = new OperatorFunction("length", Length);
+
+    /// <summary>Implements <c>a % b</c> as Lua 5.1 defines it. The instruction rounds differently.</summary>
+    public static readonly LuaFunction ModuloOperator = new OperatorFunction("modulo", Modulo);
+
+    /// <summary>
+    /// Implements <c>...</c>. Its argument is how many leading values are named parameters. The instruction does not
+    /// lower the top of the stack to its last value, from which the next instruction counts the values.
+    /// </summary>
+    public static readonly LuaFunction VarArgOperator = new OperatorFunction("vararg", ReadVarArgs);
 
     /// <summary>
     /// Returns a table's length in O(log n). As in Lua, that is an index whose item is followed by nil; a table with
@@ -53,12 +62,6 @@ internal static class LuaOperators
 
         return low;
     }
-
-    /// <summary>Returns a table's metamethod, or null if the value is not a table or does not have it.</summary>
-    public static LuaValue? FindMetamethod(LuaValue value, string name) =>
-        value.TryRead<LuaTable>(out var table) && table.Metatable?[name] is { Type: not LuaValueType.Nil } found
-            ? found
-            : (LuaValue?)null;
 
     private static int CountLeadingItems(LuaTable table)
     {
@@ -104,9 +107,9 @@ internal static class LuaOperators
             }
             else
             {
-                var culprit = LuaConvert.AsString(left) is null ? left : right;
-                var metamethod = FindMetamethod(left, "__concat") ?? FindMetamethod(right, "__concat")
-                    ?? throw call.Error($"attempt to concatenate a {culprit.TypeToString()} value");
+                var isLeftInvalid = LuaConvert.AsString(left) is null;
+                var metamethod = Metatables.Find(left, "__concat") ?? Metatables.Find(right, "__concat")
+                    ?? throw call.TypeError("concatenate", isLeftInvalid ? left : right, isLeftInvalid ? i : i + 1);
                 right = call.Invoke(metamethod, left, right).FirstOrDefault();
             }
         }
@@ -124,6 +127,22 @@ internal static class LuaOperators
 
         return value.Type == LuaValueType.String
             ? call.Return(value.Read<string>().Length)
-            : throw call.Error($"attempt to get length of a {value.TypeToString()} value");
+            : throw call.TypeError("get length of", value, operand: 0);
+    }
+
+    private static int Modulo(LuaCall call) => call.Return(
+        call.Arguments is [{ Type: LuaValueType.Number } dividend, { Type: LuaValueType.Number } divisor]
+            ? Modulo(dividend.Read<double>(), divisor.Read<double>())
+            : Metatables.Calculate(call, "__mod", Modulo));
+
+    private static double Modulo(double dividend, double divisor) =>
+        dividend - (Math.Floor(dividend / divisor) * divisor);
+
+    // The arguments that follow the declared parameters are just below the function's frame.
+    private static int ReadVarArgs(LuaCall call)
+    {
+        var frame = call.State.GetCallStackFrames()[^2];
+        var count = Math.Max(frame.VariableArgumentCount - (int)call[0].Read<double>(), 0);
+        return call.Return(call.State.Stack.AsSpan().Slice(frame.Base - count, count));
     }
 }

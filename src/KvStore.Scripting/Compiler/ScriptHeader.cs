@@ -38,7 +38,7 @@ internal static class ScriptHeader
 
         var words = SplitShebang(source);
         CommandException.ThrowIf(
-            words is not ["lua", ..], $"ERR Unexpected engine in script shebang: {words.FirstOrDefault()}");
+            words is not ["lua", ..], $"ERR Unexpected engine in script shebang: #!{words.FirstOrDefault()}");
         var unknownOption = FindOptionOtherThan(Option, words);
         CommandException.ThrowIf(unknownOption is not null, $"ERR Unknown lua shebang option: {unknownOption}");
 

@@ -1,7 +1,5 @@
-using KvStore.Resp;
 using Lua;
 using Lua.Runtime;
-using Lua.Standard;
 
 namespace KvStore.Scripting;
 
@@ -12,29 +10,21 @@ internal static class BaseLibrary
     public const int MaxResults = 7_999;
 
     private const int StepsPerError = 10;
+    private const int MaxHandlerAttempts = 200;
+    private const int MaxChunkNameLength = 256; // The default name is the whole source, which need not stay in memory.
 
-    private static readonly LuaFunction PairsIterator = GetBuiltIn("next");
+    private static readonly LuaFunction PairsIterator = LuaFactory.CreateFunction("next", Next);
     private static readonly LuaFunction IpairsIterator = LuaFactory.CreateFunction("ipairs", NextArrayItem);
+
+    private static readonly LuaTable Strings = LuaFactory.CreateLibrary(StringLibrary.Members);
+    private static readonly LuaTable StringMetatable = LuaFactory.CreateLibrary([("__index", Strings)]);
 
     /// <summary>The globals that all scripts share. Reading an undefined global is an error, as in Redis.</summary>
     public static readonly LuaTable Globals = CreateGlobals();
 
-    /// <summary>Returns the value that an error was raised with. A string includes the error's position.</summary>
-    public static LuaValue GetErrorValue(LuaRuntimeException e)
-    {
-        const string Prefix = "Lua-CSharp: ";
-        if (e.InnerException is { } inner)
-        {
-            return inner.Message;
-        }
-
-        if (e.ErrorObject.Type != LuaValueType.String)
-        {
-            return e.ErrorObject;
-        }
-
-        return e.Message.StartsWith(Prefix, StringComparison.Ordinal) ? e.Message[Prefix.Length..] : e.Message;
-    }
+    /// <summary>Returns what <c>tostring</c> does for a value without a metatable.</summary>
+    public static string ToPlainString(LuaValue value) =>
+        value == CjsonLibrary.Null ? "userdata: (nil)" : LuaConvert.AsString(value) ?? value.ToString();
 
     private static LuaTable CreateGlobals()
     {
@@ -42,30 +32,31 @@ internal static class BaseLibrary
             ("assert", Assert),
             ("collectgarbage", static call => call.Return(0)),
             ("error", RaiseError),
+            ("gcinfo", static call => call.Return(0)),
             ("getmetatable", GetMetatable),
             ("ipairs", static call => call.Return(IpairsIterator, call.GetTable(0), 0)),
             ("load", Load),
-            ("loadstring", Load),
+            ("loadstring", static call => Compile(call, call.GetString(0), call.GetString(1, call.GetString(0)))),
             ("pairs", static call => call.Return(PairsIterator, call.GetTable(0), LuaValue.Nil)),
-            ("pcall", static call => ProtectedCall(call, LuaValue.Nil, call.Arguments[Math.Min(call.Count, 1)..])),
+            ("pcall", ProtectedCall),
+            ("rawequal", static call => call.Return(call.GetAny(0) == call.GetAny(1))),
             ("rawget", RawGet),
             ("rawset", RawSet),
             ("select", Select),
             ("setmetatable", SetMetatable),
             ("tonumber", ToNumber),
-            ("tostring", static call => call.ReturnString(ToDisplayString(call, call.GetAny(0)))),
+            ("tostring", ToDisplayString),
+            ("type", static call => call.Return(LuaConvert.GetTypeName(call.GetAny(0)))),
             ("unpack", Unpack),
-            ("xpcall", static call => ProtectedCall(call, errorHandler: call.GetAny(1), arguments: [])));
+            ("xpcall", CallWithErrorHandler));
         var redis = LuaFactory.CreateLibrary(RedisLibrary.Members);
 
         var globals = LuaFactory.CreateTable(
         [
             ("next", PairsIterator),
-            ("rawequal", GetBuiltIn("rawequal")),
-            ("type", GetBuiltIn("type")),
             .. functions,
             ("_VERSION", "Lua 5.1"),
-            ("string", LuaFactory.CreateLibrary(StringLibrary.Members)),
+            ("string", Strings),
             ("table", LuaFactory.CreateLibrary(TableLibrary.Members)),
             ("math", LuaFactory.CreateLibrary(MathLibrary.Members)),
             ("os", LuaFactory.CreateLibrary([.. LuaFactory.CreateFunctions(("clock", Clock))])),
@@ -80,60 +71,58 @@ internal static class BaseLibrary
         return globals;
     }
 
-    // A few of Lua-CSharp's functions are bounded and match Lua 5.1, so they are used as they are.
-    private static LuaFunction GetBuiltIn(string name) =>
-        BasicLibrary.Instance.Functions.Single(function => function.Name == name);
-
     // As in C, this is the processor time of the whole process, in seconds.
     private static int Clock(LuaCall call) => call.Return(Environment.CpuUsage.TotalTime.TotalSeconds);
 
     private static int RejectUndefinedGlobal(LuaCall call) =>
-        throw call.Error($"Script attempted to access nonexistent global variable '{call[1]}'");
+        throw call.Error($"Script attempted to access nonexistent global variable '{ToPlainString(call[1])}'");
+
+    private static int Next(LuaCall call) => call.GetTable(0).TryGetNext(call[1], out var pair)
+        ? call.Return(pair.Key, pair.Value)
+        : call.Return(LuaValue.Nil);
 
     private static int NextArrayItem(LuaCall call)
     {
-        var table = call.GetTable(0);
-        var index = call.GetNumber(1) + 1;
-        return table.TryGetValue(index, out var item) ? call.Return(index, item) : call.Return(LuaValue.Nil);
+        var index = call.GetWrappedInt32(1) + 1;
+        return call.GetTable(0).TryGetValue(index, out var item) ? call.Return(index, item) : call.Return();
     }
 
-    private static string ToDisplayString(LuaCall call, LuaValue value)
-    {
-        if (value.TryRead<LuaTable>(out var table)
-            && table.Metatable?["__tostring"] is { Type: not LuaValueType.Nil } metamethod)
-        {
-            return call.Invoke(metamethod, value) is [{ Type: LuaValueType.String } text, ..]
-                ? text.Read<string>()
-                : throw call.Error("'tostring' must return a string to 'print'");
-        }
-
-        return value == CjsonLibrary.Null ? "userdata: (nil)" : LuaConvert.AsString(value) ?? value.ToString();
-    }
+    private static int ToDisplayString(LuaCall call) => Metatables.Find(call.GetAny(0), "__tostring") is { } metamethod
+        ? call.Return(call.Invoke(metamethod, call[0]).FirstOrDefault())
+        : call.ReturnString(ToPlainString(call[0]));
 
     private static int Assert(LuaCall call) => call.GetAny(0).ToBoolean()
         ? call.Return(call.Arguments)
         : throw call.Error(call.GetString(1, "assertion failed!"));
 
-    private static int RaiseError(LuaCall call) =>
-        throw new LuaRuntimeException(call.State, call[0], level: call.GetInt32(1, 1));
+    private static int RaiseError(LuaCall call)
+    {
+        var level = call.GetWrappedInt32(1, 1);
+        if (level <= 0 || LuaConvert.AsString(call[0]) is not { } message)
+        {
+            throw call.Raise(call[0]);
+        }
+
+        call.ChargeString(message.Length);
+        throw call.Error(message, level);
+    }
 
     private static int GetMetatable(LuaCall call)
     {
-        if (!call.GetAny(0).TryRead<LuaTable>(out var table) || table.Metatable is not { } metatable)
-        {
-            return call.Return(LuaValue.Nil);
-        }
-
-        return call.Return(metatable.TryGetValue("__metatable", out var substitute) ? substitute : metatable);
+        var metatable = call.GetAny(0).Type == LuaValueType.String ? StringMetatable : Metatables.Get(call[0]);
+        return call.Return(metatable is null ? LuaValue.Nil : Metatables.Find(call[0], "__metatable") ?? metatable);
     }
 
     private static int SetMetatable(LuaCall call)
     {
         var table = call.GetWritableTable(0);
-        var metatable = call.GetAny(1).Type == LuaValueType.Nil ? null : call.GetTable(1);
-        call.ThrowIf(
-            table.Metatable?["__metatable"] is { Type: not LuaValueType.Nil }, "cannot change a protected metatable");
-        table.Metatable = metatable;
+        if (call.Count < 2 || call[1].Type is not (LuaValueType.Nil or LuaValueType.Table))
+        {
+            throw call.ArgumentError(1, "nil or table expected");
+        }
+
+        call.ThrowIf(Metatables.Find(table, "__metatable") is not null, "cannot change a protected metatable");
+        table.Metatable = call.IsNil(1) ? null : call.Context.GetAdapter(call.GetTable(1));
         return call.Return(call[0]);
     }
 
@@ -143,76 +132,137 @@ internal static class BaseLibrary
     private static int RawSet(LuaCall call)
     {
         var table = call.GetWritableTable(0);
-        table[call[1]] = call.GetAny(2);
+        call.SetField(table, call.GetAny(1), call.GetAny(2));
         return call.Return(call[0]);
     }
 
     private static int Select(LuaCall call)
     {
-        if (LuaConvert.AsString(call[0]) == "#")
+        if (call[0].TryRead<string>(out var text) && text.StartsWith('#'))
         {
             return call.Return(call.Count - 1);
         }
 
-        var index = call.GetInt32(0);
+        var index = call.GetWrappedInt32(0);
         var first = index < 0 ? call.Count + index : index;
-        call.ThrowIf(first < 1, "bad argument #1 to 'select' (index out of range)");
-        return call.Return(call.Arguments[Math.Min(first, call.Count)..]);
+        return first >= 1
+            ? call.Return(call.Arguments[Math.Min(first, call.Count)..])
+            : throw call.ArgumentError(0, "index out of range");
     }
 
+    // The function returns the source in pieces, and then nil or an empty string.
     private static int Load(LuaCall call)
     {
-        var source = call.GetString(0);
-        if (LuaCompiler.CheckSize(call.Context.Transaction, source.Length, source.AsSpan().Count('#')) is { } error)
+        var chunkName = call.GetString(1, "=(load)");
+        var reader = call.GetFunction(0);
+        var source = new StringBuilder();
+        using var root = call.Context.Hold(source);
+        try
+        {
+            while (call.Invoke(reader) is [{ Type: not LuaValueType.Nil } piece, ..] && piece != "")
+            {
+                source.Append(LuaConvert.AsString(piece) ?? throw call.Error("reader function must return a string"));
+                call.CheckStringLength(source.Length);
+            }
+        }
+        catch (LuaError e)
+        {
+            call.Context.Charge(StepsPerError);
+            return call.Return(LuaValue.Nil, e.ErrorObject);
+        }
+
+        return Compile(call, source.ToString(), chunkName);
+    }
+
+    private static int Compile(LuaCall call, string source, string chunkName)
+    {
+        var context = call.Context;
+        if (LuaCompiler.CheckSize(context.Transaction, source.Length, source.AsSpan().CountAny("#%")) is { } error)
         {
             return call.Return(LuaValue.Nil, error);
         }
 
-        LuaCompiler.Charge(call.Context.Transaction, source.Length);
-        call.Context.Charge(0);
+        LuaCompiler.Charge(context.Transaction, source.Length);
+        context.Charge(0);
+        context.DeclareString(source.Length);
+        chunkName = chunkName[..Math.Min(chunkName.Length, MaxChunkNameLength)];
         try
         {
-            return call.Return(new LuaClosure(call.State, LuaCompiler.Compile(source), call.Context.Globals));
+            return call.Return(new LuaClosure(call.State, LuaCompiler.Compile(source, chunkName), context.Globals));
         }
         catch (LuaCompileException e)
         {
-            return call.Return(LuaValue.Nil, LuaCompiler.FormatError(e));
+            return call.Return(LuaValue.Nil, CompileError.Format(e, chunkName));
         }
     }
 
-    /// <summary>Implements <c>pcall</c>, for which the handler is nil, and <c>xpcall</c>.</summary>
-    private static int ProtectedCall(LuaCall call, LuaValue errorHandler, ReadOnlySpan<LuaValue> arguments)
+    private static int ProtectedCall(LuaCall call)
+    {
+        if (TryInvoke(call, call.GetAny(0), call.Arguments[1..], out var error) is { } results)
+        {
+            return call.Return([true, .. results]);
+        }
+
+        if (!error.TryRead<LuaTable>(out var table))
+        {
+            return call.Return(false, error);
+        }
+
+        // Redis reduces the error table of a failed redis.call to its message, and adds that field to any other table.
+        var message = table["err"];
+        return LuaConvert.AsString(message) is null ? call.Return(false, error, message) : call.Return(false, message);
+    }
+
+    private static int CallWithErrorHandler(LuaCall call)
+    {
+        var handler = call.GetAny(1);
+        if (TryInvoke(call, call[0], [], out var error) is { } results)
+        {
+            return call.Return([true, .. results]);
+        }
+
+        // The handler also handles its own errors.
+        for (var attempt = 0; attempt < MaxHandlerAttempts && handler.Type == LuaValueType.Function; attempt++)
+        {
+            if (TryInvoke(call, handler, [error], out error) is { } handled)
+            {
+                return call.Return(false, handled.FirstOrDefault());
+            }
+        }
+
+        return call.Return(false, "error in error handling");
+    }
+
+    // Returns null if the function has raised an error.
+    private static LuaValue[]? TryInvoke(
+        LuaCall call, LuaValue function, ReadOnlySpan<LuaValue> arguments, out LuaValue error)
     {
         try
         {
-            return call.Return([true, .. call.Invoke(call[0], arguments)]);
+            error = LuaValue.Nil;
+            return call.Invoke(function, arguments);
         }
-        catch (LuaRuntimeException e)
+        catch (LuaError e)
         {
             call.Context.Charge(StepsPerError);
-            var error = GetErrorValue(e);
-            if (errorHandler.Type != LuaValueType.Nil)
-            {
-                return call.Return([false, .. call.Invoke(errorHandler, error)]);
-            }
-
-            // As in Redis, pcall reduces the error table of a failed redis.call to its message.
-            if (error.TryRead<LuaTable>(out var table) && table["err"].TryRead<string>(out var message))
-            {
-                return call.Return(false, message);
-            }
-
-            return call.Return(false, error);
+            error = e.ErrorObject;
+            return null;
         }
     }
 
     private static int ToNumber(LuaCall call)
     {
-        call.GetAny(0);
-        var radix = call.GetInt32(1, 10);
-        call.ThrowIf(radix is < 2 or > 36, "bad argument #2 to 'tonumber' (base out of range)");
-        var number = radix == 10 ? call.AsNumber(0) : ParseUnsigned(call.ChargeScan(call.GetString(0)), radix);
-        return call.Return(number.HasValue ? number.Value : LuaValue.Nil);
+        var radix = call.GetWrappedInt32(1, 10);
+        if (radix == 10)
+        {
+            call.GetAny(0);
+            return call.Return(call.AsNumber(0) ?? LuaValue.Nil);
+        }
+
+        var text = call.ChargeScan(call.GetString(0));
+        return radix is >= 2 and <= 36
+            ? call.Return(ParseUnsigned(text, radix) ?? LuaValue.Nil)
+            : throw call.ArgumentError(1, "base out of range");
     }
 
     /// <summary>
@@ -221,7 +271,7 @@ internal static class BaseLibrary
     /// </summary>
     private static double? ParseUnsigned(string input, int radix)
     {
-        var text = input.Trim().ToLowerInvariant();
+        var text = LuaConvert.TrimNumber(input).ToString().ToLowerInvariant();
         var isNegative = text.StartsWith('-');
         if (text is ['-' or '+', ..])
         {
@@ -238,7 +288,7 @@ internal static class BaseLibrary
             return null;
         }
 
-        var magnitude = 0.0;
+        UInt128 magnitude = 0;
         foreach (var c in text)
         {
             var digit = c switch
@@ -252,24 +302,24 @@ internal static class BaseLibrary
                 return null;
             }
 
-            magnitude = (magnitude * radix) + digit;
+            magnitude = UInt128.Min((magnitude * (uint)radix) + (uint)digit, UInt128.One << 64);
         }
 
-        if (magnitude >= ulong.MaxValue)
+        if (magnitude > ulong.MaxValue)
         {
             return ulong.MaxValue;
         }
 
-        return isNegative ? 0UL - (ulong)magnitude : magnitude;
+        return isNegative ? 0UL - (ulong)magnitude : (ulong)magnitude;
     }
 
     private static int Unpack(LuaCall call)
     {
         var table = call.GetTable(0);
-        long first = call.GetTableIndex(1, 1);
-        long last = call.GetTableIndex(2, LuaOperators.GetLength(table));
+        long first = call.GetWrappedInt32(1, 1);
+        long last = call.GetWrappedInt32(2, LuaOperators.GetLength(table));
         var count = Math.Max(last - first + 1, 0);
-        call.ThrowIf(count > MaxResults, "too many results to unpack");
+        call.ThrowIf(count + call.Count - 1 > MaxResults, "too many results to unpack");
         return call.Return([.. Enumerable.Range(0, (int)count).Select(i => table[first + i])]);
     }
 }

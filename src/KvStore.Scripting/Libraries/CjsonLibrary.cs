@@ -86,7 +86,7 @@ internal static class CjsonLibrary
     {
         if (call.Count != 1)
         {
-            throw call.Error($"bad argument #1 to '{call.FunctionName}' (expected 1 argument)");
+            throw call.ArgumentError(0, "expected 1 argument");
         }
     }
 
@@ -140,7 +140,7 @@ internal static class CjsonLibrary
     {
         if (depth > call.Context.CjsonOptions.MaxEncodeDepth)
         {
-            throw call.Error($"Cannot serialise, excessive depth ({depth})");
+            throw call.Error($"Cannot serialise, excessive nesting ({depth})");
         }
 
         RuntimeHelpers.EnsureSufficientExecutionStack();
@@ -166,7 +166,7 @@ internal static class CjsonLibrary
     // The metatable can inherit the marker, as the read-only one of decoded arrays does.
     private static bool IsMarkedAsArray(LuaTable table)
     {
-        var source = table.Metatable;
+        var source = Metatables.Get(table);
         for (var depth = 0; source is not null && depth < MaxIndexChain; depth++)
         {
             if (source[ArrayMarker] is { Type: not LuaValueType.Nil } marker)
@@ -174,7 +174,8 @@ internal static class CjsonLibrary
                 return marker.ToBoolean();
             }
 
-            source = source.Metatable?["__index"] is { Type: LuaValueType.Table } next ? next.Read<LuaTable>() : null;
+            var next = Metatables.Find(source, "__index");
+            source = next?.Type == LuaValueType.Table ? next.Value.Read<LuaTable>() : null;
         }
 
         return false;
@@ -277,6 +278,7 @@ internal static class CjsonLibrary
 
     private static LuaTable DecodeArray(ScriptContext context, ref Utf8JsonReader reader)
     {
+        RuntimeHelpers.EnsureSufficientExecutionStack();
         var array = new LuaTable(0, 0) { Metatable = context.CjsonOptions.MarkDecodedArrays ? ArrayMetatable : null };
         for (var i = 1; reader.Read() && reader.TokenType != JsonTokenType.EndArray; i++)
         {
@@ -289,6 +291,7 @@ internal static class CjsonLibrary
 
     private static LuaTable DecodeObject(ScriptContext context, ref Utf8JsonReader reader)
     {
+        RuntimeHelpers.EnsureSufficientExecutionStack();
         var table = new LuaTable(0, 4);
         while (reader.Read() && reader.TokenType != JsonTokenType.EndObject)
         {
@@ -301,15 +304,48 @@ internal static class CjsonLibrary
         return table;
     }
 
-    // GetString would decode UTF-8, but a Lua string holds the raw bytes.
+    // The reader's own methods would insist on UTF-8, but a Lua string holds any bytes.
     private static string DecodeString(ref Utf8JsonReader reader)
     {
+        var rest = reader.ValueSpan;
         if (!reader.ValueIsEscaped)
         {
-            return Encoding.Latin1.GetString(reader.ValueSpan);
+            return Encoding.Latin1.GetString(rest);
         }
 
-        var bytes = new byte[reader.ValueSpan.Length];
-        return Encoding.Latin1.GetString(bytes.AsSpan(0, reader.CopyString(bytes)));
+        var bytes = new ArrayBufferWriter<byte>(rest.Length);
+        while (rest.IndexOf((byte)'\\') is >= 0 and var start)
+        {
+            bytes.Write(rest[..start]);
+            rest = rest[start..];
+            var character = ReadEscape(ref rest);
+            if (!Rune.TryCreate(character, out var rune)
+                && !(rest.StartsWith("\\u"u8) && Rune.TryCreate(character, ReadEscape(ref rest), out rune)))
+            {
+                throw new FormatException("A surrogate is not part of a pair.");
+            }
+
+            bytes.Advance(rune.EncodeToUtf8(bytes.GetSpan(rune.Utf8SequenceLength)));
+        }
+
+        bytes.Write(rest);
+        return Encoding.Latin1.GetString(bytes.WrittenSpan);
+    }
+
+    // The reader has checked the form of the escape.
+    private static char ReadEscape(ref ReadOnlySpan<byte> text)
+    {
+        var escape = text[..(text[1] == 'u' ? 6 : 2)];
+        text = text[escape.Length..];
+        return (char)escape[1] switch
+        {
+            'u' => (char)ushort.Parse(escape[2..], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture),
+            'b' => '\b',
+            'f' => '\f',
+            'n' => '\n',
+            'r' => '\r',
+            't' => '\t',
+            var literal => literal,
+        };
     }
 }

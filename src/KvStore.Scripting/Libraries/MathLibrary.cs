@@ -9,6 +9,12 @@ internal static class MathLibrary
 {
     private const double RadiansPerDegree = Math.PI / 180;
 
+    // Redis generates numbers as POSIX's lrand48 does, with a linear congruence of 48 bits.
+    private const long RandomMultiplier = 0x5DEECE66D;
+    private const long RandomIncrement = 0xB;
+    private const long RandomMask = (1L << 48) - 1;
+    private const long SeedLowBits = 0x330E;
+
     public static readonly (LuaValue Name, LuaValue Value)[] Members =
     [
         ("pi", Math.PI),
@@ -27,7 +33,7 @@ internal static class MathLibrary
             ("floor", Unary(Math.Floor)),
             ("fmod", Binary(static (x, y) => x % y)),
             ("frexp", Frexp),
-            ("ldexp", static call => call.Return(Math.ScaleB(call.GetNumber(0), unchecked((int)call.GetInt64(1))))),
+            ("ldexp", Binary(static (x, exponent) => Math.ScaleB(x, unchecked((int)LuaConvert.ToInt64(exponent))))),
             ("log", Unary(Math.Log)),
             ("log10", Unary(Math.Log10)),
             ("max", static call => SelectExtreme(call, static (number, best) => number > best)),
@@ -48,8 +54,12 @@ internal static class MathLibrary
     private static HostFunction Unary(Func<double, double> function) =>
         call => call.Return(function(call.GetNumber(0)));
 
-    private static HostFunction Binary(Func<double, double, double> function) =>
-        call => call.Return(function(call.GetNumber(0), call.GetNumber(1)));
+    // If both arguments are invalid, Redis reports the second.
+    private static HostFunction Binary(Func<double, double, double> function) => call =>
+    {
+        var second = call.GetNumber(1);
+        return call.Return(function(call.GetNumber(0), second));
+    };
 
     private static int Frexp(LuaCall call)
     {
@@ -84,26 +94,26 @@ internal static class MathLibrary
 
     private static int SetRandomSeed(LuaCall call)
     {
-        call.Context.Random = new Random((int)(long)call.GetNumber(0));
+        call.Context.RandomState = ((long)call.GetWrappedInt32(0) << 16) | SeedLowBits;
         return call.Return();
     }
 
     private static int NextRandom(LuaCall call)
     {
-        var random = call.Context.Random ?? Random.Shared;
+        var context = call.Context;
+        var state = context.RandomState ?? Random.Shared.NextInt64();
+        context.RandomState = state = ((state * RandomMultiplier) + RandomIncrement) & RandomMask;
+        var fraction = (double)((state >> 17) % int.MaxValue) / int.MaxValue;
         if (call.Count == 0)
         {
-            return call.Return(random.NextDouble());
+            return call.Return(fraction);
         }
 
-        var min = call.Count == 1 ? 1 : (long)call.GetNumber(0);
-        var max = (long)call.GetNumber(call.Count == 1 ? 0 : 1);
-        if (min > max)
-        {
-            throw call.Error($"bad argument #{call.Count} to 'random' (interval is empty)");
-        }
-
-        var exclusiveMax = max == long.MaxValue ? max : max + 1;
-        return call.Return(random.NextInt64(min, exclusiveMax));
+        call.ThrowIf(call.Count > 2, "wrong number of arguments");
+        var min = call.Count == 1 ? 1 : call.GetWrappedInt32(0);
+        var max = call.GetWrappedInt32(call.Count - 1);
+        return min <= max
+            ? call.Return(Math.Floor(fraction * unchecked(max - min + 1)) + min)
+            : throw call.ArgumentError(call.Count - 1, "interval is empty");
     }
 }

@@ -259,7 +259,7 @@ internal static class MessagePackLibrary
             for (var i = 1UL; i <= count; i++)
             {
                 var key = isMap ? ReadValue() : i;
-                table[key] = ReadValue();
+                call.SetField(table, key, ReadValue());
             }
 
             return table;

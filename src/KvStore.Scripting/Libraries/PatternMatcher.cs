@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Lua;
 
 namespace KvStore.Scripting;
@@ -12,7 +13,7 @@ namespace KvStore.Scripting;
 internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
 {
     private const int MaxCaptures = 32;
-    private const int MaxDepth = 200;
+    private const int MaxUncheckedDepth = 50;
     private const int NanosecondsPerOperation = 5;
     private const int ComparedCharactersPerOperation = 32;
     private const int NoMatch = -1;
@@ -102,7 +103,8 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
     {
         CountOperation();
         _depth++;
-        call.ThrowIf(_depth > MaxDepth, "pattern too complex");
+        call.ThrowIf(
+            _depth > MaxUncheckedDepth && !RuntimeHelpers.TryEnsureSufficientExecutionStack(), "pattern too complex");
         var end = MatchSequence(textPos, patternPos);
         _depth--;
         return end;

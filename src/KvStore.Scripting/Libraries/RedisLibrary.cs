@@ -9,8 +9,7 @@ namespace KvStore.Scripting;
 /// <summary>The <c>redis</c> library, through which scripts run commands and libraries register functions.</summary>
 internal static class RedisLibrary
 {
-    // As in Redis, a number that is passed to a command is formatted with "%.17g", which loses no precision.
-    private const int ArgumentPrecision = 17;
+    private const string BadReplyArguments = "ERR wrong number or type of arguments";
 
     public static readonly (LuaValue Name, LuaValue Value)[] Members =
     [
@@ -30,7 +29,7 @@ internal static class RedisLibrary
             ("pcall", static call => ExecuteCommand(call, raisesErrors: false)),
             ("acl_check_cmd", AclCheckCommand),
             ("error_reply", ErrorReply),
-            ("status_reply", static call => call.Return(ReplyConverter.CreateTaggedTable("ok", call.GetString(0)))),
+            ("status_reply", StatusReply),
             ("register_function", RegisterFunction),
             ("sha1hex", Sha1Hex),
             ("log", Log),
@@ -68,7 +67,7 @@ internal static class RedisLibrary
         var result = ReplyConverter.ToLua(context, reply);
         if (reply.Kind == ReplyKind.Error && raisesErrors)
         {
-            throw new LuaRuntimeException(call.State, result);
+            throw call.Raise(result);
         }
 
         return call.Return(result);
@@ -88,7 +87,7 @@ internal static class RedisLibrary
         }
         catch (CommandException e)
         {
-            throw new LuaRuntimeException(call.State, ReplyConverter.ToLua(call.Context, e.Reply));
+            throw call.Raise(ReplyConverter.ToLua(call.Context, e.Reply));
         }
     }
 
@@ -98,7 +97,7 @@ internal static class RedisLibrary
     {
         var arguments = call.Arguments;
         var ranges = call.Context.GetArgumentRanges(arguments.Length);
-        Span<byte> digits = stackalloc byte[NumberFormat.MaxGeneralBytes];
+        Span<byte> digits = stackalloc byte[Score.MaxTextBytes];
         var length = 0L;
         for (var i = 0; i < arguments.Length; i++)
         {
@@ -108,7 +107,7 @@ internal static class RedisLibrary
             }
 
             ranges[i] = ((int)length, LuaConvert.IsNumber(arguments[i], out var number)
-                ? NumberFormat.WriteGeneral(number, ArgumentPrecision, digits)
+                ? WriteNumber(number, digits)
                 : arguments[i].Read<string>().Length);
             length += ranges[i].Length;
         }
@@ -124,7 +123,7 @@ internal static class RedisLibrary
         {
             var destination = buffer.AsSpan(ranges[i].Start);
             _ = LuaConvert.IsNumber(arguments[i], out var number)
-                ? NumberFormat.WriteGeneral(number, ArgumentPrecision, destination)
+                ? WriteNumber(number, destination)
                 : Encoding.Latin1.GetBytes(arguments[i].Read<string>(), destination);
         }
 
@@ -132,19 +131,25 @@ internal static class RedisLibrary
         return new Arguments(buffer, ranges, arguments.Length);
     }
 
+    // A number is passed like a score, except that NaN shows its sign.
+    private static int WriteNumber(double number, Span<byte> destination) =>
+        double.IsNaN(number) && double.IsNegative(number)
+            ? Encoding.ASCII.GetBytes("-nan", destination)
+            : Score.Format(number, destination);
+
+    private static int StatusReply(LuaCall call) => call.Arguments is [{ Type: LuaValueType.String } status]
+        ? call.Return(ReplyConverter.CreateTaggedTable("ok", status))
+        : call.Return(ReplyConverter.CreateTaggedTable("err", BadReplyArguments));
+
     private static int ErrorReply(LuaCall call)
     {
-        var message = call.GetString(0);
-        if (message.StartsWith('-'))
-        {
-            message = message[1..];
-        }
-        else if (!message.Contains(' ', StringComparison.Ordinal))
-        {
-            // The first word of an error is its code, so a one-word message gets the generic code.
-            message = $"ERR {message}";
-        }
+        var message = call.Arguments is [{ Type: LuaValueType.String }] ? call.GetString(0) : BadReplyArguments;
+        call.ChargeCopy(message.Length);
+        message = message.StartsWith('-') ? message[1..] : message;
 
+        // The first word of an error is its code, so a one-word message gets the generic code.
+        var hasCode = message.Contains(' ', StringComparison.Ordinal);
+        message = hasCode ? message.TrimEnd('\r', '\n') : $"ERR {message.Trim('\r', '\n')}";
         return call.Return(ReplyConverter.CreateTaggedTable("err", message));
     }
 
@@ -213,7 +218,7 @@ internal static class RedisLibrary
 
         if (function.Callback.Type != LuaValueType.Function)
         {
-            return "redis.register_function must get a callback argument";
+            return "callback argument given to redis.register_function must be a function";
         }
 
         return function.Flags.Except(ScriptHeader.KnownFlags).Any() ? "unknown flag given" : null;

@@ -30,6 +30,10 @@ internal static class StringFormatter
             else
             {
                 context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
+                if (argumentIndex >= call.Count)
+                {
+                    throw call.ArgumentError(argumentIndex, "no value");
+                }
 
                 // If the format ends before a conversion character, NUL takes its place and is rejected as invalid.
                 var rest = format.AsSpan(i + 1);
@@ -37,7 +41,7 @@ internal static class StringFormatter
                 var specifier = modifierLength < 0
                     ? ParseSpecifier(call, modifiers: "", '\0')
                     : ParseSpecifier(call, rest[..modifierLength].ToString(), rest[modifierLength]);
-                result.Append(Pad(FormatArgument(call, argumentIndex, specifier), specifier));
+                result.Append(FormatArgument(call, argumentIndex, specifier));
                 argumentIndex++;
                 i += modifierLength + 1;
             }
@@ -66,33 +70,63 @@ internal static class StringFormatter
             digits.Length == 0 ? 0 : int.Parse(digits, CultureInfo.InvariantCulture);
     }
 
-    private static string FormatArgument(LuaCall call, int index, Specifier specifier)
+    private static string FormatArgument(LuaCall call, int index, Specifier specifier) => specifier.Conversion switch
     {
-        var culture = CultureInfo.InvariantCulture;
+        'd' or 'i' or 'u' or 'o' or 'x' or 'X' => FormatInteger(call.GetNumber(index), specifier),
+        'f' or 'e' or 'E' or 'g' or 'G' => FormatFloat(call.GetNumber(index), specifier),
+        'c' => Pad($"{(char)(byte)call.GetWrappedInt32(index)}", specifier),
+        's' => Pad(Truncate(call.GetString(index), specifier.Precision), specifier),
+        'q' => Quote(call.Context, call.GetString(index)),
+        _ => throw call.Error($"invalid option '%{specifier.Conversion}' to 'format'"),
+    };
+
+    private static string FormatInteger(double number, Specifier specifier)
+    {
         var conversion = specifier.Conversion;
-        var precision = specifier.Precision;
-        var floatPrecision = precision ?? DefaultFloatPrecision;
-        return conversion switch
+        var isSigned = conversion is 'd' or 'i';
+        var bits = isSigned ? LuaConvert.ToInt64(number) : (long)LuaConvert.ToUInt64(number);
+        var digits = conversion switch
         {
-            'd' or 'i' => call.GetInt64(index).ToString($"D{precision}", culture),
-            'u' => ((ulong)call.GetInt64(index)).ToString($"D{precision}", culture),
-            'o' => Convert.ToString(call.GetInt64(index), 8).PadLeft(precision ?? 0, '0'),
-            'x' or 'X' when specifier.HasFlag('#') => $"0{conversion}{FormatHex(call.GetInt64(index), specifier)}",
-            'x' or 'X' => FormatHex(call.GetInt64(index), specifier),
-            'f' => NumberFormat.Fixed(call.GetNumber(index), floatPrecision),
-            'e' => NumberFormat.Scientific(call.GetNumber(index), floatPrecision),
-            'E' => NumberFormat.Scientific(call.GetNumber(index), floatPrecision).ToUpperInvariant(),
-            'g' => NumberFormat.General(call.GetNumber(index), floatPrecision),
-            'G' => NumberFormat.General(call.GetNumber(index), floatPrecision).ToUpperInvariant(),
-            'c' => $"{(char)(byte)call.GetInt32(index)}",
-            's' => Truncate(call.GetString(index), precision),
-            'q' => Quote(call.Context, call.GetString(index)),
-            _ => throw call.Error($"invalid option '%{conversion}' to 'format'"),
+            _ when bits == 0 && specifier.Precision == 0 => "",
+            'o' => Convert.ToString(bits, 8),
+            'x' or 'X' => bits.ToString($"{conversion}", CultureInfo.InvariantCulture),
+            _ => ((ulong)(isSigned && bits < 0 ? -bits : bits)).ToString(CultureInfo.InvariantCulture),
         };
+        digits = digits.PadLeft(specifier.Precision ?? 0, '0');
+        var prefix = conversion switch
+        {
+            _ when isSigned => GetSign(isNegative: bits < 0, specifier),
+            'o' when specifier.HasFlag('#') && !digits.StartsWith('0') => "0",
+            'x' or 'X' when specifier.HasFlag('#') && bits != 0 => $"0{conversion}",
+            _ => "",
+        };
+        return PadNumber(prefix, digits, specifier, allowsZeros: specifier.Precision is null);
     }
 
-    private static string FormatHex(long number, Specifier specifier) =>
-        number.ToString($"{specifier.Conversion}{specifier.Precision}", CultureInfo.InvariantCulture);
+    private static string FormatFloat(double number, Specifier specifier)
+    {
+        var magnitude = Math.Abs(number);
+        var precision = specifier.Precision ?? DefaultFloatPrecision;
+        var isAlternative = specifier.HasFlag('#') && double.IsFinite(number);
+        var text = specifier.Conversion switch
+        {
+            'f' => NumberFormat.Fixed(magnitude, precision),
+            'e' or 'E' => NumberFormat.Scientific(magnitude, precision),
+            _ when isAlternative => NumberFormat.GeneralWithZeros(magnitude, Math.Max(precision, 1)),
+            _ => NumberFormat.General(magnitude, precision),
+        };
+        if (isAlternative && !text.Contains('.', StringComparison.Ordinal))
+        {
+            var exponentIndex = text.IndexOf('e', StringComparison.Ordinal);
+            text = text.Insert(exponentIndex >= 0 ? exponentIndex : text.Length, ".");
+        }
+
+        text = char.IsAsciiLetterUpper(specifier.Conversion) ? text.ToUpperInvariant() : text;
+        return PadNumber(GetSign(double.IsNegative(number), specifier), text, specifier, double.IsFinite(number));
+    }
+
+    private static string GetSign(bool isNegative, Specifier specifier) =>
+        isNegative ? "-" : specifier.HasFlag('+') ? "+" : specifier.HasFlag(' ') ? " " : "";
 
     private static string Truncate(string text, int? maxLength) =>
         maxLength < text.Length ? text[..maxLength.Value] : text;
@@ -115,36 +149,14 @@ internal static class StringFormatter
         return output.Append('"').ToString();
     }
 
-    /// <summary>Applies the sign flags and the minimum width.</summary>
-    private static string Pad(string text, Specifier specifier)
-    {
-        var isNumber = specifier.Conversion is not ('c' or 's' or 'q');
-        if (isNumber && text[0] != '-')
-        {
-            if (specifier.HasFlag('+'))
-            {
-                text = $"+{text}";
-            }
-            else if (specifier.HasFlag(' '))
-            {
-                text = $" {text}";
-            }
-        }
+    // The zeros go between the prefix and the digits.
+    private static string PadNumber(string prefix, string digits, Specifier specifier, bool allowsZeros) =>
+        allowsZeros && specifier.HasFlag('0') && !specifier.HasFlag('-')
+            ? prefix + digits.PadLeft(Math.Max(specifier.Width - prefix.Length, 0), '0')
+            : Pad(prefix + digits, specifier);
 
-        if (specifier.HasFlag('-'))
-        {
-            return text.PadRight(specifier.Width);
-        }
-
-        if (isNumber && specifier.HasFlag('0'))
-        {
-            // The zeros go between the sign and the digits.
-            var signLength = text is ['-' or '+' or ' ', ..] ? 1 : 0;
-            return text[..signLength] + text[signLength..].PadLeft(Math.Max(specifier.Width - signLength, 0), '0');
-        }
-
-        return text.PadLeft(specifier.Width);
-    }
+    private static string Pad(string text, Specifier specifier) =>
+        specifier.HasFlag('-') ? text.PadRight(specifier.Width) : text.PadLeft(specifier.Width);
 
     private readonly record struct Specifier(string Flags, int Width, int? Precision, char Conversion)
     {

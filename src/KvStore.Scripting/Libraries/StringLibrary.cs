@@ -54,10 +54,10 @@ internal static class StringLibrary
         var characters = new char[call.Count];
         for (var i = 0; i < characters.Length; i++)
         {
-            var code = unchecked((int)call.GetInt64(i));
+            var code = call.GetWrappedInt32(i);
             if (code is < 0 or > byte.MaxValue)
             {
-                throw call.Error($"bad argument #{i + 1} to 'char' (invalid value)");
+                throw call.ArgumentError(i, "invalid value");
             }
 
             characters[i] = (char)code;
@@ -165,6 +165,7 @@ internal static class StringLibrary
     {
         var text = call.GetString(0);
         var pattern = call.GetString(1);
+        pattern = pattern.StartsWith('^') ? $"%{pattern}" : pattern; // An anchor would end the iteration.
         var offset = 0;
         return call.Return(new HostClosure("gmatch", NextMatch, text, pattern));
 
@@ -187,11 +188,11 @@ internal static class StringLibrary
         var text = call.GetString(0);
         var pattern = call.GetString(1);
         var replacement = call[2];
-        var maxCount = call.GetInt32(3, int.MaxValue);
+        var maxCount = call.GetWrappedInt32(3, int.MaxValue);
         if (replacement.Type
             is not (LuaValueType.String or LuaValueType.Number or LuaValueType.Function or LuaValueType.Table))
         {
-            throw call.BadArgument(2, "string/function/table");
+            throw call.ArgumentError(2, "string/function/table expected");
         }
 
         // An anchored pattern can match only at the start.
@@ -238,7 +239,7 @@ internal static class StringLibrary
 
         call.Context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
         var value = replacement.TryRead<LuaTable>(out var table)
-            ? table[matcher.GetCapture(0, match)]
+            ? Metatables.Index(call, table, matcher.GetCapture(0, match))
             : call.Invoke(replacement, matcher.GetCaptures(match)).FirstOrDefault();
 
         // Nil and false keep the original text.
@@ -247,7 +248,8 @@ internal static class StringLibrary
             return matcher.GetMatchedText(match);
         }
 
-        return LuaConvert.AsString(value) ?? throw call.Error($"invalid replacement value (a {value.TypeToString()})");
+        return LuaConvert.AsString(value)
+            ?? throw call.Error($"invalid replacement value (a {LuaConvert.GetTypeName(value)})");
     }
 
     /// <summary>
@@ -262,14 +264,14 @@ internal static class StringLibrary
         for (var i = 0; i < template.Length; i++)
         {
             context.ChargeNanoseconds(ScriptContext.NanosecondsPerCharacter);
-            if (template[i] != '%' || i + 1 == template.Length)
+            if (template[i] != '%')
             {
                 result.Append(template[i]);
                 continue;
             }
 
             i++;
-            var escaped = template[i];
+            var escaped = i < template.Length ? template[i] : '\0';
             if (!char.IsAsciiDigit(escaped))
             {
                 result.Append(escaped);

@@ -52,7 +52,7 @@ internal static class StructLibrary
     {
         'f' => BitConverter.SingleToUInt32Bits((float)number),
         'd' => BitConverter.DoubleToUInt64Bits(number),
-        _ => number < 0 ? (ulong)(long)number : (ulong)number,
+        _ => LuaConvert.ToUInt64(number),
     };
 
     /// <summary>Returns the unpacked values, followed by the position of the first unread byte.</summary>

@@ -1,4 +1,3 @@
-using System.Runtime.ExceptionServices;
 using Lua;
 
 namespace KvStore.Scripting;
@@ -8,29 +7,27 @@ internal static class TableLibrary
 {
     // The items that can be traversed in one step of the script's budget, which is about a microsecond.
     private const int TraversedItemsPerStep = 1_000;
-    private const int NanosecondsPerComparison = 10;
-    private const int ComparedCharactersPerNanosecond = 8;
 
     public static readonly (LuaValue Name, LuaValue Value)[] Members = LuaFactory.CreateFunctions(
         ("concat", Concat),
-        ("foreach", static call => ForEach(call, call.GetTable(0).Select(static pair => (pair.Key, pair.Value)))),
+        ("foreach", static call => ForEach(call, GetPairs(call.GetTable(0)))),
         ("foreachi", ForEachIndex),
         ("getn", static call => call.Return(LuaOperators.GetLength(call.GetTable(0)))),
         ("insert", Insert),
         ("maxn", MaxN),
         ("remove", Remove),
-        ("sort", Sort));
+        ("sort", TableSorter.Sort));
 
     private static void ChargeTraversal(LuaCall call, int length) =>
         call.Context.Charge(length / TraversedItemsPerStep);
 
     private static int Concat(LuaCall call)
     {
-        var table = call.GetTable(0);
         var separator = call.GetString(1, "");
-        var first = call.GetTableIndex(2, 1);
+        var table = call.GetTable(0);
+        var first = call.GetWrappedInt32(2, 1);
         var length = LuaOperators.GetLength(table);
-        var last = call.GetTableIndex(3, length);
+        var last = call.GetWrappedInt32(3, length);
 
         var result = new StringBuilder();
         var context = call.Context;
@@ -38,7 +35,8 @@ internal static class TableLibrary
         {
             context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
             var item = LuaConvert.AsString(table[i])
-                ?? throw call.Error($"invalid value ({table[i].TypeToString()}) at index {i} in table for 'concat'");
+                ?? throw call.Error(
+                    $"invalid value ({LuaConvert.GetTypeName(table[i])}) at index {i} in table for 'concat'");
             result.Append(item).Append(i < last ? separator : "");
             call.CheckStringLength(result.Length);
         }
@@ -56,12 +54,13 @@ internal static class TableLibrary
             return call.Return();
         }
 
-        var index = call.GetInt32(1);
-        call.ThrowIf(index < 1 || index > length + 1, "bad argument #2 to 'insert' (position out of bounds)");
+        // Lua 5.1 accepts any position.
+        call.ThrowIf(call.Count != 3, "wrong number of arguments to 'insert'");
+        var index = call.GetWrappedInt32(1);
         if (index <= length)
         {
             table[length + 1] = table[length]; // Extends the array part if it is full.
-            MoveItems(call, table, from: index, to: index + 1, count: length - index);
+            MoveItems(call, table, from: index, to: index + 1, count: (long)length - index);
         }
 
         table[index] = call[2];
@@ -72,7 +71,7 @@ internal static class TableLibrary
     {
         var table = call.GetWritableTable(0);
         var length = LuaOperators.GetLength(table);
-        var index = call.GetTableIndex(1, length);
+        var index = call.GetWrappedInt32(1, length);
         if (index < 1 || index > length)
         {
             return call.Return();
@@ -85,7 +84,7 @@ internal static class TableLibrary
     }
 
     /// <summary>Copies consecutive items to a range that may overlap them, wherever the table stores them.</summary>
-    private static void MoveItems(LuaCall call, LuaTable table, int from, int to, int count)
+    private static void MoveItems(LuaCall call, LuaTable table, int from, int to, long count)
     {
         if (count == 0)
         {
@@ -93,20 +92,29 @@ internal static class TableLibrary
         }
 
         var array = table.GetArraySpan();
-        if (Math.Max(from, to) - 1 + count <= array.Length)
+        if (from > 0 && Math.Max(from, to) - 1 + count <= array.Length)
         {
-            ChargeTraversal(call, count);
-            array.Slice(from - 1, count).CopyTo(array[(to - 1)..]);
+            ChargeTraversal(call, (int)count);
+            array.Slice(from - 1, (int)count).CopyTo(array[(to - 1)..]);
             return;
         }
 
         // Some items are in the hash part. With holes, their number can far exceed the table's size.
         var context = call.Context;
-        for (var i = 0; i < count; i++)
+        for (var i = 0L; i < count; i++)
         {
             context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
             var offset = to < from ? i : count - 1 - i;
             table[to + offset] = table[from + offset];
+        }
+    }
+
+    // Unlike the table's enumerator, this allows the table to change.
+    private static IEnumerable<(LuaValue Key, LuaValue Value)> GetPairs(LuaTable table)
+    {
+        for (var key = LuaValue.Nil; table.TryGetNext(key, out var pair); key = pair.Key)
+        {
+            yield return (pair.Key, pair.Value);
         }
     }
 
@@ -131,7 +139,7 @@ internal static class TableLibrary
             }
         }
 
-        return call.Return(LuaValue.Nil);
+        return call.Return();
     }
 
     private static int MaxN(LuaCall call)
@@ -146,73 +154,5 @@ internal static class TableLibrary
         }
 
         return call.Return(max);
-    }
-
-    private static int Sort(LuaCall call)
-    {
-        var table = call.GetWritableTable(0);
-        var comparator = call.IsNil(1) ? LuaValue.Nil : call.GetFunction(1);
-        var length = LuaOperators.GetLength(table);
-
-        // The length of a table with holes can far exceed its size, so the list grows while it is being charged for.
-        var items = new List<LuaValue>();
-        var context = call.Context;
-        using var root = context.Hold(items);
-        for (var i = 1; i <= length; i++)
-        {
-            context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
-            items.Add(table[i]);
-        }
-
-        try
-        {
-            items.Sort(comparator.Type == LuaValueType.Nil
-                ? (a, b) => Compare(call, context, a, b)
-                : (a, b) => CompareWith(call, comparator, a, b));
-        }
-        catch (InvalidOperationException e)
-        {
-            // Sort wraps whatever the comparison throws.
-            ExceptionDispatchInfo.Throw(e.InnerException ?? call.Error("invalid order function for sorting"));
-        }
-
-        for (var i = 0; i < items.Count; i++)
-        {
-            table[i + 1] = items[i];
-        }
-
-        return call.Return();
-    }
-
-    private static int CompareWith(LuaCall call, LuaValue comparator, LuaValue a, LuaValue b)
-    {
-        if (IsLess(a, b))
-        {
-            return -1;
-        }
-
-        return IsLess(b, a) ? 1 : 0;
-
-        bool IsLess(LuaValue left, LuaValue right) =>
-            call.Invoke(comparator, left, right) is [var result, ..] && result.ToBoolean();
-    }
-
-    private static int Compare(LuaCall call, ScriptContext context, LuaValue left, LuaValue right)
-    {
-        context.ChargeNanoseconds(NanosecondsPerComparison);
-        if (LuaConvert.IsNumber(left, out var leftNumber) && LuaConvert.IsNumber(right, out var rightNumber))
-        {
-            // NaN is neither less nor greater than any number.
-            return (leftNumber > rightNumber ? 1 : 0) - (leftNumber < rightNumber ? 1 : 0);
-        }
-
-        if (left.TryRead<string>(out var leftText) && right.TryRead<string>(out var rightText))
-        {
-            var common = leftText.AsSpan().CommonPrefixLength(rightText);
-            context.ChargeNanoseconds(common / ComparedCharactersPerNanosecond);
-            return leftText.AsSpan(common).SequenceCompareTo(rightText.AsSpan(common));
-        }
-
-        throw call.Error($"attempt to compare {left.TypeToString()} with {right.TypeToString()}");
     }
 }

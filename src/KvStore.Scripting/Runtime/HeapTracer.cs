@@ -139,6 +139,7 @@ internal sealed class HeapTracer
             case Prototype code:
                 _bytes += FunctionBytes + ((long)code.Code.Length * InstructionBytes);
                 AddValues(code.Constants);
+                Add(code.ChunkName);
                 foreach (var local in code.LocalVariables)
                 {
                     Add(local.Name);

@@ -18,8 +18,9 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
     /// <summary>The length of the longest string that a script can create.</summary>
     private const int MaxStringBytes = Limits.MaxValueBytes;
 
-    // Calls back into Lua nest on the thread's stack, and a stack overflow would kill the process.
-    private const int MaxCallDepth = 200;
+    // Calls back into Lua nest on the thread's stack, and a stack overflow would kill the process. Lua 5.1 allows
+    // 200, but does not count the calls of a table that has __call.
+    private const int MaxCallDepth = 1_000;
 
     public LuaState State => frame.State;
 
@@ -31,8 +32,10 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
 
     public ReadOnlySpan<LuaValue> Arguments => frame.Arguments;
 
-    /// <summary>The name of the called function, for error messages.</summary>
+    /// <summary>The name that the called function has in its library.</summary>
     public string FunctionName => State.GetCurrentFrame().Function.Name;
+
+    private CallSite? Caller => CallSite.Find(State.GetCallStackFrames(), level: 1);
 
     /// <summary>Returns an argument, or nil if it is absent.</summary>
     public LuaValue this[int index] => index < Count ? frame.Arguments[index] : LuaValue.Nil;
@@ -43,6 +46,12 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
 
     /// <summary>Sets the call's results, and returns their number.</summary>
     public int Return(params ReadOnlySpan<LuaValue> values) => frame.Return(values);
+
+    /// <summary>Sets the call's only result, and returns 1.</summary>
+    public int Return(LuaValue value) => frame.Return(value);
+
+    /// <summary>Sets the call's two results, and returns 2.</summary>
+    public int Return(LuaValue first, LuaValue second) => frame.Return(first, second);
 
     /// <summary>Returns a newly built string after <see cref="ChargeString"/> has accounted for it.</summary>
     public int ReturnString(string value)
@@ -87,18 +96,30 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
         }
     }
 
-    /// <summary>Calls a Lua function, such as a comparator, and returns its results.</summary>
+    /// <summary>Calls a Lua value, such as a comparator, and returns its results.</summary>
+    /// <exception cref="LuaError">The value cannot be called, or has raised an error.</exception>
     public LuaValue[] Invoke(LuaValue function, params ReadOnlySpan<LuaValue> arguments)
     {
+        if (!function.TryRead<LuaFunction>(out var callee))
+        {
+            return Metatables.Find(function, "__call") is { Type: LuaValueType.Function } metamethod
+                ? Invoke(metamethod, [function, .. arguments])
+                : throw TypeError("call", function, operand: null);
+        }
+
         var context = Context;
-        if (!function.TryRead<LuaFunction>(out var callee) || callee is not LuaClosure)
+        if (callee is not LuaClosure)
         {
             // A host function executes no instructions, so the hook does not see a loop that calls one.
             context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
             context.Charge(0);
         }
 
-        ThrowIf(context.CallDepth == MaxCallDepth, "stack overflow");
+        if (context.CallDepth == MaxCallDepth || !RuntimeHelpers.TryEnsureSufficientExecutionStack())
+        {
+            throw OperatorError("C stack overflow");
+        }
+
         context.CallDepth++;
         var top = State.Stack.Count;
         try
@@ -107,12 +128,28 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
             State.Stack.PushRange(arguments);
             return GetResult(State.CallAsync(function, arguments));
         }
+        catch (Exception e) when (e is LuaRuntimeException or OperationCanceledException)
+        {
+            // This drops the stack trace, which would otherwise be copied again at every level of a deep recursion.
+            throw e is LuaRuntimeException error ? LuaError.From(error, State) : e;
+        }
         finally
         {
             CloseUpValues(State, top); // After an error, Lua-CSharp has closed only those of the innermost call.
             State.Stack.PopUntil(top);
             context.CallDepth--;
         }
+    }
+
+    /// <summary>Sets a field without metamethods. The key must be neither nil nor NaN.</summary>
+    public void SetField(LuaTable table, LuaValue key, LuaValue value)
+    {
+        if (key.Type == LuaValueType.Nil || (LuaConvert.IsNumber(key, out var number) && double.IsNaN(number)))
+        {
+            throw OperatorError($"table index is {(key.Type == LuaValueType.Nil ? "nil" : "NaN")}");
+        }
+
+        table[key] = value;
     }
 
     /// <summary>Whether an argument is nil or absent.</summary>
@@ -139,9 +176,10 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
 
     public int GetInt32(int index, int defaultValue) => IsNil(index) ? defaultValue : GetInt32(index);
 
-    /// <summary>Returns an index into a table. As in Lua, a large number wraps around to its low 32 bits.</summary>
-    public int GetTableIndex(int index, int defaultValue) =>
-        IsNil(index) ? defaultValue : unchecked((int)GetInt64(index));
+    /// <summary>Returns the low 32 bits of <see cref="GetInt64"/>, as Lua does where it needs a C int.</summary>
+    public int GetWrappedInt32(int index) => unchecked((int)GetInt64(index));
+
+    public int GetWrappedInt32(int index, int defaultValue) => IsNil(index) ? defaultValue : GetWrappedInt32(index);
 
     public LuaValue GetFunction(int index) =>
         this[index].Type == LuaValueType.Function ? this[index] : throw BadArgument(index, "function");
@@ -153,18 +191,32 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
     public LuaTable GetWritableTable(int index)
     {
         var table = GetTable(index);
-        return ReadOnlyTable.IsReadOnly(table) ? throw Error(ReadOnlyTable.ErrorMessage) : table;
+        return ReadOnlyTable.IsReadOnly(table) ? throw OperatorError(ReadOnlyTable.ErrorMessage) : table;
     }
 
     /// <summary>Returns an argument that may be nil but must be present.</summary>
-    public LuaValue GetAny(int index) =>
-        index < Count ? this[index] : throw Error($"bad argument #{index + 1} to '{FunctionName}' (value expected)");
+    public LuaValue GetAny(int index) => index < Count ? this[index] : throw ArgumentError(index, "value expected");
 
-    public LuaRuntimeException BadArgument(int index, string expectedType)
+    /// <summary>Creates the <see cref="ArgumentError"/> for an argument of the wrong type.</summary>
+    public LuaError BadArgument(int index, string expectedType) => ArgumentError(
+        index, $"{expectedType} expected, got {(index < Count ? LuaConvert.GetTypeName(this[index]) : "no value")}");
+
+    /// <summary>Creates Lua's "bad argument" error, which names the function as its caller does.</summary>
+    public LuaError ArgumentError(int index, string reason)
     {
-        var actualType = index < Count ? this[index].TypeToString() : "no value";
-        return Error($"bad argument #{index + 1} to '{FunctionName}' ({expectedType} expected, got {actualType})");
+        var callee = State.GetCallStackFrames() is [.., { Function: LuaClosure }, _]
+            ? Caller?.DescribeOperand(CallSite.Callee)
+            : null;
+        var number = callee?.Kind == "method" ? index : index + 1;
+        return Error(number == 0 && index == 0
+            ? $"calling '{callee!.Name}' on bad self ({reason})"
+            : $"bad argument #{number} to '{callee?.Name ?? "?"}' ({reason})");
     }
+
+    /// <summary>Creates the <see cref="OperatorError"/> for a value that does not support an operation.</summary>
+    /// <param name="operand">Which operand of the caller's instruction the value is, or null if it is none.</param>
+    public LuaError TypeError(string operation, LuaValue value, int? operand) => OperatorError(
+        LuaError.DescribeTypeError(operation, value, operand is { } index ? Caller?.DescribeOperand(index) : null));
 
     /// <summary>Throws an <see cref="Error"/> if a condition is true.</summary>
     public void ThrowIf(bool condition, string message)
@@ -175,8 +227,17 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
         }
     }
 
-    /// <summary>Creates a Lua error, which the script can catch with <c>pcall</c>.</summary>
-    public LuaRuntimeException Error(string message) => new(State, message);
+    /// <summary>Creates an error whose message starts with the position of a caller, if that is Lua code.</summary>
+    /// <param name="level">1 for this function's caller, 2 for its caller, and so on.</param>
+    public LuaError Error(string message, int level = 1) =>
+        Raise(CallSite.Find(State.GetCallStackFrames(), level) is { } site ? $"{site.Position} {message}" : message);
+
+    /// <summary>Creates an error of an operator. As in Lua, it has no position if a library applied that.</summary>
+    public LuaError OperatorError(string message) =>
+        State.GetCurrentFrame().Function is OperatorFunction ? Error(message) : Raise(message);
+
+    /// <summary>Creates an error with exactly the given value.</summary>
+    public LuaError Raise(LuaValue value) => new(value, CallSite.FindInnermost(State.GetCallStackFrames()));
 
     [UnsafeAccessor(UnsafeAccessorKind.Method)]
     private static extern void CloseUpValues(LuaState state, int frameBase);

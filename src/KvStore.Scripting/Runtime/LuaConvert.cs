@@ -1,3 +1,4 @@
+using KvStore.Storage;
 using Lua;
 
 namespace KvStore.Scripting;
@@ -7,6 +8,10 @@ internal static class LuaConvert
 {
     // Lua formats numbers with "%.14g".
     private const int SignificantDigits = 14;
+
+    /// <summary>Returns what Lua's <c>type</c> does.</summary>
+    public static string GetTypeName(LuaValue value) =>
+        value.Type == LuaValueType.LightUserData ? "userdata" : value.TypeToString();
 
     /// <summary>Reads a value whose type is number. Unlike <c>TryRead</c>, this rejects numeric strings.</summary>
     public static bool IsNumber(LuaValue value, out double number)
@@ -27,7 +32,7 @@ internal static class LuaConvert
     public static double? AsNumber(LuaValue value) => value.Type switch
     {
         LuaValueType.Number => value.Read<double>(),
-        LuaValueType.String => ParseNumber(value.Read<string>().Trim(' ', '\t', '\n', '\r', '\f', '\v')),
+        LuaValueType.String => ParseNumber(value.Read<string>()),
         _ => null,
     };
 
@@ -37,21 +42,29 @@ internal static class LuaConvert
     public static long ToInt64(double number) =>
         number is >= long.MinValue and < long.MaxValue ? (long)number : long.MinValue;
 
-    private static double? ParseNumber(string text)
-    {
-        var culture = CultureInfo.InvariantCulture;
-        if (text.StartsWith("0x", StringComparison.OrdinalIgnoreCase))
-        {
-            return ulong.TryParse(text.AsSpan(2), NumberStyles.AllowHexSpecifier, culture, out var hex) ? hex : null;
-        }
+    /// <summary>Truncates toward zero, as a C cast to an unsigned type does on x64. A negative number wraps.</summary>
+    public static ulong ToUInt64(double number) =>
+        number >= long.MaxValue ? (number < ulong.MaxValue ? (ulong)number : 0) : (ulong)ToInt64(number);
 
-        return text.TrimStart('+', '-').ToLowerInvariant() switch
+    /// <summary>Returns a string as C reads a number from it: up to its first NUL, without outer white space.</summary>
+    public static ReadOnlySpan<char> TrimNumber(string text) =>
+        (text.IndexOf('\0') is >= 0 and var end ? text.AsSpan(0, end) : text).Trim(" \t\n\r\f\v");
+
+    // Accepts what C's strtod does.
+    private static double? ParseNumber(string input)
+    {
+        var text = TrimNumber(input);
+        var magnitude = (text is ['+' or '-', ..] ? text[1..] : text) switch
         {
-            "inf" or "infinity" => text[0] == '-' ? double.NegativeInfinity : double.PositiveInfinity,
-            "nan" => Math.CopySign(double.NaN, text[0] == '-' ? -1 : 1), // tostring prints the sign of a NaN.
-            [(>= '0' and <= '9') or '.', ..] =>
-                double.TryParse(text, NumberStyles.Float, culture, out var number) ? number : null,
-            _ => null,
+            ['0', 'x' or 'X', .. var digits] =>
+                Score.TryParseHexadecimal(Encoding.Latin1.GetBytes(digits.ToArray()), out var value) ? value : null,
+            [(>= '0' and <= '9') or '.', ..] and var digits =>
+                double.TryParse(digits, NumberStyles.Float, CultureInfo.InvariantCulture, out var value) ? value : null,
+            var word when Ascii.EqualsIgnoreCase(word, "inf") || Ascii.EqualsIgnoreCase(word, "infinity") =>
+                double.PositiveInfinity,
+            var word when Ascii.EqualsIgnoreCase(word, "nan") => double.NaN,
+            _ => (double?)null,
         };
+        return magnitude is null ? null : Math.CopySign(magnitude.Value, text[0] == '-' ? -1 : 1);
     }
 }

@@ -1,13 +1,8 @@
-using System.Buffers.Text;
-
 namespace KvStore.Scripting;
 
 /// <summary>Formats numbers as C's <c>printf</c> does. Scripts and their clients depend on the exact text.</summary>
 internal static class NumberFormat
 {
-    /// <summary>The longest result of <see cref="General"/> with a precision of up to 17.</summary>
-    public const int MaxGeneralBytes = 24;
-
     /// <summary>Formats as <c>%.{precision}g</c>: fixed or scientific notation, without trailing zeros.</summary>
     /// <param name="precision">The number of significant digits.</param>
     public static string General(double number, int precision)
@@ -22,11 +17,13 @@ internal static class NumberFormat
             : FormatNonFinite(number);
     }
 
-    /// <summary>Writes the text of <see cref="General"/> in ASCII, and returns its length.</summary>
-    public static int WriteGeneral(double number, int precision, Span<byte> destination) =>
-        IsShortInteger(number, precision) && Utf8Formatter.TryFormat((long)number, destination, out var length)
-            ? length
-            : Encoding.ASCII.GetBytes(General(number, precision), destination);
+    /// <summary>Formats a finite number as <c>%#.{precision}g</c>, which keeps the trailing zeros.</summary>
+    public static string GeneralWithZeros(double number, int precision)
+    {
+        var scientific = Scientific(number, precision - 1);
+        var exponent = int.Parse(scientific.Split('e')[1], CultureInfo.InvariantCulture);
+        return exponent >= -4 && exponent < precision ? Fixed(number, precision - 1 - exponent) : scientific;
+    }
 
     /// <summary>Formats as <c>%.{decimals}e</c>.</summary>
     public static string Scientific(double number, int decimals)

@@ -11,7 +11,7 @@ internal static class ReadOnlyTable
     public const string ErrorMessage = "Attempt to modify a readonly table";
 
     private static readonly LuaFunction RejectWrite =
-        LuaFactory.CreateFunction("newindex", static call => throw call.Error(ErrorMessage));
+        new OperatorFunction("newindex", static call => throw call.Error(ErrorMessage));
 
     // getmetatable returns this empty, read-only table, so that a script cannot reach the real metatable.
     private static readonly LuaTable DecoyMetatable = new(0, 0)
@@ -25,5 +25,5 @@ internal static class ReadOnlyTable
         new(0, 3) { ["__index"] = index, ["__newindex"] = RejectWrite, ["__metatable"] = DecoyMetatable };
 
     public static bool IsReadOnly(LuaTable table) =>
-        table.Metatable is { } metatable && metatable["__newindex"] == RejectWrite;
+        Metatables.Find(table, "__newindex") == RejectWrite;
 }

@@ -37,6 +37,8 @@ internal struct ResultConverter(ScriptContext context)
                 return LuaConvert.ToInt64(value.Read<double>());
             case LuaValueType.Boolean when value.Read<bool>():
                 return 1;
+            case LuaValueType.Boolean when context.IsResp3:
+                return 0;
             case LuaValueType.Table when depth == MaxDepth:
                 return TooDeep;
             case LuaValueType.Table:
@@ -72,6 +74,20 @@ internal struct ResultConverter(ScriptContext context)
         {
             Hold(Score.MaxTextBytes);
             return Reply.Double(Score.Format(number));
+        }
+
+        if (table["big_number"].TryRead<string>(out var digits))
+        {
+            Hold(digits.Length);
+            return ReplyConverter.CreateSingleLineReply(ReplyKind.Bulk, digits);
+        }
+
+        if (table["verbatim_string"].TryRead<LuaTable>(out var verbatim)
+            && verbatim["format"].Type == LuaValueType.String
+            && verbatim["string"].TryRead<string>(out var text))
+        {
+            Hold(text.Length);
+            return new Reply(ReplyKind.Verbatim, Text: Encoding.Latin1.GetBytes(text));
         }
 
         if (table["map"].TryRead<LuaTable>(out var map))

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using KvStore.Resp;
 using KvStore.Storage;
 using Lua;
@@ -52,6 +53,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     private long _pendingNanoseconds;
     private LuaState? _state;
     private (int Start, int Length)[] _argumentRanges = [];
+    private Dictionary<LuaTable, LuaTable>? _adaptersByMetatable;
     private int _instructionsPerHook = MaxInstructionsPerHook;
 
     /// <summary>Messages from <c>PUBLISH</c>, which are delivered after the script has finished; or null.</summary>
@@ -78,8 +80,8 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     /// <summary>The current nesting of <see cref="LuaCall.Invoke"/>.</summary>
     public int CallDepth { get; set; }
 
-    /// <summary>The generator seeded by <c>math.randomseed</c>, or null if the script has not called it.</summary>
-    public Random? Random { get; set; }
+    /// <summary>The state of the generator behind <c>math.random</c>, or null until the script uses that.</summary>
+    public long? RandomState { get; set; }
 
     /// <summary>The client that runs the script, or null if it is unknown.</summary>
     public IScriptCaller? Caller => txn.Caller as IScriptCaller;
@@ -115,6 +117,11 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
         memory.HostRoots.Push(root);
         return new HeldRoot(memory);
     }
+
+    /// <summary>Returns the adapter of a metatable. See <see cref="Metatables"/>.</summary>
+    public LuaTable GetAdapter(LuaTable metatable) =>
+        CollectionsMarshal.GetValueRefOrAddDefault(_adaptersByMetatable ??= [], metatable, out _)
+            ??= Metatables.CreateAdapter(metatable);
 
     /// <summary>Accounts for work like <see cref="Charge"/>, but is cheap enough to call in an inner loop.</summary>
     public void ChargeNanoseconds(long nanoseconds)
@@ -162,6 +169,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     {
         if (_isMeasurementScheduled)
         {
+            _adaptersByMetatable = null; // It would keep garbage alive.
             memory.Measure(_state!, Globals);
             _isMeasurementScheduled = false;
             _state!.SetHook(Hook, "", _instructionsPerHook);

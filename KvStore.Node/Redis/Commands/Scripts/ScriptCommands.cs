@@ -113,7 +113,7 @@ internal static class ScriptCommands
         var keyCount = ScriptCommand.ParseKeyCount(request);
         var source = ScriptCache.Find(txn, request[1])
             ?? throw new CommandException("NOSCRIPT No matching script. Please use EVAL.");
-        var script = Script.GetOrCompile(source.Span, txn);
+        var script = Script.GetOrCompile(request[1].Span, source.Span, txn);
         return Run(script, txn, request, keyCount, isReadOnly, functionName: null);
     }
 

@@ -1,0 +1,110 @@
+using System.Runtime.InteropServices;
+using Lua.Runtime;
+
+namespace KvStore.Scripting;
+
+/// <summary>
+/// Collects the instructions that replace those of a function, and keeps its jumps pointing at the same statements.
+/// </summary>
+/// <remarks>
+/// The new code is longer, so a jump can outgrow its offset. As a linker does, the layout therefore puts trampolines
+/// into a long function at regular intervals: jumps that pass such a jump on toward its target.
+/// </remarks>
+internal sealed class CodeLayout
+{
+    private const int TrampolineInterval = Instruction.MaxArgSBx / 4;
+
+    // An instruction becomes at most seven, so a jump up to this distance still fits.
+    private const int MaxShortJump = Instruction.MaxArgSBx / 8;
+
+    private readonly Prototype _function;
+    private readonly List<Instruction> _code = [];
+    private readonly List<int> _lines = [];
+    private readonly int[] _newPcs; // By original position (pc), including the end of the code.
+    private readonly List<(int NewPc, int Target)> _jumps = [];
+    private readonly Dictionary<int, LongJumps> _longJumpsByTarget = [];
+    private int _nextTrampolinePc = TrampolineInterval;
+    private int _pc;
+
+    public CodeLayout(Prototype function)
+    {
+        _function = function;
+        _newPcs = new int[function.Code.Length + 1];
+        for (var pc = 0; pc < function.Code.Length; pc++)
+        {
+            if (function.Code[pc] is { IsJump: true, SBx: > MaxShortJump or < -MaxShortJump } jump)
+            {
+                var target = pc + 1 + jump.SBx;
+                var known = _longJumpsByTarget.GetValueOrDefault(target) ?? new LongJumps(target, target, []);
+                _longJumpsByTarget[target] =
+                    known with { FirstPc = Math.Min(known.FirstPc, pc), LastPc = Math.Max(known.LastPc, pc) };
+            }
+        }
+    }
+
+    /// <summary>Starts the replacement of an instruction. Call it for each one, in order.</summary>
+    public void MoveTo(int pc)
+    {
+        _pc = pc;
+        if (_code.Count >= _nextTrampolinePc
+            && _function.Code[pc - 1] is { MaySkipNext: false, HasExtraArgument: false, LeavesOpenResults: false })
+        {
+            AddTrampolines();
+        }
+
+        _newPcs[pc] = _code.Count;
+    }
+
+    /// <summary>Appends an instruction. The offset of a jump refers to the original code.</summary>
+    public void Add(Instruction instruction) => Add(instruction, target: _pc + 1 + instruction.SBx);
+
+    /// <summary>Returns the position at which the replacement of an instruction starts.</summary>
+    public int GetNewPc(int pc) => pc < _function.Code.Length ? _newPcs[pc] : _code.Count;
+
+    /// <summary>Returns the new code, and the line number of each instruction.</summary>
+    public (Instruction[] Code, int[] Lines) Finish()
+    {
+        foreach (var (newPc, target) in _jumps)
+        {
+            var offset = GetNewPc(target) - (newPc + 1);
+            if (Math.Abs(offset) > Instruction.MaxArgSBx)
+            {
+                var offsets = _longJumpsByTarget[target].Trampolines.Select(trampoline => trampoline - (newPc + 1));
+                var reachable = offsets.Where(static candidate => Math.Abs(candidate) <= Instruction.MaxArgSBx);
+                offset = offset > 0 ? reachable.Max() : reachable.Min();
+            }
+
+            CollectionsMarshal.AsSpan(_code)[newPc].SBx = offset;
+        }
+
+        return ([.. _code], [.. _lines]);
+    }
+
+    private void Add(Instruction instruction, int? target)
+    {
+        if (instruction.IsJump && target is not null)
+        {
+            _jumps.Add((_code.Count, target.Value));
+        }
+
+        _code.Add(instruction);
+        _lines.Add(_function.LineInfo[_pc]);
+    }
+
+    private void AddTrampolines()
+    {
+        Instruction jump = Instruction.CreateABx(OpCode.Jmp, 0, 0);
+        var crossing = _longJumpsByTarget.Where(pair => pair.Value.FirstPc < _pc && _pc <= pair.Value.LastPc).ToList();
+        Add(jump with { SBx = crossing.Count }, target: null); // Skips the trampolines.
+        foreach (var (target, jumps) in crossing)
+        {
+            jumps.Trampolines.Add(_code.Count);
+            Add(jump, target);
+        }
+
+        _nextTrampolinePc = _code.Count + TrampolineInterval;
+    }
+
+    /// <summary>The part of the original code that the long jumps to one target cross, and their trampolines.</summary>
+    private sealed record LongJumps(int FirstPc, int LastPc, List<int> Trampolines);
+}

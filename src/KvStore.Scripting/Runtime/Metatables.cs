@@ -1,0 +1,162 @@
+using Lua;
+
+namespace KvStore.Scripting;
+
+/// <summary>Metatables and their events, as in section 2.8 of the Lua 5.1 Reference Manual.</summary>
+/// <remarks>
+/// Lua-CSharp chooses metamethods by other rules, and misplaces the frame of one that has varargs. So it never sees a
+/// script's metatable. It sees an <em>adapter</em>, which has the real one as its only item, and handles every event
+/// with a function of this class. A table without a metatable costs nothing extra.
+/// </remarks>
+internal static class Metatables
+{
+    private const int MaxChainLength = 100;
+
+    private static readonly (LuaValue Event, LuaValue Handler)[] ArithmeticHandlers =
+    [
+        CreateArithmetic("__add", static (a, b) => a + b),
+        CreateArithmetic("__sub", static (a, b) => a - b),
+        CreateArithmetic("__mul", static (a, b) => a * b),
+        CreateArithmetic("__div", static (a, b) => a / b),
+        CreateArithmetic("__pow", Math.Pow),
+        CreateArithmetic("__unm", static (a, _) => -a),
+    ];
+
+    private static readonly (LuaValue Event, LuaValue Handler)[] Handlers =
+    [
+        .. ArithmeticHandlers,
+        CreateComparison("__eq", static (call, left, right) => Compare(call, "__eq", left, right) ?? false),
+        CreateComparison("__lt", IsLess),
+        CreateComparison("__le", IsLessOrEqual),
+        Create("__index", static call => call.Return(Index(call, call[0], call[1]))),
+        Create("__newindex", Assign),
+        Create("__call", Call),
+    ];
+
+    /// <summary>Returns the metatable of a value, or null if it is not a table or has none.</summary>
+    public static LuaTable? Get(LuaValue value)
+    {
+        var metatable = value.TryRead<LuaTable>(out var table) ? table.Metatable : null;
+
+        // The metatables of the libraries have no items, and need no adapter.
+        return metatable is not null && metatable.GetArraySpan() is [var real, ..] ? real.Read<LuaTable>() : metatable;
+    }
+
+    /// <summary>Creates the table that the interpreter gets in place of a script's metatable.</summary>
+    public static LuaTable CreateAdapter(LuaTable metatable)
+    {
+        var adapter = new LuaTable(2, Handlers.Length) { [1] = metatable };
+        foreach (var (name, handler) in Handlers)
+        {
+            adapter[name] = handler;
+        }
+
+        return adapter;
+    }
+
+    /// <summary>Creates the metatable of all strings. It converts those that the interpreter cannot.</summary>
+    public static LuaTable CreateForStrings(LuaTable methods) =>
+        LuaFactory.CreateTable([.. ArithmeticHandlers, ("__index", methods)]);
+
+    /// <summary>Returns a field of a value's metatable, or null if it does not have it.</summary>
+    public static LuaValue? Find(LuaValue value, string name) =>
+        Get(value) is { } metatable && metatable.TryGetValue(name, out var found) ? found : (LuaValue?)null;
+
+    /// <summary>Implements <c>value[key]</c>.</summary>
+    public static LuaValue Index(LuaCall call, LuaValue value, LuaValue key)
+    {
+        for (var depth = 0; depth < MaxChainLength; depth++)
+        {
+            value = value.Type == LuaValueType.String ? call.State.Environment["string"] : value;
+            if (!value.TryRead<LuaTable>(out var table))
+            {
+                throw call.TypeError("index", value, operand: null);
+            }
+
+            if (table.TryGetValue(key, out var found) || Find(value, "__index") is not { } handler)
+            {
+                return found;
+            }
+
+            if (handler.Type == LuaValueType.Function)
+            {
+                return call.Invoke(handler, value, key).FirstOrDefault();
+            }
+
+            value = handler;
+        }
+
+        throw call.OperatorError("loop in gettable");
+    }
+
+    /// <summary>Implements <c>left &lt; right</c> for anything but two numbers or two strings.</summary>
+    public static bool IsLess(LuaCall call, LuaValue left, LuaValue right) =>
+        Compare(call, "__lt", left, right) ?? throw call.OperatorError(LuaError.DescribeOrderError(left, right));
+
+    /// <summary>Applies an arithmetic operator to the call's two arguments, which need not be numbers.</summary>
+    public static LuaValue Calculate(LuaCall call, string name, Func<double, double, double> operation)
+    {
+        var left = call.AsNumber(0);
+        if (left is not null && call.AsNumber(1) is { } right)
+        {
+            return operation(left.Value, right);
+        }
+
+        var culprit = left is null ? 0 : 1;
+        var metamethod = Find(call[0], name) ?? Find(call[1], name)
+            ?? throw call.TypeError("perform arithmetic on", call[culprit], culprit);
+        return call.Invoke(metamethod, call[0], call[1]).FirstOrDefault();
+    }
+
+    private static (LuaValue, LuaValue) Create(string name, HostFunction handler) =>
+        (name, new OperatorFunction(name, handler));
+
+    private static (LuaValue, LuaValue) CreateArithmetic(string name, Func<double, double, double> operation) =>
+        Create(name, call => call.Return(Calculate(call, name, operation)));
+
+    private static (LuaValue, LuaValue) CreateComparison(string name, Func<LuaCall, LuaValue, LuaValue, bool> test) =>
+        (name, new OperatorFunction(name, call => call.Return(test(call, call[0], call[1]))).WrapComparison());
+
+    private static bool IsLessOrEqual(LuaCall call, LuaValue left, LuaValue right) =>
+        Compare(call, "__le", left, right) ?? !Compare(call, "__lt", right, left)
+            ?? throw call.OperatorError(LuaError.DescribeOrderError(left, right));
+
+    // Returns null unless both operands have the same metamethod.
+    private static bool? Compare(LuaCall call, string name, LuaValue left, LuaValue right) =>
+        Find(left, name) is { } metamethod && metamethod == Find(right, name)
+            ? call.Invoke(metamethod, left, right).FirstOrDefault().ToBoolean()
+            : null;
+
+    private static int Assign(LuaCall call)
+    {
+        var target = call[0];
+        var key = call[1];
+        for (var depth = 0; depth < MaxChainLength; depth++)
+        {
+            if (!target.TryRead<LuaTable>(out var table))
+            {
+                throw call.TypeError("index", target, operand: null);
+            }
+
+            if (table.TryGetValue(key, out _) || Find(target, "__newindex") is not { } handler)
+            {
+                table[key] = call[2];
+                return call.Return();
+            }
+
+            if (handler.Type == LuaValueType.Function)
+            {
+                call.Invoke(handler, target, key, call[2]);
+                return call.Return();
+            }
+
+            target = handler;
+        }
+
+        throw call.OperatorError("loop in settable");
+    }
+
+    private static int Call(LuaCall call) => Find(call[0], "__call") is { Type: LuaValueType.Function } metamethod
+        ? call.Return(call.Invoke(metamethod, call.Arguments))
+        : throw call.TypeError("call", call[0], CallSite.Callee);
+}

@@ -51,6 +51,27 @@ internal sealed class ClientOutput(RedisConnection connection)
         }
     }
 
+    /// <summary>Writes the invalidations for the client's own write. Call right after writing its reply.</summary>
+    /// <remarks>
+    /// A client serves its next read from its cache unless they have arrived with the reply. They can overtake the
+    /// queued replies, because the later commands have seen the write.
+    /// </remarks>
+    public void WriteOwnInvalidations()
+    {
+        if (!connection.Invalidations.HasOwn)
+        {
+            return;
+        }
+
+        foreach (var keys in connection.Invalidations.DrainOwn())
+        {
+            if (_replies.IsResp3)
+            {
+                Reply.Push("invalidate", keys).WriteTo(_replies.Output, isResp3: true);
+            }
+        }
+    }
+
     /// <summary>Sends the ready replies, messages and invalidations, in one packet where possible.</summary>
     public async ValueTask SendReadyAsync()
     {
@@ -134,6 +155,7 @@ internal sealed class ClientOutput(RedisConnection connection)
         while (_replies.HasReady)
         {
             await _replies.WriteOldestAsync();
+            WriteOwnInvalidations();
             await SendIfLargeAsync();
 
             // All clients depend on the replication loop, so its thread writes at most one short reply.

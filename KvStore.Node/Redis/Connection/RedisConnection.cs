@@ -327,7 +327,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         {
             foreach (var key in command.Keys.GetKeys(request))
             {
-                Server.Tracking.TrackKey(tracking, key);
+                Server.Tracking.TrackKey(tracking, key, Invalidations.LastWriteNumber);
             }
         }
     }
@@ -339,7 +339,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         {
             foreach (var key in command.Keys.GetKeys(request))
             {
-                if (Server.Tracking.TrackKey(tracking, key) && MayHaveChanged(key))
+                if (Server.Tracking.TrackKey(tracking, key, Invalidations.LastWriteNumber) && MayHaveChanged(key))
                 {
                     tracking.Invalidate(ByteString.CopyFrom(key.Span));
                 }
@@ -447,6 +447,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         }
 
         Replies.Add(await reply);
+        Output.WriteOwnInvalidations();
     }
 
     /// <summary>

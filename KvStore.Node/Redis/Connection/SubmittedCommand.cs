@@ -69,7 +69,9 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
             Trace = _span?.Context ?? default,
             RequiresCommit = true, // A Redis reply cannot express that a write is not yet committed.
             AllowsLeaseRead = true,
-            Writer = connection.Tracking is { IsNoLoop: true } tracking ? tracking : null,
+            Writer = isWrite && connection.Tracking is { } tracking
+                ? new TrackedWrite(tracking, connection.Invalidations.BeginWrite(), tracking.IsNoLoop)
+                : null,
             BlockingKeys = wait?.Keys.Select(blockingKey => new DatabaseKey(_database, blockingKey.ToArray())).ToList(),
             BlockingType = wait?.Type,
         };
@@ -154,6 +156,12 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     public async ValueTask<Reply> GetReplyAsync()
     {
         var result = await _pending.Completion;
+        if (_pending.Writer is TrackedWrite write)
+        {
+            await (IsLogged ? _connection.Server.Tracking.CatchUpAsync() : Task.CompletedTask);
+            _connection.Invalidations.OnAnswered(write.Number);
+        }
+
         MustBlockAgain = HasWrittenWithoutResult && TrySetUnblockReply(_reply);
         _connection.Output.OnWriting(_replyCharge.Bytes);
         TryChargeReply(0);
@@ -239,7 +247,9 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
 
         _lookups = txn.Lookups;
         _pending.HasEmptyResult = _reply.Kind is ReplyKind.Null or ReplyKind.NullArray;
-        _pending.HasShortReply = _isWrite && _reply.Kind is ReplyKind.Status or ReplyKind.Integer or ReplyKind.Null;
+        _pending.HasShortReply = _isWrite
+            && _pending.Writer is null // Any number of invalidations can follow the reply.
+            && _reply.Kind is ReplyKind.Status or ReplyKind.Integer or ReplyKind.Null;
     }
 
     private bool TrySetUnblockReply(Reply reply) =>

@@ -51,6 +51,19 @@ internal sealed class TrackingClient(InvalidationQueue ownQueue)
         queue?.Add(key);
     }
 
+    /// <summary>Queues the invalidation of a key that a write of this client has changed. Thread-safe.</summary>
+    public void InvalidateOwn(ByteString key, long writeNumber)
+    {
+        if (Redirect is null)
+        {
+            _ownQueue?.AddOwn(key, writeNumber);
+        }
+        else
+        {
+            Invalidate(key);
+        }
+    }
+
     /// <summary>Replaces the <see cref="Redirect"/> if it is an earlier queue of this client ID. Thread-safe.</summary>
     public void RestoreRedirect(InvalidationQueue target)
     {

@@ -22,12 +22,19 @@ internal sealed class TrackingTable
     private readonly HashSet<TrackingClient> _clients = [];
     private readonly HashSet<TrackingClient> _broadcastClients = [];
     private readonly HashSet<TrackingClient> _redirectingClients = [];
-    private readonly Dictionary<ByteString, HashSet<TrackingClient>> _clientsByKey = new(KeyComparer.Instance);
+
+    // For each key its readers, each with the number of the last write that preceded its latest read of the key.
+    private readonly Dictionary<ByteString, Dictionary<TrackingClient, long>> _clientsByKey = new(KeyComparer.Instance);
+
+    // The callers of CatchUpAsync, by the _processedCount that they wait for.
+    private readonly PriorityQueue<TaskCompletionSource, long> _waiters = new();
 
     // The log entries that have become visible. Null means that any key may have changed.
     private readonly Channel<Entry?> _visibleEntries = Channel.CreateBounded<Entry?>(MaxQueuedEntries);
     private volatile int _clientCount;
     private volatile bool _hasDroppedEntries;
+    private long _enqueuedCount;
+    private long _processedCount;
     private long _bytes;
     private long _registrationCount;
     private MemoryAccount? _account; // Null while the table is empty.
@@ -93,8 +100,9 @@ internal sealed class TrackingTable
     /// <summary>
     /// Registers a key that a client is about to read. If the table is full, all caches are invalidated.
     /// </summary>
+    /// <param name="lastWriteNumber">The client's <see cref="InvalidationQueue.LastWriteNumber"/>.</param>
     /// <returns>False if the key was already registered for this client.</returns>
-    public bool TrackKey(TrackingClient client, ReadOnlyMemory<byte> key)
+    public bool TrackKey(TrackingClient client, ReadOnlyMemory<byte> key, long lastWriteNumber)
     {
         lock (_lock)
         {
@@ -116,7 +124,8 @@ internal sealed class TrackingTable
                 lookup[key.Span] = readers;
             }
 
-            var isAdded = readers.Add(client);
+            var isAdded = !readers.ContainsKey(client);
+            readers[client] = lastWriteNumber;
             if (isAdded)
             {
                 _registrationCount++;
@@ -138,33 +147,37 @@ internal sealed class TrackingTable
         }
     }
 
+    /// <summary>Waits until the invalidations for all entries that are visible now have been queued.</summary>
+    public Task CatchUpAsync()
+    {
+        var count = Interlocked.Read(ref _enqueuedCount);
+        lock (_lock)
+        {
+            if (_processedCount >= count)
+            {
+                return Task.CompletedTask;
+            }
+
+            var caughtUp = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            _waiters.Enqueue(caughtUp, count);
+            return caughtUp.Task;
+        }
+    }
+
     /// <summary>Turns visible log entries into invalidations, until the node stops.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
-        await foreach (var entry in _visibleEntries.Reader.ReadAllAsync(stopping))
+        try
         {
-            if (entry is null || entry.AffectsUnlistedKeys || _hasDroppedEntries)
+            await foreach (var entry in _visibleEntries.Reader.ReadAllAsync(stopping))
             {
-                lock (_lock)
-                {
-                    _hasDroppedEntries = false;
-                    InvalidateAll();
-                }
-
-                continue;
+                Process(entry);
+                SetProcessedCount(_processedCount + 1);
             }
-
-            // As in Redis, tracking knows keys by name only, whatever their database. Socket threads wait for the lock,
-            // so it is not held for a whole entry.
-            foreach (var write in entry.GetKeyMutations())
-            {
-                // A copy, because a key that waits for a slow client must not keep the whole entry alive.
-                var key = ByteString.CopyFrom(StoredKey.Decode(write.Key.Memory).Span);
-                lock (_lock)
-                {
-                    Invalidate(key, entry.Writer);
-                }
-            }
+        }
+        finally
+        {
+            SetProcessedCount(long.MaxValue);
         }
     }
 
@@ -173,35 +186,89 @@ internal sealed class TrackingTable
     private void EnqueueVisibleEntry(Entry? entry)
     {
         Interlocked.MemoryBarrier();
-        if (_clientCount > 0 && !_visibleEntries.Writer.TryWrite(entry))
+        if (_clientCount > 0 && !TryEnqueue(entry))
         {
             _hasDroppedEntries = true;
-            _visibleEntries.Writer.TryWrite(null); // Wakes RunAsync in case it has just emptied the queue.
+            TryEnqueue(null); // Wakes RunAsync in case it has just emptied the queue.
         }
     }
 
-    private void Invalidate(ByteString key, object? writer)
+    private bool TryEnqueue(Entry? entry)
     {
-        var noLoopWriter = writer is TrackingClient { IsNoLoop: true } tracking ? tracking : null;
-        if (_clientsByKey.Remove(key, out var readers))
+        var isEnqueued = _visibleEntries.Writer.TryWrite(entry);
+        Interlocked.Add(ref _enqueuedCount, isEnqueued ? 1 : 0);
+        return isEnqueued;
+    }
+
+    private void SetProcessedCount(long count)
+    {
+        lock (_lock)
         {
-            // The writer gets no invalidation, and its registration may be that of a read which followed its write.
-            if (noLoopWriter is not null && readers.Remove(noLoopWriter))
+            _processedCount = count;
+            while (_waiters.TryPeek(out _, out var awaitedCount) && awaitedCount <= count)
             {
-                _clientsByKey[key] = [noLoopWriter];
+                _waiters.Dequeue().SetResult();
+            }
+        }
+    }
+
+    private void Process(Entry? entry)
+    {
+        if (entry is null || entry.AffectsUnlistedKeys || _hasDroppedEntries)
+        {
+            lock (_lock)
+            {
+                _hasDroppedEntries = false;
+                InvalidateAll();
             }
 
-            _registrationCount -= readers.Count;
-            _bytes -= readers.Count * (key.Length + RegistrationOverheadBytes);
+            return;
+        }
+
+        // As in Redis, tracking knows keys by name only, whatever their database. Socket threads wait for the lock, so
+        // it is not held for a whole entry.
+        foreach (var write in entry.GetKeyMutations())
+        {
+            // A copy, because a key that waits for a slow client must not keep the whole entry alive.
+            var key = ByteString.CopyFrom(StoredKey.Decode(write.Key.Memory).Span);
+            lock (_lock)
+            {
+                Invalidate(key, entry.Writer as TrackedWrite);
+            }
+        }
+    }
+
+    private void Invalidate(ByteString key, TrackedWrite? write)
+    {
+        if (_clientsByKey.Remove(key, out var readers))
+        {
+            var removedCount = readers.Count;
+
+            // The writer can cache the reply to a read that followed its write, because that reply follows the
+            // invalidation. With NOLOOP there is no invalidation, and the read can be part of the write.
+            if (write is not null
+                && readers.TryGetValue(write.Client, out var lastWriteNumber)
+                && (write.IsNoLoop || lastWriteNumber >= write.Number))
+            {
+                _clientsByKey[key] = new() { [write.Client] = lastWriteNumber };
+                removedCount--;
+            }
+
+            _registrationCount -= removedCount;
+            _bytes -= removedCount * (key.Length + RegistrationOverheadBytes);
             _charge.Set(_bytes);
         }
 
         var broadcastClients = _broadcastClients.Where(client => client.Prefixes!.Matches(key));
-        foreach (var client in broadcastClients.Concat(readers ?? []))
+        foreach (var client in readers is null ? broadcastClients : broadcastClients.Concat(readers.Keys))
         {
-            if (client != noLoopWriter)
+            if (client != write?.Client)
             {
                 client.Invalidate(key);
+            }
+            else if (!write.IsNoLoop)
+            {
+                client.InvalidateOwn(key, write.Number);
             }
         }
     }

@@ -6,8 +6,8 @@ public sealed partial class Entry
     private RowBlock? _block;
 
     /// <summary>
-    /// The client that wrote the entry, if that client must not receive invalidations for its own writes
-    /// (<c>CLIENT TRACKING NOLOOP</c>). Set only on the node that proposed the entry.
+    /// Identifies the write to its client, if that client has <c>CLIENT TRACKING</c> on. Set only on the node that
+    /// proposed the entry.
     /// </summary>
     public object? Writer { get; set; }
 

@@ -28,6 +28,12 @@ public sealed class ReplyTableTests
     }
 
     [Theory]
+    [MemberData(nameof(ApproximateTrimTests.Cases), MemberType = typeof(ApproximateTrimTests))]
+    public Task Redis_trims_as_many_entries(int valueBytes, int count, string options, string lastRow) =>
+        Redis_gives_these_replies(
+            $"{valueBytes} bytes", ApproximateTrimTests.CreateTable(valueBytes, count, options, lastRow));
+
+    [Theory]
     [MemberData(nameof(TrackingTests.Scenarios), MemberType = typeof(TrackingTests))]
     public async Task Redis_sends_these_invalidations(string subject, string scenario)
     {

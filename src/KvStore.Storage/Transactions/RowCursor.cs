@@ -44,6 +44,22 @@ public struct RowCursor(OrderedRows rows, Transaction txn, KeyRange range, bool 
         return true;
     }
 
+    /// <summary>Runs a new scan to its end without reading its rows, in one step for each leaf.</summary>
+    /// <param name="maxBytes">The result beyond which to stop.</param>
+    /// <returns>The size of the rows' keys, values and expiry times.</returns>
+    internal long CountBytes(long maxBytes)
+    {
+        var bytes = 0L;
+        while (bytes <= maxBytes && MoveToNextLeaf())
+        {
+            var first = isReverse ? _position - _leftInLeaf : _position + 1;
+            bytes += _leaf!.Offsets[2 * (first + _leftInLeaf)] - _leaf.Offsets[2 * first];
+            txn.Budget.Steps++;
+        }
+
+        return bytes;
+    }
+
     readonly IEnumerator<Row> IEnumerable<Row>.GetEnumerator() => this;
 
     readonly IEnumerator IEnumerable.GetEnumerator() => this;

@@ -49,8 +49,9 @@ internal static class StreamCommands
             return StreamReplies.FormatId(originalId);
         }
 
+        var mayTrim = options.MayTrimAfterAdd(stream);
         stream.Add(id, entry);
-        var trimmed = options.Trim(txn, stream);
+        var trimmed = mayTrim ? options.Trim(txn, stream) : 0;
         stream.Collection.Notify(trimmed > 0 ? ["xadd", "xtrim"] : ["xadd"]);
         return StreamReplies.FormatId(id);
     }

@@ -6,11 +6,8 @@ namespace KvStore.Node.Redis;
 /// <summary>The options of <c>XADD</c> and <c>XTRIM</c>, and the trimming that they request.</summary>
 internal sealed class StreamWriteOptions
 {
-    // Approximate trimming removes multiples of this, the default number of entries in a Redis stream node.
-    private const int EntriesPerNode = 100;
-
     // What an approximate trim removes at most without LIMIT, as in Redis.
-    private const int DefaultLimit = 100 * EntriesPerNode;
+    private const int DefaultLimit = 100 * RedisStream.MaxNodeEntries;
 
     private readonly StreamDeletePolicy _policy;
     private readonly long? _limit;
@@ -87,9 +84,23 @@ internal sealed class StreamWriteOptions
     private bool HasThreshold => _maxLength is not null || _minId is not null;
 
     /// <summary>
-    /// Removes the oldest entries beyond the threshold. With <c>~</c> it removes a multiple of
-    /// <see cref="EntriesPerNode"/> entries, unless it empties the stream or fills the transaction, so most appends
-    /// trim nothing.
+    /// Returns false if <see cref="Trim"/> would remove nothing after one more entry, as is usual with <c>MAXLEN ~</c>.
+    /// Reading the stream costs less before it is written than afterwards.
+    /// </summary>
+    public bool MayTrimAfterAdd(RedisStream stream)
+    {
+        if (!_isApproximate || _policy != StreamDeletePolicy.KeepReferences || _maxLength is not > 1)
+        {
+            return true;
+        }
+
+        var excess = stream.Count + 1 - _maxLength.Value;
+        return excess > 0 && !stream.AreInFirstNode(excess + 1);
+    }
+
+    /// <summary>
+    /// Removes the oldest entries beyond the threshold. With <c>~</c> it removes whole nodes (see
+    /// <see cref="RedisStream.RoundDownToNodes"/>) unless it fills the transaction, so most appends trim nothing.
     /// </summary>
     /// <returns>The number of entries removed.</returns>
     public long Trim(Transaction txn, RedisStream stream)
@@ -102,25 +113,34 @@ internal sealed class StreamWriteOptions
             return 0;
         }
 
-        var limit = !_isApproximate || _limit == 0 ? long.MaxValue : _limit ?? DefaultLimit;
+        var remover = new StreamEntryRemover(stream, _policy);
+        var maxRemovableId = remover.MaxRemovableId;
+        var maxId = _minId <= maxRemovableId ? _minId.Value.Previous : maxRemovableId;
+        var limit = Math.Min(!_isApproximate || _limit == 0 ? long.MaxValue : _limit ?? DefaultLimit, stream.Count);
         var maxRemoved = Math.Min(excess, limit);
+        if (maxId < StreamId.Max)
+        {
+            maxRemoved = stream.CountEntries(maxId, limit: maxRemoved);
+        }
 
-        // With DELREF or ACKED, Redis examines entries one by one, so an approximate trim stops at a node boundary only
-        // when it reaches LIMIT.
-        var isCappedByLimit = limit < Math.Min(stream.Count, excess + EntriesPerNode - 1);
-        var trimsWholeNodes = _isApproximate && (_policy == StreamDeletePolicy.KeepReferences || isCappedByLimit);
-        if (trimsWholeNodes && maxRemoved < Math.Min(stream.Count, EntriesPerNode))
+        // With DELREF or ACKED, Redis examines entries one by one, so only LIMIT stops it at the end of a node.
+        if (_isApproximate && _policy == StreamDeletePolicy.KeepReferences)
+        {
+            maxRemoved = stream.RoundDownToNodes(maxRemoved);
+        }
+        else if (_isApproximate && limit < maxRemoved + RedisStream.MaxNodeEntries)
+        {
+            maxRemoved = Math.Min(maxRemoved, stream.RoundDownToNodes(limit));
+        }
+
+        if (maxRemoved == 0)
         {
             return 0;
         }
 
-        var remover = new StreamEntryRemover(stream, _policy);
-        var maxRemovableId = remover.MaxRemovableId;
-        var maxId = _minId <= maxRemovableId ? _minId.Value.Previous : maxRemovableId;
         if (!remover.ChecksGroups)
         {
-            var count = _minId is null ? maxRemoved : stream.CountEntries(maxId, limit: maxRemoved);
-            return stream.TrimOldest(Round(count));
+            return stream.TrimOldest(maxRemoved);
         }
 
         var removed = new List<StreamId>();
@@ -152,16 +172,13 @@ internal sealed class StreamWriteOptions
 
         // What the groups hold of an entry can have any size.
         var doneCount = 0;
-        for (var count = Round(removed.Count); doneCount < count && stream.HasRoomToTrim(doneCount + 1); doneCount++)
+        for (; doneCount < removed.Count && stream.HasRoomToTrim(doneCount + 1); doneCount++)
         {
             remover.RemoveReferences(removed[doneCount]);
         }
 
         stream.Trim(removed[..doneCount], firstRetained);
         return doneCount;
-
-        long Round(long count) =>
-            trimsWholeNodes && count < stream.Count ? count / EntriesPerNode * EntriesPerNode : count;
     }
 
     private static long ParseNonNegative(Arguments request, int index, string negativeError)

@@ -7,6 +7,18 @@ namespace KvStore.Storage;
 /// </summary>
 public sealed class RedisStream(StoredCollection collection) : RedisCollection(collection)
 {
+    /// <summary>The most entries that one of Redis's stream nodes holds, by default.</summary>
+    public const int MaxNodeEntries = 100;
+
+    // Redis's default of 4,096 bytes less a node's header, and what an entry takes there beyond its encoding here.
+    private const int MaxNodeBytes = 4_064;
+    private const int NodeOverheadBytesPerEntry = 5;
+
+    // A longer trim takes its first entries for full nodes, so that it need not read them.
+    private const int MaxMeasuredEntries = 100 * MaxNodeEntries;
+
+    private const int EntryKeyBytes = sizeof(byte) + StreamId.Bytes;
+
     // Fewer rows than this are always deleted one by one.
     private const int MinRowsToRewrite = 1_000;
 
@@ -109,6 +121,55 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
     /// <param name="limit">The count at which to stop.</param>
     public long CountEntries(StreamId to, long limit) =>
         LowerBound > to ? 0 : Collection.Rows.Count(StreamRow.GetRange(EntryPrefix, LowerBound, to), limit);
+
+    /// <summary>
+    /// Returns how many of the oldest entries fill whole nodes. Redis stores a stream in nodes that are limited in
+    /// entries and in bytes, and an approximate trim splits none. Here they are derived from the entries' sizes.
+    /// </summary>
+    /// <param name="count">The upper bound of the result. It is at most the number of entries.</param>
+    public long RoundDownToNodes(long count)
+    {
+        if (count == Count)
+        {
+            return count;
+        }
+
+        // Only the entry after a node tells that the node is full.
+        if (AreInFirstNode(count + 1))
+        {
+            return 0;
+        }
+
+        var range = StreamRow.GetRange(EntryPrefix, LowerBound, StreamId.Max);
+        var nodeStart = count > MaxMeasuredEntries ? ((count / MaxNodeEntries) - 1) * MaxNodeEntries : 0;
+        var index = nodeStart;
+        var nodeBytes = 0L;
+        var readBytes = Transaction.Budget.RemainingReadBytes;
+        foreach (var row in Collection.ScanByRank(range, skip: index, limit: count + 1 - index, isReverse: false))
+        {
+            var bytes = row.Value.Length + NodeOverheadBytesPerEntry;
+            nodeBytes += bytes;
+            if (nodeBytes > MaxNodeBytes || index - nodeStart == MaxNodeEntries)
+            {
+                nodeStart = index;
+                nodeBytes = bytes;
+            }
+
+            index++;
+            Transaction.Budget.RemainingReadBytes = readBytes; // Nothing of it is kept.
+        }
+
+        return nodeStart;
+    }
+
+    /// <summary>Returns whether a number of the oldest entries fit into one node, without reading them.</summary>
+    public bool AreInFirstNode(long count)
+    {
+        var maxRowBytes = MaxNodeBytes + (count * (EntryKeyBytes - NodeOverheadBytesPerEntry));
+        return count <= 1
+            || (count <= MaxNodeEntries
+                && Scan(StreamId.Min, StreamId.Max, count: count).CountBytes(maxRowBytes) <= maxRowBytes);
+    }
 
     /// <summary>Returns whether the stream is non-empty and an entry at or after an ID was deleted.</summary>
     public bool HasTombstonesFrom(StreamId id) => Count > 0 && MaxDeletedId > StreamId.Min && MaxDeletedId >= id;

@@ -392,6 +392,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     public void Kill()
     {
         _isKilled = true;
+        Subscriber?.IsKilled = true;
         RequestClose();
         BlockedCommand?.Unblock(Reply.NullArray);
     }

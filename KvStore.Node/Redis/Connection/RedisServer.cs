@@ -71,6 +71,9 @@ internal sealed record RedisServer(
     /// <summary>A snapshot of the open connections.</summary>
     public ICollection<RedisConnection> Connections => ServingTasks.Keys;
 
+    /// <summary>The connections that commands can see. One that was killed or has quit closes later.</summary>
+    public IEnumerable<RedisConnection> Clients => Connections.Where(client => !client.IsKilled && !client.IsClosing);
+
     /// <summary>The parameters that clients have set on this node with <c>CONFIG SET</c>.</summary>
     public ConcurrentDictionary<string, string> ConfigOverrides { get; } = [];
 

@@ -46,7 +46,8 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     public bool HasMonitors => Volatile.Read(ref _monitorCount) > 0;
 
     /// <summary>Returns the channels or patterns that have a subscriber on this node.</summary>
-    public ICollection<ByteString> GetActiveNames(ChannelKind kind) => _subscribers[(int)kind].Keys;
+    public ICollection<ByteString> GetActiveNames(ChannelKind kind) =>
+        [.. _subscribers[(int)kind].Where(pair => CountAlive(pair.Value) > 0).Select(pair => pair.Key)];
 
     /// <summary>Returns this node's subscribers of a channel.</summary>
     public IReadOnlyCollection<Subscriber> GetSubscribers(ReadOnlySpan<byte> channel) =>
@@ -139,12 +140,12 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         var channel = publication.Channel;
         if (publication.Kind == PublicationKind.Sharded)
         {
-            return Find(ChannelKind.Sharded, channel.Span, out _).Length;
+            return CountAlive(Find(ChannelKind.Sharded, channel.Span, out _));
         }
 
         var budget = CreateMessageBudget();
-        var count = Find(ChannelKind.Plain, channel.Span, out _).Length + _subscribers[(int)ChannelKind.Pattern]
-            .Sum(pattern => Glob.IsMatch(pattern.Key.Span, channel.Span, budget) ? pattern.Value.Length : 0);
+        var count = CountAlive(Find(ChannelKind.Plain, channel.Span, out _)) + _subscribers[(int)ChannelKind.Pattern]
+            .Sum(pattern => Glob.IsMatch(pattern.Key.Span, channel.Span, budget) ? CountAlive(pattern.Value) : 0);
         txn.Budget.Steps += budget.SpentSteps;
         txn.Budget.DeliverySteps += budget.SpentSteps;
         return txn.Budget.DeliverySteps <= MaxDeliverySteps
@@ -268,7 +269,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         // One client can have thousands of matching patterns. Once their copies have evicted it, no more are made.
         if (Array.TrueForAll(subscribers, static subscriber => subscriber.IsEvicted))
         {
-            return subscribers.Length;
+            return CountAlive(subscribers);
         }
 
         var items = new Reply[1 + elements.Length];
@@ -289,7 +290,18 @@ internal sealed class PubSubBroker(PubSubRelay relay)
             subscriber.Enqueue(kind, name, bytes);
         }
 
-        return subscribers.Length;
+        return CountAlive(subscribers);
+    }
+
+    private static int CountAlive(Subscriber[] subscribers)
+    {
+        var count = 0;
+        foreach (var subscriber in subscribers)
+        {
+            count += subscriber.IsKilled ? 0 : 1;
+        }
+
+        return count;
     }
 
     private void AdjustCounts(ChannelKind kind, ByteString name, int delta, bool isOnlySubscriber)
@@ -329,7 +341,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     private long[] CountLocalSubscribers(Arguments request)
     {
         var kind = request.Is(1, "NUMSUB"u8) ? ChannelKind.Plain : ChannelKind.Sharded;
-        return [.. request.Rest.Skip(1).Select(name => (long)Find(kind, name.Span, out _).Length)];
+        return [.. request.Rest.Skip(1).Select(name => (long)CountAlive(Find(kind, name.Span, out _)))];
     }
 
     // Also returns the stored name, which saves the caller from allocating one. It is null if there are no subscribers.

@@ -48,6 +48,13 @@ internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
     /// <summary>Whether the client is being disconnected for its memory, and so takes no more messages.</summary>
     public bool IsEvicted => account.IsEvicted;
 
+    /// <summary>Whether the client was killed, so that its subscriptions no longer count. Thread-safe.</summary>
+    public bool IsKilled
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
     /// <summary>Returns the subscribed channels or patterns. Only the client's connection may enumerate them.</summary>
     public IReadOnlyCollection<ByteString> GetNames(ChannelKind kind) => _names[(int)kind];
 

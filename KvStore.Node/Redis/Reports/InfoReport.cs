@@ -41,7 +41,7 @@ internal sealed class InfoReport(
         var includesDefaults = requested.Count == 0 || requested.Contains("default");
         var text = new StringBuilder();
         AppendSection("Server", () => GetServerSection(connection.Calls.IsSentinelClient == true));
-        AppendSection("Clients", () => GetClientsSection(connection.Server.Connections));
+        AppendSection("Clients", () => GetClientsSection([.. connection.Server.Clients]));
         AppendSection("Memory", GetMemorySection);
         AppendSection("Cache", GetCacheSection);
         AppendSection("Disk", GetDiskSection);
@@ -160,7 +160,7 @@ internal sealed class InfoReport(
         ];
     }
 
-    private IEnumerable<string> GetClientsSection(ICollection<RedisConnection> connections)
+    private IEnumerable<string> GetClientsSection(List<RedisConnection> connections)
     {
         return
         [

@@ -76,9 +76,9 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
 
     public EndPoint? RemoteEndPoint => _relayedAddress ?? _transport.RemoteEndPoint;
 
-    public string RemoteAddress => $"{RemoteEndPoint}";
+    public string RemoteAddress => FormatAddress(RemoteEndPoint);
 
-    public string LocalAddress => $"{_transport.LocalEndPoint}";
+    public string LocalAddress => FormatAddress(_transport.LocalEndPoint);
 
     /// <summary>A token that is canceled when the client disconnects.</summary>
     public CancellationToken Disconnected => _transport.ConnectionClosed;
@@ -519,6 +519,12 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     }
 
     void IThreadPoolWorkItem.Execute() => Wake();
+
+    // A listener on all interfaces reports an IPv4 address as an IPv6 one, which is not what CLIENT KILL is given.
+    private static string FormatAddress(EndPoint? endPoint) =>
+        endPoint is IPEndPoint { Address.IsIPv4MappedToIPv6: true } mapped
+            ? $"{mapped.Address.MapToIPv4()}:{mapped.Port}"
+            : $"{endPoint}";
 
     private ValueTask RunInOrderAsync(SubmittedCommand command) =>
         ExecuteInOrderAsync((_, _) => command.RunAsync(), request: default);

@@ -1,3 +1,5 @@
+using System.Net;
+
 namespace KvStore.Tests.Redis;
 
 /// <summary>Tests <c>CLIENT KILL</c>, directly and through a proxy.</summary>
@@ -26,5 +28,24 @@ public sealed class ClientKillTests(ProxiedCluster cluster) : IClassFixture<Prox
             Assert.Equal([":1", "$0 ", ":0", ":0", "*0"], replies[..^1]);
             Assert.Contains("pubsub_clients:0", replies[^1], StringComparison.Ordinal);
         }
+    }
+
+    [Theory]
+    [InlineData("127.0.0.1")]
+    [InlineData("*")]
+    public async Task LADDR_selects_the_clients_of_a_local_address(string host)
+    {
+        await using var single = new TestCluster { Size = 1 };
+        var url = single.GetUrl("leader").Replace("127.0.0.1", host, StringComparison.Ordinal);
+        var port = (await single.StartNodeAsync("leader", new() { ["urls"] = url })).RedisPort;
+        await using var node = new NodeEndpoint("leader", new Uri(single.GetUrl("leader")), port);
+        await node.WaitForHealthAsync(HttpStatusCode.OK);
+        using var client = await node.ConnectRedisAsync();
+        using var victim = await node.ConnectRedisAsync();
+        await victim.ExecuteAsync("PING");
+
+        Assert.Equal(":0", await client.ExecuteAsync("CLIENT KILL LADDR 127.0.0.1:1"));
+        Assert.Equal(":1", await client.ExecuteAsync($"CLIENT KILL LADDR 127.0.0.1:{port}"));
+        Assert.Null(await victim.ReadReplyAsync());
     }
 }

@@ -9,7 +9,8 @@ internal static class ClientCommands
 {
     private const string KillUsage =
         "KILL <address>\n"
-        + "KILL [ID <id>] [TYPE <type>] [ADDR <address>] [USER <name>] [SKIPME YES|NO] [MAXAGE <seconds>]";
+        + "KILL [ID <id>] [TYPE <type>] [ADDR <address>] [LADDR <address>] [USER <name>] [SKIPME YES|NO] "
+        + "[MAXAGE <seconds>]";
 
     private const string TrackingUsage =
         "TRACKING ON|OFF [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN] [OPTOUT] [NOLOOP]";
@@ -153,7 +154,7 @@ internal static class ClientCommands
             return killedCount > 0 ? Reply.Ok : Reply.Error("ERR No such client");
         }
 
-        var filters = request.ParseOptions(2, "ID 1", "TYPE 1", "ADDR 1", "USER 1", "SKIPME 1", "MAXAGE 1");
+        var filters = request.ParseOptions(2, "ID 1", "TYPE 1", "ADDR 1", "LADDR 1", "USER 1", "SKIPME 1", "MAXAGE 1");
         return KillAll(FilterClients(connection, filters, skipsSelfByDefault: true));
     }
 
@@ -183,6 +184,7 @@ internal static class ClientCommands
             $"ERR No such user '{filters.GetExcerpt("USER")}'");
 
         var address = filters.GetString("ADDR");
+        var localAddress = filters.GetString("LADDR");
         var skipsSelf = filters.GetExcerpt("SKIPME")?.ToUpperInvariant() switch
         {
             null => skipsSelfByDefault,
@@ -196,6 +198,7 @@ internal static class ClientCommands
             && (type is null || type.Equals(GetClientType(client), StringComparison.OrdinalIgnoreCase))
             && (userName is null || client.Session.User?.Name == userName)
             && (address is null || client.RemoteAddress == address)
+            && (localAddress is null || client.LocalAddress == localAddress)
             && (!skipsSelf || client != connection)
             && (minAgeSeconds is null || server.Time.GetElapsedTime(client.ConnectedAt).TotalSeconds >= minAgeSeconds));
     }

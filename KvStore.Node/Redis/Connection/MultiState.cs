@@ -32,7 +32,7 @@ internal sealed class MultiState
     /// <summary>Whether a command was rejected instead of queued, in which case <c>EXEC</c> must abort.</summary>
     public bool HasErrors => _receivedCount > Count;
 
-    /// <summary>Records a request that was rejected before it could be parsed.</summary>
+    /// <summary>Records that a request was rejected, whether or not <see cref="OnReceived"/> has seen it.</summary>
     public void OnRejected() => _receivedCount++;
 
     /// <summary>Drops the queued commands, and makes <c>EXEC</c> fail with an error.</summary>

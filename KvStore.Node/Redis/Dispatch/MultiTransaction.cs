@@ -84,6 +84,7 @@ internal sealed class MultiTransaction(MultiState multi)
     {
         multi.OnReceived(request);
         var command = ExecutableCommand.Resolve(caller.Commands, request);
+        command.ValidateSubcommand(request);
         caller.Authorize(command, request, AclContext.Multi);
         command.ValidateArguments(request);
         CommandException.ThrowIf(
@@ -91,6 +92,26 @@ internal sealed class MultiTransaction(MultiState multi)
             "ERR Command not allowed inside a transaction");
         multi.Add(command, request);
         return Reply.Status("QUEUED");
+    }
+
+    /// <summary>
+    /// Handles a request that was rejected before it could start. An open transaction must then abort, and a rejected
+    /// <c>EXEC</c> discards it at once.
+    /// </summary>
+    /// <returns>The reply to the request.</returns>
+    public static Reply OnRejected(RedisConnection connection, Arguments request, Reply error)
+    {
+        if (!request.Is(0, "EXEC"u8))
+        {
+            connection.Multi?.OnRejected();
+            return error;
+        }
+
+        connection.Multi = null;
+        connection.WatchedKeys = null;
+        var text = error.Text.Span;
+        var reason = Encoding.UTF8.GetString(text.StartsWith("ERR "u8) ? text["ERR ".Length..] : text);
+        return Reply.Error($"EXECABORT Transaction discarded because of: {reason}");
     }
 
     /// <summary>Executes the data commands, and returns the reply to <c>EXEC</c>.</summary>

@@ -150,7 +150,8 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 catch (CommandException e)
                 {
                     _calls.RecordIfRejected(request);
-                    _replies.Add(e.Reply);
+                    var isRejected = _calls.Current is null;
+                    _replies.Add(isRejected ? MultiTransaction.OnRejected(connection, request, e.Reply) : e.Reply);
                 }
                 catch (CorruptionException)
                 {

@@ -148,6 +148,22 @@ internal abstract class Command
         return null;
     }
 
+    /// <summary>Checks a container's subcommand as far as Redis does before it queues a request.</summary>
+    /// <exception cref="CommandException">The subcommand is unknown, or violates its arity.</exception>
+    public void ValidateSubcommand(Arguments request)
+    {
+        if (Subcommands.Count == 0 || request.Count == 1)
+        {
+            return;
+        }
+
+        var arity = (FindSubcommand(request) ?? throw Subcommand.Unknown(request)).Arity;
+        if (arity > 0 ? request.Count != arity : request.Count < -arity)
+        {
+            throw Subcommand.WrongArity(request);
+        }
+    }
+
     /// <summary>Returns the handler of the subcommand that a request names.</summary>
     /// <param name="fallback">The handler for a request that matches no implemented subcommand.</param>
     /// <exception cref="CommandException">No subcommand matches, and there is no fallback.</exception>

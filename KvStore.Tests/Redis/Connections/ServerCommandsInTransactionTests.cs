@@ -32,6 +32,46 @@ public sealed class ServerCommandsInTransactionTests(FlushableCluster cluster)
             CLIENT GETNAME → $-1
             """
         },
+        {
+            "a rejected EXEC discards the transaction and the watched keys", """
+            WATCH k → +OK
+            SET k 1 → +OK
+            MULTI → +OK
+            SET k 2 → +QUEUED
+            EXEC x → -EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command
+            EXEC → -ERR EXEC without MULTI
+            MULTI → +OK
+            GET k → +QUEUED
+            EXEC → *1 $1 1
+            EXEC x → -EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command
+            """
+        },
+        {
+            "a rejected command that is never queued aborts the transaction, and a failed one does not", """
+            MULTI → +OK
+            DISCARD x → -ERR wrong number of arguments for 'discard' command
+            EXEC → -EXECABORT Transaction discarded because of previous errors.
+            MULTI → +OK
+            WATCH → -ERR wrong number of arguments for 'watch' command
+            EXEC → -EXECABORT Transaction discarded because of previous errors.
+            MULTI → +OK
+            WATCH k → -ERR WATCH inside MULTI is not allowed
+            MULTI → -ERR MULTI calls can not be nested
+            EXEC → *0
+            """
+        },
+        {
+            "a subcommand is checked before it is queued", """
+            MULTI → +OK
+            CLIENT foo → -ERR unknown subcommand 'foo'. Try CLIENT HELP.
+            EXEC → -EXECABORT Transaction discarded because of previous errors.
+            MULTI → +OK
+            SET k 1 → +QUEUED
+            CLIENT GETNAME x → -ERR wrong number of arguments for 'client|getname' command
+            EXEC → -EXECABORT Transaction discarded because of previous errors.
+            GET k → $-1
+            """
+        },
     };
 
     [Theory]

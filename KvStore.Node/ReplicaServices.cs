@@ -1,4 +1,5 @@
 using KvStore.Node.Configuration;
+using KvStore.Node.Execution;
 using KvStore.Node.Integrity;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
@@ -58,6 +59,7 @@ internal static class ReplicaServices
             provider.GetRequiredService<Watchdog>().Loop,
             GetTime(provider)));
         services.AddSingleton<ReplicationLoop>();
+        services.AddSingleton<ClientPause>();
         services.AddSingleton<LoopMaintenance>();
         services.AddSingleton<NodeStatus>();
         services.AddSingleton<ClusterAdmin>();

@@ -10,6 +10,7 @@ public sealed class ReplyTableTests
 {
     [Theory]
     [MemberData(nameof(BitmapTests.ReplyTables), MemberType = typeof(BitmapTests))]
+    [MemberData(nameof(ClientPauseTests.ReplyTables), MemberType = typeof(ClientPauseTests))]
     [MemberData(nameof(CommandTests.ReplyTables), MemberType = typeof(CommandTests))]
     [MemberData(nameof(DatabaseTests.ReplyTables), MemberType = typeof(DatabaseTests))]
     [MemberData(nameof(DumpTests.ReplyTables), MemberType = typeof(DumpTests))]

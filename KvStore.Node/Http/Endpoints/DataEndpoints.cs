@@ -83,10 +83,12 @@ internal static class DataEndpoints
         });
     }
 
-    private static async Task<IResult> EditAsync(HttpContext context, CommandExecutor executor, TimeProvider time)
+    private static async Task<IResult> EditAsync(
+        HttpContext context, CommandExecutor executor, ClientPause pause, TimeProvider time)
     {
         var database = Caller.Authenticate(context).SelectDatabase();
         var edit = await JsonBodyReader.ReadAsync(context, body => EditRequest.Read(body, database));
+        await pause.WaitAsync(mayWrite: true).WaitAsync(context.RequestAborted);
         var span = Activity.Current is { IsAllDataRequested: true } sampled ? sampled : null;
         var command = new PendingCommand(edit.Key, time.GetTimestamp())
         {

@@ -23,6 +23,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
 
     private readonly ConnectionContext _transport;
     private TaskCompletionSource? _wakeWhileBlocked;
+    private TaskCompletionSource? _pauseInterrupted; // Null unless a request waits for the end of a pause.
     private IPEndPoint? _relayedAddress;
     private volatile bool _isCloseRequested;
     private volatile bool _isKilled;
@@ -159,8 +160,12 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         set => Volatile.Write(ref field, value);
     }
 
-    /// <summary>Whether the client is waiting for a key, or in <c>WAIT</c>. Any thread may read it.</summary>
-    public bool IsBlocked => BlockedCommand is { IsBlocked: true } || WaitUnblocking is { Task.IsCompleted: false };
+    /// <summary>Whether the client waits for a key, in <c>WAIT</c>, or in a pause. Any thread may read it.</summary>
+    public bool IsBlocked =>
+        BlockedCommand is { IsBlocked: true } || WaitUnblocking is { Task.IsCompleted: false } || IsPaused;
+
+    /// <summary>Whether a request waits for the end of a <c>CLIENT PAUSE</c>. Any thread may read it.</summary>
+    public bool IsPaused => Volatile.Read(ref _pauseInterrupted) is not null;
 
     /// <summary>The state of the relay protocol, or null if the client is connected directly.</summary>
     public RelayedSession? Relay { get; private set; }
@@ -367,7 +372,8 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// </summary>
     public void RequestClose()
     {
-        _isCloseRequested = true;
+        Interlocked.Exchange(ref _isCloseRequested, true);
+        Volatile.Read(ref _pauseInterrupted)?.TrySetResult();
         Wake();
     }
 
@@ -472,6 +478,24 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         }
 
         _transport.ReadAhead(isEnabled: false);
+    }
+
+    /// <summary>
+    /// Answers the earlier requests, and waits until a pause ends, the client disconnects, or a close is requested.
+    /// </summary>
+    public async Task WaitWhilePausedAsync(Task resumed)
+    {
+        await Output.DrainAsync(drainAll: true);
+        await Output.SendReadyAsync();
+        var interrupted = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        await using (Disconnected.Register(() => interrupted.TrySetResult()))
+        {
+            Interlocked.Exchange(ref _pauseInterrupted, interrupted);
+            await (IsCloseRequested ? Task.CompletedTask : PushUntilAsync(Task.WhenAny(resumed, interrupted.Task)));
+            Volatile.Write(ref _pauseInterrupted, null);
+        }
+
+        Calls.RestartTimer();
     }
 
     /// <summary>Turns the connection into that of a proxy's client.</summary>

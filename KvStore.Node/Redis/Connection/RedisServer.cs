@@ -16,6 +16,7 @@ internal sealed record RedisServer(
     NodeStatus Node,
     NodeStore Store,
     CommandExecutor Executor,
+    ClientPause Pause,
     AttemptFences Fences,
     ReadExecutor Reads,
     NodeThreads Threads,

@@ -31,6 +31,9 @@ internal sealed class FailoverNotifier(RedisServer server)
                 stopping);
             var previousLeaderId = _leaderId;
             _leaderId = leaderId;
+
+            // CLIENT UNPAUSE goes to the new leader, so a pause here would still be in force after a failback.
+            server.Pause.End();
             CloseStaleConnections(previousLeaderId, leaderKnownAt);
             if (leaderId is not null)
             {

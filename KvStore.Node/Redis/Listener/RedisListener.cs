@@ -77,6 +77,7 @@ internal sealed class RedisListener(
 
     private async Task CloseAllAsync()
     {
+        server.Pause.End();
         foreach (var connection in server.Connections)
         {
             connection.RequestClose();

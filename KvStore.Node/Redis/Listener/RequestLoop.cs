@@ -126,6 +126,11 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     continue;
                 }
 
+                if (_server.Pause.IsActive && !await PausedRequests.WaitAsync(connection, request))
+                {
+                    break;
+                }
+
                 if (_relay is { MustDetach: true })
                 {
                     await _output.DrainAsync(drainAll: true);

@@ -1,3 +1,4 @@
+using KvStore.Node.Execution;
 using KvStore.Storage;
 
 namespace KvStore.Node.Replication;
@@ -6,7 +7,7 @@ namespace KvStore.Node.Replication;
 /// The periodic work beside the replication loop. It sweeps expired keys, which reads the disk and therefore runs on
 /// the thread pool, and samples the followers' lag for the metrics.
 /// </summary>
-internal sealed class LoopMaintenance(Replica replica, LoopThread thread) : IDisposable
+internal sealed class LoopMaintenance(Replica replica, LoopThread thread, ClientPause pause) : IDisposable
 {
     private static readonly TimeSpan SweepInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan BacklogSweepInterval = TimeSpan.FromMilliseconds(10);
@@ -46,7 +47,7 @@ internal sealed class LoopMaintenance(Replica replica, LoopThread thread) : IDis
         {
             try
             {
-                var hasMoreExpired = replica.Expiration.Sweep(replica.Status.IsLeader);
+                var hasMoreExpired = !pause.IsActive && replica.Expiration.Sweep(replica.Status.IsLeader);
                 replica.Post(_ => SampleFollowerLags());
                 await Task.Delay(hasMoreExpired ? BacklogSweepInterval : SweepInterval, _stopping.Token)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

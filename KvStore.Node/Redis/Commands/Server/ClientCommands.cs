@@ -33,6 +33,7 @@ internal static class ClientCommands
             new("list", arity: -2, AclCategories.Admin, "LIST [TYPE <type>] [ID <id> ...]", List),
             new("no-evict", arity: 3, AclCategories.Admin, "NO-EVICT ON|OFF", IgnoreSwitch),
             new("no-touch", arity: 3, AclCategories.None, "NO-TOUCH ON|OFF", IgnoreSwitch),
+            new("pause", arity: -3, AclCategories.Admin, "PAUSE <milliseconds> [WRITE|ALL]", Pause) { MaxArity = 4 },
             new("reply", arity: 3, AclCategories.None, "REPLY ON|OFF|SKIP", SetReplyMode) { IsNoMulti = true },
             new("setinfo", arity: 4, AclCategories.None, "SETINFO LIB-NAME|LIB-VER <text>", SetInfo),
             new("setname", arity: 3, AclCategories.None, "SETNAME <name>", SetName),
@@ -42,8 +43,7 @@ internal static class ClientCommands
             },
             new("trackinginfo", arity: 2, AclCategories.None, "TRACKINGINFO", TrackingCommands.GetTrackingInfo),
             new("unblock", arity: -3, AclCategories.Admin, "UNBLOCK <id> [TIMEOUT|ERROR]", Unblock) { MaxArity = 4 },
-            new("pause", AclCategories.Admin),
-            new("unpause", AclCategories.Admin),
+            new("unpause", arity: 2, AclCategories.Admin, "UNPAUSE", Unpause),
         ]),
     ];
 
@@ -123,6 +123,26 @@ internal static class ClientCommands
         var target = connection.Server.Clients.FirstOrDefault(client => client.Id == id);
         var reply = isError ? Reply.Error("UNBLOCKED client unblocked via CLIENT UNBLOCK") : Reply.NullArray;
         return (target?.BlockedCommand?.Unblock(reply) ?? target?.WaitUnblocking?.TrySetResult(reply)) == true ? 1 : 0;
+    }
+
+    private static Reply Pause(RedisConnection connection, Arguments request)
+    {
+        connection.Relay?.BeginUnrepeatable();
+        var includesReads = request.Count == 3
+            || request.GetChoice(3, "ALL"u8, "WRITE"u8, "ERR CLIENT PAUSE mode must be WRITE or ALL");
+        var durationMs = request.GetInteger(2, "ERR timeout is not an integer or out of range");
+        CommandException.ThrowIf(durationMs < 0, "ERR timeout is negative");
+        CommandException.ThrowIf(
+            durationMs > long.MaxValue - connection.Server.Clock.NowMs, "ERR timeout is out of range");
+        connection.Server.Pause.Begin(durationMs, includesReads);
+        return Reply.Ok;
+    }
+
+    private static Reply Unpause(RedisConnection connection, Arguments request)
+    {
+        connection.Relay?.BeginUnrepeatable();
+        connection.Server.Pause.End();
+        return Reply.Ok;
     }
 
     private static Reply List(RedisConnection connection, Arguments request)

@@ -1,0 +1,41 @@
+using System.Collections.Frozen;
+using KvStore.Resp;
+
+namespace KvStore.Node.Redis;
+
+/// <summary>Decides which Redis requests wait during a <c>CLIENT PAUSE</c>.</summary>
+internal static class PausedRequests
+{
+    // The commands outside of @write that Redis holds back with the writes.
+    private static readonly FrozenSet<string> OtherWrites =
+        FrozenSet.Create("eval", "evalsha", "fcall", "pfcount", "publish", "spublish");
+
+    /// <summary>Waits until a request that has been read may execute.</summary>
+    /// <returns>False if the request must be dropped, because its client is gone.</returns>
+    public static async Task<bool> WaitAsync(RedisConnection connection, Arguments request)
+    {
+        // A login and a proxy's attempt to attach a session both have a deadline.
+        if (connection.IsUnauthenticated
+            || connection.Relay is { IsRestoring: true } or { IsRecovering: true }
+            || connection.Server.Commands.Find(request[0].Span) is not { } command
+            || !command.AcceptsArgumentCount(request.Count))
+        {
+            return true;
+        }
+
+        var mayWrite = command.Name == "exec" && connection.Multi is { } multi
+            ? multi.Queued.Any(queued => MayWrite(queued.Command, queued.Request))
+            : MayWrite(command, request);
+        while (connection is { IsCloseRequested: false, IsClosing: false }
+            && connection.Server.Pause.WaitAsync(mayWrite) is { IsCompleted: false } resumed)
+        {
+            await connection.WaitWhilePausedAsync(resumed);
+            connection.IsClosing |= connection.Disconnected.IsCancellationRequested;
+        }
+
+        return !connection.IsClosing && !connection.IsKilled;
+    }
+
+    private static bool MayWrite(Command command, Arguments request) => OtherWrites.Contains(command.Name)
+        || (command.FindSubcommand(request)?.Categories ?? command.Categories).HasFlag(AclCategories.Write);
+}

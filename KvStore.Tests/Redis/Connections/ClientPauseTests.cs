@@ -1,0 +1,175 @@
+using System.Net;
+using KvStore.Node.Execution;
+using KvStore.Tests.Proxy;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace KvStore.Tests.Redis;
+
+/// <summary>Tests <c>CLIENT PAUSE</c> and <c>CLIENT UNPAUSE</c>.</summary>
+public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<ProxiedCluster>, IAsyncLifetime
+{
+    private const string PauseWrites = "CLIENT PAUSE 100000000 WRITE";
+
+    public static TheoryData<string, string> ReplyTables { get; } = new()
+    {
+        {
+            "arguments and the timeout", """
+            CLIENT PAUSE x → -ERR timeout is not an integer or out of range
+            CLIENT PAUSE -1 → -ERR timeout is negative
+            CLIENT PAUSE 9223372036854775807 → -ERR timeout is out of range
+            CLIENT PAUSE x foo → -ERR CLIENT PAUSE mode must be WRITE or ALL
+            CLIENT UNPAUSE → +OK
+            CLIENT PAUSE 0 → +OK
+            CLIENT PAUSE 20 → +OK
+            PING → +PONG
+            CLIENT PAUSE 9000000000000000000 WRITE → +OK
+            GET k → $-1
+            EVAL_RO "return 1" 0 → :1
+            SET k → -ERR wrong number of arguments for 'set' command
+            MULTI → +OK
+            GET k → +QUEUED
+            EXEC → *1 $-1
+            CLIENT UNPAUSE → +OK
+            SET k v → +OK
+            """
+        },
+    };
+
+    private TestNode Leader => cluster.Nodes.Leader;
+
+    public Task InitializeAsync() => Leader.ExecuteAsync("DEL k");
+
+    // No command could end a pause of all commands.
+    public Task DisposeAsync()
+    {
+        EndPause(Leader);
+        return WaitForBlockedClientsAsync(0);
+    }
+
+    [Theory]
+    [MemberData(nameof(ReplyTables))]
+    public async Task Replies_are_those_of_Redis(string subject, string table)
+    {
+        await using var single = await TestCluster.StartAsync(
+            new() { Size = 1, Settings = { ["ALLOW_FLUSH"] = "true" } });
+        await ReplyTable.AssertRepliesAsync(single.Leader.RedisPort, subject, table);
+    }
+
+    [Theory]
+    [InlineData(false, "SET k v", "+OK")]
+    [InlineData(true, "SET k v", "+OK")]
+    [InlineData(false, "EVAL \"return redis.call('set', 'k', 'v')\" 0", "+OK")]
+    [InlineData(false, "PUBLISH news a", ":0")]
+    [InlineData(false, "FUNCTION FLUSH", "+OK")]
+    public async Task A_write_waits_with_the_commands_behind_it(bool isProxied, string write, string reply)
+    {
+        var server = cluster.GetServer(isProxied);
+        using var client = await server.ConnectRedisAsync();
+        Assert.Equal("+OK", await server.ExecuteAsync(PauseWrites));
+        Assert.Equal("+OK", await server.ExecuteAsync("CLIENT PAUSE 0 WRITE")); // This does not shorten it.
+
+        await client.SendPipelineAsync("ECHO before", write, "ECHO after");
+
+        Assert.Equal("$6 before", await client.ReadReplyAsync());
+        await WaitForBlockedClientsAsync(1);
+        Assert.Equal("$-1", await server.ExecuteAsync("GET k"));
+        Assert.Equal("+OK", await server.ExecuteAsync("CLIENT UNPAUSE"));
+        Assert.Equal([reply, "$5 after"], await client.ReadRepliesAsync(2));
+    }
+
+    [Fact]
+    public async Task A_transaction_that_was_queued_before_the_pause_waits()
+    {
+        using var client = await Leader.ConnectRedisAsync();
+        await client.ExecutePipelineAsync("MULTI", "SET k v");
+        Assert.Equal("+OK", await Leader.ExecuteAsync(PauseWrites));
+
+        await client.SendPipelineAsync("EXEC");
+
+        await WaitForBlockedClientsAsync(1);
+        await Leader.ExecuteAsync("CLIENT UNPAUSE");
+        Assert.Equal("*1 +OK", await client.ReadReplyAsync());
+    }
+
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    public async Task The_write_of_a_client_that_is_gone_is_dropped(bool isProxied, bool isKilled)
+    {
+        using var client = await cluster.GetServer(isProxied).ConnectRedisAsync();
+        var id = (await client.ExecuteAsync("CLIENT ID"))[1..];
+        Assert.Equal("+OK", await Leader.ExecuteAsync(PauseWrites));
+        await client.SendPipelineAsync("SET k v");
+        await WaitForBlockedClientsAsync(1);
+
+        if (isKilled)
+        {
+            await Leader.ExecuteAsync($"CLIENT KILL ID {id}");
+            Assert.Null(await client.ReadReplyAsync());
+        }
+
+        client.Dispose();
+        await WaitForBlockedClientsAsync(0);
+        await Leader.ExecuteAsync("CLIENT UNPAUSE");
+        Assert.Equal("+OK", await Leader.ExecuteAsync("SET k other NX"));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task An_HTTP_write_waits_and_an_HTTP_read_does_not(bool isProxied)
+    {
+        var server = cluster.GetServer(isProxied);
+        Assert.Equal("+OK", await server.ExecuteAsync("CLIENT PAUSE 100000000 ALL"));
+
+        var writing = server.Client.PutKeyAsync("k", "v");
+
+        for (var i = 0; i < 50; i++)
+        {
+            Assert.Equal(HttpStatusCode.NotFound, (await server.Client.FetchAsync("/keys/k?latest=true")).Status);
+        }
+
+        Assert.False(writing.IsCompleted);
+        EndPause(Leader);
+        Assert.Equal(HttpStatusCode.OK, (await writing).Status);
+    }
+
+    [Fact]
+    public async Task A_follower_whose_reads_are_paused_still_replicates()
+    {
+        var follower = cluster.Nodes.Followers[0];
+        using var client = await follower.ConnectRedisAsync();
+        await client.SendPipelineAsync("CLIENT PAUSE 100000000 ALL", "GET k");
+        Assert.Equal("+OK", await client.ReadReplyAsync());
+
+        Assert.Equal("+OK", await Leader.ExecuteAsync("SET k v"));
+        await cluster.Nodes.WaitUntilVisibleEverywhereAsync();
+        EndPause(follower);
+
+        Assert.Equal("$1 v", await client.ReadReplyAsync());
+    }
+
+    [Fact]
+    public async Task A_paused_client_of_a_proxy_moves_to_the_next_leader_and_back()
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var client = await test.ConnectAsync(PauseWrites);
+        await client.SendPipelineAsync("INCR n");
+        await test.WaitForBlockedClientAsync();
+
+        await test.TransferLeadershipAsync("follower1");
+        Assert.Equal(":1", await client.ReadReplyAsync());
+        await test.TransferLeadershipAsync("leader");
+        Assert.Equal(":2", await client.ExecuteAsync("INCR n"));
+    }
+
+    private static void EndPause(TestNode node) => node.Services.GetRequiredService<ClientPause>().End();
+
+    private Task<string> WaitForBlockedClientsAsync(int count) => Eventually.WaitForAsync(
+        () => Leader.ExecuteAsync("INFO clients"),
+        info => info.Contains($"blocked_clients:{count}", StringComparison.Ordinal),
+        info => info,
+        $"{count} blocked clients");
+}

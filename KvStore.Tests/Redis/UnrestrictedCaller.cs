@@ -51,6 +51,10 @@ internal sealed class UnrestrictedCaller : IRedisCaller
     {
     }
 
+    public void OnScriptCall(Command command, Arguments request, Transaction txn)
+    {
+    }
+
     public int CountAcknowledgements() => 0;
 
     public int CountReceivers(Publication publication, Transaction txn) => 0;

@@ -1,12 +1,10 @@
-using KvStore.Storage;
-
 namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The denials in one run of a script or a transaction. They reach the log only if that run is the last.
 /// </summary>
 /// <param name="clientInfo">The client, in the format of <c>CLIENT LIST</c>.</param>
-internal sealed class PendingDenials(AclLog log, string userName, string clientInfo) : ISideEffects
+internal sealed class PendingDenials(AclLog log, string userName, string clientInfo)
 {
     // Oldest first. The log would not retain any more than this does.
     private readonly OrderedDictionary<(string Reason, string Context, string Subject), int> _counts = [];
@@ -22,6 +20,7 @@ internal sealed class PendingDenials(AclLog log, string userName, string clientI
         }
     }
 
+    /// <summary>Adds the denials to the log.</summary>
     public void Apply()
     {
         foreach (var ((reason, context, subject), count) in _counts)

@@ -262,8 +262,9 @@ internal sealed class AclSession(RedisConnection connection)
             return;
         }
 
-        txn.SideEffects ??= new PendingDenials(_users.Log, userName, ClientInfo.Format(connection));
-        ((PendingDenials)txn.SideEffects).Add(reason, context, subject);
+        var effects = CallerEffects.GetOrCreate(txn, connection.Server.PubSub);
+        effects.Denials ??= new PendingDenials(_users.Log, userName, ClientInfo.Format(connection));
+        effects.Denials.Add(reason, context, subject);
     }
 
     // Returns null if the user has been deleted, or no longer accepts a provisional login.

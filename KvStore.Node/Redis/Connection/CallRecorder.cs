@@ -17,12 +17,18 @@ internal sealed class CallRecorder(RedisConnection connection)
     private long _batchTicks;
     private (int Hits, int Misses) _batchLookups;
     private bool _isCurrentRecorded;
+    private bool _isCurrentMonitored;
 
     /// <summary>The current or most recent command; null if that request was rejected before it could start.</summary>
     public Command? Current
     {
         get;
-        set => (field, _isCurrentRecorded) = (value, false);
+        set
+        {
+            field = value;
+            _isCurrentRecorded = false;
+            _isCurrentMonitored = false;
+        }
     }
 
     /// <summary>The timestamp from which the current command is timed.</summary>
@@ -125,11 +131,21 @@ internal sealed class CallRecorder(RedisConnection connection)
             _server.SlowLog.Add(request, ticks, connection.RemoteAddress, connection.Name);
         }
 
-        if (_server.PubSub.HasMonitors)
+        FeedMonitors(request);
+    }
+
+    /// <summary>
+    /// Reports the current command to <c>MONITOR</c>, unless that is done. A command that can run a script calls this
+    /// first, so that it precedes the script's commands.
+    /// </summary>
+    public void FeedMonitors(Arguments request)
+    {
+        if (_server.PubSub.HasMonitors && !_isCurrentMonitored)
         {
+            _isCurrentMonitored = true;
             var nowMs = _server.Clock.NowMs;
             _server.PubSub.FeedMonitors(
-                MonitorLine.Format(request, nowMs, connection.Database, connection.RemoteAddress));
+                MonitorLine.Create(request, nowMs, connection.Database, connection.RemoteAddress));
         }
     }
 }

@@ -64,6 +64,9 @@ internal interface IRedisCaller : ICommandCaller, IScriptCaller
     /// </summary>
     void TrackPinnedKeys(Command command, Arguments request, Transaction txn);
 
+    /// <summary>Reports a command that a script has executed to <c>MONITOR</c>, as a side effect.</summary>
+    void OnScriptCall(Command command, Arguments request, Transaction txn);
+
     /// <summary>Returns how many followers had acknowledged the client's last write when it completed.</summary>
     /// <exception cref="CommandException">This node is not the leader.</exception>
     int CountAcknowledgements();

@@ -213,6 +213,14 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     int IRedisCaller.CountReceivers(Publication publication, Transaction txn) =>
         Server.PubSub.CountReceivers(publication, txn);
 
+    void IRedisCaller.OnScriptCall(Command command, Arguments request, Transaction txn)
+    {
+        if (Server.PubSub.HasMonitors && !command.Has(CommandFlags.SkipMonitor))
+        {
+            CallerEffects.GetOrCreate(txn, Server.PubSub).AddScriptCall(request, txn);
+        }
+    }
+
     void ICommandCaller.ThrowIfAborted(long steps) => Aborts.ThrowIfAborted(steps);
 
     string ICommandCaller.GetInfo(Transaction txn, IReadOnlySet<string> sections) =>

@@ -2,7 +2,7 @@ using KvStore.Resp;
 
 namespace KvStore.Node.Redis;
 
-/// <summary>Formats a request as a line of <c>MONITOR</c> output.</summary>
+/// <summary>Serializes the lines of <c>MONITOR</c> output.</summary>
 internal static class MonitorLine
 {
     private const int MaxArguments = 1_000;
@@ -10,9 +10,9 @@ internal static class MonitorLine
 
     /// <summary>Returns the line for a request. An ellipsis marks each place where the request is truncated.</summary>
     /// <param name="nowMs">The time of the request, in Unix milliseconds.</param>
-    public static string Format(Arguments request, long nowMs, int database, string clientAddress)
+    public static byte[] Create(Arguments request, long nowMs, int database, string clientAddress)
     {
-        var line = new StringBuilder($"{nowMs / 1_000}.{nowMs % 1_000:000}000 [{database} {clientAddress}]");
+        var line = Begin(nowMs, database, clientAddress);
         for (var i = 0; i < Math.Min(request.Count, MaxArguments); i++)
         {
             var argument = request[i].Span;
@@ -25,8 +25,17 @@ internal static class MonitorLine
             line.Append(argument.Length > MaxArgumentBytes ? "…\"" : "\"");
         }
 
-        return line.Append(request.Count > MaxArguments ? " …" : "").ToString();
+        return End(line.Append(request.Count > MaxArguments ? " …" : ""));
     }
+
+    /// <summary>Returns the line that stands for the rest of a script's commands.</summary>
+    public static byte[] CreateEllipsis(long nowMs, int database, string clientAddress) =>
+        End(Begin(nowMs, database, clientAddress).Append(" …"));
+
+    private static StringBuilder Begin(long nowMs, int database, string clientAddress) =>
+        new($"+{nowMs / 1_000}.{nowMs % 1_000:000}000 [{database} {clientAddress}]");
+
+    private static byte[] End(StringBuilder line) => Encoding.UTF8.GetBytes(line.Append("\r\n").ToString());
 
     private static StringBuilder AppendEscaped(StringBuilder line, char character) => character switch
     {
@@ -34,6 +43,8 @@ internal static class MonitorLine
         '\n' => line.Append("\\n"),
         '\r' => line.Append("\\r"),
         '\t' => line.Append("\\t"),
+        '\a' => line.Append("\\a"),
+        '\b' => line.Append("\\b"),
         >= ' ' and <= '~' => line.Append(character),
         _ => line.Append($"\\x{(byte)character:x2}"),
     };

@@ -181,13 +181,12 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         return receiverCount;
     }
 
-    /// <summary>Sends a line to every client of this node that is running <c>MONITOR</c>.</summary>
-    public void FeedMonitors(string line)
+    /// <summary>Sends serialized lines to every client of this node that is running <c>MONITOR</c>.</summary>
+    public void FeedMonitors(ReadOnlyMemory<byte> lines)
     {
-        var message = Encoding.UTF8.GetBytes($"+{line}\r\n");
         foreach (var subscriber in Find(ChannelKind.Monitor, [], out var name))
         {
-            subscriber.Enqueue(ChannelKind.Monitor, name, message);
+            subscriber.Enqueue(ChannelKind.Monitor, name, lines);
         }
     }
 

@@ -187,6 +187,50 @@ public sealed class MonitoringTests(FlushableCluster cluster)
             await monitor.ReadReplyAsync());
     }
 
+    // The loop makes the script start over on another thread.
+    [Theory]
+    [InlineData("EVAL", "leader", "")]
+    [InlineData("EVAL", "leader", "for i = 1, 1000000 do end")]
+    [InlineData("EVAL_RO", "leader", "for i = 1, 1000000 do end")]
+    [InlineData("EVAL", "follower1", "")]
+    public async Task MONITOR_reports_the_commands_of_a_script_once_and_after_it(string name, string node, string loop)
+    {
+        using var monitor = await RedisClient.ConnectAsync(cluster.GetRedisPort(node));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort(node));
+        var script = $"redis.call('get', 'a') redis.pcall('nosuch') {loop} redis.call('select', 1)";
+        await monitor.ExecuteAsync("MONITOR");
+
+        await client.ExecuteAsync($"{name} \"{script}\" 0");
+        await client.ExecuteAsync("ECHO \a\b");
+
+        Assert.Collection(
+            await monitor.ReadRepliesAsync(4),
+            line => Assert.EndsWith($"] \"{name}\" \"{script}\" \"0\"", line, StringComparison.Ordinal),
+            line => Assert.EndsWith(" [0 lua] \"get\" \"a\"", line, StringComparison.Ordinal),
+            line => Assert.EndsWith(" [1 lua] \"select\" \"1\"", line, StringComparison.Ordinal),
+            line => Assert.EndsWith("] \"ECHO\" \"\\a\\b\"", line, StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task MONITOR_omits_the_end_of_a_script_with_very_many_commands()
+    {
+        using var monitor = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await monitor.ExecuteAsync("MONITOR");
+
+        await client.ExecuteAsync("EVAL \"for i = 1, 2000 do redis.call('echo', string.rep('x', 1000)) end\" 0");
+        await client.ExecuteAsync("PING");
+
+        var lines = new List<string>();
+        while (await monitor.ReadReplyAsync() is { } line && !line.EndsWith("\"PING\"", StringComparison.Ordinal))
+        {
+            lines.Add(line);
+        }
+
+        Assert.InRange(lines.Count, 1_000, 1_100);
+        Assert.EndsWith(" [0 lua] …", lines[^1], StringComparison.Ordinal);
+    }
+
     [Theory]
     [InlineData("blpop", "BLPOP never 0")]
     [InlineData("wait", "WAIT 99 0")]

@@ -42,6 +42,8 @@ internal sealed class ScriptCommand : DataCommand
 
     public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
     {
+        connection.Calls.FeedMonitors(request);
+
         // This must not queue behind the script that it is meant to end.
         if (FindSubcommand(request) is { Name: "kill" } && request.Count == 2)
         {

@@ -70,6 +70,7 @@ internal static class ScriptCommands
         }
 
         var reply = command.ExecuteNested(txn, request);
+        caller.OnScriptCall(command, request, txn);
         return reply is { Kind: ReplyKind.ReceiverCount, Publications: [var publication] }
             ? reply with { Number = caller.CountReceivers(publication, txn) }
             : reply;

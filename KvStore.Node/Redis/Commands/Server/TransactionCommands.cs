@@ -80,6 +80,7 @@ internal static class TransactionCommands
                     queued.Error is { } error ? $"{Aborted}: {error}" : $"{Aborted} previous errors.");
             }
 
+            connection.Calls.FeedMonitors(request);
             connection.Memory.OnExecuting();
             if (queued.IsExpensive)
             {

@@ -1,4 +1,3 @@
-using System.Net;
 using KvStore.Node.Configuration;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
@@ -41,16 +40,15 @@ internal sealed class RedisListener(
             () => options.Certificates?.LocalCertificate,
             cancellationToken);
         logger.ListeningForRedis($"{listener.EndPoint}");
-        server.Addresses.RedisPort = ((IPEndPoint)listener.EndPoint).Port;
+        server.Addresses.RedisPort = listener.EndPoint.Port;
         _runTask = RunAsync(listener);
     }
 
     /// <summary>Waits until every client has received its replies and every connection has closed.</summary>
     public Task StopAsync(CancellationToken cancellationToken) => _runTask;
 
-    private async Task RunAsync(IConnectionListener listener)
+    private async Task RunAsync(RedisPort listener)
     {
-        // The listener owns the memory pool of its connections, so it must outlive them.
         await using (listener)
         {
             // The handover of subscribers needs the other nodes' responses, so pub/sub outlasts the connections.
@@ -58,7 +56,7 @@ internal sealed class RedisListener(
             var pubSub = server.PubSub.RunAsync(closed.Token);
             var stopping = server.Stopping;
             var backgroundTasks = Task.WhenAll(
-                RedisBinding.AcceptAsync(listener, client => StartServing(client, tunnel: null), logger, stopping),
+                listener.AcceptAsync(client => StartServing(client, tunnel: null), logger, stopping),
                 new FailoverNotifier(server).RunAsync(stopping),
                 new MembershipNotifier(server).RunAsync(stopping),
                 new IdleClientSweeper(server).RunAsync(stopping),

@@ -55,7 +55,7 @@ internal sealed class LeaderTunnels(Certificates certificates, string? token, IL
 
     private static async Task<Stream> ConnectAsync(DnsEndPoint endPoint, Poller? poller, CancellationToken timeout)
     {
-        // A node that is configured for localhost accepts Redis clients only over IPv4.
+        // A node that is configured for localhost always accepts Redis clients over IPv4.
         var addresses = await Dns.GetHostAddressesAsync(endPoint.Host, timeout);
         SocketException? failure = null;
         foreach (var address in addresses.OrderBy(address => address.AddressFamily != AddressFamily.InterNetwork))

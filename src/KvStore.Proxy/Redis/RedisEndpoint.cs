@@ -94,13 +94,12 @@ internal sealed class RedisEndpoint(
         }
     }
 
-    private async Task RunAsync(IConnectionListener listener)
+    private async Task RunAsync(RedisPort listener)
     {
-        // The listener owns the memory pool of its connections, so it must outlive them.
         await using (listener)
         {
             const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing;
-            await RedisBinding.AcceptAsync(listener, OnAccepted, logger, Stopping).ConfigureAwait(Quietly);
+            await listener.AcceptAsync(OnAccepted, logger, Stopping).ConfigureAwait(Quietly);
             await listener.UnbindAsync();
             await Task.WhenAll(_sessions.Values).WaitAsync(ShutdownTimeout, time).ConfigureAwait(Quietly);
             foreach (var session in _sessions.Keys)
@@ -118,7 +117,7 @@ internal sealed class RedisEndpoint(
         admission.Enter(client);
 
         // Serving can finish synchronously and remove the entry, so a placeholder goes in first.
-        var session = new ClientSession(client, ++_lastClientId, this);
+        var session = new ClientSession(client, Interlocked.Increment(ref _lastClientId), this);
         _sessions[session] = Task.CompletedTask;
         _sessions.TryUpdate(session, ServeAsync(session, client), Task.CompletedTask);
     }

@@ -54,9 +54,9 @@ public sealed class RedisBinding(
     /// <summary>Starts listening on the interfaces that the HTTP listener uses.</summary>
     /// <param name="maxUnsentBytes">The number of unsent bytes on a connection above which a send waits.</param>
     /// <param name="getCertificate">Returns the current TLS certificate; null if the port does not use TLS.</param>
-    /// <returns>A listener whose connections each have a <see cref="MemoryAccount"/>.</returns>
+    /// <returns>A port whose connections each have a <see cref="MemoryAccount"/>.</returns>
     /// <exception cref="IOException">The port cannot be bound.</exception>
-    public async Task<IConnectionListener> BindAsync(
+    public async Task<RedisPort> BindAsync(
         int port,
         bool usesRuntimeSockets,
         int maxUnsentBytes,
@@ -71,18 +71,35 @@ public sealed class RedisBinding(
             ? new SocketTransportFactory(new OptionsWrapper<SocketTransportOptions>(socketOptions), loggerFactory)
             : new SocketTransport(socketThreads, isLayered ? InnerBytes : maxUnsentBytes, memoryPools, budget);
         var handshakeTurns = TlsHandshake.CreateTurns(budget);
-        try
+        var listeners = new List<IConnectionListener>();
+        foreach (var address in GetBindAddresses())
         {
-            var listener = await transport.BindAsync(new IPEndPoint(GetBindAddress(), port), cancellationToken);
-            return new LayeredListener(listener, admission, keepAlive, isLayered ? AddLayer : static client => client);
+            try
+            {
+                var listener = await transport.BindAsync(new IPEndPoint(address, port), cancellationToken);
+                port = ((IPEndPoint)listener.EndPoint).Port;
+                listeners.Add(new LayeredListener(listener, admission, keepAlive, AddLayer));
+            }
+            catch (SocketException) when (listeners.Count > 0)
+            {
+                // The machine has no IPv6, or none on its loopback interface.
+            }
+            catch (Exception e) when (e is AddressInUseException or SocketException)
+            {
+                await new RedisPort(listeners).DisposeAsync();
+                throw new IOException($"Cannot listen on REDIS_PORT {port}. {e.Message}", e);
+            }
         }
-        catch (Exception e) when (e is AddressInUseException or SocketException)
-        {
-            throw new IOException($"Cannot listen on REDIS_PORT {port}. {e.Message}", e);
-        }
+
+        return new RedisPort(listeners);
 
         ConnectionContext AddLayer(ConnectionContext inner)
         {
+            if (!isLayered)
+            {
+                return inner;
+            }
+
             if (usesRuntimeSockets)
             {
                 budget.Open(inner);
@@ -92,8 +109,8 @@ public sealed class RedisBinding(
         }
     }
 
-    // Loopback by default, and typically all in a container.
-    private IPAddress GetBindAddress()
+    // Loopback by default, and typically all in a container. Only the first address is required.
+    private IPAddress[] GetBindAddresses()
     {
         var ports = configuration[WebHostDefaults.HttpPortsKey] ?? configuration[WebHostDefaults.HttpsPortsKey];
         var defaultUrl = ports is null ? "http://localhost" : "http://*";
@@ -102,15 +119,15 @@ public sealed class RedisBinding(
         {
             if (IPAddress.TryParse(url.IdnHost, out var address))
             {
-                return address;
+                return [address];
             }
 
             if (url.IsLoopback)
             {
-                return IPAddress.Loopback;
+                return [IPAddress.Loopback, IPAddress.IPv6Loopback];
             }
         }
 
-        return Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any;
+        return [Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any];
     }
 }

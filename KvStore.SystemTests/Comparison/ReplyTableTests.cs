@@ -17,6 +17,7 @@ public sealed class ReplyTableTests
     [MemberData(nameof(ElementOrderTests.ReplyTables), MemberType = typeof(ElementOrderTests))]
     [MemberData(nameof(HyperLogLogTests.ReplyTables), MemberType = typeof(HyperLogLogTests))]
     [MemberData(nameof(NewerCommandTests.ReplyTables), MemberType = typeof(NewerCommandTests))]
+    [MemberData(nameof(RepeatedOptionTests.ReplyTables), MemberType = typeof(RepeatedOptionTests))]
     [MemberData(
         nameof(ServerCommandsInTransactionTests.ReplyTables), MemberType = typeof(ServerCommandsInTransactionTests))]
     [MemberData(nameof(SortTests.ReplyTables), MemberType = typeof(SortTests))]

@@ -62,7 +62,12 @@ internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<Se
         var repeatCount = random.Next(1, 4);
         foreach (var argument in Arguments)
         {
+            var start = words.Count;
             AddArgument(argument);
+            if (argument["type"]!.Text is "oneof" or "pure-token" && random.Next(10) == 0)
+            {
+                AddAgain(argument, start);
+            }
         }
 
         if (words.Contains("BYLEX") || (Name.Contains("LEX") && words.Count > firstArgument))
@@ -76,6 +81,17 @@ internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<Se
         }
 
         return [.. words];
+
+        // Repeats an option, or adds one that it excludes. No value is overridden, because only Redis would check it.
+        void AddAgain(ServerReply argument, int firstStart)
+        {
+            var start = words.Count;
+            AddArgument(argument);
+            if (words.Count > start + 1 && words[start] == words[firstStart])
+            {
+                words.RemoveRange(start, words.Count - start);
+            }
+        }
 
         void AddArgument(ServerReply argument)
         {

@@ -55,6 +55,18 @@ public readonly struct RequestOptions
     /// <summary>Returns whether the request has an option, given by its name in uppercase.</summary>
     public bool Has(string name) => ArgumentIndex(name) > 0;
 
+    /// <summary>Returns how often the request has an option, in time proportional to all its options.</summary>
+    public int Count(string name)
+    {
+        var count = 0;
+        for (var i = 0; i < _options?.Count; i++)
+        {
+            count += _options[i].Name == name ? 1 : 0;
+        }
+
+        return count;
+    }
+
     /// <summary>Returns the index in the request of an option's first argument, or 0 if the option is absent.</summary>
     public int ArgumentIndex(string name)
     {

@@ -39,6 +39,7 @@ internal readonly struct RangeRequest
         var options = kind is null
             ? request.ParseOptions(boundsIndex + 2, "WITHSCORES", "LIMIT 2", "BYSCORE", "BYLEX", "REV")
             : request.ParseOptions(boundsIndex + 2, "WITHSCORES", "LIMIT 2");
+        CommandException.ThrowIf(options.Count("BYSCORE") + options.Count("BYLEX") > 1 || options.Count("REV") > 1);
         kind ??= GetKind(options);
         isReverse |= options.Has("REV");
         var withScores = options.Has("WITHSCORES");

@@ -226,6 +226,7 @@ internal static class SortedSetCommands
     /// <summary><c>ZRANK key member [WITHSCORE]</c>, and likewise <c>ZREVRANK</c>.</summary>
     private static Reply GetRank(Transaction txn, Arguments request, bool isReverse)
     {
+        CommandException.ThrowIfWrongArity(request.Count > 4, request);
         var withScore = request.ParseOptions(3, "WITHSCORE").Has("WITHSCORE");
         var set = RedisSortedSet.Find(txn, request[1]);
         if (set?.GetScore(request[2].Span) is not { } score)

@@ -74,6 +74,15 @@ internal static class FunctionCommands
     {
         var options = new RequestOptions(request, 2, "LIBRARYNAME 1", "WITHCODE");
         options.ThrowIfAnyRemain(argument => $"ERR Unknown argument {argument}");
+        foreach (var name in (string[])["LIBRARYNAME", "WITHCODE"])
+        {
+            if (options.Count(name) > 1)
+            {
+                var index = options.ArgumentIndex(name) - 1;
+                throw new CommandException($"ERR Unknown argument {request.GetExcerpt(index)}");
+            }
+        }
+
         var pattern = options["LIBRARYNAME"] ?? "*"u8.ToArray();
         var budget = new MatchBudget(txn);
         return Reply.Array(FunctionLibraries.GetAll(txn)

@@ -32,6 +32,7 @@ internal struct SetOptions
     public static SetOptions Parse(Transaction txn, Arguments request)
     {
         var options = default(SetOptions);
+        (ExpiryFormat Format, int ValueIndex)? expiry = null;
         for (var i = 3; i < request.Count; i++)
         {
             if (request.Is(i, "NX"u8))
@@ -52,9 +53,9 @@ internal struct SetOptions
             }
             else if (ExpiryFormat.FromOption(request, i) is { } format)
             {
-                CommandException.ThrowIf(options.ExpiresAtMs != 0);
-                options.ExpiresAtMs = format.Parse(txn, request, i + 1);
+                CommandException.ThrowIf(expiry is { } earlier && earlier.Format != format);
                 i++;
+                expiry = (format, i);
             }
             else
             {
@@ -68,7 +69,8 @@ internal struct SetOptions
         }
 
         CommandException.ThrowIf(options._onlyIfAbsent && options._onlyIfExists);
-        CommandException.ThrowIf(options.KeepsTtl && options.ExpiresAtMs != 0);
+        CommandException.ThrowIf(options.KeepsTtl && expiry is not null);
+        options.ExpiresAtMs = expiry is { } last ? last.Format.Parse(txn, request, last.ValueIndex) : 0;
         return options;
     }
 

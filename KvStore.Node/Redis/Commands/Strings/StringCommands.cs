@@ -166,17 +166,21 @@ internal static class StringCommands
     /// </summary>
     private static Reply GetEx(Transaction txn, Arguments request)
     {
+        // An option can be repeated, and then its last value counts.
         var hasOption = request.Count > 2;
-        var format = request.Count == 4 ? ExpiryFormat.FromOption(request, 2) : null;
-        var isPersist = request.Count == 3 && request.Is(2, "PERSIST"u8);
-        CommandException.ThrowIf(hasOption && format is null && !isPersist);
+        var format = ExpiryFormat.FromOption(request, 2);
+        for (var i = 2; i < request.Count; i += format is null ? 1 : 2)
+        {
+            CommandException.ThrowIf(
+                format is null ? !request.Is(i, "PERSIST"u8) : ExpiryFormat.FromOption(request, i) != format);
+        }
 
         var stored = txn.Read(request[1].Span);
         CommandException.ThrowIf(stored.Value is not null && !stored.IsString, CommandException.WrongType);
         var value = txn.GetString(stored);
         if (hasOption && stored.Value is not null)
         {
-            var expiresAtMs = format?.Parse(txn, request, 3) ?? 0;
+            var expiresAtMs = format?.Parse(txn, request, request.Count - 1) ?? 0;
             if (txn.IsPast(expiresAtMs))
             {
                 txn.Delete(request[1]);

@@ -41,6 +41,13 @@ internal static class KnownDifferences
 
     private static readonly HashSet<string> PairedCommands = ["HGETALL", "HSCAN", "ZSCAN"];
 
+    // The commands and options that can count as a change of a watched key on only one of the servers.
+    private static readonly HashSet<string> WatchDifferences =
+    [
+        "XACK", "XACKDEL", "XAUTOCLAIM", "XCFGSET", "XCLAIM", "XGROUP", "XNACK", "XREADGROUP", "XSETID",
+        "IDMP", "IDMPAUTO", "PFCOUNT", "HSETEX", "FAIL",
+    ];
+
     private static readonly Regex LuaAddresses = new("(table|function|userdata): [0-9a-fx]+");
 
     // The IDs that XADD derives from the current time.
@@ -91,6 +98,9 @@ internal static class KnownDifferences
         "GEOSEARCHSTORE" or "GEORADIUS" or "GEORADIUSBYMEMBER" => request.Contains("ANY"),
         _ => false,
     };
+
+    /// <summary>Returns whether the servers can disagree on whether a request changes a watched key.</summary>
+    public static bool DiffersInWatch(string[] request) => request.Any(WatchDifferences.Contains);
 
     /// <summary>Returns whether a step has an argument that would make Redis convert a listpack.</summary>
     public static bool HasLongElement(string[][] step) => step.Any(request =>

@@ -2,11 +2,13 @@ using System.Buffers;
 using System.Net.Sockets;
 using KvStore.Node.Redis;
 using KvStore.Resp;
+using KvStore.Storage;
 using KvStore.Tests.Redis;
 
 namespace KvStore.SystemTests.Comparison;
 
-/// <summary>Sends the same random requests to a Redis server and to KvStore, and compares replies and events.</summary>
+/// <summary>Sends the same random requests to a Redis server and to KvStore, and compares their effects.</summary>
+/// <remarks>Those are the reply, the keyspace events, and whether a watched key counts as changed.</remarks>
 internal sealed class ServerComparison : IDisposable
 {
     private const int StepsPerSeed = 60;
@@ -122,8 +124,8 @@ internal sealed class ServerComparison : IDisposable
             return $"""
                 Seed {seed}, {(isResp3 ? "RESP3" : "RESP2")}:
                   {string.Join(Environment.NewLine + "  ", lines)}
-                    Redis:   {expected} {expected.Events}
-                    KvStore: {actual} {actual.Events}
+                    Redis:   {expected} {DescribeEffects(requests[^1], expected)}
+                    KvStore: {actual} {DescribeEffects(requests[^1], actual)}
                 """;
         }
     }
@@ -142,8 +144,22 @@ internal sealed class ServerComparison : IDisposable
     {
         var replies = RunsInTransaction(step) && reply.Items.Count == step.Length ? reply.Items : [reply];
         var normalized = step.Zip(replies, (request, item) => KnownDifferences.Normalize(request, item, hasListpacks));
-        return string.Join(' ', normalized.Append(reply.Events));
+        return string.Join(' ', normalized.Append(DescribeEffects(step, reply)));
     }
+
+    private static string DescribeEffects(string[][] step, ServerReply reply) =>
+        reply.Events + (reply.AbortsWatch && !KnownDifferences.DiffersInWatch(step[0]) ? " (aborts WATCH)" : "");
+
+    // A key that stays missing counts as changed if a key with a similar hash is created.
+    private static bool HasChanged(WatchedKey watched, Transaction txn)
+    {
+        txn.Select(watched.Key.Database);
+        return (watched.Position is not null || txn.Read(watched.Key.Key.Span).Value is not null)
+            && watched.HasChanged(txn);
+    }
+
+    // Any argument can be a key. A transaction would end the watch before it could be checked.
+    private static string[] GetWatchedKeys(string[][] step) => RunsInTransaction(step) ? [] : step[0][1..];
 
     private static string Quote(string word)
     {
@@ -166,11 +182,15 @@ internal sealed class ServerComparison : IDisposable
             store.NowMs += msPerStep;
             var output = new ArrayBufferWriter<byte>();
             var requests = Array.ConvertAll(step, RandomKeyspace.ToBytes);
+            var before = store.BeginTransaction();
+            var watched = Array.ConvertAll(
+                RandomKeyspace.ToBytes(GetWatchedKeys(step)), key => WatchedKey.Capture(before, key));
             (RunsInTransaction(step) ? store.ExecuteTransaction(requests) : store.Execute(requests[0]))
                 .WriteTo(output, isResp3);
             return ServerReply.Read(new MemoryStream(output.WrittenSpan.ToArray())) with
             {
                 Events = store.DequeueEvents(),
+                AbortsWatch = watched.Any(key => HasChanged(key, store.BeginTransaction())),
             };
         });
     }
@@ -192,7 +212,8 @@ internal sealed class ServerComparison : IDisposable
         foreach (var step in steps)
         {
             string[][] requests = !RunsInTransaction(step) ? step : [["MULTI"], .. step, ["EXEC"]];
-            string[][] sent = [.. requests, RedisEventRecorder.Separator];
+            string[] watch = GetWatchedKeys(step) is { Length: > 0 } keys ? ["WATCH", .. keys] : ["UNWATCH"];
+            string[][] sent = [watch, .. requests, ["MULTI"], ["EXEC"], RedisEventRecorder.Separator];
             Array.ForEach(sent, request => _stream.Write(RequestReaderTests.Encode(RandomKeyspace.ToBytes(request))));
         }
 
@@ -200,15 +221,18 @@ internal sealed class ServerComparison : IDisposable
         _stream.Flush();
         var replies = steps.ConvertAll(step =>
         {
-            // Skip the replies to MULTI and to each queued command.
+            // Skip the replies to WATCH, to MULTI and to each queued command.
+            ServerReply.Read(_stream);
             for (var i = 0; RunsInTransaction(step) && i <= step.Length; i++)
             {
                 ServerReply.Read(_stream);
             }
 
             var reply = ServerReply.Read(_stream);
+            ServerReply.Read(_stream); // The reply to the MULTI that checks the watch.
+            var abortsWatch = ServerReply.Read(_stream) is { Kind: '_' } or { Kind: '*', Text: null };
             ServerReply.Read(_stream); // The reply to the separator.
-            return reply with { Events = _events.ReadGroup() };
+            return reply with { Events = _events.ReadGroup(), AbortsWatch = abortsWatch };
         });
         while (ServerReply.Read(_stream).Text != EndMarker)
         {

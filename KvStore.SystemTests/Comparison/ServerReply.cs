@@ -9,6 +9,9 @@ internal sealed record ServerReply(char Kind, string? Text, IReadOnlyList<Server
     /// <summary>The keyspace events that the request caused.</summary>
     public string Events { get; init; } = "";
 
+    /// <summary>Whether the request made a transaction abort that watched its arguments as keys.</summary>
+    public bool AbortsWatch { get; init; }
+
     /// <summary>Reads one reply.</summary>
     /// <exception cref="EndOfStreamException">The server closed the connection.</exception>
     public static ServerReply Read(Stream input)

@@ -33,6 +33,15 @@ public sealed class ServerCommandsInTransactionTests(FlushableCluster cluster)
             """
         },
         {
+            "a trim that removes nothing changes a watched list", """
+            RPUSH l a → :1
+            WATCH l → +OK
+            LTRIM l 0 -1 → +OK
+            MULTI → +OK
+            EXEC → *-1
+            """
+        },
+        {
             "a rejected EXEC discards the transaction and the watched keys", """
             WATCH k → +OK
             SET k 1 → +OK

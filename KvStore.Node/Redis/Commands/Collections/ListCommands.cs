@@ -133,11 +133,9 @@ internal static class ListCommands
             var (first, last) = range.Resolve(list.Count);
             var isEmpty = first > last;
             list.Trim(isEmpty ? 0 : first, count: isEmpty ? 0 : last - first + 1);
-            if (txn.Records(KeyspaceEventFlags.List))
-            {
-                list.Collection.MarkModified(); // Redis has the event even if nothing is removed, and it needs a write.
-            }
 
+            // Even if nothing is removed, Redis has the event and counts the key as changed, which needs a write here.
+            list.Collection.MarkModified();
             list.Collection.Notify("ltrim");
         }
 

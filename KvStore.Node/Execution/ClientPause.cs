@@ -11,12 +11,12 @@ internal sealed class ClientPause(TimeProvider time)
 
     private readonly Lock _lock = new();
     private readonly long _createdAt = time.GetTimestamp();
-    private volatile TaskCompletionSource? _ended; // Null unless there is a pause.
+    private volatile TaskCompletionSource? _resumed; // Null unless there is a pause.
     private volatile bool _includesReads;
-    private double _endsAtMs;
+    private double _expiresAtMs;
     private ITimer? _timer;
 
-    public bool IsActive => _ended is not null;
+    public bool IsActive => _resumed is not null;
 
     private double NowMs => time.GetElapsedTime(_createdAt).TotalMilliseconds;
 
@@ -25,45 +25,46 @@ internal sealed class ClientPause(TimeProvider time)
     {
         lock (_lock)
         {
-            _endsAtMs = Math.Max(_endsAtMs, NowMs + durationMs);
+            _expiresAtMs = Math.Max(_expiresAtMs, NowMs + durationMs);
             _includesReads |= includesReads;
-            _ended ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-            _timer ??= time.CreateTimer(_ => EndIfDue(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-            EndIfDue();
+            _resumed ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            _timer ??= time.CreateTimer(
+                _ => ResumeIfExpired(), state: null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+            ResumeIfExpired();
         }
     }
 
-    /// <summary>Ends the pause, if there is one.</summary>
-    public void End()
+    /// <summary>Lifts the pause, if there is one.</summary>
+    public void Resume()
     {
         lock (_lock)
         {
-            var ended = _ended;
-            _ended = null;
+            var resumed = _resumed;
+            _resumed = null;
             _includesReads = false;
-            _endsAtMs = 0;
+            _expiresAtMs = 0;
             _timer?.Dispose();
             _timer = null;
-            ended?.SetResult();
+            resumed?.SetResult();
         }
     }
 
     /// <summary>Returns a task that completes when a request may execute.</summary>
-    public Task WaitAsync(bool mayWrite) =>
-        _ended is { } ended && (mayWrite || _includesReads) ? ended.Task : Task.CompletedTask;
+    public Task WaitUntilResumedAsync(bool mayWrite) =>
+        _resumed is { } resumed && (mayWrite || _includesReads) ? resumed.Task : Task.CompletedTask;
 
-    private void EndIfDue()
+    private void ResumeIfExpired()
     {
         lock (_lock)
         {
-            var delayMs = Math.Min(Math.Ceiling(_endsAtMs - NowMs), MaxTimerDelay.TotalMilliseconds);
+            var delayMs = Math.Min(Math.Ceiling(_expiresAtMs - NowMs), MaxTimerDelay.TotalMilliseconds);
             if (delayMs > 0)
             {
                 _timer!.Change(TimeSpan.FromMilliseconds(delayMs), Timeout.InfiniteTimeSpan);
             }
             else
             {
-                End();
+                Resume();
             }
         }
     }

@@ -99,7 +99,7 @@ internal sealed class WriteEndpoints(
         var startedAt = time.GetTimestamp();
         var caller = Caller.Authenticate(context);
         var request = await readRequest(context);
-        await pause.WaitAsync(mayWrite: true).WaitAsync(context.RequestAborted);
+        await pause.WaitUntilResumedAsync(mayWrite: true).WaitAsync(context.RequestAborted);
         _ = caller.Refresh(); // The client decides how long its body takes.
         request.Database = caller.SelectDatabase();
         foreach (var write in request.Writes)

@@ -73,7 +73,8 @@ internal sealed record RedisServer(
     public ICollection<RedisConnection> Connections => ServingTasks.Keys;
 
     /// <summary>The connections that commands can see. One that was killed or has quit closes later.</summary>
-    public IEnumerable<RedisConnection> Clients => Connections.Where(client => !client.IsKilled && !client.IsClosing);
+    public IEnumerable<RedisConnection> LiveConnections =>
+        Connections.Where(client => !client.IsKilled && !client.IsClosing);
 
     /// <summary>The parameters that clients have set on this node with <c>CONFIG SET</c>.</summary>
     public ConcurrentDictionary<string, string> ConfigOverrides { get; } = [];

@@ -33,7 +33,7 @@ internal sealed class FailoverNotifier(RedisServer server)
             _leaderId = leaderId;
 
             // CLIENT UNPAUSE goes to the new leader, so a pause here would still be in force after a failback.
-            server.Pause.End();
+            server.Pause.Resume();
             CloseStaleConnections(previousLeaderId, leaderKnownAt);
             if (leaderId is not null)
             {

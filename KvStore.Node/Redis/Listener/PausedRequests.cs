@@ -27,7 +27,7 @@ internal static class PausedRequests
             ? multi.Queued.Any(queued => MayWrite(queued.Command, queued.Request))
             : MayWrite(command, request);
         while (connection is { IsCloseRequested: false, IsClosing: false }
-            && connection.Server.Pause.WaitAsync(mayWrite) is { IsCompleted: false } resumed)
+            && connection.Server.Pause.WaitUntilResumedAsync(mayWrite) is { IsCompleted: false } resumed)
         {
             await connection.WaitWhilePausedAsync(resumed);
             connection.IsClosing |= connection.Disconnected.IsCancellationRequested;

@@ -47,7 +47,7 @@ internal sealed class RedisListener(
     /// <summary>Waits until every client has received its replies and every connection has closed.</summary>
     public Task StopAsync(CancellationToken cancellationToken) => _runTask;
 
-    private async Task RunAsync(RedisPort listener)
+    private async Task RunAsync(MultiAddressListener listener)
     {
         await using (listener)
         {
@@ -75,7 +75,7 @@ internal sealed class RedisListener(
 
     private async Task CloseAllAsync()
     {
-        server.Pause.End();
+        server.Pause.Resume();
         foreach (var connection in server.Connections)
         {
             connection.RequestClose();

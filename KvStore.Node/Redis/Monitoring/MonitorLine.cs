@@ -25,17 +25,17 @@ internal static class MonitorLine
             line.Append(argument.Length > MaxArgumentBytes ? "…\"" : "\"");
         }
 
-        return End(line.Append(request.Count > MaxArguments ? " …" : ""));
+        return Finish(line.Append(request.Count > MaxArguments ? " …" : ""));
     }
 
     /// <summary>Returns the line that stands for the rest of a script's commands.</summary>
     public static byte[] CreateEllipsis(long nowMs, int database, string clientAddress) =>
-        End(Begin(nowMs, database, clientAddress).Append(" …"));
+        Finish(Begin(nowMs, database, clientAddress).Append(" …"));
 
     private static StringBuilder Begin(long nowMs, int database, string clientAddress) =>
         new($"+{nowMs / 1_000}.{nowMs % 1_000:000}000 [{database} {clientAddress}]");
 
-    private static byte[] End(StringBuilder line) => Encoding.UTF8.GetBytes(line.Append("\r\n").ToString());
+    private static byte[] Finish(StringBuilder line) => Encoding.UTF8.GetBytes(line.Append("\r\n").ToString());
 
     private static StringBuilder AppendEscaped(StringBuilder line, char character) => character switch
     {

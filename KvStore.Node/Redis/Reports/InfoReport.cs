@@ -41,7 +41,7 @@ internal sealed class InfoReport(
         var includesDefaults = requested.Count == 0 || requested.Contains("default");
         var text = new StringBuilder();
         AppendSection("Server", () => GetServerSection(connection.Calls.IsSentinelClient == true));
-        AppendSection("Clients", () => GetClientsSection([.. connection.Server.Clients]));
+        AppendSection("Clients", () => GetClientsSection([.. connection.Server.LiveConnections]));
         AppendSection("Memory", GetMemorySection);
         AppendSection("Cache", GetCacheSection);
         AppendSection("Disk", GetDiskSection);

@@ -42,7 +42,7 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
     // No command could end a pause of all commands.
     public Task DisposeAsync()
     {
-        EndPause(Leader);
+        Resume(Leader);
         return WaitForBlockedClientsAsync(0);
     }
 
@@ -132,7 +132,7 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
         }
 
         Assert.False(writing.IsCompleted);
-        EndPause(Leader);
+        Resume(Leader);
         Assert.Equal(HttpStatusCode.OK, (await writing).Status);
     }
 
@@ -146,7 +146,7 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
 
         Assert.Equal("+OK", await Leader.ExecuteAsync("SET k v"));
         await cluster.Nodes.WaitUntilVisibleEverywhereAsync();
-        EndPause(follower);
+        Resume(follower);
 
         Assert.Equal("$1 v", await client.ReadReplyAsync());
     }
@@ -165,7 +165,7 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
         Assert.Equal(":2", await client.ExecuteAsync("INCR n"));
     }
 
-    private static void EndPause(TestNode node) => node.Services.GetRequiredService<ClientPause>().End();
+    private static void Resume(TestNode node) => node.Services.GetRequiredService<ClientPause>().Resume();
 
     private Task<string> WaitForBlockedClientsAsync(int count) => Eventually.WaitForAsync(
         () => Leader.ExecuteAsync("INFO clients"),

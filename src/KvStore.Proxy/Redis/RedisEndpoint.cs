@@ -94,7 +94,7 @@ internal sealed class RedisEndpoint(
         }
     }
 
-    private async Task RunAsync(RedisPort listener)
+    private async Task RunAsync(MultiAddressListener listener)
     {
         await using (listener)
         {

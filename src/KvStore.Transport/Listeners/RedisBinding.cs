@@ -54,9 +54,9 @@ public sealed class RedisBinding(
     /// <summary>Starts listening on the interfaces that the HTTP listener uses.</summary>
     /// <param name="maxUnsentBytes">The number of unsent bytes on a connection above which a send waits.</param>
     /// <param name="getCertificate">Returns the current TLS certificate; null if the port does not use TLS.</param>
-    /// <returns>A port whose connections each have a <see cref="MemoryAccount"/>.</returns>
+    /// <returns>A listener whose connections each have a <see cref="MemoryAccount"/>.</returns>
     /// <exception cref="IOException">The port cannot be bound.</exception>
-    public async Task<RedisPort> BindAsync(
+    public async Task<MultiAddressListener> BindAsync(
         int port,
         bool usesRuntimeSockets,
         int maxUnsentBytes,
@@ -86,12 +86,12 @@ public sealed class RedisBinding(
             }
             catch (Exception e) when (e is AddressInUseException or SocketException)
             {
-                await new RedisPort(listeners).DisposeAsync();
+                await new MultiAddressListener(listeners).DisposeAsync();
                 throw new IOException($"Cannot listen on REDIS_PORT {port}. {e.Message}", e);
             }
         }
 
-        return new RedisPort(listeners);
+        return new MultiAddressListener(listeners);
 
         ConnectionContext AddLayer(ConnectionContext inner)
         {

@@ -120,7 +120,7 @@ internal static class ClientCommands
         var id = request.GetInteger(2);
         var isError = request.Count == 4
             && request.GetChoice(3, "ERROR"u8, "TIMEOUT"u8, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-        var target = connection.Server.Clients.FirstOrDefault(client => client.Id == id);
+        var target = connection.Server.LiveConnections.FirstOrDefault(client => client.Id == id);
         var reply = isError ? Reply.Error("UNBLOCKED client unblocked via CLIENT UNBLOCK") : Reply.NullArray;
         return (target?.BlockedCommand?.Unblock(reply) ?? target?.WaitUnblocking?.TrySetResult(reply)) == true ? 1 : 0;
     }
@@ -141,7 +141,7 @@ internal static class ClientCommands
     private static Reply Unpause(RedisConnection connection, Arguments request)
     {
         connection.Relay?.BeginUnrepeatable();
-        connection.Server.Pause.End();
+        connection.Server.Pause.Resume();
         return Reply.Ok;
     }
 
@@ -154,7 +154,7 @@ internal static class ClientCommands
                 .Skip(2)
                 .Select(id => Arguments.ParseInteger(id.Span, "ERR Invalid client ID"))
                 .ToHashSet();
-            clients = connection.Server.Clients.Where(client => ids.Contains(client.Id));
+            clients = connection.Server.LiveConnections.Where(client => ids.Contains(client.Id));
         }
         else
         {
@@ -170,7 +170,8 @@ internal static class ClientCommands
         if (request.Count == 3)
         {
             var address = request.GetString(2);
-            var killedCount = KillAll(connection.Server.Clients.Where(client => client.RemoteAddress == address));
+            var killedCount = KillAll(
+                connection.Server.LiveConnections.Where(client => client.RemoteAddress == address));
             return killedCount > 0 ? Reply.Ok : Reply.Error("ERR No such client");
         }
 
@@ -213,7 +214,7 @@ internal static class ClientCommands
             _ => throw new CommandException(),
         };
 
-        return server.Clients.Where(client =>
+        return server.LiveConnections.Where(client =>
             (id is null || client.Id == id)
             && (type is null || type.Equals(GetClientType(client), StringComparison.OrdinalIgnoreCase))
             && (userName is null || client.Session.User?.Name == userName)

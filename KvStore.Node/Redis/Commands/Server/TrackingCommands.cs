@@ -95,7 +95,7 @@ internal static class TrackingCommands
 
     // After a broken tunnel, a proxy's client has two connections until this node notices.
     private static RedisConnection? FindLatestConnection(RedisConnection connection, long id) =>
-        connection.Server.Clients
+        connection.Server.LiveConnections
             .Where(client => client.Id == id)
             .MaxBy(client => client.Invalidations.AttemptNumber);
 

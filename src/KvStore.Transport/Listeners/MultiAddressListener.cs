@@ -5,7 +5,7 @@ namespace KvStore.Transport;
 
 /// <summary>The open port for Redis clients, with a listener for each of its addresses.</summary>
 /// <remarks>The listeners own the memory pools of their connections, so it must outlive them.</remarks>
-public sealed class RedisPort(IReadOnlyList<IConnectionListener> listeners) : IAsyncDisposable
+public sealed class MultiAddressListener(IReadOnlyList<IConnectionListener> listeners) : IAsyncDisposable
 {
     /// <summary>The first address. The others have the same port.</summary>
     public IPEndPoint EndPoint => (IPEndPoint)listeners[0].EndPoint;

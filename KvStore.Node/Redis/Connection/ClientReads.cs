@@ -33,11 +33,12 @@ internal sealed class ClientReads(RedisConnection connection)
             return ContinueAsync(handler, request, nextMode);
         }
 
-        if (HandlerLimits.GetReadBytes(txn) > Limits.LargeBytes && _server.Memory.IsScarce && txn.SideEffects is null)
+        if (HandlerLimits.GetReadBytes(txn) > Limits.LargeBytes && _server.Memory.IsScarce)
         {
             return ContinueAsync(handler, request, ExecutionMode.ThreadPool); // There it can wait for memory.
         }
 
+        txn.SideEffects?.Apply();
         connection.Calls.RecordLookups(txn.Lookups);
         if (txn.HasRead && Confirm(ticket, txn.ReadPosition) is { } confirmation)
         {
@@ -70,7 +71,7 @@ internal sealed class ClientReads(RedisConnection connection)
         {
             var run = await RunAsync(handler, request, mode, allowsStale);
             var bytes = run.Reply.EstimateMemoryBytes();
-            if (bytes > Limits.LargeBytes && run.CanRepeat)
+            if (bytes > Limits.LargeBytes)
             {
                 // A reply that has to wait for room is dropped meanwhile, and then read again.
                 var reserving = account.TryReserveAsync(MemoryUse.Commands, bytes, _server.Stopping);
@@ -85,6 +86,7 @@ internal sealed class ClientReads(RedisConnection connection)
                 bytes = run.Reply.EstimateMemoryBytes();
             }
 
+            run.SideEffects?.Apply();
             connection.Aborts.ThrowIfHandedOver(run.Reply);
             charge.Set(bytes);
             _server.Statistics.RecordLookups(run.Lookups);
@@ -140,7 +142,7 @@ internal sealed class ClientReads(RedisConnection connection)
             txn => reply = connection.RunHandler(handler, txn, request, connection.Database),
             allowsStale ? ReadConsistency.Local : ReadConsistency.Lease,
             mode: mode);
-        return new Run(reply, ticket, txn!.HasRead ? txn.ReadPosition : null, txn.Lookups, txn.SideEffects is null);
+        return new Run(reply, ticket, txn!.HasRead ? txn.ReadPosition : null, txn.Lookups, txn.SideEffects);
     }
 
     private ValueTask ContinueAsync(DataHandler handler, Arguments request, ExecutionMode mode) =>
@@ -160,9 +162,13 @@ internal sealed class ClientReads(RedisConnection connection)
     }
 
     /// <param name="Position">The state that the handler has read; null if it has read nothing.</param>
-    /// <param name="CanRepeat">Whether the run has had no side effect.</param>
+    /// <param name="SideEffects">To be applied only if the reply is kept.</param>
     private sealed record Run(
-        Reply Reply, ReadTicket Ticket, LogPosition? Position, (int Hits, int Misses) Lookups, bool CanRepeat);
+        Reply Reply,
+        ReadTicket Ticket,
+        LogPosition? Position,
+        (int Hits, int Misses) Lookups,
+        ISideEffects? SideEffects);
 
     private struct InlineRead(RedisConnection connection, DataHandler handler, Arguments request) : ICommandHandler
     {

@@ -25,6 +25,7 @@ internal sealed class ReadExecutor(
     public Transaction CreateTransaction() => CreateTransaction(state.Visible);
 
     /// <summary>Makes the first run of a <see cref="ReadConsistency.Lease"/> read, without allocating.</summary>
+    /// <remarks>The caller applies the <see cref="Transaction.SideEffects"/> if it keeps the result.</remarks>
     /// <param name="mode">The mode that the calling thread allows.</param>
     /// <returns>Null on success; otherwise the mode in which <see cref="ReadAsync"/> continues.</returns>
     public ExecutionMode? TryRead<THandler>(
@@ -47,7 +48,6 @@ internal sealed class ReadExecutor(
 
         if (result.Interruption is null && IsValid(txn, ticket.SettledMs))
         {
-            txn.SideEffects?.Apply();
             return null;
         }
 
@@ -55,6 +55,7 @@ internal sealed class ReadExecutor(
     }
 
     /// <summary>Runs a read-only handler against one point in time.</summary>
+    /// <remarks>The caller applies the <see cref="Transaction.SideEffects"/> if it keeps the result.</remarks>
     /// <param name="handler">See <see cref="ICommandHandler"/>. The task fails with its exception.</param>
     /// <param name="after">The latest position that the client's session has seen.</param>
     /// <param name="mode">The mode of the first run.</param>
@@ -306,10 +307,7 @@ internal sealed class ReadExecutor(
 
         public void Execute(Transaction txn) => Handler(txn);
 
-        public void Finish(ReadOutcome outcome, in ReadTicket ticket, Transaction txn)
-        {
-            txn.SideEffects?.Apply();
+        public void Finish(ReadOutcome outcome, in ReadTicket ticket, Transaction txn) =>
             OnFinished(new FinishedRead(outcome, ticket, txn));
-        }
     }
 }

@@ -69,6 +69,35 @@ public sealed class LargeReplyTests
         });
     }
 
+    [Fact]
+    public async Task The_reply_of_a_monitored_script_waits_for_memory_and_its_commands_are_reported_once()
+    {
+        const int Bytes = 3 << 20;
+        await using var cluster = await TestCluster.StartAsync(
+            new TestCluster { Size = 1, Settings = { ["CLIENT_MEMORY_MB"] = "64" } });
+        using var monitor = await cluster.Leader.ConnectRedisAsync();
+        using var client = await cluster.Leader.ConnectRedisAsync();
+        await client.ExecuteAsync($"SETRANGE big {Bytes - 1} x");
+        await monitor.ExecuteAsync("MONITOR");
+        var budget = cluster.Leader.GetBudget();
+
+        using (var other = budget.Open(() => "another client", () => { }))
+        {
+            Assert.True(await other.TryReserveAsync(MemoryUse.Request, 40 << 20, CancellationToken.None));
+            other.Move(MemoryUse.Request, MemoryUse.Commands, 40 << 20);
+            await client.SendPipelineAsync("EVAL_RO \"return redis.call('get', 'big')\" 0");
+            await Eventually.IsTrueAsync("the reply to wait", () => Task.FromResult(budget.HasWaitingReservations));
+        }
+
+        Assert.StartsWith($"${Bytes} ", await client.ReadReplyAsync(), StringComparison.Ordinal);
+        await client.ExecuteAsync("PING");
+        Assert.Collection(
+            await monitor.ReadRepliesAsync(3),
+            line => Assert.Contains("] \"EVAL_RO\"", line, StringComparison.Ordinal),
+            line => Assert.EndsWith(" [0 lua] \"get\" \"big\"", line, StringComparison.Ordinal),
+            line => Assert.EndsWith("] \"PING\"", line, StringComparison.Ordinal));
+    }
+
     private static RedisConnection GetConnection(TestCluster cluster) =>
         cluster.Leader.Services.GetRequiredService<RedisServer>().Connections.Single();
 

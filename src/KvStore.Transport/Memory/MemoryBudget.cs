@@ -74,6 +74,9 @@ public sealed class MemoryBudget
     /// <summary>The most that one client can reserve. The rest of the limit is kept for small requests.</summary>
     public long MaxReservedBytes => LimitBytes - (LimitBytes / 16);
 
+    /// <summary>Whether a client is waiting for room. The answer can be out of date.</summary>
+    internal bool HasWaitingReservations => !_reservations.IsEmpty;
+
     /// <summary>The most that all clients which have not authenticated should hold together.</summary>
     public long UnauthenticatedBytes => LimitBytes / 4;
 

@@ -6,14 +6,22 @@ namespace KvStore.Node.Redis;
 /// <summary>What one run of a Redis client's handler does outside its transaction, if that run is the last.</summary>
 internal sealed class CallerEffects(PubSubBroker broker) : ISideEffects
 {
-    // A script can make millions of calls, and no client is charged for their lines until it ends.
+    // A script can make millions of calls, and its client is charged for their lines only when it has returned.
     private const int MaxMonitorBytes = 1 << 20;
     private const int MonitorBytesPerStep = 64;
 
     private ArrayBufferWriter<byte>? _monitorLines;
+    private bool _isTruncated;
 
     /// <summary>The entries for <c>ACL LOG</c>, or null.</summary>
     public PendingDenials? Denials { get; set; }
+
+    /// <summary>Returns the memory that the effects of a transaction hold until they are applied.</summary>
+    public static int GetMemoryBytes(Transaction txn) =>
+        (txn.SideEffects as CallerEffects)?._monitorLines?.Capacity ?? 0;
+
+    /// <summary>Releases the <c>MONITOR</c> lines of a transaction that has been rolled back.</summary>
+    public static void DiscardMonitorLines(Transaction txn) => (txn.SideEffects as CallerEffects)?._monitorLines = null;
 
     /// <summary>Returns the effects of a transaction, creating them on first use.</summary>
     public static CallerEffects GetOrCreate(Transaction txn, PubSubBroker broker) =>
@@ -22,19 +30,15 @@ internal sealed class CallerEffects(PubSubBroker broker) : ISideEffects
     /// <summary>Adds the <c>MONITOR</c> line for a command that a script has executed.</summary>
     public void AddScriptCall(Arguments request, Transaction txn)
     {
-        _monitorLines ??= new ArrayBufferWriter<byte>();
-        if (_monitorLines.WrittenCount >= MaxMonitorBytes)
+        if (_isTruncated)
         {
             return;
         }
 
+        _monitorLines ??= new ArrayBufferWriter<byte>();
         var line = MonitorLine.Create(request, txn.StartTimeMs, txn.Database, "lua");
-        _monitorLines.Write(line);
-        if (_monitorLines.WrittenCount >= MaxMonitorBytes)
-        {
-            _monitorLines.Write(MonitorLine.CreateEllipsis(txn.StartTimeMs, txn.Database, "lua"));
-        }
-
+        _isTruncated = _monitorLines.WrittenCount + line.Length > MaxMonitorBytes;
+        _monitorLines.Write(_isTruncated ? MonitorLine.CreateEllipsis(txn.StartTimeMs, txn.Database, "lua") : line);
         txn.Budget.Steps += line.Length / MonitorBytesPerStep;
     }
 
@@ -44,6 +48,7 @@ internal sealed class CallerEffects(PubSubBroker broker) : ISideEffects
         if (_monitorLines is not null)
         {
             broker.FeedMonitors(_monitorLines.WrittenMemory);
+            _monitorLines = null; // A pooled transaction still refers to this object.
         }
     }
 }

@@ -239,9 +239,11 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         _reply = _connection.RunHandler(_handler, txn, _request, _database);
 
         // The command has its place in the order of writes, so it cannot wait for memory.
-        if (_reply.EstimateMemoryBytes() is var bytes && !TryChargeReply(bytes))
+        var bytes = _reply.EstimateMemoryBytes() + CallerEffects.GetMemoryBytes(txn);
+        if (!TryChargeReply(bytes))
         {
             txn.Rollback();
+            CallerEffects.DiscardMonitorLines(txn);
             _reply = Reply.Error(ClientMemory.DescribeShortage(_connection.Server.Memory, "The reply", bytes));
         }
 

@@ -212,6 +212,20 @@ public sealed class MonitoringTests(FlushableCluster cluster)
     }
 
     [Fact]
+    public async Task MONITOR_omits_a_command_of_a_script_that_alone_exceeds_the_limit()
+    {
+        using var monitor = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await monitor.ExecuteAsync("MONITOR");
+
+        await client.ExecuteAsync(
+            "EVAL \"local t = {} for i = 1, 900 do t[i] = string.rep(string.char(1), 500) end "
+            + "redis.call('exists', unpack(t))\" 0");
+
+        Assert.EndsWith(" [0 lua] …", (await monitor.ReadRepliesAsync(2))[1], StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task MONITOR_omits_the_end_of_a_script_with_very_many_commands()
     {
         using var monitor = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));

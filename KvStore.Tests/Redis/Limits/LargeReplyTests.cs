@@ -98,6 +98,30 @@ public sealed class LargeReplyTests
             line => Assert.EndsWith("] \"PING\"", line, StringComparison.Ordinal));
     }
 
+    [Fact]
+    public async Task The_MONITOR_lines_of_a_write_count_towards_the_budget_until_it_is_answered()
+    {
+        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 1 });
+        using var client = await cluster.Leader.ConnectRedisAsync();
+        await client.ExecuteAsync("PING");
+        var connection = GetConnection(cluster);
+        var call = Arguments.Create([.. Enumerable.Repeat(Encoding.ASCII.GetBytes(new string('x', 1_000)), 100)]);
+        var command = new SubmittedCommand(connection, "eval", isWrite: true, key: default, RunScript, call);
+
+        await command.SubmitAsync();
+        await command.Completion;
+
+        Assert.InRange(connection.Account.GetBytes(MemoryUse.Commands), 99_000, 1 << 20);
+        await command.GetReplyAsync();
+        Assert.Equal(0, connection.Account.GetBytes(MemoryUse.Commands));
+
+        Reply RunScript(Transaction txn, Arguments request)
+        {
+            CallerEffects.GetOrCreate(txn, connection.Server.PubSub).AddScriptCall(request, txn);
+            return Reply.Ok;
+        }
+    }
+
     private static RedisConnection GetConnection(TestCluster cluster) =>
         cluster.Leader.Services.GetRequiredService<RedisServer>().Connections.Single();
 

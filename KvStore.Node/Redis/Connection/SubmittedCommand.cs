@@ -163,6 +163,11 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         }
 
         MustBlockAgain = HasWrittenWithoutResult && TrySetUnblockReply(_reply);
+        if (MustBlockAgain && _pending.Writer is not null)
+        {
+            _connection.Invalidations.ReleaseOwn();
+        }
+
         _connection.Output.OnWriting(_replyCharge.Bytes);
         TryChargeReply(0);
         if (_isWrite)

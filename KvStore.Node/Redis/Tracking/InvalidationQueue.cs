@@ -115,25 +115,30 @@ internal sealed class InvalidationQueue(long clientId, MemoryAccount account, Ac
 
     /// <summary>Removes the keys of the client's own writes that have been answered.</summary>
     /// <returns>The payload of each invalidation message.</returns>
-    public List<Reply> DrainOwn()
+    public List<Reply> DrainOwn() => DequeueAnswered().ConvertAll(CreatePayload);
+
+    /// <summary>Queues those keys like any others, because no reply follows with which they could be sent.</summary>
+    public void ReleaseOwn() => DequeueAnswered().ForEach(Add);
+
+    public void Close() => _isClosed = true;
+
+    private static Reply CreatePayload(ByteString key) => new Reply[] { key.Memory };
+
+    private List<ByteString> DequeueAnswered()
     {
         lock (_lock)
         {
-            var payloads = new List<Reply>();
+            var keys = new List<ByteString>();
             while (_ownKeys is not null && _ownKeys.Peek().WriteNumber <= _answeredWriteNumber)
             {
                 var key = _ownKeys.Dequeue().Key;
-                payloads.Add(CreatePayload(key));
+                keys.Add(key);
                 _ownBytes -= key.Length + KeyOverheadBytes;
                 _ownKeys = _ownKeys.Count > 0 ? _ownKeys : null;
             }
 
             _charge.Set(_bytes + _ownBytes);
-            return payloads;
+            return keys;
         }
     }
-
-    public void Close() => _isClosed = true;
-
-    private static Reply CreatePayload(ByteString key) => new Reply[] { key.Memory };
 }

@@ -68,4 +68,23 @@ public sealed class OwnInvalidationTests(ProxiedCluster cluster) : IClassFixture
 
         Assert.Equal(Invalidation, await client.ReadReplyAsync());
     }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_client_that_creates_a_consumer_and_blocks_gets_the_invalidation(bool isProxied)
+    {
+        var server = cluster.GetServer(isProxied);
+        using var client = await server.ConnectRedisAsync();
+        await client.ExecutePipelineAsync("DEL s", "XADD s 1-0 a b", "XGROUP CREATE s g $");
+        await client.ExecutePipelineAsync("HELLO 3", "CLIENT TRACKING ON", "XLEN s");
+
+        await client.SendPipelineAsync("XREADGROUP GROUP g new BLOCK 0 STREAMS s >");
+        await Eventually.IsTrueAsync(
+            "the consumer",
+            async () => (await server.ExecuteAsync("XINFO CONSUMERS s g")).Contains("new", StringComparison.Ordinal));
+        Assert.Equal(":1", await server.ExecuteAsync("XDEL s 1-0"));
+
+        Assert.Equal(">2 $10 invalidate *1 $1 s", await client.ReadReplyAsync());
+    }
 }

@@ -406,7 +406,11 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     public void Kill()
     {
         _isKilled = true;
-        Subscriber?.IsKilled = true;
+        if (Subscriber is { } subscriber)
+        {
+            Server.PubSub.OnKilled(subscriber);
+        }
+
         RequestClose();
         BlockedCommand?.Unblock(Reply.NullArray);
     }

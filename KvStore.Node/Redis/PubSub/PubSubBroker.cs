@@ -37,6 +37,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     private int _keyspaceSubscriptionCount;
     private int _patternSubscriptionCount;
     private int _monitorCount;
+    private int _killedCount;
     private long _patternOperations; // The sum of GetMaxOperations over the distinct patterns.
 
     /// <summary>Whether any client of this node has subscribed to a keyspace channel or to a pattern.</summary>
@@ -44,6 +45,9 @@ internal sealed class PubSubBroker(PubSubRelay relay)
 
     /// <summary>Whether any client of this node is running <c>MONITOR</c>.</summary>
     public bool HasMonitors => Volatile.Read(ref _monitorCount) > 0;
+
+    /// <summary>Whether a killed client has yet to unsubscribe. Only then does a count visit each subscriber.</summary>
+    public bool HasKilledSubscribers => Volatile.Read(ref _killedCount) > 0;
 
     /// <summary>Returns the channels or patterns that have a subscriber on this node.</summary>
     public ICollection<ByteString> GetActiveNames(ChannelKind kind) =>
@@ -98,6 +102,17 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         subscribers.TryRemove(new(name, []));
     }
 
+    /// <summary>Stops counting the subscriptions of a killed client, which removes them when it closes.</summary>
+    public void OnKilled(Subscriber subscriber)
+    {
+        Interlocked.Increment(ref _killedCount);
+        if (!subscriber.TryMarkKilled())
+        {
+            Interlocked.Decrement(ref _killedCount);
+        }
+    }
+
+    /// <summary>Removes all subscriptions of a subscriber, which must not be used again.</summary>
     public void UnsubscribeAll(Subscriber subscriber)
     {
         foreach (var kind in Enum.GetValues<ChannelKind>())
@@ -106,6 +121,12 @@ internal sealed class PubSubBroker(PubSubRelay relay)
             {
                 Unsubscribe(kind, name, subscriber);
             }
+        }
+
+        // A later kill finds the mark, and is not counted.
+        if (!subscriber.TryMarkKilled())
+        {
+            Interlocked.Decrement(ref _killedCount);
         }
     }
 
@@ -262,7 +283,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     private static MatchBudget CreateMessageBudget() => new(4 * MaxPatternOperations);
 
     // The message is serialized once and shared by all subscribers.
-    private static int Deliver(
+    private int Deliver(
         ChannelKind kind, ByteString name, Subscriber[] subscribers, params ReadOnlySpan<ReadOnlyMemory<byte>> elements)
     {
         // One client can have thousands of matching patterns. Once their copies have evicted it, no more are made.
@@ -292,16 +313,8 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         return CountAlive(subscribers);
     }
 
-    private static int CountAlive(Subscriber[] subscribers)
-    {
-        var count = 0;
-        foreach (var subscriber in subscribers)
-        {
-            count += subscriber.IsKilled ? 0 : 1;
-        }
-
-        return count;
-    }
+    private int CountAlive(Subscriber[] subscribers) =>
+        HasKilledSubscribers ? subscribers.Count(static subscriber => !subscriber.IsKilled) : subscribers.Length;
 
     private void AdjustCounts(ChannelKind kind, ByteString name, int delta, bool isOnlySubscriber)
     {

@@ -36,6 +36,7 @@ internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
     private List<ReadOnlyMemory<byte>> _buffered = [];
     private long _bufferedBytes; // Without the shared buffers.
     private long _nameBytes;
+    private bool _isKilled;
     private MemoryCharge _bufferedCharge = new(account, MemoryUse.Messages);
     private MemoryCharge _nameCharge = new(account, MemoryUse.State);
 
@@ -49,11 +50,10 @@ internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
     public bool IsEvicted => account.IsEvicted;
 
     /// <summary>Whether the client was killed, so that its subscriptions no longer count. Thread-safe.</summary>
-    public bool IsKilled
-    {
-        get => Volatile.Read(ref field);
-        set => Volatile.Write(ref field, value);
-    }
+    public bool IsKilled => Volatile.Read(ref _isKilled);
+
+    /// <summary>Sets <see cref="IsKilled"/>, and returns false if it was set before. Thread-safe.</summary>
+    public bool TryMarkKilled() => !Interlocked.Exchange(ref _isKilled, true);
 
     /// <summary>Returns the subscribed channels or patterns. Only the client's connection may enumerate them.</summary>
     public IReadOnlyCollection<ByteString> GetNames(ChannelKind kind) => _names[(int)kind];

@@ -1,4 +1,6 @@
 using System.Net;
+using KvStore.Node.Redis;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Redis;
 
@@ -47,5 +49,24 @@ public sealed class ClientKillTests(ProxiedCluster cluster) : IClassFixture<Prox
         Assert.Equal(":0", await client.ExecuteAsync("CLIENT KILL LADDR 127.0.0.1:1"));
         Assert.Equal(":1", await client.ExecuteAsync($"CLIENT KILL LADDR 127.0.0.1:{port}"));
         Assert.Null(await victim.ReadReplyAsync());
+    }
+
+    [Fact]
+    public async Task Counting_takes_constant_time_again_once_a_killed_subscriber_has_closed()
+    {
+        var server = cluster.Nodes.Leader.Services.GetRequiredService<RedisServer>();
+        using var victim = await cluster.Nodes.Leader.ConnectRedisAsync();
+        var id = (await victim.ExecuteAsync("CLIENT ID"))[1..];
+        await victim.ExecuteAsync("SUBSCRIBE sports");
+        var connection = server.Connections.Single(client => $"{client.Id}" == id);
+        var subscriber = connection.Subscriber!;
+
+        connection.Kill();
+        connection.Kill();
+        Assert.Null(await victim.ReadReplyAsync());
+        server.PubSub.OnKilled(subscriber);
+
+        await Eventually.IsTrueAsync(
+            "no killed subscribers", () => Task.FromResult(!server.PubSub.HasKilledSubscribers));
     }
 }

@@ -15,8 +15,12 @@ internal sealed class ClientPause(TimeProvider time)
     private volatile bool _includesReads;
     private double _expiresAtMs;
     private ITimer? _timer;
+    private int _heldWriteCount;
 
     public bool IsActive => _resumed is not null;
+
+    /// <summary>The number of writes that are waiting in <see cref="HoldWriteAsync"/>.</summary>
+    public int HeldWriteCount => Volatile.Read(ref _heldWriteCount);
 
     private double NowMs => time.GetElapsedTime(_createdAt).TotalMilliseconds;
 
@@ -52,6 +56,24 @@ internal sealed class ClientPause(TimeProvider time)
     /// <summary>Returns a task that completes when a request may execute.</summary>
     public Task WaitUntilResumedAsync(bool mayWrite) =>
         _resumed is { } resumed && (mayWrite || _includesReads) ? resumed.Task : Task.CompletedTask;
+
+    /// <summary>Waits until there is no pause.</summary>
+    /// <exception cref="OperationCanceledException">The token was canceled during the pause.</exception>
+    public async Task HoldWriteAsync(CancellationToken cancellationToken)
+    {
+        Interlocked.Increment(ref _heldWriteCount);
+        try
+        {
+            while (_resumed is { } resumed)
+            {
+                await resumed.Task.WaitAsync(cancellationToken);
+            }
+        }
+        finally
+        {
+            Interlocked.Decrement(ref _heldWriteCount);
+        }
+    }
 
     private void ResumeIfExpired()
     {

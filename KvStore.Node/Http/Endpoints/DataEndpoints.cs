@@ -88,7 +88,7 @@ internal static class DataEndpoints
     {
         var database = Caller.Authenticate(context).SelectDatabase();
         var edit = await JsonBodyReader.ReadAsync(context, body => EditRequest.Read(body, database));
-        await pause.WaitUntilResumedAsync(mayWrite: true).WaitAsync(context.RequestAborted);
+        await PausedWrites.HoldAsync(context, pause);
         var span = Activity.Current is { IsAllDataRequested: true } sampled ? sampled : null;
         var command = new PendingCommand(edit.Key, time.GetTimestamp())
         {

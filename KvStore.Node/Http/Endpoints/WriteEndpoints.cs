@@ -99,7 +99,11 @@ internal sealed class WriteEndpoints(
         var startedAt = time.GetTimestamp();
         var caller = Caller.Authenticate(context);
         var request = await readRequest(context);
-        await pause.WaitUntilResumedAsync(mayWrite: true).WaitAsync(context.RequestAborted);
+        if (pause.IsActive)
+        {
+            await PausedWrites.HoldAsync(context, pause);
+        }
+
         _ = caller.Refresh(); // The client decides how long its body takes.
         request.Database = caller.SelectDatabase();
         foreach (var write in request.Writes)

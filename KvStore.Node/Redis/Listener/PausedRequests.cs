@@ -11,7 +11,7 @@ internal static class PausedRequests
         FrozenSet.Create("eval", "evalsha", "fcall", "pfcount", "publish", "spublish");
 
     /// <summary>Waits until a request that has been read may execute.</summary>
-    /// <returns>False if the request must be dropped, because its client is gone.</returns>
+    /// <returns>False if the request must be dropped, because its client is gone or must leave.</returns>
     public static async Task<bool> WaitAsync(RedisConnection connection, Arguments request)
     {
         // A login and a proxy's attempt to attach a session both have a deadline.
@@ -26,9 +26,16 @@ internal static class PausedRequests
         var mayWrite = command.Name == "exec" && connection.Multi is { } multi
             ? multi.Queued.Any(queued => MayWrite(queued.Command, queued.Request))
             : MayWrite(command, request);
-        while (connection is { IsCloseRequested: false, IsClosing: false }
+        while (!connection.IsClosing
             && connection.Server.Pause.WaitUntilResumedAsync(mayWrite) is { IsCompleted: false } resumed)
         {
+            if (connection.IsCloseRequested)
+            {
+                // The request must not run here. The request loop hands a proxy's client over before it would.
+                connection.IsClosing = !connection.RequiresLeader;
+                break;
+            }
+
             await connection.WaitWhilePausedAsync(resumed);
             connection.IsClosing |= connection.Disconnected.IsCancellationRequested;
         }

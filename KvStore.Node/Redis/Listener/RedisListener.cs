@@ -75,7 +75,6 @@ internal sealed class RedisListener(
 
     private async Task CloseAllAsync()
     {
-        server.Pause.Resume();
         foreach (var connection in server.Connections)
         {
             connection.RequestClose();

@@ -41,7 +41,7 @@ internal sealed class InfoReport(
         var includesDefaults = requested.Count == 0 || requested.Contains("default");
         var text = new StringBuilder();
         AppendSection("Server", () => GetServerSection(connection.Calls.IsSentinelClient == true));
-        AppendSection("Clients", () => GetClientsSection([.. connection.Server.LiveConnections]));
+        AppendSection("Clients", () => GetClientsSection(connection.Server));
         AppendSection("Memory", GetMemorySection);
         AppendSection("Cache", GetCacheSection);
         AppendSection("Disk", GetDiskSection);
@@ -160,15 +160,17 @@ internal sealed class InfoReport(
         ];
     }
 
-    private IEnumerable<string> GetClientsSection(List<RedisConnection> connections)
+    private IEnumerable<string> GetClientsSection(RedisServer server)
     {
+        var connections = server.LiveConnections.ToList();
+        var pausedCount = server.Pause.HeldWriteCount + connections.Count(connection => connection.IsPaused);
         return
         [
             $"connected_clients:{connections.Count}",
             $"maxclients:{admission.MaxClients}",
             $"client_recent_max_input_buffer:{GetMaxBytes(MemoryUse.Input, MemoryUse.ReadAhead, MemoryUse.Request)}",
             $"client_recent_max_output_buffer:{GetMaxBytes(MemoryUse.Output, MemoryUse.Messages)}",
-            $"blocked_clients:{commands.Blocked.Count + connections.Count(connection => connection.IsPaused)}",
+            $"blocked_clients:{commands.Blocked.Count + pausedCount}",
             $"tracking_clients:{connections.Count(connection => connection.Tracking is not null)}",
             $"pubsub_clients:{connections.Count(connection => connection.HasSubscriptions)}",
         ];

@@ -165,10 +165,47 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
         Assert.Equal(":2", await client.ExecuteAsync("INCR n"));
     }
 
+    [Fact]
+    public async Task A_node_that_shuts_down_executes_no_waiting_write()
+    {
+        await using var single = await TestCluster.StartAsync(new() { Size = 1 });
+        using var client = await single.Leader.ConnectRedisAsync();
+        await client.ExecuteAsync(PauseWrites);
+        await client.SendPipelineAsync("SET k v");
+        var writing = single.Client.PutKeyAsync("k", "v");
+        var editing = EditAsync(single.Leader);
+        await WaitForBlockedClientsAsync(3, single.Leader);
+
+        single.Leader.BeginShutdown();
+
+        Assert.Null(await client.ReadReplyAsync());
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, (await writing).Status);
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, (await editing).Status);
+        Assert.Equal(HttpStatusCode.NotFound, (await single.Client.GetKeyAsync("k")).Status);
+    }
+
+    [Fact]
+    public async Task The_waiting_writes_of_a_proxy_move_to_the_next_leader_at_a_shutdown()
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var client = await test.ConnectAsync(PauseWrites);
+        await client.SendPipelineAsync("INCR n");
+        var writing = test.Proxy.Client.PutKeyAsync("k", "v");
+        await WaitForBlockedClientsAsync(2, test.Cluster["leader"]);
+
+        await test.Cluster.StopNodeAsync("leader");
+
+        Assert.Equal(":1", await client.ReadReplyAsync());
+        Assert.Equal(HttpStatusCode.OK, (await writing).Status);
+    }
+
     private static void Resume(TestNode node) => node.Services.GetRequiredService<ClientPause>().Resume();
 
-    private Task<string> WaitForBlockedClientsAsync(int count) => Eventually.WaitForAsync(
-        () => Leader.ExecuteAsync("INFO clients"),
+    private static Task<ApiResponse> EditAsync(TestNode node) => node.Client.PostRawAsync(
+        "/admin/data/value", """{ "operation": "put", "type": "string", "key": "k", "name": "", "value": "v" }""");
+
+    private Task<string> WaitForBlockedClientsAsync(int count, TestNode? node = null) => Eventually.WaitForAsync(
+        () => (node ?? Leader).ExecuteAsync("INFO clients"),
         info => info.Contains($"blocked_clients:{count}", StringComparison.Ordinal),
         info => info,
         $"{count} blocked clients");

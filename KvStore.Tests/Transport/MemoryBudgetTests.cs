@@ -164,6 +164,28 @@ public sealed class MemoryBudgetTests
     }
 
     [Fact]
+    public async Task A_paused_holder_has_not_stalled()
+    {
+        var paused = Open();
+        var stalled = Open();
+        paused.IsPaused = true;
+        paused.Add(MemoryUse.Request, 50 * Mb);
+        stalled.Add(MemoryUse.Request, 40 * Mb);
+        var wait = ReserveAsync(Open(), 20);
+
+        for (var check = 0; check < 2 * StallDetector.MaxIdleChecks; check++)
+        {
+            _time.Advance(StallDetector.Interval);
+            _budget.EvictStalledHolders();
+        }
+
+        Assert.False(paused.IsEvicted);
+        Assert.True(stalled.IsEvicted);
+        stalled.Dispose();
+        Assert.True(await wait);
+    }
+
+    [Fact]
     public async Task Many_small_holders_cannot_keep_a_reservation_waiting()
     {
         var holders = Enumerable.Range(0, 900).Select(_ => Open()).ToList();

@@ -502,9 +502,11 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         var interrupted = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         await using (Disconnected.Register(() => interrupted.TrySetResult()))
         {
+            Account.IsPaused = true;
             Interlocked.Exchange(ref _pauseInterrupted, interrupted);
             await (IsCloseRequested ? Task.CompletedTask : PushUntilAsync(Task.WhenAny(resumed, interrupted.Task)));
             Volatile.Write(ref _pauseInterrupted, null);
+            Account.IsPaused = false;
         }
 
         Calls.RestartTimer();

@@ -1,5 +1,6 @@
 using System.Net;
 using KvStore.Node.Execution;
+using KvStore.Node.Redis;
 using KvStore.Tests.Proxy;
 using Microsoft.Extensions.DependencyInjection;
 
@@ -199,10 +200,32 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
         Assert.Equal(HttpStatusCode.OK, (await writing).Status);
     }
 
+    [Fact]
+    public async Task The_memory_budget_knows_for_how_long_a_client_is_paused()
+    {
+        using var client = await Leader.ConnectRedisAsync();
+        var account = (await FindConnectionAsync(client)).Account;
+        await client.ExecuteAsync(PauseWrites);
+
+        await client.SendPipelineAsync("SET k v");
+
+        await WaitForBlockedClientsAsync(1);
+        Assert.True(account.IsPaused);
+        Resume(Leader);
+        Assert.Equal("+OK", await client.ReadReplyAsync());
+        Assert.False(account.IsPaused);
+    }
+
     private static void Resume(TestNode node) => node.Services.GetRequiredService<ClientPause>().Resume();
 
     private static Task<ApiResponse> EditAsync(TestNode node) => node.Client.PostRawAsync(
         "/admin/data/value", """{ "operation": "put", "type": "string", "key": "k", "name": "", "value": "v" }""");
+
+    private async Task<RedisConnection> FindConnectionAsync(RedisClient client)
+    {
+        var id = await client.ExecuteAsync("CLIENT ID");
+        return Leader.Services.GetRequiredService<RedisServer>().Connections.Single(found => $":{found.Id}" == id);
+    }
 
     private Task<string> WaitForBlockedClientsAsync(int count, TestNode? node = null) => Eventually.WaitForAsync(
         () => (node ?? Leader).ExecuteAsync("INFO clients"),

@@ -31,6 +31,13 @@ public sealed class MemoryAccount : IDisposable
     /// <summary>Whether the budget has disconnected the client, which may not have released its memory yet.</summary>
     public bool IsEvicted { get; internal set; }
 
+    /// <summary>Whether the process holds the client's requests back, so that its silence is no stall.</summary>
+    public bool IsPaused
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
     /// <summary>Makes the holder release its memory; see <see cref="MemoryBudget.Open"/>.</summary>
     public Action Disconnect { get; set; }
 

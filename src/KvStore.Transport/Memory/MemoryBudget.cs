@@ -268,9 +268,10 @@ public sealed class MemoryBudget
 
             RefuseExcessReservations();
 
-            // A client that waits for memory is not read from, but it can still read.
+            // A client that waits for memory or is paused cannot send, but it can still read.
             var waiting = _reservations.Waiting
                 .Select(static reservation => reservation.Account)
+                .Concat(_accounts.Where(static account => account.IsPaused))
                 .Where(static account => account.GetBytes(MemoryUse.Output) < StallDetector.MinProgressBytes)
                 .ToHashSet();
             var holders = _accounts.Where(account => !account.IsEvicted && !waiting.Contains(account));

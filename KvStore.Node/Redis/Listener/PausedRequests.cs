@@ -15,9 +15,10 @@ internal static class PausedRequests
     public static async Task<bool> WaitAsync(RedisConnection connection, Arguments request)
     {
         // A login and a proxy's attempt to attach a session both have a deadline.
-        if (connection.IsUnauthenticated
+        if (connection is { HasSession: true, Session.User: null }
             || connection.Relay is { IsRestoring: true } or { IsRecovering: true }
             || connection.Server.Commands.Find(request[0].Span) is not { } command
+            || (connection.IsUnauthenticated && command.Has(CommandFlags.NoAuth))
             || !command.AcceptsArgumentCount(request.Count))
         {
             return true;

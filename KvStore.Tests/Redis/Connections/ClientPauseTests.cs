@@ -216,6 +216,20 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
         Assert.False(account.IsPaused);
     }
 
+    // It is admitted with its command if there is room by then.
+    [Fact]
+    public async Task A_client_that_needs_no_password_waits_although_it_has_not_been_admitted()
+    {
+        using var client = await Leader.ConnectRedisAsync();
+        var connection = await FindConnectionAsync(client);
+        await client.ExecuteAsync(PauseWrites);
+        connection.Ticket.RestrictToOperator();
+
+        await client.SendPipelineAsync("SET k v");
+
+        await WaitForBlockedClientsAsync(1);
+    }
+
     private static void Resume(TestNode node) => node.Services.GetRequiredService<ClientPause>().Resume();
 
     private static Task<ApiResponse> EditAsync(TestNode node) => node.Client.PostRawAsync(

@@ -89,6 +89,7 @@ internal static class DataEndpoints
         var database = Caller.Authenticate(context).SelectDatabase();
         var edit = await JsonBodyReader.ReadAsync(context, body => EditRequest.Read(body, database));
         await PausedWrites.HoldAsync(context, pause);
+        ClusterSecret.ThrowIfNotOperator(context);
         var span = Activity.Current is { IsAllDataRequested: true } sampled ? sampled : null;
         var command = new PendingCommand(edit.Key, time.GetTimestamp())
         {

@@ -44,6 +44,16 @@ internal static class ClusterSecret
             return Task.CompletedTask;
         });
 
+    /// <summary>Repeats the check of <see cref="RequireClusterSecret"/> after a wait.</summary>
+    /// <exception cref="ApiException">401: the caller's user has lost its permissions.</exception>
+    public static void ThrowIfNotOperator(HttpContext context)
+    {
+        if (!IsOperator(context))
+        {
+            throw new ApiException(Unauthorized);
+        }
+    }
+
     /// <summary>Returns whether a secret is configured and the request presents it.</summary>
     public static bool IsPresented(HttpContext context) => HasBearerToken(context, GetSecret(context));
 

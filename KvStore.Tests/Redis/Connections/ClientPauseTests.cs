@@ -230,6 +230,22 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
         await WaitForBlockedClientsAsync(1);
     }
 
+    [Theory]
+    [InlineData("+@all", HttpStatusCode.NoContent)]
+    [InlineData("-set", HttpStatusCode.Unauthorized)]
+    public async Task An_edit_waits_and_is_authorized_afterwards(string rule, HttpStatusCode status)
+    {
+        await using var single = await TestCluster.StartAsync(new() { Size = 1 });
+        await single.Leader.ExecuteAsync(PauseWrites);
+        var editing = EditAsync(single.Leader);
+        await WaitForBlockedClientsAsync(1, single.Leader);
+
+        Assert.Equal("+OK", await single.Leader.ExecuteAsync($"ACL SETUSER default {rule}"));
+        Resume(single.Leader);
+
+        Assert.Equal(status, (await editing).Status);
+    }
+
     private static void Resume(TestNode node) => node.Services.GetRequiredService<ClientPause>().Resume();
 
     private static Task<ApiResponse> EditAsync(TestNode node) => node.Client.PostRawAsync(

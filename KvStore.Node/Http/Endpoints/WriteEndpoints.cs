@@ -101,7 +101,9 @@ internal sealed class WriteEndpoints(
         var request = await readRequest(context);
         if (pause.IsActive)
         {
+            var heldAt = time.GetTimestamp();
             await PausedWrites.HoldAsync(context, pause);
+            startedAt += time.GetTimestamp() - heldAt; // As for a Redis client, a pause is not write latency.
         }
 
         _ = caller.Refresh(); // The client decides how long its body takes.

@@ -7,7 +7,8 @@ namespace KvStore.Node.Replication;
 /// The periodic work beside the replication loop. It sweeps expired keys, which reads the disk and therefore runs on
 /// the thread pool, and samples the followers' lag for the metrics.
 /// </summary>
-internal sealed class LoopMaintenance(Replica replica, LoopThread thread, ClientPause pause) : IDisposable
+internal sealed class LoopMaintenance(Replica replica, LoopThread thread, ClientPause pause, TimeProvider time)
+    : IDisposable
 {
     private static readonly TimeSpan SweepInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan BacklogSweepInterval = TimeSpan.FromMilliseconds(10);
@@ -49,7 +50,7 @@ internal sealed class LoopMaintenance(Replica replica, LoopThread thread, Client
             {
                 var hasMoreExpired = !pause.IsActive && replica.Expiration.Sweep(replica.Status.IsLeader);
                 replica.Post(_ => SampleFollowerLags());
-                await Task.Delay(hasMoreExpired ? BacklogSweepInterval : SweepInterval, _stopping.Token)
+                await Task.Delay(hasMoreExpired ? BacklogSweepInterval : SweepInterval, time, _stopping.Token)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
             catch (StorageException e)

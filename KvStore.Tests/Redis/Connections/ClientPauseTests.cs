@@ -1,8 +1,11 @@
 using System.Net;
 using KvStore.Node.Execution;
 using KvStore.Node.Redis;
+using KvStore.Node.Replication;
+using KvStore.Storage;
 using KvStore.Tests.Proxy;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Time.Testing;
 
 namespace KvStore.Tests.Redis;
 
@@ -246,6 +249,53 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
         Assert.Equal(status, (await editing).Status);
     }
 
+    [Fact]
+    public async Task A_pause_holds_a_write_until_its_timeout()
+    {
+        var time = new FakeTimeProvider();
+        var pause = new ClientPause(time);
+        await using var single = await TestCluster.StartAsync(
+            new() { Size = 1, ConfigureLeaderServices = services => services.AddSingleton(pause) });
+        using var client = await single.Leader.ConnectRedisAsync();
+        await client.ExecuteAsync("CLIENT PAUSE 1000 WRITE");
+        await client.SendPipelineAsync("SET k v");
+
+        time.Advance(TimeSpan.FromMilliseconds(999));
+        await WaitForBlockedClientsAsync(1, single.Leader);
+        Assert.True(pause.IsActive);
+        time.Advance(TimeSpan.FromMilliseconds(1));
+
+        Assert.Equal("+OK", await client.ReadReplyAsync());
+    }
+
+    // The sweep has a pause of its own here, so that the key can be written while the sweep is paused.
+    [Fact]
+    public async Task Expired_keys_are_not_deleted_during_a_pause()
+    {
+        var pause = new ClientPause(new FakeTimeProvider());
+        pause.Begin(durationMs: 1, includesReads: false);
+        var sweeps = new TimerCounter();
+        await using var single = await TestCluster.StartAsync(new()
+        {
+            Size = 1,
+            ConfigureLeaderServices = services => services.AddSingleton(
+                provider => ActivatorUtilities.CreateInstance<LoopMaintenance>(provider, pause, sweeps)),
+        });
+        await single.Leader.ExecuteAsync("SET k v PX 1");
+        var server = single.Leader.Services.GetRequiredService<RedisServer>();
+        await Eventually.IsTrueAsync("the expiry", () => Task.FromResult(HasExpiredKey()));
+
+        var count = sweeps.Count;
+        await Eventually.IsTrueAsync("three sweeps", () => Task.FromResult(sweeps.Count >= count + 3));
+
+        Assert.True(HasExpiredKey());
+        pause.Resume();
+        await Eventually.IsTrueAsync("the deletion", () => Task.FromResult(!HasExpiredKey()));
+
+        bool HasExpiredKey() =>
+            ActiveExpiration.FindExpired(server.Store.State.LogTail, server.Clock.NowMs, 1, out _).Count > 0;
+    }
+
     private static void Resume(TestNode node) => node.Services.GetRequiredService<ClientPause>().Resume();
 
     private static Task<ApiResponse> EditAsync(TestNode node) => node.Client.PostRawAsync(
@@ -262,4 +312,17 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
         info => info.Contains($"blocked_clients:{count}", StringComparison.Ordinal),
         info => info,
         $"{count} blocked clients");
+
+    private sealed class TimerCounter : TimeProvider
+    {
+        private int _count;
+
+        public int Count => Volatile.Read(ref _count);
+
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
+        {
+            Interlocked.Increment(ref _count);
+            return base.CreateTimer(callback, state, dueTime, period);
+        }
+    }
 }

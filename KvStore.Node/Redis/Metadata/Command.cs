@@ -182,7 +182,9 @@ internal abstract class Command
             throw Subcommand.WrongArity(request);
         }
 
-        return fallback ?? throw Subcommand.Unknown(request);
+        return fallback ?? throw (request.Count > subcommand?.MaxArity
+            ? Subcommand.TooManyArguments(request)
+            : Subcommand.Unknown(request));
     }
 
     private static CommandFlags AddImpliedFlags(CommandFlags flags, KeySpec keys)

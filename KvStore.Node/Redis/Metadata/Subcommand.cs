@@ -35,6 +35,11 @@ internal record Subcommand(string Name, int Arity, AclCategories Categories, str
         return new CommandException($"ERR wrong number of arguments for '{fullName}' command");
     }
 
+    /// <summary>Creates the error for a request that exceeds <see cref="MaxArity"/>.</summary>
+    public static CommandException TooManyArguments(Arguments request) => new(
+        $"ERR unknown subcommand or wrong number of arguments for '{request.GetExcerpt(1)}'. "
+        + $"Try {request.GetString(0).ToUpperInvariant()} HELP.");
+
     /// <summary>Returns whether the subcommand accepts that many arguments, including both names.</summary>
     public bool AcceptsArgumentCount(int count) => Arity > 0 ? count == Arity : count >= -Arity && count <= MaxArity;
 }

@@ -22,6 +22,7 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
             CLIENT PAUSE -1 → -ERR timeout is negative
             CLIENT PAUSE 9223372036854775807 → -ERR timeout is out of range
             CLIENT PAUSE x foo → -ERR CLIENT PAUSE mode must be WRITE or ALL
+            CLIENT PAUSE 1 ALL x → -ERR unknown subcommand or wrong number of arguments for 'PAUSE'. Try CLIENT HELP.
             CLIENT UNPAUSE → +OK
             CLIENT PAUSE 0 → +OK
             CLIENT PAUSE 20 → +OK

@@ -77,6 +77,8 @@ public sealed class ServerCommandsInTransactionTests(FlushableCluster cluster)
             MULTI → +OK
             SET k 1 → +QUEUED
             CLIENT GETNAME x → -ERR wrong number of arguments for 'client|getname' command
+            COMMAND COUNT x → -ERR wrong number of arguments for 'command|count' command
+            SCRIPT DEBUG → -ERR wrong number of arguments for 'script|debug' command
             EXEC → -EXECABORT Transaction discarded because of previous errors.
             GET k → $-1
             """

@@ -27,7 +27,7 @@ internal static class ScriptCommands
             new("flush", arity: -2, AclCategories.None, "FLUSH [ASYNC|SYNC]", Flush),
             new("kill", arity: 2, AclCategories.None, "KILL", Kill) { IsReadOnly = true },
             new("load", arity: 3, AclCategories.None, "LOAD <code>", Load) { RunsOnFollower = true },
-            new("debug", AclCategories.None),
+            new("debug", AclCategories.None) { Arity = 3 },
         ]),
     ];
 

@@ -34,7 +34,7 @@ internal static class IntrospectionCommands
     [
         new("command", arity: -1, Loading | Stale, AclCategories.Connection,
         [
-            new("count", arity: -2, AclCategories.None, "COUNT",
+            new("count", arity: 2, AclCategories.None, "COUNT",
                 (connection, _) => connection.Server.Commands.All.Count),
             new("docs", arity: -2, AclCategories.None, "DOCS", Docs),
             new("getkeys", arity: -3, AclCategories.None, "GETKEYS <command>", GetKeys),
@@ -45,6 +45,7 @@ internal static class IntrospectionCommands
         {
             Fallback = (connection, request) =>
                 request.Count == 1 ? DescribeAll(connection) : throw Subcommand.Unknown(request),
+            ReportsSubcommandArity = true,
         },
     ];
 

@@ -20,6 +20,9 @@ public static partial class ListenerLog
     [LoggerMessage(105, LogLevel.Error, "Failed to reload the TLS certificates. {Reason}")]
     internal static partial void CertificateReloadFailed(this ILogger logger, string reason);
 
+    [LoggerMessage(106, LogLevel.Information, "Not listening for Redis clients on {Address}. {Reason}")]
+    internal static partial void OptionalAddressSkipped(this ILogger logger, IPAddress address, string reason);
+
     /// <summary>Logs an unexpected exception that has closed one Redis connection.</summary>
     [LoggerMessage(200, LogLevel.Error, "Unhandled exception on a Redis client connection")]
     public static partial void RedisConnectionFailed(this ILogger logger, Exception exception);

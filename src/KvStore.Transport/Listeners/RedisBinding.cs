@@ -80,9 +80,10 @@ public sealed class RedisBinding(
                 port = ((IPEndPoint)listener.EndPoint).Port;
                 listeners.Add(new LayeredListener(listener, admission, keepAlive, AddLayer));
             }
-            catch (SocketException) when (listeners.Count > 0)
+            catch (SocketException e) when (listeners.Count > 0)
             {
-                // The machine has no IPv6, or none on its loopback interface.
+                // Usually the machine has no IPv6, or none on its loopback interface.
+                loggerFactory.CreateLogger<RedisBinding>().OptionalAddressSkipped(address, e.Message);
             }
             catch (Exception e) when (e is AddressInUseException or SocketException)
             {

@@ -34,6 +34,34 @@ public sealed class ApproximateTrimTests
     public void A_trim_removes_as_many_entries_as_in_Redis(int valueBytes, int count, string options, string lastRow) =>
         CommandHarness.AssertReplies($"{valueBytes} bytes", CreateTable(valueBytes, count, options, lastRow));
 
+    [Fact]
+    public void Most_appends_of_small_entries_cost_no_more_than_below_the_threshold()
+    {
+        using var harness = new CommandHarness();
+        var costlierCount = 0;
+        for (var i = 1; i <= 100; i++)
+        {
+            harness.Run("XADD", "a", "MAXLEN", "~", "1000", $"{i}-0", "f", "v");
+            var steps = harness.Steps;
+            harness.Run("XADD", "b", "MAXLEN", "~", "10", $"{i}-0", "f", "v");
+            costlierCount += harness.Steps > steps ? 1 : 0;
+        }
+
+        Assert.InRange(costlierCount, 1, 10);
+    }
+
+    [Fact]
+    public void Appends_of_small_entries_trim_the_large_ones_before_them()
+    {
+        using var harness = new CommandHarness();
+        for (var i = 1; i <= 20; i++)
+        {
+            harness.Run("XADD", "s", "MAXLEN", "~", "10", $"{i}-0", "f", new string('x', i <= 10 ? 5_000 : 1));
+        }
+
+        Assert.Equal(10, harness.Execute("XLEN", "s").Number);
+    }
+
     /// <summary>Returns the <see cref="ReplyTable"/> for one of the <see cref="Cases"/>.</summary>
     internal static string CreateTable(int valueBytes, int count, string options, string lastRow) => string.Join(
         '\n',

@@ -49,7 +49,7 @@ internal static class StreamCommands
             return StreamReplies.FormatId(originalId);
         }
 
-        var mayTrim = options.MayTrimAfterAdd(stream);
+        var mayTrim = options.MayTrimAfterAdd(stream, entry.Length);
         stream.Add(id, entry);
         var trimmed = mayTrim ? options.Trim(txn, stream) : 0;
         stream.Collection.Notify(trimmed > 0 ? ["xadd", "xtrim"] : ["xadd"]);

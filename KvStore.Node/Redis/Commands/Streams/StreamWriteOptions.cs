@@ -9,6 +9,9 @@ internal sealed class StreamWriteOptions
     // What an approximate trim removes at most without LIMIT, as in Redis.
     private const int DefaultLimit = 100 * RedisStream.MaxNodeEntries;
 
+    // While the new entries are small, one in this many appends measures the oldest entries, which may be larger.
+    private const int AppendsPerMeasurement = 16;
+
     private readonly StreamDeletePolicy _policy;
     private readonly long? _limit;
     private long? _maxLength;
@@ -84,10 +87,11 @@ internal sealed class StreamWriteOptions
     private bool HasThreshold => _maxLength is not null || _minId is not null;
 
     /// <summary>
-    /// Returns false if <see cref="Trim"/> would remove nothing after one more entry, as is usual with <c>MAXLEN ~</c>.
+    /// Returns false if <see cref="Trim"/> can be left out after one more entry, as is usual with <c>MAXLEN ~</c>.
     /// Reading the stream costs less before it is written than afterwards.
     /// </summary>
-    public bool MayTrimAfterAdd(RedisStream stream)
+    /// <param name="entryBytes">The size of the new entry's encoding.</param>
+    public bool MayTrimAfterAdd(RedisStream stream, int entryBytes)
     {
         if (!_isApproximate || _policy != StreamDeletePolicy.KeepReferences || _maxLength is not > 1)
         {
@@ -95,7 +99,9 @@ internal sealed class StreamWriteOptions
         }
 
         var excess = stream.Count + 1 - _maxLength.Value;
-        return excess > 0 && !stream.AreInFirstNode(excess + 1);
+        return excess > 0
+            && (excess % AppendsPerMeasurement == 1 || !RedisStream.FitInOneNode(excess + 1, entryBytes))
+            && !stream.AreInFirstNode(excess + 1);
     }
 
     /// <summary>

@@ -66,6 +66,10 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
     public static RedisStream FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
         new(StoredCollection.FindOrCreate(txn, key, DataType.Stream));
 
+    /// <summary>Returns whether a number of entries with the same encoded size fit into one node.</summary>
+    public static bool FitInOneNode(long count, int entryBytes) =>
+        count <= MaxNodeEntries && count * (entryBytes + NodeOverheadBytesPerEntry) <= MaxNodeBytes;
+
     /// <summary>
     /// Lazily enumerates the rows of the entries in an inclusive ID range. Read them with <see cref="StreamRow.GetId"/>
     /// and <see cref="StreamEntryCodec"/>.

@@ -298,7 +298,8 @@ internal static class LuaGrammar
             """,
         ["replacement"] =
             "'-'\n'%0%0'\n'%1'\n'%%'\n$N\n{a = 'x', l = false, k = 1}\n@o\nfunction(...) step() return $x end",
-        ["format"] = "'%s'\n'%-8s|'\n'%q'\n'%%%d%s'\n'%$flags$width$precision$conversion'\n'%$conversion'",
+        ["format"] =
+            "'%s'\n'%-8s|'\n'%q'\n'%%%d%s'\n'%$flags$width$precision$conversion'\n'%$conversion'\n'%1-d'",
         ["flags"] = "\n-\n+\n0\n#\n \n+0\n#0",
         ["width"] = "\n1\n8\n25",
         ["precision"] = "\n.\n.1\n.3\n.17\n.40",

@@ -27,24 +27,27 @@ public sealed class LuaProgramTests(ITestOutputHelper output)
 
         var watch = Stopwatch.StartNew();
         var seed = firstSeed;
+        var comparedCount = 0;
         try
         {
-            do
+            for (; comparedCount == 0 || watch.Elapsed < duration; seed++)
             {
-                Compare(redis, node, seed);
+                comparedCount += Compare(redis, node, seed) ? 1 : 0;
             }
-            while (++seed < int.MaxValue && watch.Elapsed < duration);
         }
         finally
         {
-            output.WriteLine($"{seed - firstSeed} programs agreed, from KVSTORE_LUA_SEED={firstSeed} up to {seed}.");
+            output.WriteLine($"{comparedCount} programs agreed, from KVSTORE_LUA_SEED={firstSeed} up to {seed}.");
         }
+
+        Assert.InRange(comparedCount, (seed - firstSeed) * 0.99, seed - firstSeed);
     }
 
     private static int? ReadSetting(string name) =>
         Environment.GetEnvironmentVariable(name) is { } text ? int.Parse(text, CultureInfo.InvariantCulture) : null;
 
-    private static void Compare(BlockingClient redis, BlockingClient node, int seed)
+    // Returns false if the program nests metamethods more deeply than Redis allows, which says nothing.
+    private static bool Compare(BlockingClient redis, BlockingClient node, int seed)
     {
         if (seed % ProgramsPerFlush == 0)
         {
@@ -56,7 +59,6 @@ public sealed class LuaProgramTests(ITestOutputHelper output)
         var expected = Run(redis, program, seed);
         var actual = Run(node, program, seed);
 
-        // How deeply metamethods can nest is not compared.
         if (expected != actual && !expected.Contains("C stack overflow", StringComparison.Ordinal))
         {
             Assert.Fail($"KVSTORE_LUA_SEED={seed}\n{program}\nRedis:   {expected}\nKvStore: {actual}");
@@ -74,6 +76,8 @@ public sealed class LuaProgramTests(ITestOutputHelper output)
         {
             Assert.Fail($"KVSTORE_LUA_SEED={seed}\n{damaged}\nKvStore: {reply}");
         }
+
+        return expected == actual;
     }
 
     // A program is usually a script, and sometimes loaded source or the body of a function.

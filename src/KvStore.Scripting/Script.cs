@@ -9,8 +9,10 @@ namespace KvStore.Scripting;
 public sealed class Script
 {
     private const string LibraryChunkName = "@user_function";
-    private const int MaxCacheBytes = 4 << 20;
-    private const int MinCacheEntryBytes = 4 << 10; // A short script is counted as this large.
+
+    // A script counts as what its compilation may need, which is several times what it keeps.
+    private const int MaxCacheBytes = 64 << 20;
+    private const int MinCacheEntryBytes = 64 << 10;
 
     // Recently compiled scripts by source. This cache is local to the process and is not affected by SCRIPT FLUSH.
     private static readonly ConcurrentDictionary<ByteString, Script> Cache = new(KeyComparer.Instance);
@@ -60,7 +62,8 @@ public sealed class Script
             return script;
         }
 
-        if (LuaCompiler.CheckSize(txn, source.Length, source.CountAny("#%"u8)) is { } error)
+        var memoryBytes = LuaCompiler.EstimateMemory(source);
+        if (LuaCompiler.CheckSize(txn, source.Length, memoryBytes) is { } error)
         {
             throw new CommandException($"ERR {error}");
         }
@@ -78,7 +81,7 @@ public sealed class Script
         }
 
         // Clearing is simpler than LRU eviction, and the scripts in use are recompiled by their next call.
-        if (Interlocked.Add(ref _cacheBytes, Math.Max(source.Length, MinCacheEntryBytes)) > MaxCacheBytes)
+        if (Interlocked.Add(ref _cacheBytes, Math.Max(memoryBytes, MinCacheEntryBytes)) > MaxCacheBytes)
         {
             Cache.Clear();
             CacheBySha1.Dictionary.Clear();
@@ -122,9 +125,9 @@ public sealed class Script
         return line.StartsWith("#!"u8) ? Encoding.Latin1.GetString(line) : "";
     }
 
-    // The line feed after a shebang stays, so that the code keeps its line numbers.
-    private static string DecodeCode(ReadOnlySpan<byte> source) => Encoding.Latin1.GetString(
-        !source.StartsWith("#!"u8) ? source : source.IndexOf((byte)'\n') is >= 0 and var end ? source[end..] : []);
+    // The line feed after a valid shebang stays, so that the code keeps its line numbers.
+    private static string DecodeCode(ReadOnlySpan<byte> source) =>
+        Encoding.Latin1.GetString(source.StartsWith("#!"u8) ? source[source.IndexOf((byte)'\n')..] : source);
 
     private static int GetMaxConstantLength(Prototype function)
     {
@@ -144,8 +147,8 @@ public sealed class Script
 
     private static Script CompileScript(ReadOnlySpan<byte> source)
     {
-        var code = LuaCompiler.Compile(DecodeCode(source));
         var flags = ScriptHeader.ParseFlags(DecodeShebang(source, "script shebang"));
+        var code = LuaCompiler.Compile(DecodeCode(source));
         return new Script(RedisLibrary.ComputeSha1(source), code)
         {
             IsReadOnly = flags.Contains(ScriptHeader.ReadOnlyFlag),

@@ -25,8 +25,6 @@ public sealed class ScriptEngine
 
     private readonly LuaState _state = LuaState.Create();
 
-    static ScriptEngine() => HeapTracer.DisableInterpreterPool();
-
     private ScriptEngine()
     {
         // Lua-CSharp sets the metatable of strings only through its debug library.

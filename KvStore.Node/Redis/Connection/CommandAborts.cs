@@ -46,7 +46,7 @@ internal sealed class CommandAborts(RedisConnection connection)
         }
     }
 
-    // The delay counts from the first call.
+    // The delay counts from the first checkpoint at which one of this client's commands saw the shutdown.
     private bool HasDelayedShutdown()
     {
         var time = connection.Server.Time;

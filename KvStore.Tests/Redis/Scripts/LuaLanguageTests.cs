@@ -91,13 +91,18 @@ public class LuaLanguageTests : ScriptConformance
     [Theory]
     [InlineData("local function f(n) if n > 0 then return f(n - 1) end end")]
     [InlineData("local f, g function f(n) return g(n) end function g(n) if n > 0 then return f(n - 1) end end")]
-    public void A_tail_call_needs_no_stack(string function) =>
+    [InlineData("local m = {} function m.f(n) if n > 0 then return m.f(n - 1) end end local f = m.f")]
+    public void A_tail_call_of_a_local_function_needs_no_stack(string function) =>
         AssertResult("done", $"{function} f(3e5) return 'done'");
 
-    [Fact]
-    public void A_loop_with_a_step_of_0_counts_down() => AssertResult(
-        "(0,2)",
-        "local a, b = 0 for i = 1, 2, a do a = 1 break end for i = 2, 1, 0 do b = i break end return show(a, b)");
+    [Theory]
+    [InlineData("1, 2, 0", "()")]
+    [InlineData("1, 2, '0'", "()")]
+    [InlineData("1, 2, x and 0 or 1", "()")]
+    [InlineData("0, -1, 0", "(0,0)")]
+    [InlineData("0, 0, 0", "(0,0)")]
+    public void A_loop_with_a_step_of_0_counts_down(string range, string expected) => AssertResult(
+        expected, $"for i = {range} do x[#x + 1] = i if #x == 2 then break end end return show(unpack(x))");
 
     [Theory]
     [MemberData(nameof(Calls))]

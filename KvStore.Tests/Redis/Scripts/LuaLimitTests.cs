@@ -1,6 +1,6 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>A script compiles if, and only if, it is within the limits of Redis's Lua 5.1.</summary>
+/// <summary>Scripts have the limits of Redis's Lua 5.1 on their size and complexity.</summary>
 public class LuaLimitTests : ScriptConformance
 {
     private static readonly Dictionary<string, Func<int, string>> Scripts = new()
@@ -70,6 +70,10 @@ public class LuaLimitTests : ScriptConformance
 
         Assert.Equal("$3 bab", Eval(script));
     }
+
+    [Fact]
+    public void A_branch_can_skip_many_long_concatenations() => Assert.Equal(
+        ":1", Eval($"local a if a then {Repeat($"a={Repeat("nil..", 189)}nil ", 720)} end return 1"));
 
     [Fact]
     public void A_script_can_have_a_million_lines() => Assert.Equal(":1", Eval($"{Repeat("\n", 1_000_000)}return 1"));

@@ -1,3 +1,4 @@
+using System.Reflection;
 using KvStore.Resp;
 using KvStore.Scripting;
 using KvStore.Storage;
@@ -26,6 +27,7 @@ public sealed class ScriptChargingTests
         { "local a, t = redis.call('get'), {x = 1}", Repeat("_ = t[a]", 40), 100 },
         { "local t = {} for i = 1, 1e6 do t[i] = i end for i = 1, 1e6 do t[i] = nil end", Repeat("next(t)", 40), 100 },
 
+        { "local a, t = ('a'):rep(1e4), {} for i = 1, 90 do t = setmetatable({}, {__index = t}) end", "_ = t[a]", 900 },
         { "local a, b = ('ab'):rep(2e5), ('ab'):rep(2e3)", "a:find(b .. 'ba' .. b, 1, true)", 1_500 },
         { "local a, set = ('a'):rep(100), '[' .. ('b'):rep(1e4) .. ']'", "a:find(set)", 1_000 },
         { "local a = ('a'):rep(2e4)", "a:find('^(a*)%1b')", 1_000 },
@@ -126,6 +128,26 @@ public sealed class ScriptChargingTests
         txn.Budget.MaxSteps = 5_000;
         var source = Encoding.ASCII.GetBytes($"return 1 -- {new string('x', 20_000)}");
         Assert.Throws<ExecutionInterruptedException>(() => Script.GetOrCompile(source, txn));
+    }
+
+    [Theory]
+    [InlineData("do break end ", 30_001, "more than 30000 breaks")]
+    [InlineData("_ = function() end ", 100_000, "too long to compile")]
+    public void A_source_that_would_be_too_costly_to_compile_is_refused(string statement, int count, string error)
+    {
+        using var store = new CommandHarness();
+        var reply = store.Run("EVAL", $"while true do {Repeat(statement, count)} end", "0");
+        Assert.Contains(error, reply, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void The_compiler_keeps_no_buffers_between_scripts()
+    {
+        LuaCompiler.Compile("return function() end");
+
+        var builder = Type.GetType("Lua.CodeAnalysis.Compilation.PrototypeBuilder, Lua")!;
+        var pool = builder.GetField("pool", BindingFlags.Static | BindingFlags.NonPublic)!.GetValue(null)!;
+        Assert.Null(pool.GetType().GetField("root", BindingFlags.Instance | BindingFlags.NonPublic)!.GetValue(pool));
     }
 
     [Fact]

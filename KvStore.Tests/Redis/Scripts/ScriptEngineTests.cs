@@ -41,7 +41,7 @@ public sealed class ScriptEngineTests
         { "local function f() return f() + 1 end return f()", "stack overflow" },
         { "local f f = function(s) return (s:gsub('x', f)) end return f('x')", "stack overflow" },
         { "local m = {__tostring = tostring} return tostring(setmetatable({}, m))", "stack overflow" },
-        { "return cmsgpack.unpack(('\\145'):rep(1e6))", "Insufficient" },
+        { "error('caught ' .. select(2, pcall(cmsgpack.unpack, ('\\145'):rep(1e6))))", "caught stack overflow" },
         { "return loadstring(('('):rep(1e5))()", "attempt to call a nil value" },
     };
 
@@ -62,6 +62,28 @@ public sealed class ScriptEngineTests
             reply.Contains("Nothing was ", StringComparison.Ordinal) ? "$-1" : "$1 1",
             store.Run("GET", "before"));
         Assert.Equal(":1", store.Run("EVAL", "return 1", "0"));
+    }
+
+    [Fact]
+    public void A_list_that_is_too_long_for_a_call_is_an_error_and_not_truncated()
+    {
+        using var store = new CommandHarness();
+        const string Function = "local function f(n) if n > 0 then return n, f(n - 1) end end";
+
+        var reply = store.Run("EVAL", $"{Function} redis.call('rpush', 'l', f(66e3))", "0");
+
+        Assert.StartsWith("-ERR script passes or returns more than 60000 values", reply, StringComparison.Ordinal);
+        Assert.Equal(":0", store.Run("EXISTS", "l"));
+    }
+
+    [Fact]
+    public void A_metatable_for_each_object_takes_little_extra_memory()
+    {
+        using var store = new CommandHarness();
+
+        store.Run("EVAL", "for i = 1, 1e4 do setmetatable({}, {}) end", "0");
+
+        Assert.InRange(store.AllocatedBytes, 0, 6_000_000);
     }
 
     [Fact]

@@ -108,6 +108,8 @@ public class ScriptTests : ScriptConformance
         { "return #('a'):rep(300):match(('a?'):rep(300))", ":300" },
         { "return {cjson.decode('\"\\\\n\\255\\\\ud83d\\\\ude00\"'):byte(1, -1)}", "*6 :10 :255 :240 :159 :152 :128" },
         { "local s = 'return 4' return load(function() local piece = s s = nil return piece end)()", ":4" },
+        { "return {#string.format('%s%c', 'a\\0b', 0), (pcall(string.format, '%.-5f', 1))}", "*2 :1 $-1" },
+        { "return select('#', pcall(error, {}))", ":3" },
         { "return getmetatable('').__index == string", ":1" },
         { "return cjson.encode({1, {a = cjson.null}, 'x/\"', {}})", "$25 [1,{\"a\":null},\"x\\/\\\"\",{}]" },
         {

@@ -8,42 +8,45 @@ namespace KvStore.Scripting;
 /// <list type="bullet">
 /// <item><c>a .. b</c>, <c>#a</c>, <c>a % b</c> and <c>...</c> become calls of the <see cref="LuaOperators"/>.</item>
 /// <item>
-/// A tail call stays one only if it calls a local function of an enclosing scope, which is how a loop by recursion
-/// looks. Otherwise an error in a library function would not know the caller's line.
+/// A tail call stays one only if it calls a local function, or a field of a local table. It may otherwise call a
+/// library function, whose error would not know the caller's line.
 /// </item>
 /// <item>
 /// A vararg function declares at most two parameters, and a prologue loads the rest, because the interpreter cannot
 /// call an iterator with fewer arguments than it declares. One that never uses <c>...</c> becomes an ordinary function.
 /// </item>
 /// <item><c>a:b()</c> copies and indexes <c>a</c>. The built-in instruction loses both if the stack grows.</item>
-/// <item>A <c>for</c> loop with a step of 0 counts down, as in Lua 5.1.</item>
+/// <item>A <c>for</c> loop whose step can be 0 has its limit adjusted.</item>
 /// </list>
 /// </remarks>
 internal sealed class BytecodeRewriter
 {
     private const int MaxVarArgParameters = 2;
 
-    // Calling an operator or an iterator needs up to three registers beyond those of the original code.
-    private const int ScratchRegisters = 3;
+    // Calling an operator or an iterator needs up to four registers beyond those of the original code.
+    private const int ScratchRegisters = 4;
+
+    // The start of a loop becomes the most instructions, apart from a concatenation, which moves each operand.
+    private const int MaxReplacementSize = 8;
 
     private readonly Prototype _function;
     private readonly CodeLayout _layout;
     private readonly List<LuaValue> _addedConstants = [];
     private readonly Prototype[] _children;
-    private readonly bool[] _isLocalFunction; // By upvalue.
-    private readonly Instruction[] _origins; // By register: the instruction that last produced its value.
+    private readonly bool[] _isOwnUpValue; // Whether the value seems to be a function or table of the script's own.
+    private readonly bool[] _isOwnRegister;
     private readonly int _scratch;
     private readonly bool _usesVarArgs;
     private readonly int _parameterCount;
 
-    private BytecodeRewriter(Prototype function, bool[] isLocalFunction)
+    private BytecodeRewriter(Prototype function, bool[] isOwnUpValue)
     {
         _function = function;
-        _layout = new CodeLayout(function);
+        _layout = new CodeLayout(function, GetMaxSize);
         _children = new Prototype[function.ChildPrototypes.Length];
-        _isLocalFunction = isLocalFunction;
+        _isOwnUpValue = isOwnUpValue;
         _scratch = function.MaxStackSize;
-        _origins = new Instruction[_scratch + ScratchRegisters];
+        _isOwnRegister = new bool[_scratch + ScratchRegisters];
         foreach (var instruction in function.Code)
         {
             _usesVarArgs |= instruction.OpCode == OpCode.VarArg;
@@ -58,6 +61,10 @@ internal sealed class BytecodeRewriter
     public static Prototype Rewrite(Prototype chunk) =>
         new BytecodeRewriter(chunk, new bool[chunk.UpValues.Length]).Rewrite();
 
+    private static int GetMaxSize(Instruction instruction) =>
+        MaxReplacementSize + (instruction.OpCode == OpCode.Concat ? instruction.C - instruction.B : 0);
+
+    // Only constants are restored. Variables keep their suffix, because the interpreter gives _ENV a meaning.
     private static LuaValue RestoreName(LuaValue constant) =>
         constant.TryRead<string>(out var text) ? SourceTranslator.RestoreName(text) : constant;
 
@@ -69,17 +76,15 @@ internal sealed class BytecodeRewriter
         {
             var instruction = original[pc];
             _layout.MoveTo(pc);
-            Replace(instruction);
+            Replace(instruction, pc);
             var (first, count) = instruction.WrittenRegisters;
-            var origin = instruction.OpCode == OpCode.Move ? _origins[instruction.B] : instruction;
-            _origins.AsSpan(first, count).Fill(origin);
+            _isOwnRegister.AsSpan(first, count).Fill(ProducesOwnValue(instruction));
             if (instruction.OpCode == OpCode.Closure)
             {
                 RewriteChild(instruction.Bx);
             }
         }
 
-        // Variables keep the suffix of a renamed word, because the interpreter gives the name _ENV a meaning.
         var (code, lines) = _layout.Finish();
         var locals = Array.ConvertAll(
             _function.LocalVariables.ToArray(),
@@ -100,13 +105,20 @@ internal sealed class BytecodeRewriter
     }
 
     // A local without a value is taken for the forward declaration of a function.
+    private bool ProducesOwnValue(Instruction instruction) => instruction.OpCode switch
+    {
+        OpCode.Closure or OpCode.NewTable or OpCode.LoadNil => true,
+        OpCode.Move or OpCode.GetTable => _isOwnRegister[instruction.B],
+        OpCode.GetUpVal or OpCode.GetTabUp => _isOwnUpValue[instruction.B],
+        _ => false,
+    };
+
     private void RewriteChild(int index)
     {
         var child = _function.ChildPrototypes[index];
-        var isLocalFunction = Array.ConvertAll(child.UpValues.ToArray(), upValue => upValue.IsLocal
-            ? _origins[upValue.Index].OpCode is OpCode.Closure or OpCode.LoadNil
-            : _isLocalFunction[upValue.Index]);
-        _children[index] = new BytecodeRewriter(child, isLocalFunction).Rewrite();
+        var isOwnUpValue = Array.ConvertAll(
+            child.UpValues.ToArray(), upValue => (upValue.IsLocal ? _isOwnRegister : _isOwnUpValue)[upValue.Index]);
+        _children[index] = new BytecodeRewriter(child, isOwnUpValue).Rewrite();
     }
 
     private void AddPrologue()
@@ -122,7 +134,7 @@ internal sealed class BytecodeRewriter
         }
     }
 
-    private void Replace(Instruction instruction)
+    private void Replace(Instruction instruction, int pc)
     {
         var a = instruction.A;
         switch (instruction.OpCode)
@@ -143,11 +155,11 @@ internal sealed class BytecodeRewriter
                 Add(OpCode.Move, a + 1, instruction.B);
                 Add(OpCode.GetTable, a, a + 1, instruction.C);
                 break;
-            case OpCode.TailCall when _origins[a] is not { OpCode: OpCode.GetUpVal } load || !_isLocalFunction[load.B]:
+            case OpCode.TailCall when !_isOwnRegister[a] || _function.LineDefined == 0: // A chunk does not recurse.
                 Add(OpCode.Call, a, instruction.B, 0);
                 break;
-            case OpCode.ForPrep:
-                ReplaceZeroStep(register: a + 2);
+            case OpCode.ForPrep when !HasNonZeroStep(pc):
+                CallOperator(LuaOperators.LoopLimitOperator, target: a + 1, a, a + 1, a + 2);
                 _layout.Add(instruction);
                 break;
             default:
@@ -190,14 +202,11 @@ internal sealed class BytecodeRewriter
         AddCall(register, argumentCount: 1, resultCount, target);
     }
 
-    // The smallest negative number reverses the loop's condition, and is too small to change its variable.
-    private void ReplaceZeroStep(int register)
-    {
-        LoadConstant(_scratch, 0);
-        LoadConstant(_scratch + 1, -double.Epsilon);
-        Add(OpCode.Eq, 1, register, _scratch); // Skips one instruction unless they are equal.
-        Add(OpCode.Move, register, _scratch + 1);
-    }
+    // The step is loaded last. A constant that follows a jump is only one of several values, as in "a or 1".
+    private bool HasNonZeroStep(int loopPc) =>
+        _function.Code[..loopPc] is [.., { OpCode: not OpCode.Jmp }, { OpCode: OpCode.LoadK } load]
+        && LuaConvert.IsNumber(_function.Constants[load.Bx], out var step)
+        && step != 0;
 
     // CALL encodes both counts plus one. A result count of -1 keeps all results.
     private void AddCall(int register, int argumentCount, int resultCount, int target)

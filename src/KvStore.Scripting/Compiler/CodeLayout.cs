@@ -14,8 +14,8 @@ internal sealed class CodeLayout
 {
     private const int TrampolineInterval = Instruction.MaxArgSBx / 4;
 
-    // An instruction becomes at most seven, so a jump up to this distance still fits.
-    private const int MaxShortJump = Instruction.MaxArgSBx / 8;
+    // A jump over at most so many new instructions still fits when trampolines come between them.
+    private const int MaxShortJump = Instruction.MaxArgSBx / 2;
 
     private readonly Prototype _function;
     private readonly List<Instruction> _code = [];
@@ -26,15 +26,23 @@ internal sealed class CodeLayout
     private int _nextTrampolinePc = TrampolineInterval;
     private int _pc;
 
-    public CodeLayout(Prototype function)
+    /// <param name="getMaxSize">Returns the most instructions that can replace one.</param>
+    public CodeLayout(Prototype function, Func<Instruction, int> getMaxSize)
     {
         _function = function;
         _newPcs = new int[function.Code.Length + 1];
+
+        // The positions start as upper bounds, from which the jumps that may become long are known in advance.
         for (var pc = 0; pc < function.Code.Length; pc++)
         {
-            if (function.Code[pc] is { IsJump: true, SBx: > MaxShortJump or < -MaxShortJump } jump)
+            _newPcs[pc + 1] = _newPcs[pc] + getMaxSize(function.Code[pc]);
+        }
+
+        for (var pc = 0; pc < function.Code.Length; pc++)
+        {
+            var target = pc + 1 + function.Code[pc].SBx;
+            if (function.Code[pc].IsJump && Math.Abs(_newPcs[target] - _newPcs[pc]) > MaxShortJump)
             {
-                var target = pc + 1 + jump.SBx;
                 var known = _longJumpsByTarget.GetValueOrDefault(target) ?? new LongJumps(target, target, []);
                 _longJumpsByTarget[target] =
                     known with { FirstPc = Math.Min(known.FirstPc, pc), LastPc = Math.Max(known.LastPc, pc) };
@@ -56,7 +64,15 @@ internal sealed class CodeLayout
     }
 
     /// <summary>Appends an instruction. The offset of a jump refers to the original code.</summary>
-    public void Add(Instruction instruction) => Add(instruction, target: _pc + 1 + instruction.SBx);
+    public void Add(Instruction instruction)
+    {
+        if (instruction.IsJump)
+        {
+            _jumps.Add((_code.Count, Target: _pc + 1 + instruction.SBx));
+        }
+
+        Append(instruction);
+    }
 
     /// <summary>Returns the position at which the replacement of an instruction starts.</summary>
     public int GetNewPc(int pc) => pc < _function.Code.Length ? _newPcs[pc] : _code.Count;
@@ -80,13 +96,8 @@ internal sealed class CodeLayout
         return ([.. _code], [.. _lines]);
     }
 
-    private void Add(Instruction instruction, int? target)
+    private void Append(Instruction instruction)
     {
-        if (instruction.IsJump && target is not null)
-        {
-            _jumps.Add((_code.Count, target.Value));
-        }
-
         _code.Add(instruction);
         _lines.Add(_function.LineInfo[_pc]);
     }
@@ -95,11 +106,12 @@ internal sealed class CodeLayout
     {
         Instruction jump = Instruction.CreateABx(OpCode.Jmp, 0, 0);
         var crossing = _longJumpsByTarget.Where(pair => pair.Value.FirstPc < _pc && _pc <= pair.Value.LastPc).ToList();
-        Add(jump with { SBx = crossing.Count }, target: null); // Skips the trampolines.
+        Append(jump with { SBx = crossing.Count }); // Skips the trampolines.
         foreach (var (target, jumps) in crossing)
         {
             jumps.Trampolines.Add(_code.Count);
-            Add(jump, target);
+            _jumps.Add((_code.Count, target));
+            Append(jump);
         }
 
         _nextTrampolinePc = _code.Count + TrampolineInterval;

@@ -12,7 +12,8 @@ internal static class LuaCompiler
     public const string ScriptChunkName = "@user_script";
 
     private const int MemoryPerSourceByte = 16;
-    private const int MemoryPerOperator = 128;
+    private const int MemoryPerOperator = 128; // # and % become several instructions each.
+    private const int MemoryPerFunction = 4 << 10; // Even an empty one has the upvalues of those nested in it.
     private const int SourceBytesPerStep = 20;
 
     // The size of a source predicts only its usual compile time. Up to this size, the worst case is short too.
@@ -27,11 +28,20 @@ internal static class LuaCompiler
 
     private static readonly TimeSpan CompileTimeout = TimeSpan.FromSeconds(30);
 
+    static LuaCompiler() => LuaInternals.DisablePools();
+
+    /// <summary>Estimates the bytes that the compilation of a source needs at most.</summary>
+    public static long EstimateMemory(ReadOnlySpan<byte> source) =>
+        EstimateMemory(source.Length, source.CountAny("#%"u8), source.Count("function"u8));
+
+    /// <inheritdoc cref="EstimateMemory(ReadOnlySpan{byte})"/>
+    public static long EstimateMemory(ReadOnlySpan<char> source) =>
+        EstimateMemory(source.Length, source.CountAny("#%"), source.Count("function"));
+
     /// <summary>Returns an error if compiling a source would not fit the transaction's read limit, or null.</summary>
-    /// <param name="operatorCount">The number of <c>#</c> and <c>%</c>, which become several instructions each.</param>
-    public static string? CheckSize(Transaction txn, int sourceBytes, int operatorCount)
+    /// <param name="bytes">The result of <see cref="EstimateMemory(ReadOnlySpan{byte})"/>.</param>
+    public static string? CheckSize(Transaction txn, int sourceBytes, long bytes)
     {
-        var bytes = ((long)sourceBytes * MemoryPerSourceByte) + ((long)operatorCount * MemoryPerOperator);
         var maxBytes = txn.Budget.RemainingReadBytes;
         return sourceBytes > MaxShortSourceBytes && bytes > maxBytes
             ? $"{CommandException.DescribeLimit("the script is too long to compile", bytes, maxBytes)}, "
@@ -65,6 +75,9 @@ internal static class LuaCompiler
         BytecodeVerifier.Verify(chunk);
         return chunk;
     }
+
+    private static long EstimateMemory(long length, long operatorCount, long functionCount) =>
+        (length * MemoryPerSourceByte) + (operatorCount * MemoryPerOperator) + (functionCount * MemoryPerFunction);
 
     private static Prototype Parse(char[] text, string chunkName, CancellationToken timeout)
     {

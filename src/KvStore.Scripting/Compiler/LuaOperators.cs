@@ -21,6 +21,12 @@ internal static class LuaOperators
     public static readonly LuaFunction VarArgOperator = new OperatorFunction("vararg", ReadVarArgs);
 
     /// <summary>
+    /// Returns the limit for a <c>for</c> loop, given its start, limit and step. With a step of 0, Lua 5.1 loops while
+    /// the variable is at least the limit, and the instruction while it is at most that.
+    /// </summary>
+    public static readonly LuaFunction LoopLimitOperator = new OperatorFunction("limit", GetLoopLimit);
+
+    /// <summary>
     /// Returns a table's length in O(log n). As in Lua, that is an index whose item is followed by nil; a table with
     /// holes has several, and any of them may be returned.
     /// </summary>
@@ -130,6 +136,11 @@ internal static class LuaOperators
             : throw call.TypeError("get length of", value, operand: 0);
     }
 
+    private static int GetLoopLimit(LuaCall call) =>
+        call.AsNumber(2) == 0 && call.AsNumber(0) is { } start && call.AsNumber(1) is { } limit
+            ? call.Return(limit <= start ? double.PositiveInfinity : double.NaN)
+            : call.Return(call[1]);
+
     private static int Modulo(LuaCall call) => call.Return(
         call.Arguments is [{ Type: LuaValueType.Number } dividend, { Type: LuaValueType.Number } divisor]
             ? Modulo(dividend.Read<double>(), divisor.Read<double>())
@@ -143,6 +154,7 @@ internal static class LuaOperators
     {
         var frame = call.State.GetCallStackFrames()[^2];
         var count = Math.Max(frame.VariableArgumentCount - (int)call[0].Read<double>(), 0);
+        ScriptContext.CheckListLength(count);
         return call.Return(call.State.Stack.AsSpan().Slice(frame.Base - count, count));
     }
 }

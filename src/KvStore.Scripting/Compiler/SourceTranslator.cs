@@ -20,6 +20,9 @@ internal sealed class SourceTranslator
     // The parser refuses a million lines, so all lines after this one share its number.
     private const int MaxLine = 900_000;
 
+    // The parser resolves the breaks of a loop in quadratic time, during which its timeout cannot stop it.
+    private const int MaxBreaks = 30_000;
+
     private const string VarArgTable = "={n=_ENV.select('#',...),...}";
 
     // Random, so that no string in a script is mistaken for a renamed word.
@@ -39,6 +42,7 @@ internal sealed class SourceTranslator
     private readonly List<int> _varArgTableOffsets = [];
     private int _position;
     private int _lineBreakCount;
+    private int _breakCount;
     private int _blockDepth;
     private int _lastArgOffset = -1;
 
@@ -51,7 +55,7 @@ internal sealed class SourceTranslator
     private ReadOnlySpan<char> Rest => _source.AsSpan(_position);
 
     /// <summary>Returns the Lua 5.2 text of a source, in time that is linear in its length.</summary>
-    /// <exception cref="LuaCompileException">A number or the start of a long string is malformed.</exception>
+    /// <exception cref="LuaCompileException">A token is malformed, or there are too many breaks.</exception>
     public static char[] Translate(string source)
     {
         var translator = new SourceTranslator(source);
@@ -144,6 +148,8 @@ internal sealed class SourceTranslator
             case "goto" or "_ENV":
                 _output.Append(NameSuffix);
                 break;
+            case "break" when ++_breakCount > MaxBreaks:
+                throw CreateError($"chunk has more than {MaxBreaks} breaks");
             case "arg":
                 _lastArgOffset = _output.Length;
                 break;

@@ -122,7 +122,7 @@ internal static class BaseLibrary
         }
 
         call.ThrowIf(Metatables.Find(table, "__metatable") is not null, "cannot change a protected metatable");
-        table.Metatable = call.IsNil(1) ? null : call.Context.GetAdapter(call.GetTable(1));
+        Metatables.Set(table, call.IsNil(1) ? null : call.GetTable(1));
         return call.Return(call[0]);
     }
 
@@ -177,7 +177,7 @@ internal static class BaseLibrary
     private static int Compile(LuaCall call, string source, string chunkName)
     {
         var context = call.Context;
-        if (LuaCompiler.CheckSize(context.Transaction, source.Length, source.AsSpan().CountAny("#%")) is { } error)
+        if (LuaCompiler.CheckSize(context.Transaction, source.Length, LuaCompiler.EstimateMemory(source)) is { } error)
         {
             return call.Return(LuaValue.Nil, error);
         }

@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using System.Text.Json;
 using Lua;
 
@@ -42,8 +41,9 @@ internal static class CjsonLibrary
 
     private static int ConfigureArrayMetatable(LuaCall call)
     {
-        call.ThrowIf(call.Count > 1, "bad argument #2 to 'decode_array_with_array_mt' (found too many arguments)");
-        return call.Return(ConfigureFlag(call, ref call.Context.CjsonOptions.MarkDecodedArrays));
+        return call.Count <= 1
+            ? call.Return(ConfigureFlag(call, ref call.Context.CjsonOptions.MarkDecodedArrays))
+            : throw call.ArgumentError(1, "found too many arguments");
     }
 
     private static int ConfigureSparseArrays(LuaCall call)
@@ -74,7 +74,7 @@ internal static class CjsonLibrary
                 "off" => false,
                 "on" => true,
                 "null" when call.FunctionName.EndsWith("invalid_numbers", StringComparison.Ordinal) => true,
-                _ => throw call.Error($"bad argument #1 to '{call.FunctionName}' (invalid option)"),
+                _ => throw call.ArgumentError(0, "invalid option"),
             },
         };
         return setting;
@@ -143,7 +143,7 @@ internal static class CjsonLibrary
             throw call.Error($"Cannot serialise, excessive nesting ({depth})");
         }
 
-        RuntimeHelpers.EnsureSufficientExecutionStack();
+        call.EnsureStack();
         call.Context.Charge(1);
         var isMarked = IsMarkedAsArray(table);
         var arrayLength = isMarked ? LuaOperators.GetLength(table) : GetArrayLength(call, table);
@@ -256,7 +256,7 @@ internal static class CjsonLibrary
         try
         {
             reader.Read();
-            var value = DecodeValue(call.Context, ref reader);
+            var value = DecodeValue(call, ref reader);
             reader.Read(); // Throws if anything follows the value.
             return call.Return(value);
         }
@@ -266,39 +266,41 @@ internal static class CjsonLibrary
         }
     }
 
-    private static LuaValue DecodeValue(ScriptContext context, ref Utf8JsonReader reader) => reader.TokenType switch
+    private static LuaValue DecodeValue(LuaCall call, ref Utf8JsonReader reader) => reader.TokenType switch
     {
         JsonTokenType.String => DecodeString(ref reader),
         JsonTokenType.Number => reader.GetDouble(),
-        JsonTokenType.StartArray => DecodeArray(context, ref reader),
-        JsonTokenType.StartObject => DecodeObject(context, ref reader),
+        JsonTokenType.StartArray => DecodeArray(call, ref reader),
+        JsonTokenType.StartObject => DecodeObject(call, ref reader),
         JsonTokenType.Null => Null,
         _ => reader.GetBoolean(),
     };
 
-    private static LuaTable DecodeArray(ScriptContext context, ref Utf8JsonReader reader)
+    private static LuaTable DecodeArray(LuaCall call, ref Utf8JsonReader reader)
     {
-        RuntimeHelpers.EnsureSufficientExecutionStack();
+        call.EnsureStack();
+        var context = call.Context;
         var array = new LuaTable(0, 0) { Metatable = context.CjsonOptions.MarkDecodedArrays ? ArrayMetatable : null };
         for (var i = 1; reader.Read() && reader.TokenType != JsonTokenType.EndArray; i++)
         {
             context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
-            array[i] = DecodeValue(context, ref reader);
+            array[i] = DecodeValue(call, ref reader);
         }
 
         return array;
     }
 
-    private static LuaTable DecodeObject(ScriptContext context, ref Utf8JsonReader reader)
+    private static LuaTable DecodeObject(LuaCall call, ref Utf8JsonReader reader)
     {
-        RuntimeHelpers.EnsureSufficientExecutionStack();
+        call.EnsureStack();
+        var context = call.Context;
         var table = new LuaTable(0, 4);
         while (reader.Read() && reader.TokenType != JsonTokenType.EndObject)
         {
             var name = DecodeString(ref reader);
             reader.Read();
             context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
-            table[name] = DecodeValue(context, ref reader);
+            table[name] = DecodeValue(call, ref reader);
         }
 
         return table;

@@ -101,8 +101,9 @@ internal static class MathLibrary
     private static int NextRandom(LuaCall call)
     {
         var context = call.Context;
-        var state = context.RandomState ?? Random.Shared.NextInt64();
-        context.RandomState = state = ((state * RandomMultiplier) + RandomIncrement) & RandomMask;
+        var previous = context.RandomState ?? Random.Shared.NextInt64();
+        var state = ((previous * RandomMultiplier) + RandomIncrement) & RandomMask;
+        context.RandomState = state;
         var fraction = (double)((state >> 17) % int.MaxValue) / int.MaxValue;
         if (call.Count == 0)
         {

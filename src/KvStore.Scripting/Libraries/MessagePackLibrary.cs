@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using Lua;
 
 namespace KvStore.Scripting;
@@ -254,7 +253,7 @@ internal static class MessagePackLibrary
 
         private LuaTable ReadTable(ulong count, bool isMap)
         {
-            RuntimeHelpers.EnsureSufficientExecutionStack();
+            call.EnsureStack();
             var table = new LuaTable(0, isMap ? (int)Math.Min(count, MaxPresizedCount) : 0);
             for (var i = 1UL; i <= count; i++)
             {

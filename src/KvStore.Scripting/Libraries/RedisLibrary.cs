@@ -148,8 +148,9 @@ internal static class RedisLibrary
         message = message.StartsWith('-') ? message[1..] : message;
 
         // The first word of an error is its code, so a one-word message gets the generic code.
-        var hasCode = message.Contains(' ', StringComparison.Ordinal);
-        message = hasCode ? message.TrimEnd('\r', '\n') : $"ERR {message.Trim('\r', '\n')}";
+        var codeLength = message.IndexOf(' ', StringComparison.Ordinal);
+        var code = codeLength < 0 ? "ERR" : message[..codeLength];
+        message = $"{code} {message.AsSpan(codeLength + 1).Trim("\r\n")}";
         return call.Return(ReplyConverter.CreateTaggedTable("err", message));
     }
 

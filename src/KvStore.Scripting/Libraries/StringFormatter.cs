@@ -5,9 +5,8 @@ internal static class StringFormatter
 {
     private const int DefaultFloatPrecision = 6;
     private const int MaxWidthDigits = 2; // Also applies to the precision.
-
-    private static readonly char[] FlagCharacters = ['-', '+', ' ', '#', '0'];
-    private static readonly SearchValues<char> ModifierCharacters = SearchValues.Create("-+ #0123456789.");
+    private const int MinVerbatimLength = 100;
+    private const string FlagCharacters = "-+ #0";
 
     public static int Format(LuaCall call)
     {
@@ -35,15 +34,9 @@ internal static class StringFormatter
                     throw call.ArgumentError(argumentIndex, "no value");
                 }
 
-                // If the format ends before a conversion character, NUL takes its place and is rejected as invalid.
-                var rest = format.AsSpan(i + 1);
-                var modifierLength = rest.IndexOfAnyExcept(ModifierCharacters);
-                var specifier = modifierLength < 0
-                    ? ParseSpecifier(call, modifiers: "", '\0')
-                    : ParseSpecifier(call, rest[..modifierLength].ToString(), rest[modifierLength]);
-                result.Append(FormatArgument(call, argumentIndex, specifier));
+                i++;
+                result.Append(FormatArgument(call, argumentIndex, ParseSpecifier(call, format, ref i)));
                 argumentIndex++;
-                i += modifierLength + 1;
             }
 
             call.CheckStringLength(result.Length);
@@ -52,30 +45,45 @@ internal static class StringFormatter
         return call.ReturnString(result.ToString());
     }
 
-    /// <param name="modifiers">The text between the <c>%</c> and the conversion character.</param>
-    private static Specifier ParseSpecifier(LuaCall call, string modifiers, char conversion)
+    /// <param name="position">The offset after the <c>%</c>, which advances to the conversion character.</param>
+    private static Specifier ParseSpecifier(LuaCall call, string format, ref int position)
     {
-        var widthAndPrecision = modifiers.TrimStart(FlagCharacters);
-        var numbers = widthAndPrecision.Split('.', 3);
-        call.ThrowIf(
-            numbers.Length > 2 || numbers.Any(static digits => digits.Length > MaxWidthDigits),
-            "invalid format (width or precision too long)");
-        return new Specifier(
-            Flags: modifiers[..^widthAndPrecision.Length],
-            Width: ParseDigits(numbers[0]),
-            Precision: numbers.Length == 2 ? ParseDigits(numbers[1]) : null,
-            conversion);
+        var flags = ReadRun(format, ref position, FlagCharacters);
+        call.ThrowIf(flags.Length > FlagCharacters.Length, "invalid format (repeated flags)");
+        var width = ReadNumber(call, format, ref position);
+        int? precision = null;
+        if (format.AsSpan(position).StartsWith('.'))
+        {
+            position++;
+            precision = ReadNumber(call, format, ref position);
+        }
 
-        static int ParseDigits(string digits) =>
-            digits.Length == 0 ? 0 : int.Parse(digits, CultureInfo.InvariantCulture);
+        return position < format.Length
+            ? new Specifier(flags.ToString(), width, precision, format[position])
+            : throw call.Error("invalid option '%' to 'format'");
+    }
+
+    private static int ReadNumber(LuaCall call, string format, ref int position)
+    {
+        var digits = ReadRun(format, ref position, "0123456789");
+        call.ThrowIf(digits.Length > MaxWidthDigits, "invalid format (width or precision too long)");
+        return digits.IsEmpty ? 0 : int.Parse(digits, CultureInfo.InvariantCulture);
+    }
+
+    private static ReadOnlySpan<char> ReadRun(string format, scoped ref int position, string characters)
+    {
+        var rest = format.AsSpan(position);
+        var run = rest.IndexOfAnyExcept(characters) is >= 0 and var length ? rest[..length] : rest;
+        position += run.Length;
+        return run;
     }
 
     private static string FormatArgument(LuaCall call, int index, Specifier specifier) => specifier.Conversion switch
     {
         'd' or 'i' or 'u' or 'o' or 'x' or 'X' => FormatInteger(call.GetNumber(index), specifier),
         'f' or 'e' or 'E' or 'g' or 'G' => FormatFloat(call.GetNumber(index), specifier),
-        'c' => Pad($"{(char)(byte)call.GetWrappedInt32(index)}", specifier),
-        's' => Pad(Truncate(call.GetString(index), specifier.Precision), specifier),
+        'c' => CutAtNul(Pad($"{(char)(byte)call.GetWrappedInt32(index)}", specifier)),
+        's' => FormatString(call.GetString(index), specifier),
         'q' => Quote(call.Context, call.GetString(index)),
         _ => throw call.Error($"invalid option '%{specifier.Conversion}' to 'format'"),
     };
@@ -128,8 +136,13 @@ internal static class StringFormatter
     private static string GetSign(bool isNegative, Specifier specifier) =>
         isNegative ? "-" : specifier.HasFlag('+') ? "+" : specifier.HasFlag(' ') ? " " : "";
 
-    private static string Truncate(string text, int? maxLength) =>
-        maxLength < text.Length ? text[..maxLength.Value] : text;
+    // Lua passes only a short string through C's printf, which stops at a NUL.
+    private static string FormatString(string text, Specifier specifier) =>
+        specifier.Precision is null && text.Length >= MinVerbatimLength
+            ? text
+            : Pad(CutAtNul(text[..Math.Min(text.Length, specifier.Precision ?? text.Length)]), specifier);
+
+    private static string CutAtNul(string text) => text.IndexOf('\0') is >= 0 and var end ? text[..end] : text;
 
     private static string Quote(ScriptContext context, string text)
     {

@@ -105,7 +105,11 @@ internal static class TableLibrary
         {
             context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
             var offset = to < from ? i : count - 1 - i;
-            table[to + offset] = table[from + offset];
+            var item = table[from + offset];
+            if (item.Type != LuaValueType.Nil || table.TryGetValue(to + offset, out _))
+            {
+                table[to + offset] = item; // Even a nil would take a slot.
+            }
         }
     }
 

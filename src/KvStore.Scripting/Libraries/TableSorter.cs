@@ -93,7 +93,12 @@ internal sealed class TableSorter(LuaCall call, LuaTable table, LuaValue compara
         return isReversed;
     }
 
-    private void Swap(int a, int b) => (table[a], table[b]) = (table[b], table[a]);
+    private void Swap(int a, int b)
+    {
+        var item = table[a];
+        table[a] = table[b];
+        table[b] = item;
+    }
 
     private bool IsLess(LuaValue left, LuaValue right)
     {

@@ -1,5 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
-using System.Reflection;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using Lua;
@@ -14,6 +12,7 @@ internal sealed class HeapTracer
     private const int ValueBytes = 24;
     private const int StringBytes = 24;
     private const int TableBytes = 120;
+    private const int AdapterBytes = 112;
     private const int HashSlotBytes = 56;
     private const int FunctionBytes = 200;
     private const int UpValueBytes = 64;
@@ -21,12 +20,6 @@ internal sealed class HeapTracer
 
     // A shorter string is remembered only for a while, which is cheaper, and may then count again.
     private const int MinSharedStringLength = 64;
-
-    // Lua-CSharp keeps the slot and the key of a field that has been set to nil, and has no public way to find them.
-    private static readonly FieldInfo HashPartField = FindField(typeof(LuaTable), "dictionary");
-    private static readonly FieldInfo SlotsField = FindField(HashPartField.FieldType, "_entries");
-    private static readonly FieldInfo UsedSlotsField = FindField(HashPartField.FieldType, "_count");
-    private static readonly FieldInfo KeyField = FindField(SlotsField.FieldType.GetElementType()!, "keyObject");
 
     private readonly HashSet<object> _seen = new(ReferenceEqualityComparer.Instance);
     private readonly string?[] _recentStrings = new string?[1 << 10];
@@ -56,27 +49,6 @@ internal sealed class HeapTracer
 
         return tracer._bytes;
     }
-
-    /// <summary>
-    /// Keeps the interpreter from reusing its call contexts, which hold on to their last function where no measurement
-    /// finds it. Call it before any script runs.
-    /// </summary>
-    public static void DisableInterpreterPool()
-    {
-        var contextType = Type.GetType("Lua.Runtime.LuaVirtualMachine+VirtualMachineExecutionContext, Lua")!;
-        var poolField = contextType.GetField("pool", BindingFlags.Static | BindingFlags.NonPublic)!;
-        var pool = poolField.GetValue(obj: null);
-        FindField(poolField.FieldType, "size").SetValue(pool, int.MaxValue); // It takes itself for full.
-        poolField.SetValue(obj: null, pool);
-    }
-
-    [DynamicDependency(DynamicallyAccessedMemberTypes.All, "Lua.Internal.LinkedPool`1", "Lua")]
-    [DynamicDependency(DynamicallyAccessedMemberTypes.NonPublicFields, typeof(LuaTable))]
-    [DynamicDependency(DynamicallyAccessedMemberTypes.All, "Lua.Internal.LuaValueDictionary", "Lua")]
-    [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "The dependencies keep the fields.")]
-    private static FieldInfo FindField(Type type, string name) =>
-        type.GetField(name, BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic)
-        ?? throw new MissingFieldException(type.Name, name);
 
     private void Add(object? reachable)
     {
@@ -168,17 +140,16 @@ internal sealed class HeapTracer
 
     private void TraceTable(LuaTable table)
     {
-        _bytes += TableBytes;
-        Add(table.Metatable);
+        _bytes += TableBytes + (table.Metatable is null ? 0 : AdapterBytes);
+        Add(Metatables.Get(table));
         AddValues(table.GetArraySpan());
-        var hashPart = HashPartField.GetValue(table);
-        if (SlotsField.GetValue(hashPart) is not Array slots)
+        if (LuaInternals.GetHashSlots(table, out var nilFieldCount) is not { } slots)
         {
             return;
         }
 
+        // Lua-CSharp keeps the slot and the key of a field that has been set to nil.
         _bytes += (long)slots.Length * HashSlotBytes;
-        var nilFieldCount = (int)UsedSlotsField.GetValue(hashPart)!;
         var length = table.GetArraySpan().Length;
         foreach (var (key, value) in table)
         {
@@ -192,7 +163,7 @@ internal sealed class HeapTracer
 
         for (var i = 0; nilFieldCount > 0 && i < slots.Length; i++)
         {
-            Add(KeyField.GetValue(slots.GetValue(i)));
+            Add(LuaInternals.GetKeyObject(slots, i));
         }
     }
 }

@@ -135,7 +135,7 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
         }
         finally
         {
-            CloseUpValues(State, top); // After an error, Lua-CSharp has closed only those of the innermost call.
+            LuaInternals.CloseUpValues(State, top); // After an error, only those of the innermost call are closed.
             State.Stack.PopUntil(top);
             context.CallDepth--;
         }
@@ -151,6 +151,9 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
 
         table[key] = value;
     }
+
+    /// <summary>Raises an error unless the thread's stack has room for a recursion to go on.</summary>
+    public void EnsureStack() => ThrowIf(!RuntimeHelpers.TryEnsureSufficientExecutionStack(), "stack overflow");
 
     /// <summary>Whether an argument is nil or absent.</summary>
     public bool IsNil(int index) => this[index].Type == LuaValueType.Nil;
@@ -238,7 +241,4 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
 
     /// <summary>Creates an error with exactly the given value.</summary>
     public LuaError Raise(LuaValue value) => new(value, CallSite.FindInnermost(State.GetCallStackFrames()));
-
-    [UnsafeAccessor(UnsafeAccessorKind.Method)]
-    private static extern void CloseUpValues(LuaState state, int frameBase);
 }

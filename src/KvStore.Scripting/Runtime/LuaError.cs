@@ -12,11 +12,18 @@ internal sealed class LuaError(LuaValue value, CallSite? site) : LuaRuntimeExcep
 
     /// <summary>Restates an error of the interpreter in the words of Lua 5.1.</summary>
     /// <param name="state">The state, whose stack must not have changed since the error.</param>
+    /// <exception cref="ScriptLimitException">The error is a lack of memory.</exception>
     public static LuaError From(LuaRuntimeException e, LuaState state)
     {
         if (e is LuaError error)
         {
             return error;
+        }
+
+        // A script must not catch this, because it can come from the hook, which is then turned off.
+        if (e.InnerException is OutOfMemoryException)
+        {
+            throw new ScriptLimitException("OOM The node has no memory left for the script. Nothing was changed.");
         }
 
         // The interpreter records the failed instruction by pushing the running function's frame a second time.

@@ -22,7 +22,8 @@ internal static class Metatables
         CreateArithmetic("__unm", static (a, _) => -a),
     ];
 
-    private static readonly (LuaValue Event, LuaValue Handler)[] Handlers =
+    // A script can have a metatable for each of its objects, so all adapters share this table's fields.
+    private static readonly LuaTable Handlers = LuaFactory.CreateTable(
     [
         .. ArithmeticHandlers,
         CreateComparison("__eq", static (call, left, right) => Compare(call, "__eq", left, right) ?? false),
@@ -31,27 +32,20 @@ internal static class Metatables
         Create("__index", static call => call.Return(Index(call, call[0], call[1]))),
         Create("__newindex", Assign),
         Create("__call", Call),
-    ];
+    ]);
 
     /// <summary>Returns the metatable of a value, or null if it is not a table or has none.</summary>
-    public static LuaTable? Get(LuaValue value)
-    {
-        var metatable = value.TryRead<LuaTable>(out var table) ? table.Metatable : null;
+    public static LuaTable? Get(LuaValue value) =>
+        value.TryRead<LuaTable>(out var table) && table.Metatable is { } metatable ? Unwrap(metatable) : null;
 
-        // The metatables of the libraries have no items, and need no adapter.
-        return metatable is not null && metatable.GetArraySpan() is [var real, ..] ? real.Read<LuaTable>() : metatable;
-    }
-
-    /// <summary>Creates the table that the interpreter gets in place of a script's metatable.</summary>
-    public static LuaTable CreateAdapter(LuaTable metatable)
+    /// <summary>Sets or removes the metatable of a script's table.</summary>
+    public static void Set(LuaTable table, LuaTable? metatable)
     {
-        var adapter = new LuaTable(2, Handlers.Length) { [1] = metatable };
-        foreach (var (name, handler) in Handlers)
+        table.Metatable = metatable is null ? null : new LuaTable(2, 0) { [1] = metatable }; // Less would become 8.
+        if (table.Metatable is { } adapter)
         {
-            adapter[name] = handler;
+            LuaInternals.ShareFields(Handlers, adapter);
         }
-
-        return adapter;
     }
 
     /// <summary>Creates the metatable of all strings. It converts those that the interpreter cannot.</summary>
@@ -83,6 +77,7 @@ internal static class Metatables
                 return call.Invoke(handler, value, key).FirstOrDefault();
             }
 
+            ChargeStep(call, key);
             value = handler;
         }
 
@@ -106,6 +101,19 @@ internal static class Metatables
         var metamethod = Find(call[0], name) ?? Find(call[1], name)
             ?? throw call.TypeError("perform arithmetic on", call[culprit], culprit);
         return call.Invoke(metamethod, call[0], call[1]).FirstOrDefault();
+    }
+
+    // The metatables of the libraries have no items, and need no adapter.
+    private static LuaTable Unwrap(LuaTable metatable) =>
+        metatable.GetArraySpan() is [{ Type: LuaValueType.Table } real, ..] ? real.Read<LuaTable>() : metatable;
+
+    // Each step hashes the key again.
+    private static void ChargeStep(LuaCall call, LuaValue key)
+    {
+        if (key.TryRead<string>(out var text) && text.Length > LuaCall.StringBytesPerStep)
+        {
+            call.ChargeScan(text);
+        }
     }
 
     private static (LuaValue, LuaValue) Create(string name, HostFunction handler) =>
@@ -150,6 +158,7 @@ internal static class Metatables
                 return call.Return();
             }
 
+            ChargeStep(call, key);
             target = handler;
         }
 

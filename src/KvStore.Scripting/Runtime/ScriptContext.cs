@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using KvStore.Resp;
 using KvStore.Storage;
 using Lua;
@@ -35,6 +34,12 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     private const int MaxLoadSteps = 1_000_000;
     private const int MaxLoadBytes = 128 << 20;
 
+    // The interpreter counts the arguments of a call in 16 bits. A list grows by at most 250 values per instruction,
+    // all of which were on the stack before, so the hook notices a long one in time if it runs often on a large stack.
+    private const int MaxListValues = 60_000;
+    private const int LargeStackSlots = 8_192;
+    private const int InstructionsPerHookOnLargeStack = 20;
+
     private const int PublicationOverheadBytes = 128;
 
     // Measured CPU time counts at a quarter of its value, so it only overrides estimates that are far too low.
@@ -53,7 +58,6 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     private long _pendingNanoseconds;
     private LuaState? _state;
     private (int Start, int Length)[] _argumentRanges = [];
-    private Dictionary<LuaTable, LuaTable>? _adaptersByMetatable;
     private int _instructionsPerHook = MaxInstructionsPerHook;
 
     /// <summary>Messages from <c>PUBLISH</c>, which are delivered after the script has finished; or null.</summary>
@@ -104,10 +108,20 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     /// <summary>Declares the length of a string that the script can use. A long one makes the hook run more.</summary>
     public void DeclareString(long length)
     {
-        if (length * _instructionsPerHook > MaxCharactersPerHook && _instructionsPerHook > 1)
+        if (length * _instructionsPerHook > MaxCharactersPerHook)
         {
-            _instructionsPerHook = (int)Math.Max(MaxCharactersPerHook / length, 1);
-            _state?.SetHook(Hook, "", _instructionsPerHook);
+            LimitInstructionsPerHook((int)Math.Max(MaxCharactersPerHook / length, 1));
+        }
+    }
+
+    /// <summary>Checks the length of a list of varargs or results, which can become the arguments of a call.</summary>
+    /// <exception cref="ScriptLimitException">The list is too long.</exception>
+    public static void CheckListLength(int count)
+    {
+        if (count > MaxListValues)
+        {
+            throw new ScriptLimitException(
+                $"ERR script passes or returns more than {MaxListValues} values at once. Nothing was changed.");
         }
     }
 
@@ -117,11 +131,6 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
         memory.HostRoots.Push(root);
         return new HeldRoot(memory);
     }
-
-    /// <summary>Returns the adapter of a metatable. See <see cref="Metatables"/>.</summary>
-    public LuaTable GetAdapter(LuaTable metatable) =>
-        CollectionsMarshal.GetValueRefOrAddDefault(_adaptersByMetatable ??= [], metatable, out _)
-            ??= Metatables.CreateAdapter(metatable);
 
     /// <summary>Accounts for work like <see cref="Charge"/>, but is cheap enough to call in an inner loop.</summary>
     public void ChargeNanoseconds(long nanoseconds)
@@ -169,7 +178,6 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     {
         if (_isMeasurementScheduled)
         {
-            _adaptersByMetatable = null; // It would keep garbage alive.
             memory.Measure(_state!, Globals);
             _isMeasurementScheduled = false;
             _state!.SetHook(Hook, "", _instructionsPerHook);
@@ -224,19 +232,25 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     private static int ChargeInstructions(LuaCall call)
     {
         var context = call.Context;
-        try
+        context.MeasureIfScheduled();
+        context._pendingNanoseconds += context._instructionsPerHook * NanosecondsPerInstruction;
+        if (call.State.Stack.Count > LargeStackSlots)
         {
-            context.MeasureIfScheduled();
-        }
-        catch (OutOfMemoryException)
-        {
-            // The script must not catch an error from the hook.
-            throw new ScriptLimitException("OOM The node has no memory left for the script. Nothing was changed.");
+            context.LimitInstructionsPerHook(InstructionsPerHookOnLargeStack);
+            CheckListLength(call.State.Stack.Count - call.State.GetCallStackFrames()[^2].Base);
         }
 
-        context._pendingNanoseconds += context._instructionsPerHook * NanosecondsPerInstruction;
         context.ChargePending();
         return call.Return();
+    }
+
+    private void LimitInstructionsPerHook(int count)
+    {
+        if (count < _instructionsPerHook)
+        {
+            _instructionsPerHook = count;
+            _state?.SetHook(Hook, "", count);
+        }
     }
 
     private void ChargePending()

@@ -84,7 +84,8 @@ internal static class Grisu
 
     private static int FindPower(int exponent)
     {
-        var estimate = (int)(-(exponent + PowerCount) * Math.Log10(2));
+        const int Offset = 87; // Two powers can fit. Starting the search where Redis does finds the same one.
+        var estimate = (int)(-(exponent + Offset) * Math.Log10(2));
         for (var index = (estimate - FirstPower) / PowerStep; ;)
         {
             var scaledExponent = exponent + PowersOfTen[index].Exponent + 64;

@@ -208,6 +208,7 @@ public class ScriptTests : ScriptConformance
     [InlineData("error('why', 0)")]
     [InlineData("return redis.call()")]
     [InlineData("return call()")]
+    [InlineData("local module = {call = call} return module.call()")]
     [InlineData("return setmetatable({}, {}) < 1")]
     public void An_error_reply_ends_with_the_line_that_failed(string statement) => Assert.EndsWith(
         ", on @user_script:3.",

@@ -8,8 +8,8 @@ namespace KvStore.Scripting;
 /// <list type="bullet">
 /// <item><c>a .. b</c>, <c>#a</c>, <c>a % b</c> and <c>...</c> become calls of the <see cref="LuaOperators"/>.</item>
 /// <item>
-/// A tail call stays one only if it calls a local function, or a field of a local table. It may otherwise call a
-/// library function, whose error would not know the caller's line.
+/// A tail call stays one only if it calls a local function, or one in a local table of such functions. It may
+/// otherwise call a library function, whose error would not know the caller's line.
 /// </item>
 /// <item>
 /// A vararg function declares at most two parameters, and a prologue loads the rest, because the interpreter cannot
@@ -79,6 +79,11 @@ internal sealed class BytecodeRewriter
             Replace(instruction, pc);
             var (first, count) = instruction.WrittenRegisters;
             _isOwnRegister.AsSpan(first, count).Fill(ProducesOwnValue(instruction));
+            if (instruction is { OpCode: OpCode.SetTable, C: <= Instruction.MaxIndexRK })
+            {
+                _isOwnRegister[instruction.A] &= _isOwnRegister[instruction.C]; // As in "{call = redis.call}".
+            }
+
             if (instruction.OpCode == OpCode.Closure)
             {
                 RewriteChild(instruction.Bx);

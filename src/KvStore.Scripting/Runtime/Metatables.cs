@@ -29,7 +29,7 @@ internal static class Metatables
         CreateComparison("__eq", static (call, left, right) => Compare(call, "__eq", left, right) ?? false),
         CreateComparison("__lt", IsLess),
         CreateComparison("__le", IsLessOrEqual),
-        Create("__index", static call => call.Return(Index(call, call[0], call[1]))),
+        Create("__index", IndexMissingKey),
         Create("__newindex", Assign),
         Create("__call", Call),
     ]);
@@ -134,6 +134,16 @@ internal static class Metatables
         Find(left, name) is { } metamethod && metamethod == Find(right, name)
             ? call.Invoke(metamethod, left, right).FirstOrDefault().ToBoolean()
             : null;
+
+    // The interpreter has searched the table itself. Most keys are methods, which the next table has.
+    private static int IndexMissingKey(LuaCall call)
+    {
+        var arguments = call.Arguments;
+        return Find(arguments[0], "__index") is { Type: LuaValueType.Table } parent
+            && parent.Read<LuaTable>().TryGetValue(arguments[1], out var found)
+                ? call.Return(found)
+                : call.Return(Index(call, arguments[0], arguments[1]));
+    }
 
     private static int Assign(LuaCall call)
     {

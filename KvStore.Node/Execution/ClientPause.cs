@@ -14,6 +14,7 @@ internal sealed class ClientPause(TimeProvider time)
     private volatile TaskCompletionSource? _resumed; // Null unless there is a pause.
     private volatile bool _includesReads;
     private double _expiresAtMs;
+    private long _begunAt;
     private ITimer? _timer;
     private int _heldWriteCount;
 
@@ -31,6 +32,7 @@ internal sealed class ClientPause(TimeProvider time)
         {
             _expiresAtMs = Math.Max(_expiresAtMs, NowMs + durationMs);
             _includesReads |= includesReads;
+            _begunAt = time.GetTimestamp();
             _resumed ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
             _timer ??= time.CreateTimer(
                 _ => ResumeIfExpired(), state: null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
@@ -50,6 +52,18 @@ internal sealed class ClientPause(TimeProvider time)
             _timer?.Dispose();
             _timer = null;
             resumed?.SetResult();
+        }
+    }
+
+    /// <summary>Lifts the pause, unless it was requested after a timestamp.</summary>
+    public void ResumeIfOlderThan(long timestamp)
+    {
+        lock (_lock)
+        {
+            if (_begunAt <= timestamp)
+            {
+                Resume();
+            }
         }
     }
 

@@ -20,7 +20,7 @@ internal sealed class CallerEffects(PubSubBroker broker) : ISideEffects
     public static int GetMemoryBytes(Transaction txn) =>
         (txn.SideEffects as CallerEffects)?._monitorLines?.Capacity ?? 0;
 
-    /// <summary>Releases the <c>MONITOR</c> lines of a transaction that has been rolled back.</summary>
+    /// <summary>Releases the <c>MONITOR</c> lines of a transaction, which no monitor then gets.</summary>
     public static void DiscardMonitorLines(Transaction txn) => (txn.SideEffects as CallerEffects)?._monitorLines = null;
 
     /// <summary>Returns the effects of a transaction, creating them on first use.</summary>

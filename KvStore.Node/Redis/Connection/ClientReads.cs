@@ -75,9 +75,11 @@ internal sealed class ClientReads(RedisConnection connection)
             {
                 // A reply that has to wait for room is dropped meanwhile, and then read again.
                 var reserving = account.TryReserveAsync(MemoryUse.Commands, bytes, _server.Stopping);
+                var sideEffects = run.SideEffects;
                 run = reserving.IsCompleted ? run : null;
                 if (!await reserving)
                 {
+                    sideEffects?.Apply();
                     return Reply.Error(ClientMemory.DescribeShortage(_server.Memory, "The reply", bytes));
                 }
 
@@ -162,7 +164,7 @@ internal sealed class ClientReads(RedisConnection connection)
     }
 
     /// <param name="Position">The state that the handler has read; null if it has read nothing.</param>
-    /// <param name="SideEffects">To be applied only if the reply is kept.</param>
+    /// <param name="SideEffects">To be applied only if the handler does not run again.</param>
     private sealed record Run(
         Reply Reply,
         ReadTicket Ticket,

@@ -244,11 +244,16 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         _reply = _connection.RunHandler(_handler, txn, _request, _database);
 
         // The command has its place in the order of writes, so it cannot wait for memory.
-        var bytes = _reply.EstimateMemoryBytes() + CallerEffects.GetMemoryBytes(txn);
-        if (!TryChargeReply(bytes))
+        var bytes = _reply.EstimateMemoryBytes();
+        var isCharged = TryChargeReply(bytes + CallerEffects.GetMemoryBytes(txn));
+        if (!isCharged)
+        {
+            CallerEffects.DiscardMonitorLines(txn); // A monitor must not make a command fail.
+        }
+
+        if (!isCharged && !TryChargeReply(bytes))
         {
             txn.Rollback();
-            CallerEffects.DiscardMonitorLines(txn);
             _reply = Reply.Error(ClientMemory.DescribeShortage(_connection.Server.Memory, "The reply", bytes));
         }
 

@@ -33,7 +33,7 @@ internal sealed class FailoverNotifier(RedisServer server)
             _leaderId = leaderId;
 
             // CLIENT UNPAUSE goes to the new leader, so a pause here would still be in force after a failback.
-            server.Pause.Resume();
+            server.Pause.ResumeIfOlderThan(leaderId is null ? long.MaxValue : leaderKnownAt);
             CloseStaleConnections(previousLeaderId, leaderKnownAt);
             if (leaderId is not null)
             {

@@ -24,6 +24,7 @@ internal sealed class InvalidationQueue(long clientId, MemoryAccount account, Ac
     private long _answeredWriteNumber;
     private MemoryCharge _charge = new(account, MemoryUse.Messages);
     private bool _invalidatesAll;
+    private volatile bool _hasReleasedOwn; // Then the next reply must not overtake the other keys either.
     private volatile bool _isClosed;
 
     public long ClientId { get; set; } = clientId;
@@ -37,7 +38,7 @@ internal sealed class InvalidationQueue(long clientId, MemoryAccount account, Ac
     public bool HasPending => Volatile.Read(ref _invalidatesAll) || Volatile.Read(ref _keys).Count > 0;
 
     /// <summary>Whether <see cref="DrainOwn"/> may return something.</summary>
-    public bool HasOwn => Volatile.Read(ref _ownKeys) is not null;
+    public bool HasOwn => Volatile.Read(ref _ownKeys) is not null || _hasReleasedOwn;
 
     /// <summary>The latest result of <see cref="BeginWrite"/>, or 0.</summary>
     public long LastWriteNumber { get; private set; }
@@ -109,16 +110,24 @@ internal sealed class InvalidationQueue(long clientId, MemoryAccount account, Ac
             _bytes = 0;
             _charge.Set(_ownBytes);
             _invalidatesAll = false;
+            _hasReleasedOwn = false;
             return payloads;
         }
     }
 
     /// <summary>Removes the keys of the client's own writes that have been answered.</summary>
     /// <returns>The payload of each invalidation message.</returns>
-    public List<Reply> DrainOwn() => DequeueAnswered().ConvertAll(CreatePayload);
+    public List<Reply> DrainOwn() => [.. _hasReleasedOwn ? Drain() : [], .. DequeueAnswered().Select(CreatePayload)];
 
     /// <summary>Queues those keys like any others, because no reply follows with which they could be sent.</summary>
-    public void ReleaseOwn() => DequeueAnswered().ForEach(Add);
+    public void ReleaseOwn()
+    {
+        foreach (var key in DequeueAnswered())
+        {
+            _hasReleasedOwn = true;
+            Add(key);
+        }
+    }
 
     public void Close() => _isClosed = true;
 

@@ -251,6 +251,22 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
     }
 
     [Fact]
+    public void A_change_of_leader_does_not_lift_a_pause_that_began_after_it()
+    {
+        var time = new FakeTimeProvider();
+        var pause = new ClientPause(time);
+        var leaderKnownAt = time.GetTimestamp();
+        time.Advance(TimeSpan.FromMilliseconds(1));
+        pause.Begin(durationMs: 1_000, includesReads: false);
+
+        pause.ResumeIfOlderThan(leaderKnownAt);
+        Assert.True(pause.IsActive);
+
+        pause.ResumeIfOlderThan(time.GetTimestamp());
+        Assert.False(pause.IsActive);
+    }
+
+    [Fact]
     public async Task A_pause_holds_a_write_until_its_timeout()
     {
         var time = new FakeTimeProvider();

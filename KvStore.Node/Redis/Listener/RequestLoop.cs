@@ -18,6 +18,12 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     // Limits the total input, because an unauthenticated client could otherwise pile up replies that it never reads.
     private const int MaxUnauthenticatedBytes = 64 << 10;
 
+    // A turn ends at either limit. Lower ones shorten the wait of the thread's other clients, but cost a long pipeline
+    // more system calls. The count also covers rejected requests, which are not timed.
+    private const int MaxRequestsPerTurn = 256;
+    private const int MaxTurnMicroseconds = 500;
+
+    private readonly long _maxTurnTicks = connection.Server.Time.TimestampFrequency * MaxTurnMicroseconds / 1_000_000;
     private readonly PipeReader _input = transport.Transport.Input;
     private readonly RequestReader _requestReader = new(ArgumentLimits.ForRequests);
     private readonly RedisServer _server = connection.Server;
@@ -100,8 +106,16 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 _server.Statistics.Add(Counter.Reads);
             }
 
+            var turnEndsAt = _calls.StartedAt + _maxTurnTicks;
             for (var count = 0; AcceptsRequests; count++)
             {
+                if ((_calls.StartedAt > turnEndsAt || (count + 1) % MaxRequestsPerTurn == 0) && !unread.IsEmpty)
+                {
+                    await new NextTurn();
+                    _calls.RestartTimer();
+                    turnEndsAt = _calls.StartedAt + _maxTurnTicks;
+                }
+
                 if (_output.IsBackedUp && !unread.IsEmpty)
                 {
                     await connection.WaitUntilReadAsync();

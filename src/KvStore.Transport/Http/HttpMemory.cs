@@ -24,6 +24,7 @@ public sealed class HttpMemory
     private readonly SocketReader _input;
     private MemoryCharge _body;
     private MemoryCharge _response;
+    private int _lastRequestTurn;
 
     // Kestrel reads a chunked body on another thread, so these are protected by _gate.
     private readonly Lock _gate = new();
@@ -207,6 +208,13 @@ public sealed class HttpMemory
         memory.OnHeadParsed(context.Request.ContentLength ?? 0);
         try
         {
+            // Kestrel would serve a whole pipeline while the thread's other clients wait.
+            if (memory._lastRequestTurn == memory._input.TurnCount)
+            {
+                await new NextTurn();
+            }
+
+            memory._lastRequestTurn = memory._input.TurnCount;
             await next(context);
             memory._body.Set(0);
 

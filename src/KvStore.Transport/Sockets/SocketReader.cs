@@ -40,6 +40,9 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
     /// <summary>Is told how many bytes each call of <c>AdvanceTo</c> has consumed.</summary>
     public Action<long>? OnConsumed { get; set; }
 
+    /// <summary>How many reads have completed after a wait, in which the thread has served other connections.</summary>
+    public int TurnCount { get; private set; }
+
     // Whether a read can complete without receiving from the socket.
     private bool HasResult => _hasUnexaminedData || _isCanceled || _isCompleted;
 
@@ -85,6 +88,7 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
             }
 
             _isReadPending = false;
+            TurnCount++;
             result = CreateResult();
         }
 

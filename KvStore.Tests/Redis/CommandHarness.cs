@@ -132,7 +132,8 @@ internal sealed class CommandHarness : IDisposable
         {
             try
             {
-                MultiTransaction.Enqueue(multi, CreateRequest(arguments), UnrestrictedCaller.Instance);
+                lastError = MultiTransaction.TryEnqueue(multi, CreateRequest(arguments), UnrestrictedCaller.Instance)
+                    ?? lastError;
             }
             catch (CommandException e)
             {

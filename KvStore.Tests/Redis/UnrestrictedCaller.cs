@@ -30,14 +30,16 @@ internal sealed class UnrestrictedCaller : IRedisCaller
     /// <exception cref="CommandException">The request is invalid.</exception>
     public static ExecutableCommand Resolve(Arguments request)
     {
-        var command = ExecutableCommand.Resolve(BuiltInCommands.Table, request);
+        if (!ExecutableCommand.TryResolve(BuiltInCommands.Table, request, out var command, out var error))
+        {
+            throw new CommandException(error);
+        }
+
         command.ValidateArguments(request);
         return command;
     }
 
-    public void Authorize(Command command, Arguments request, string context, Transaction? txn)
-    {
-    }
+    public string? TryAuthorize(Command command, Arguments request, string context, Transaction? txn) => null;
 
     public bool IsPermitted(Command command, Arguments request, Transaction txn) => true;
 

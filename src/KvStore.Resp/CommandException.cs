@@ -41,6 +41,10 @@ public sealed class CommandException(string text = CommandException.Syntax) : Ex
     public static string DescribeValueTooLong(long length, long limit) =>
         DescribeLimit("ERR string exceeds maximum allowed size (proto-max-bulk-len)", length, limit);
 
+    /// <summary>Formats Redis's "wrong number of arguments" error for a request.</summary>
+    public static string DescribeWrongArity(Arguments request) =>
+        $"ERR wrong number of arguments for '{request.GetString(0).ToLowerInvariant()}' command";
+
     /// <summary>Throws the error of <see cref="DescribeLimit"/> if a size exceeds its limit.</summary>
     public static void ThrowIfOverLimit(string problem, long size, long limit, string unit = "bytes")
     {
@@ -64,8 +68,7 @@ public sealed class CommandException(string text = CommandException.Syntax) : Ex
     {
         if (condition)
         {
-            var name = request.GetString(0).ToLowerInvariant();
-            throw new CommandException($"ERR wrong number of arguments for '{name}' command");
+            throw new CommandException(DescribeWrongArity(request));
         }
     }
 }

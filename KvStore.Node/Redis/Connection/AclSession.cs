@@ -37,6 +37,8 @@ internal sealed class AclSession(RedisConnection connection)
     /// <summary>The credentials of a relayed client, which its proxy presents again after a failover.</summary>
     public (string UserName, byte[] Password)? Credentials { get; private set; }
 
+    private string CatchingUpError => $"LOADING {_users.CatchingUpMessage}";
+
     /// <summary>
     /// Enters the state of a new connection: the default user if that needs no password and the node admits clients,
     /// otherwise unauthenticated.
@@ -52,10 +54,9 @@ internal sealed class AclSession(RedisConnection connection)
 
     /// <summary>Authenticates the client as a user.</summary>
     /// <param name="commandName">The command that carries the credentials, for the ACL log.</param>
-    /// <exception cref="CommandException">
-    /// The credentials are wrong or cannot be checked yet, or there are too many clients.
-    /// </exception>
-    public void Authenticate(string userName, ReadOnlySpan<byte> password, string commandName)
+    /// <returns>Null on success; the error if the credentials are wrong or cannot be checked yet.</returns>
+    /// <exception cref="CommandException">There are too many clients.</exception>
+    public string? TryAuthenticate(string userName, ReadOnlySpan<byte> password, string commandName)
     {
         // These are read first, because the node can catch up at any moment.
         var isInSync = _catchUp.IsInSync;
@@ -67,9 +68,13 @@ internal sealed class AclSession(RedisConnection connection)
                 connection.Ticket.OnLoginFailed();
             }
 
-            ThrowIfCatchingUp(admitsClients);
+            if (!admitsClients)
+            {
+                return CatchingUpError;
+            }
+
             _users.Log.Add("auth", AclContext.TopLevel, commandName, userName, ClientInfo.Format(connection));
-            throw new CommandException("WRONGPASS invalid username-password pair or user is disabled.");
+            return "WRONGPASS invalid username-password pair or user is disabled.";
         }
 
         // A client that is not admitted yet has found no room, which the operator would have.
@@ -85,6 +90,7 @@ internal sealed class AclSession(RedisConnection connection)
         User = user;
         _provisionalPassword = isProvisional ? password.ToArray() : null;
         Credentials = connection.Relay is null ? null : (userName, password.ToArray());
+        return null;
     }
 
     /// <summary>
@@ -153,10 +159,10 @@ internal sealed class AclSession(RedisConnection connection)
         Refresh();
     }
 
-    /// <summary>Fails the request of a client without a user, if that is because the node is catching up.</summary>
-    /// <exception cref="CommandException">The node does not admit the client yet.</exception>
-    public void ThrowIfNotAdmitted() =>
-        ThrowIfCatchingUp(User is not null || (!_wasRefused && _users.AdmitsClients));
+    /// <summary>Returns the error for a client without a user.</summary>
+    /// <param name="noAuthError">The error unless the cause is that the node is catching up.</param>
+    public string DescribeMissingLogin(string noAuthError) =>
+        !_wasRefused && _users.AdmitsClients ? noAuthError : CatchingUpError;
 
     /// <summary>Picks up changes to the user, and closes the connection if the client has lost its user.</summary>
     public void Refresh()
@@ -202,28 +208,27 @@ internal sealed class AclSession(RedisConnection connection)
             || subscriber.AllSubscriptionsSatisfy(current.CanSubscribe);
     }
 
-    /// <inheritdoc cref="IRedisCaller.Authorize"/>
-    public void Authorize(Command command, Arguments request, string context, Transaction? txn = null)
+    /// <inheritdoc cref="IRedisCaller.TryAuthorize"/>
+    public string? TryAuthorize(Command command, Arguments request, string context, Transaction? txn = null)
     {
         if (_isUnrestricted)
         {
-            return;
+            return null;
         }
 
         if (User is not { } user)
         {
-            if (!command.Has(CommandFlags.NoAuth))
-            {
-                ThrowIfNotAdmitted();
-                throw new CommandException("NOAUTH Authentication required.");
-            }
+            return command.Has(CommandFlags.NoAuth) ? null : DescribeMissingLogin("NOAUTH Authentication required.");
         }
-        else if (user.Check(command, request, txn) is { } denial)
+
+        if (user.Check(command, request, txn) is not { } denial)
         {
-            LogDenial(denial.ReasonName, context, denial.Subject, user.Name, txn);
-            var prefix = context == AclContext.Lua ? "ERR ACL failure in script:" : "NOPERM";
-            throw new CommandException($"{prefix} {denial.DescribeRedacted(user)}");
+            return null;
         }
+
+        LogDenial(denial.ReasonName, context, denial.Subject, user.Name, txn);
+        var prefix = context == AclContext.Lua ? "ERR ACL failure in script:" : "NOPERM";
+        return $"{prefix} {denial.DescribeRedacted(user)}";
     }
 
     // Only the forms in which a wrong password counts as a failure qualify, because the wait reveals that it is wrong.
@@ -244,14 +249,6 @@ internal sealed class AclSession(RedisConnection connection)
             && request[1].Span is [(byte)'2' or (byte)'3']
             && request.Is(2, "AUTH"u8)
             && _users.IsClusterSecret(request[4].Span);
-    }
-
-    private void ThrowIfCatchingUp(bool isAdmitted)
-    {
-        if (!isAdmitted)
-        {
-            throw new CommandException($"LOADING {_users.CatchingUpMessage}");
-        }
     }
 
     private void LogDenial(string reason, string context, string subject, string userName, Transaction? txn)

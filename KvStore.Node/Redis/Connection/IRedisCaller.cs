@@ -37,8 +37,18 @@ internal interface IRedisCaller : ICommandCaller, IScriptCaller
     /// <summary>Checks that the client may execute a request.</summary>
     /// <param name="context">One of the <see cref="AclContext"/> constants.</param>
     /// <param name="txn">The transaction of the handler that asks, if one does. A denial is its side effect.</param>
+    /// <returns>Null if it may; the error if the client is not authenticated, or lacks a permission.</returns>
+    string? TryAuthorize(Command command, Arguments request, string context, Transaction? txn = null);
+
+    /// <summary>Throws the error of <see cref="TryAuthorize"/>, if there is one.</summary>
     /// <exception cref="CommandException">The client is not authenticated, or lacks a permission.</exception>
-    void Authorize(Command command, Arguments request, string context, Transaction? txn = null);
+    void Authorize(Command command, Arguments request, string context, Transaction? txn = null)
+    {
+        if (TryAuthorize(command, request, context, txn) is { } error)
+        {
+            throw new CommandException(error);
+        }
+    }
 
     /// <summary>Returns whether the client may execute a request, without logging a denial.</summary>
     bool IsPermitted(Command command, Arguments request, Transaction txn);

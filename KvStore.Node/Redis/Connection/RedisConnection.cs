@@ -201,8 +201,8 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
 
     bool IRedisCaller.CanFlush => Server.Options.AllowFlush;
 
-    void IRedisCaller.Authorize(Command command, Arguments request, string context, Transaction? txn) =>
-        Session.Authorize(command, request, context, txn);
+    string? IRedisCaller.TryAuthorize(Command command, Arguments request, string context, Transaction? txn) =>
+        Session.TryAuthorize(command, request, context, txn);
 
     bool IRedisCaller.IsPermitted(Command command, Arguments request, Transaction txn) =>
         Session.User is { } user && user.Check(command, request, txn) is null;

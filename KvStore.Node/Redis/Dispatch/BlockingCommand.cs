@@ -94,7 +94,7 @@ internal sealed class BlockingCommand(
         Reply AuthorizeAndRun(Transaction txn, Arguments request)
         {
             connection.Session.Refresh();
-            connection.Session.Authorize(this, request, AclContext.TopLevel, txn);
+            IRedisCaller.Require(txn).Authorize(this, request, AclContext.TopLevel, txn);
             return (wait.Handler ?? Handler)(txn, request);
         }
     }

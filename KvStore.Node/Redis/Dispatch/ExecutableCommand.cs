@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using KvStore.Resp;
 
 namespace KvStore.Node.Redis;
@@ -28,19 +29,29 @@ internal abstract class ExecutableCommand : Command
     {
     }
 
-    /// <summary>Returns the command that executes a request, after checking the number of arguments.</summary>
-    /// <exception cref="CommandException">The command is unknown, or the number of arguments is wrong.</exception>
-    public static ExecutableCommand Resolve(CommandTable commands, Arguments request)
+    /// <summary>Finds the command that executes a request, and checks the number of arguments.</summary>
+    /// <param name="error">The error if the command is unknown, or the number of arguments is wrong.</param>
+    public static bool TryResolve(
+        CommandTable commands,
+        Arguments request,
+        [NotNullWhen(true)] out ExecutableCommand? command,
+        [NotNullWhen(false)] out string? error)
     {
-        var command = (ExecutableCommand)commands.Get(request);
+        command = (ExecutableCommand?)commands.Find(request[0].Span);
+        if (command is null)
+        {
+            error = CommandTable.DescribeUnknown(request);
+            return false;
+        }
+
         if (request.Count == 2 && command.Subcommands.Count > 0 && request.Is(1, "HELP"u8) && command.Help is { } help)
         {
             // HELP bypasses its container, whose arity, key positions and handler all assume a real subcommand.
-            return command._helpCommand ??= new ConnectionCommand(command, help);
+            command = command._helpCommand ??= new ConnectionCommand(command, help);
         }
 
-        CommandException.ThrowIfWrongArity(!command.AcceptsArgumentCount(request.Count), request);
-        return command;
+        error = command.AcceptsArgumentCount(request.Count) ? null : CommandException.DescribeWrongArity(request);
+        return error is null;
     }
 
     /// <summary>Executes a request, or starts to, and adds its reply to the connection's reply queue.</summary>

@@ -79,19 +79,30 @@ internal sealed class MultiTransaction(MultiState multi)
     }
 
     /// <summary>Validates a request, and queues it.</summary>
-    /// <exception cref="CommandException">The request is rejected, so that <c>EXEC</c> must abort.</exception>
-    public static Reply Enqueue(MultiState multi, Arguments request, IRedisCaller caller)
+    /// <returns>Null on success; otherwise the error, after which <c>EXEC</c> must abort.</returns>
+    /// <exception cref="CommandException">An argument is too long, with the same consequence.</exception>
+    public static string? TryEnqueue(MultiState multi, Arguments request, IRedisCaller caller)
     {
         multi.OnReceived(request);
-        var command = ExecutableCommand.Resolve(caller.Commands, request);
+        if (!ExecutableCommand.TryResolve(caller.Commands, request, out var command, out var error))
+        {
+            return error;
+        }
+
         command.ValidateSubcommand(request);
-        caller.Authorize(command, request, AclContext.Multi);
+        if (caller.TryAuthorize(command, request, AclContext.Multi) is { } denial)
+        {
+            return denial;
+        }
+
         command.ValidateArguments(request);
-        CommandException.ThrowIf(
-            command.Has(CommandFlags.NoMulti) || command.FindSubcommand(request) is { IsNoMulti: true },
-            "ERR Command not allowed inside a transaction");
+        if (command.Has(CommandFlags.NoMulti) || command.FindSubcommand(request) is { IsNoMulti: true })
+        {
+            return "ERR Command not allowed inside a transaction";
+        }
+
         multi.Add(command, request);
-        return Reply.Status("QUEUED");
+        return null;
     }
 
     /// <summary>
@@ -157,7 +168,7 @@ internal sealed class MultiTransaction(MultiState multi)
             {
                 CommandException.ThrowIf(bytes > MaxReplyBytes, TooManyReplyBytes);
                 connection.Session.Refresh();
-                connection.Session.Authorize(command, request, AclContext.Multi);
+                ((IRedisCaller)connection).Authorize(command, request, AclContext.Multi);
                 reply = await ((ExecutableCommand)command).ExecuteAfterTransactionAsync(connection, request);
             }
             catch (CommandException e)

@@ -168,9 +168,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 }
                 catch (CommandException e)
                 {
-                    _calls.RecordIfRejected(request);
-                    var isRejected = _calls.Current is null;
-                    _replies.Add(isRejected ? MultiTransaction.OnRejected(connection, request, e.Reply) : e.Reply);
+                    await RejectAsync(request, e.Message);
                 }
                 catch (CorruptionException)
                 {
@@ -331,9 +329,9 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             return ValueTask.CompletedTask;
         }
 
-        if (!connection.HasSession && connection.TryStartSession() is { } error)
+        if (!connection.HasSession && connection.TryStartSession() is { } unavailable)
         {
-            throw new CommandException(error);
+            return RejectAsync(request, unavailable);
         }
 
         connection.Session.BeginRequest();
@@ -347,7 +345,12 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             var found = _server.Commands.Find(request[0].Span);
             if (found is null || !found.Has(CommandFlags.NeverQueued))
             {
-                _replies.Add(MultiTransaction.Enqueue(multi, request, connection));
+                if (MultiTransaction.TryEnqueue(multi, request, connection) is { } refusal)
+                {
+                    return RejectAsync(request, refusal);
+                }
+
+                _replies.Add(Reply.Status("QUEUED"));
                 _calls.Current = found;
                 return ValueTask.CompletedTask;
             }
@@ -357,8 +360,16 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             _memory.OnExecuting();
         }
 
-        var command = ExecutableCommand.Resolve(_server.Commands, request);
-        connection.Session.Authorize(command, request, AclContext.TopLevel);
+        if (!ExecutableCommand.TryResolve(_server.Commands, request, out var command, out var error))
+        {
+            return RejectAsync(request, error);
+        }
+
+        if (connection.Session.TryAuthorize(command, request, AclContext.TopLevel) is { } denial)
+        {
+            return RejectAsync(request, denial);
+        }
+
         if (!connection.Ticket.IsAdmitted && !command.Has(CommandFlags.NoAuth))
         {
             connection.Admit(connection.Session.User!); // It needs no password, but had no room when it connected.
@@ -367,13 +378,23 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         command.ValidateArguments(request);
         if (connection.IsInSubscribedMode && !command.Has(CommandFlags.AllowedWhileSubscribed))
         {
-            throw new CommandException(
+            return RejectAsync(
+                request,
                 $"ERR Can't execute '{command.Name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET "
                 + "are allowed in this context");
         }
 
         _calls.Current = command;
         return command.ExecuteAsync(connection, request);
+    }
+
+    // An exception costs as much as many short requests, so the errors that any client can get are not thrown.
+    private ValueTask RejectAsync(Arguments request, string error)
+    {
+        _calls.RecordIfRejected(request);
+        var reply = Reply.Error(error);
+        _replies.Add(_calls.Current is null ? MultiTransaction.OnRejected(connection, request, reply) : reply);
+        return ValueTask.CompletedTask;
     }
 
     private void FinishRequest(Arguments request)

@@ -36,6 +36,27 @@ internal sealed class CommandTable
     /// <summary>All commands, in declaration order.</summary>
     public IReadOnlyList<Command> All { get; }
 
+    /// <summary>Formats the error for a request that names no command.</summary>
+    public static string DescribeUnknown(Arguments request)
+    {
+        var name = request.GetExcerpt(0);
+        var error = $"ERR unknown command '{name}'";
+        if (UnsupportedCommands.FindAdvice(name) is { } advice)
+        {
+            return $"{error}: {advice}";
+        }
+
+        if (request.Count == 1)
+        {
+            return error;
+        }
+
+        var arguments = request.Rest
+            .Take(MaxEchoedArguments)
+            .Select(argument => $"'{Arguments.DecodeExcerpt(argument.Span)}' ");
+        return $"{error}, with args beginning with: {Command.Truncate(string.Concat(arguments))}";
+    }
+
     /// <summary>Returns the command with the given name, or null if there is none. Does not allocate.</summary>
     public Command? Find(ReadOnlySpan<byte> name)
     {
@@ -57,7 +78,8 @@ internal sealed class CommandTable
 
     /// <summary>Returns the command that a request names.</summary>
     /// <exception cref="CommandException">The command is unknown.</exception>
-    public Command Get(Arguments request) => Find(request[0].Span) ?? throw CreateUnknownCommandError(request);
+    public Command Get(Arguments request) =>
+        Find(request[0].Span) ?? throw new CommandException(DescribeUnknown(request));
 
     private static uint GetBucketIndex(ReadOnlySpan<byte> name)
     {
@@ -68,25 +90,5 @@ internal sealed class CommandTable
         }
 
         return hash % BucketCount;
-    }
-
-    private static CommandException CreateUnknownCommandError(Arguments request)
-    {
-        var name = request.GetExcerpt(0);
-        var error = $"ERR unknown command '{name}'";
-        if (UnsupportedCommands.FindAdvice(name) is { } advice)
-        {
-            return new CommandException($"{error}: {advice}");
-        }
-
-        if (request.Count == 1)
-        {
-            return new CommandException(error);
-        }
-
-        var arguments = request.Rest
-            .Take(MaxEchoedArguments)
-            .Select(argument => $"'{Arguments.DecodeExcerpt(argument.Span)}' ");
-        return new CommandException($"{error}, with args beginning with: {Command.Truncate(string.Concat(arguments))}");
     }
 }

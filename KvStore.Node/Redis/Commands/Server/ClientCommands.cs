@@ -47,14 +47,15 @@ internal static class ClientCommands
         ]),
     ];
 
-    /// <summary>Sets the name of a connection.</summary>
-    /// <exception cref="CommandException">The name is too long, or is not printable ASCII without spaces.</exception>
-    public static void SetClientName(RedisConnection connection, string name)
+    /// <summary>Returns the error if a text cannot be the name of a connection, or else null.</summary>
+    public static string? ValidateName(string name)
     {
-        CommandException.ThrowIfOverLimit("ERR the client name is too long", name.Length, Limits.MaxNameBytes);
-        CommandException.ThrowIf(
-            !IsPrintableWord(name), "ERR Client names cannot contain spaces, newlines or special characters.");
-        connection.Name = name;
+        if (name.Length > Limits.MaxNameBytes)
+        {
+            return CommandException.DescribeLimit("ERR the client name is too long", name.Length, Limits.MaxNameBytes);
+        }
+
+        return IsPrintableWord(name) ? null : "ERR Client names cannot contain spaces, newlines or special characters.";
     }
 
     private static bool IsPrintableWord(string text) => text.All(character => character is > ' ' and <= '~');
@@ -64,7 +65,13 @@ internal static class ClientCommands
 
     private static Reply SetName(RedisConnection connection, Arguments request)
     {
-        SetClientName(connection, request.GetString(2));
+        var name = request.GetString(2);
+        if (ValidateName(name) is { } error)
+        {
+            return Reply.Error(error);
+        }
+
+        connection.Name = name;
         return Reply.Ok;
     }
 

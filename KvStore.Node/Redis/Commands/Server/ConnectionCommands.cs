@@ -4,6 +4,7 @@ using static KvStore.Node.Redis.CommandFlags;
 namespace KvStore.Node.Redis;
 
 /// <summary>The commands that set up, test, reset and close a connection.</summary>
+/// <remarks>Those that need no login return their errors, because a flood of exceptions would be expensive.</remarks>
 internal static class ConnectionCommands
 {
     private const CommandFlags BeforeAuth = NoScript | Loading | Stale | Fast | NoAuth;
@@ -52,16 +53,22 @@ internal static class ConnectionCommands
             await WaitForLoginAsync(connection);
         }
 
-        var protocol = request.GetOptionalInteger(1, "ERR Protocol version is not an integer or out of range")
-            ?? (connection.Replies.IsResp3 ? 3 : 2);
-        CommandException.ThrowIf(protocol is not (2 or 3), "NOPROTO unsupported protocol version");
-        ApplyHelloOptions(connection, request);
-        connection.Session.ThrowIfNotAdmitted();
-        CommandException.ThrowIf(
-            connection.Session.User is null,
-            "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH "
-            + "<user> <pass> option can be used to authenticate the client and select the RESP protocol version at "
-            + "the same time");
+        long protocol = connection.Replies.IsResp3 ? 3 : 2;
+        if (request.Count > 1 && !Arguments.TryParseInteger(request[1].Span, out protocol))
+        {
+            return Reply.Error("ERR Protocol version is not an integer or out of range");
+        }
+
+        if (protocol is not (2 or 3))
+        {
+            return Reply.Error("NOPROTO unsupported protocol version");
+        }
+
+        if (TryApplyHelloOptions(connection, request) is { } error)
+        {
+            return Reply.Error(error);
+        }
+
         connection.Replies.IsResp3 = protocol == 3;
         var isMaster = connection.RequiresLeader || connection.Server.Status.IsWritableLeader;
         return Reply.Map(
@@ -74,41 +81,74 @@ internal static class ConnectionCommands
             "modules", Array.Empty<Reply>());
     }
 
-    private static void ApplyHelloOptions(RedisConnection connection, Arguments request)
+    // Returns null on success. After an error, no option has taken effect.
+    private static string? TryApplyHelloOptions(RedisConnection connection, Arguments request)
     {
+        int? userIndex = null;
+        var name = connection.Name;
         var i = 2;
         while (i < request.Count)
         {
             if (request.Is(i, "AUTH"u8) && i + 2 < request.Count)
             {
-                connection.Session.Authenticate(request.GetString(i + 1), request[i + 2].Span, "hello");
+                userIndex = i + 1;
                 i += 3;
             }
             else if (request.Is(i, "SETNAME"u8) && i + 1 < request.Count)
             {
-                ClientCommands.SetClientName(connection, request.GetString(i + 1));
+                name = request.GetString(i + 1);
+                if (ClientCommands.ValidateName(name) is { } invalidName)
+                {
+                    return invalidName;
+                }
+
                 i += 2;
             }
             else
             {
-                throw new CommandException($"ERR Syntax error in HELLO option '{request.GetExcerpt(i)}'");
+                return $"ERR Syntax error in HELLO option '{request.GetExcerpt(i)}'";
             }
         }
+
+        var session = connection.Session;
+        if (userIndex is { } user
+            && session.TryAuthenticate(request.GetString(user), request[user + 1].Span, "hello") is { } refusal)
+        {
+            return refusal;
+        }
+
+        if (session.User is null)
+        {
+            return session.DescribeMissingLogin(
+                "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH "
+                + "<user> <pass> option can be used to authenticate the client and select the RESP protocol version at "
+                + "the same time");
+        }
+
+        connection.Name = name;
+        return null;
     }
 
     private static async Task<Reply> AuthAsync(RedisConnection connection, Arguments request)
     {
-        CommandException.ThrowIf(request.Count > 3);
+        if (request.Count > 3)
+        {
+            return Reply.Error(CommandException.Syntax);
+        }
+
         var hasUserName = request.Count == 3;
         var users = connection.Server.Users;
-        CommandException.ThrowIf(
-            !hasUserName && users.AdmitsClients && users.Current.Find(User.DefaultName)!.HasNoPassword,
-            "ERR AUTH <password> called without any password configured for the default user. "
-            + "Are you sure your configuration is correct?");
+        if (!hasUserName && users.AdmitsClients && users.Current.Find(User.DefaultName)!.HasNoPassword)
+        {
+            return Reply.Error(
+                "ERR AUTH <password> called without any password configured for the default user. "
+                + "Are you sure your configuration is correct?");
+        }
+
         await WaitForLoginAsync(connection);
         var userName = hasUserName ? request.GetString(1) : User.DefaultName;
-        connection.Session.Authenticate(userName, request[request.Count - 1].Span, "auth");
-        return Reply.Ok;
+        var error = connection.Session.TryAuthenticate(userName, request[request.Count - 1].Span, "auth");
+        return error is null ? Reply.Ok : Reply.Error(error);
     }
 
     private static Reply Reset(RedisConnection connection, Arguments request)

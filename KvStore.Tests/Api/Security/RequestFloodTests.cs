@@ -1,0 +1,88 @@
+using System.Collections.Concurrent;
+using System.Runtime.ExceptionServices;
+using KvStore.Resp;
+using KvStore.Transport;
+using Microsoft.Extensions.DependencyInjection;
+using static KvStore.Tests.Api.AdmissionScenario;
+
+namespace KvStore.Tests.Api;
+
+/// <summary>What a client can cost a node with requests that are rejected.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
+public sealed class RequestFloodTests
+{
+    [Fact]
+    public async Task A_request_is_rejected_without_an_exception()
+    {
+        await using var test = await StartAsync("node");
+        var admin = await test.LogInAsync();
+        await admin.ExecuteAsync("ACL SETUSER shop on >secret ~shop:* &* +get +multi +discard +subscribe");
+        var client = await test.ConnectAsync();
+        var pollers = test.Server.Services.GetRequiredService<SocketThreads>().Pollers;
+        ConcurrentQueue<string> thrown = [];
+        (string Request, string Reply)[] rows =
+        [
+            ("x", "-ERR unknown command"),
+            ("GET", "-ERR wrong number"),
+            ("GET a", "-NOAUTH"),
+            ("HELLO x", "-ERR Protocol version"),
+            ("HELLO 4", "-NOPROTO"),
+            ("HELLO 3", "-NOAUTH"),
+            ("HELLO 3 x", "-ERR Syntax error"),
+            ("HELLO 3 SETNAME \"a b\"", "-ERR Client names"),
+            ("HELLO 3 AUTH shop guess", "-WRONGPASS"),
+            ("AUTH a b c", "-ERR syntax error"),
+            ("AUTH guess", "-WRONGPASS"),
+            ("AUTH shop secret", "+OK"),
+            ("GET a", "-NOPERM"),
+            ("DEL shop:a", "-NOPERM"),
+            ("MULTI", "+OK"),
+            ("x", "-ERR unknown command"),
+            ("GET", "-ERR wrong number"),
+            ("GET a", "-NOPERM"),
+            ("AUTH a", "-ERR Command not allowed"),
+            ("DISCARD", "+OK"),
+            ("SUBSCRIBE news", "*3"),
+            ("GET shop:a", "-ERR Can't execute"),
+        ];
+
+        AppDomain.CurrentDomain.FirstChanceException += OnThrown;
+        try
+        {
+            foreach (var (request, reply) in rows)
+            {
+                Assert.StartsWith(reply, await client.ExecuteAsync(request), StringComparison.Ordinal);
+            }
+        }
+        finally
+        {
+            AppDomain.CurrentDomain.FirstChanceException -= OnThrown;
+        }
+
+        Assert.Empty(thrown);
+
+        // Other tests run in this process too, but not on this node's threads.
+        void OnThrown(object? sender, FirstChanceExceptionEventArgs e)
+        {
+            if (e.Exception is CommandException && pollers.Contains(Poller.Current))
+            {
+                thrown.Enqueue(e.Exception.Message);
+            }
+        }
+    }
+
+    [Theory]
+    [InlineData($"HELLO 3 AUTH default {Password} bogus", "-ERR Syntax error in HELLO option 'bogus'")]
+    [InlineData($"HELLO 3 AUTH default {Password} SETNAME \"a b\"", "-ERR Client names cannot contain")]
+    [InlineData("HELLO 3 SETNAME ada AUTH default guess", "-WRONGPASS")]
+    public async Task A_HELLO_that_fails_has_no_effect(string request, string error)
+    {
+        await using var test = await StartAsync("node");
+        var client = await test.ConnectAsync();
+
+        var replies = await client.ExecutePipelineAsync(request, "PING", $"AUTH {Password}", "CLIENT GETNAME");
+
+        Assert.StartsWith(error, replies[0], StringComparison.Ordinal);
+        Assert.Equal(["-NOAUTH Authentication required.", "+OK", "$-1"], replies[1..]);
+    }
+}

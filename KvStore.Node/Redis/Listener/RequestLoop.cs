@@ -15,8 +15,9 @@ namespace KvStore.Node.Redis;
 /// </remarks>
 internal sealed class RequestLoop(RedisConnection connection, ConnectionContext transport, RelayHandover handover)
 {
-    // Limits the total input, because an unauthenticated client could otherwise pile up replies that it never reads.
+    // Without these limits, an unauthenticated client could keep a thread busy and pile up replies that it never reads.
     private const int MaxUnauthenticatedBytes = 64 << 10;
+    private const int MaxUnauthenticatedRequests = 256;
 
     // A turn ends at either limit. Lower ones shorten the wait of the thread's other clients, but cost a long pipeline
     // more system calls. The count also covers rejected requests, which are not timed.
@@ -35,7 +36,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     private RelayAttachment? _relay; // Null if the client is connected directly.
     private long _consumedBytes;
     private long _requestEnd; // The offset in the input at which the latest request ended.
-    private long _unauthenticatedBytes;
+    private (int Requests, long Bytes) _unauthenticated;
     private long _threadPoolRequestCount;
 
     /// <summary>Whether the client has asked to use the connection as a <see cref="Tunnel"/>.</summary>
@@ -329,9 +330,19 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             return ValueTask.CompletedTask;
         }
 
+        var isOverLimit =
+            _unauthenticated is { Requests: >= MaxUnauthenticatedRequests } or { Bytes: > MaxUnauthenticatedBytes }
+            && connection.IsUnauthenticated;
+        connection.IsClosing |= isOverLimit;
         if (!connection.HasSession && connection.TryStartSession() is { } unavailable)
         {
             return RejectAsync(request, unavailable);
+        }
+
+        if (isOverLimit)
+        {
+            const string TooMany = "NOAUTH Too many requests without a login. Connect again, and send AUTH first.";
+            return RejectAsync(request, connection.Session.DescribeMissingLogin(TooMany));
         }
 
         connection.Session.BeginRequest();
@@ -415,7 +426,14 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             connection.TraceParent = null;
         }
 
-        _unauthenticatedBytes = connection.IsUnauthenticated ? _unauthenticatedBytes + request.ByteCount : 0;
-        connection.IsClosing |= _unauthenticatedBytes > MaxUnauthenticatedBytes;
+        if (!connection.IsUnauthenticated)
+        {
+            _unauthenticated = default;
+            return;
+        }
+
+        // A client may keep asking a node that is not ready for its login.
+        _unauthenticated.Requests += connection.HasSession && !_server.Node.CatchUp.IsCatchingUp ? 1 : 0;
+        _unauthenticated.Bytes += request.ByteCount;
     }
 }

@@ -58,7 +58,8 @@ public sealed class OutdatedUsersTests : IAsyncLifetime
         await node.WaitForStatusAsync("to know the leader", status => status.HasProperty("leader"));
 
         using var client = await node.ConnectRedisAsync();
-        Assert.StartsWith("-LOADING", await client.ExecuteAsync("GET k"));
+        var replies = await client.ExecutePipelineAsync([.. Enumerable.Repeat("GET k", 1_000)]);
+        Assert.All(replies, reply => Assert.StartsWith("-LOADING", reply));
 
         await _cluster.ResumeReplicationAsync("follower2");
         await Eventually.IsTrueAsync("the node to serve", async () => await client.ExecuteAsync("GET k") == "$1 v");

@@ -11,6 +11,43 @@ namespace KvStore.Tests.Api;
 [Trait(Speed.Trait, Speed.Medium)]
 public sealed class RequestFloodTests
 {
+    private const int MaxRequestsBeforeLogin = 256;
+    private const string TooManyRequests =
+        "-NOAUTH Too many requests without a login. Connect again, and send AUTH first.";
+
+    [Theory]
+    [InlineData("node")]
+    [InlineData("proxy")]
+    public async Task A_client_is_disconnected_after_too_many_requests_without_a_login(string kind)
+    {
+        await using var test = await StartAsync(kind);
+        var flooding = await test.ConnectAsync();
+        var late = await test.ConnectAsync();
+        var unknown = Enumerable.Repeat("x", MaxRequestsBeforeLogin).ToArray();
+
+        var floodReplies = await flooding.ExecutePipelineAsync([.. unknown, "x"]);
+        var lateReplies = await late.ExecutePipelineAsync([.. unknown[1..], $"AUTH {Password}", .. unknown, "PING"]);
+
+        Assert.All(floodReplies[..^1], reply => Assert.Equal("-ERR unknown command 'x'", reply));
+        Assert.Equal(TooManyRequests, floodReplies[^1]);
+        await WaitUntilClosedAsync(flooding);
+        Assert.Equal("+PONG", lateReplies[^1]);
+    }
+
+    [Fact]
+    public async Task A_client_is_disconnected_after_too_many_bytes_without_a_login()
+    {
+        await using var test = await StartAsync("node");
+        var client = await test.ConnectAsync();
+        for (var i = 0; i < 5; i++)
+        {
+            Assert.Matches("^-NOAUTH Authentication", await client.ExecuteAsync($"ECHO {new string('a', 16_000)}"));
+        }
+
+        Assert.Equal(TooManyRequests, await client.ExecuteAsync("PING"));
+        await WaitUntilClosedAsync(client);
+    }
+
     [Fact]
     public async Task A_request_is_rejected_without_an_exception()
     {

@@ -5,8 +5,8 @@ using KvStore.Transport;
 namespace KvStore.SystemTests.Abuse;
 
 /// <summary>
-/// Clients that try to exhaust the memory and the connections of one node or proxy. Each connects again when it is
-/// dropped. They share their bytes and mostly wait, so that the CPU is left to the servers.
+/// Clients that try to exhaust the memory, the connections and the socket threads of one node or proxy. Each connects
+/// again when it is dropped. They share their bytes and mostly wait, so that the CPU is left to the servers.
 /// </summary>
 /// <param name="secret">The cluster secret, with which they open tunnels. Null for a proxy, which accepts none.</param>
 internal sealed class HostileClients(NodeEndpoint server, string? secret, CancellationToken stop)
@@ -18,13 +18,16 @@ internal sealed class HostileClients(NodeEndpoint server, string? secret, Cancel
     public const string LargeKey = "shop:large";
 
     /// <summary>The connections that <see cref="RunAsync"/> opens besides the silent ones.</summary>
-    public const int ActiveConnections = 3 + Heads + Bodies + Writers + Readers + Subscribers;
+    public const int ActiveConnections =
+        3 + Heads + Bodies + Writers + Readers + Subscribers + (2 * Flooders) + HttpFlooders;
 
     private const int Heads = 1_000;
     private const int Bodies = 16;
     private const int Writers = 371;
     private const int Readers = 16;
     private const int Subscribers = 4;
+    private const int Flooders = 20; // With a login, and as many without.
+    private const int HttpFlooders = 4;
     private const int ChannelsPerRequest = 500;
     private const int StreamsPerInterval = 250;
 
@@ -32,10 +35,14 @@ internal sealed class HostileClients(NodeEndpoint server, string? secret, Cancel
     private const int MaxReconnectDelayMs = 20_000;
 
     private static readonly TimeSpan PaceInterval = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan FloodInterval = TimeSpan.FromSeconds(20);
     private static readonly byte[] Filler = Encode(new string('a', (int)ApiLimits.MaxBodyBytes - 1));
     private static readonly byte[] Discarded = new byte[64 << 10];
     private static readonly byte[] Login = Encode("AUTH shop its-password\r\n");
     private static readonly byte[] Ok = Encode("+OK\r\n");
+    private static readonly byte[] UnknownCommands = Encode(string.Concat(Enumerable.Repeat("x\n", 32 << 10)));
+    private static readonly byte[] AnonymousRequests =
+        Encode(string.Concat(Enumerable.Repeat("GET /keys/a HTTP/1.1\r\nHost: a\r\n\r\n", 500)));
     private static readonly byte[] LongTarget = Encode($"GET /keys/{new string('a', 250_000)}");
     private static readonly byte[] LongHeaders = Encode(
         "GET /keys/a HTTP/1.1\r\n" + string.Concat(Enumerable.Repeat($"X-Filler: {new string('a', 5_000)}\r\n", 50)));
@@ -71,7 +78,10 @@ internal sealed class HostileClients(NodeEndpoint server, string? secret, Cancel
             RepeatAsync(Bodies, http, LeaveBodyUnfinishedAsync),
             RepeatAsync(Writers, redis, LeaveSetUnfinishedAsync),
             RepeatAsync(Readers, redis, ReadSlowlyAsync),
-            RepeatAsync(Subscribers, redis, SubscribeAsync));
+            RepeatAsync(Subscribers, redis, SubscribeAsync),
+            RepeatAsync(Flooders, redis, stream => FloodAsync(stream, UnknownCommands)),
+            RepeatAsync(Flooders, redis, LogInAndFloodAsync),
+            RepeatAsync(HttpFlooders, http, stream => FloodAsync(stream, AnonymousRequests)));
     }
 
     private static byte[] Encode(string text) => Encoding.ASCII.GetBytes(text);
@@ -199,6 +209,27 @@ internal sealed class HostileClients(NodeEndpoint server, string? secret, Cancel
         while (await stream.ReadAsync(Discarded, stop) > 0)
         {
             await Task.Delay(PaceInterval, stop);
+        }
+    }
+
+    private async Task LogInAndFloodAsync(Stream stream)
+    {
+        await LogInAsync(stream);
+        await FloodAsync(stream, UnknownCommands);
+    }
+
+    // Sends pipelines of short requests, each of which is rejected, and reads the errors.
+    private async Task FloodAsync(Stream stream, byte[] pipeline)
+    {
+        await Task.WhenAll(SendPipelinesAsync(), DiscardAsync(stream));
+
+        async Task SendPipelinesAsync()
+        {
+            while (true)
+            {
+                await stream.WriteAsync(pipeline, stop);
+                await Task.Delay(FloodInterval, stop);
+            }
         }
     }
 

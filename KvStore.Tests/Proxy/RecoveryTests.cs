@@ -131,12 +131,60 @@ public sealed class RecoveryTests
     {
         await using var test = await RelayScenario.StartAsync();
         var client = await test.ConnectAsync();
-        await client.ExecutePipelineAsync("ACL SETUSER bob <hunter2", "ACL SETUSER bob (+get >hunter2)", "INCR n");
+        var loop = test.Cluster.Leader.Services.GetRequiredService<ReplicationLoop>();
+        string[] mistakes =
+        [
+            "AUHT hunter2",
+            "hunter2",
+            "\"AUTH hunter2\"",
+            "TUNNEL/1 hunter2",
+            "HELLO 2 hunter2",
+            "AUTH hunter2 bob;ACL LOG",
+            "ACL hunter2",
+            "ACL SETUSER bob hunter2",
+            "ACL SETUSER bob <hunter2",
+            "ACL SETUSER bob (+get >hunter2)",
+            "ACL SETUSER bob (>hunter2",
+            "CONFIG SET hunter2 requirepass",
+            "CLIENT hunter2",
+            "MULTI;AUHT hunter2;EXEC",
+            "MULTI;ACL SETUSER bob hunter2;EXEC",
+            "MULTI;INCR m;CONFIG SET hunter2 requirepass;EXEC",
+        ];
 
-        var entry = await test.Cluster.Leader.Services.GetRequiredService<ReplicationLoop>()
-            .QueryAsync(replica => replica.Store.ReadEntry(replica.Raft.LastIndex)!);
+        List<string> logged = [];
+        foreach (var mistake in mistakes)
+        {
+            await client.ExecutePipelineAsync([.. mistake.Split(';'), "INCR n"]);
+            var entry = await loop.QueryAsync(replica => replica.Store.ReadEntry(replica.Raft.LastIndex)!);
+            if (entry.Receipt.Span.IndexOf("hunter2"u8) >= 0)
+            {
+                logged.Add(mistake);
+            }
+        }
 
-        Assert.DoesNotContain("hunter2", entry.Receipt.ToStringUtf8(), StringComparison.Ordinal);
+        Assert.True(logged.Count == 0, $"Logged: {string.Join(", ", logged)}");
+    }
+
+    [Fact]
+    public async Task Errors_are_recovered_word_for_word()
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var client = await test.ConnectAsync();
+        string[] requests =
+        [
+            "AUHT bob hunter2", "SAVE", "AUTH bob hunter2", "XGROUP NOSUCH", "XPENDING none g",
+            "EVAL \"return {err='ERR unknown command'}\" 0",
+        ];
+        var errors = await client.ExecutePipelineAsync(requests);
+
+        test.SilenceLeader();
+        await client.SendPipelineAsync([.. requests, "INCR n"]);
+        await test.WaitForReplyAsync("GET n", "$1 1");
+        await test.CrashLeaderAsync();
+
+        Assert.Equal(errors, await client.ReadRepliesAsync(requests.Length));
+        Assert.Equal(":1", await client.ReadReplyAsync());
     }
 
     [Fact]
@@ -200,6 +248,8 @@ public sealed class RecoveryTests
     [InlineData("MULTI;DEL large;CLIENT SETNAME late;EXEC")]
     [InlineData("MULTI;ACL SETUSER ada on;EXEC")]
     [InlineData("ACL GENPASS")]
+    [InlineData("ACL SETUSER bob hunter2")]
+    [InlineData("HELLO 2 hunter2")]
     [InlineData("AUTH bob old;ACL SETUSER bob resetpass >new")]
     public async Task A_reply_that_cannot_be_recovered_closes_the_connection_after_the_earlier_ones(string requests)
     {

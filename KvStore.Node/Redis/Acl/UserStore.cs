@@ -147,11 +147,7 @@ internal sealed class UserStore(
         {
             if (user.Apply(rule, commands, txn) is { } error)
             {
-                // A reply can reach the log in a receipt, so it must not repeat a password.
-                var passwordStart = rule.AsSpan().IndexOfAny('<', '>') + 1;
-                var modifier = passwordStart > 0 ? $"{rule[..passwordStart]}..." : rule;
-                throw new CommandException(
-                    $"ERR Error in ACL SETUSER modifier '{Command.Truncate(modifier)}': {error}");
+                throw new CommandException($"ERR Error in ACL SETUSER modifier '{Command.Truncate(rule)}': {error}");
             }
         }
 

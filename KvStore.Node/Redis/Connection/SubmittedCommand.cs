@@ -84,6 +84,12 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     /// <summary>The memory that the request occupies.</summary>
     public long RequestMemoryBytes { private get; init; }
 
+    /// <summary>
+    /// Whether a reply without a log entry is left to <see cref="RelayedSession.Record"/>, which keeps arguments out of
+    /// the log. The client's next command must then wait for this one.
+    /// </summary>
+    public bool HasSecretArguments { private get; init; }
+
     /// <remarks>A large request stays with <see cref="ClientMemory"/>, which has reserved its memory.</remarks>
     public long HeldBytes => RequestMemoryBytes > Limits.LargeBytes ? 0 : RequestMemoryBytes;
 
@@ -200,7 +206,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         {
             receipts.IsFenced = true; // The next leader executes it, and must do so before the session's later writes.
         }
-        else
+        else if (!HasSecretArguments)
         {
             receipts.Add(_relayedRequest.End, CreateReply(result), _isResp3);
         }

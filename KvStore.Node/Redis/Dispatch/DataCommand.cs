@@ -33,6 +33,8 @@ internal class DataCommand : ExecutableCommand
     /// <summary>The declared handler, wrapped by <see cref="WithSaveAndErrorReplies"/>.</summary>
     public DataHandler Handler { get; }
 
+    public override bool TakesOnlyData => true;
+
     /// <summary>
     /// Wraps a handler with the steps that complete every data command. After a success, the wrapper writes the
     /// metadata of each collection that the handler modified. After a failure, it turns the exception into an error

@@ -152,6 +152,8 @@ internal sealed class MultiTransaction(MultiState multi)
             return execReply;
         }
 
+        // No recovery can use this reply, whose errors may quote a password.
+        connection.Relay?.IsReplySecret |= HasConnectionCommands;
         var dataReplies = new Queue<Reply>(execReply.Items!);
         var replies = new List<Reply>(multi.Count);
         var bytes = 0L;

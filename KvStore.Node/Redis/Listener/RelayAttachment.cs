@@ -114,7 +114,7 @@ internal sealed class RelayAttachment(
                 EndTransaction(multi, reply);
             }
 
-            connection.Replies.Add(new Reply(ReplyKind.Serialized, Text: reply));
+            connection.Replies.Add(RelayedSession.RecoverReply(reply, command, request));
             return true;
         }
 

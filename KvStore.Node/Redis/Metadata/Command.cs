@@ -98,6 +98,9 @@ internal abstract class Command
     /// <summary>Whether an argument is a serialized value, which may be longer than the value itself.</summary>
     public bool TakesPayload { get; init; }
 
+    /// <summary>Whether the arguments are keys, values and their options, which the log may hold.</summary>
+    public virtual bool TakesOnlyData => false;
+
     /// <summary>The index in <see cref="CommandTable.All"/>, which the table assigns.</summary>
     public int Id { get; set; }
 

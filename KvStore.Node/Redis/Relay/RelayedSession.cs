@@ -15,6 +15,10 @@ internal sealed class RelayedSession(
 {
     private const int MaxUnreportedSettingsBytes = 64 << 10;
 
+    // Stands for the error in the log, because that quotes the request. An older release sends it on as it is.
+    private static readonly Reply UnknownCommand = Reply.Error("ERR unknown command");
+    private static readonly byte[] LoggedUnknownCommand = [(byte)'-', .. UnknownCommand.Text.Span, .. "\r\n"u8];
+
     // The commands besides SELECT that a recovery executes again, because they change the state of the connection.
     private static readonly FrozenSet<string> SessionCommands = FrozenSet.Create(
         "auth", "client", "discard", "hello", "monitor", "multi", "reset", "traceparent", "unwatch", "watch",
@@ -79,6 +83,20 @@ internal sealed class RelayedSession(
     public static bool IsSessionCommand(Command? command) => command is not null
         && (command.Has(CommandFlags.SelectsDatabase) || SessionCommands.Contains(command.Name));
 
+    /// <summary>Returns the reply that a receipt has logged for a request.</summary>
+    /// <param name="command">The request's command, or null if it is unknown. A script can return any error.</param>
+    public static Reply RecoverReply(byte[] logged, Command? command, Arguments request)
+    {
+        if (command is not null || !logged.AsSpan().SequenceEqual(LoggedUnknownCommand))
+        {
+            return new Reply(ReplyKind.Serialized, Text: logged);
+        }
+
+        var error = new ArrayBufferWriter<byte>();
+        Reply.Error(CommandTable.DescribeUnknown(request)).WriteTo(error, isResp3: false);
+        return new Reply(ReplyKind.Serialized, Text: error.WrittenMemory);
+    }
+
     /// <summary>Returns whether an earlier leader may have delivered the messages of a completed request.</summary>
     /// <remarks>A write publishes only once it is committed, so one that is logged now has never done so.</remarks>
     public bool MayHavePublished(long position) =>
@@ -98,7 +116,7 @@ internal sealed class RelayedSession(
             return;
         }
 
-        // Errors are logged for every command. One during a recovery therefore differs from the first reply.
+        // Errors are logged as a rule. One during a recovery may therefore differ from the first reply.
         var isError = reply.Kind == ReplyKind.Error;
         if (isError)
         {
@@ -110,9 +128,18 @@ internal sealed class RelayedSession(
             && command?.Has(CommandFlags.Blocking) == true
             && reply.Kind is not (ReplyKind.Error or ReplyKind.Null or ReplyKind.NullArray);
         var isRepeatable = !isError && !_isUnrepeatable && IsSessionCommand(command);
-        if (_requestEnd > RecoveredPosition && !IsReplySecret && !isLogged && !isRepeatable)
+        if (_requestEnd <= RecoveredPosition || IsReplySecret || isLogged || isRepeatable)
+        {
+            return;
+        }
+
+        if (!isError)
         {
             Receipts?.Add(_requestEnd, reply, isResp3);
+        }
+        else if (HideArguments(reply, command) is { } error)
+        {
+            Receipts?.Add(_requestEnd, error, isResp3);
         }
     }
 
@@ -283,6 +310,18 @@ internal sealed class RelayedSession(
         var handover = HasUnansweredWrite ? RelayFrame.InDoubt : RelayFrame.Detached;
         var frame = RecoveryFailure ?? (disconnectsClient ? RelayFrame.Closed : handover);
         output.WriteFrame(HasRestoreFailed ? RelayFrame.NotRestored : frame);
+    }
+
+    // An error can quote a password that was sent in the wrong place. Returns what the log may hold, or null. Of the
+    // rejections, only that of an unknown command repeats what the client has sent.
+    private static Reply? HideArguments(in Reply error, Command? command)
+    {
+        if (command is null)
+        {
+            return error.Text.Span.StartsWith(UnknownCommand.Text.Span) ? UnknownCommand : error;
+        }
+
+        return command.TakesOnlyData || !error.Text.Span.Contains((byte)'\'') ? error : (Reply?)null;
     }
 
     /// <param name="QueuedTotal">The request is answered once the reply queue has dequeued this many replies.</param>

@@ -31,6 +31,7 @@ public sealed class AclTests(FlushableCluster cluster)
                 -ERR Error in ACL SETUSER modifier '+config|foo': Unknown command or category name in ACL
             ACL SETUSER ana -get|x →
                 -ERR Error in ACL SETUSER modifier '-get|x': Unknown command or category name in ACL
+            ACL SETUSER ana (>pw) → -ERR Error in ACL SETUSER modifier '(>pw)': Syntax error
             ACL SETUSER ana "~a b" → -ERR Error in ACL SETUSER modifier '~a b': Syntax error
             ACL SETUSER ana (+get ~a → -ERR Unmatched parenthesis in acl selector starting at '(+get'.
             ACL SETUSER "a b" on → -ERR Usernames can't contain spaces or null characters

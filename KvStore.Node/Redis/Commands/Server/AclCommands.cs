@@ -52,7 +52,10 @@ internal static class AclCommands
     private static Task<Reply> ModifyUsersAsync(RedisConnection connection, DataHandler modify)
     {
         var handler = DataCommand.WithSaveAndErrorReplies(modify);
-        var write = new SubmittedCommand(connection, "acl", isWrite: true, key: default, handler, request: default);
+        var write = new SubmittedCommand(connection, "acl", isWrite: true, key: default, handler, request: default)
+        {
+            HasSecretArguments = true,
+        };
         return connection.Session.ChangeUsersAsync(async () =>
         {
             await write.SubmitAsync();
@@ -143,6 +146,7 @@ internal static class AclCommands
             return Reply.Ok;
         }
 
+        connection.Relay?.IsReplySecret = true; // A client may have sent its password as the user name.
         return log.Describe((int)Math.Clamp(request.GetOptionalInteger(2) ?? DefaultLogCount, 0, AclLog.MaxEntries));
     }
 

@@ -1,5 +1,5 @@
 # Adds TLS to docker-compose.yml. The directory CERTIFICATES must contain tls.crt, tls.key and ca.crt, and the
-# certificate must be valid for the names of all nodes, and for the name by which clients reach `primary`.
+# certificate must be valid for the names of all nodes, and for the names by which clients reach `primary` and `web`.
 #   CERTIFICATES=DIRECTORY docker compose -f docker-compose.yml -f docker-compose.tls.yml up --build --detach
 
 x-nodes: &nodes
@@ -50,6 +50,8 @@ services:
   web:
     environment:
       <<: *nodes
+      ASPNETCORE_URLS: https://*:8010
+      PUBLIC_URL: https://localhost:${WEB_PORT:-8010}
       PRIMARY_URL: https://localhost:${PRIMARY_PORT:-8090}
       PRIMARY_REDIS_URL: rediss://localhost:${PRIMARY_REDIS_PORT:-6390}
     secrets: *secrets

@@ -148,10 +148,28 @@ public sealed class ChartTests
             new object[] { chart.Nodes.Spec.Template, chart.GetAll<V1Deployment>(), chart.GetAll<V1Service>() });
     }
 
+    [Theory]
+    [InlineData("false", "http")]
+    [InlineData("true", "https")]
+    public async Task Every_server_and_its_probes_use_TLS_if_it_is_enabled(string isEnabled, string scheme)
+    {
+        var chart = await RenderedChart.CreateAsync($"{{tls: {{enabled: {isEnabled}}}, web: {{enabled: true}}}}");
+
+        var servers = chart.Pods.SelectMany(pod => pod.Spec.Containers).Where(each => each.Ports != null).ToList();
+        Assert.Equal(3, servers.Count);
+        foreach (var server in servers)
+        {
+            var port = server.Ports.Single(port => port.Name == "http").ContainerPort;
+            Assert.Equal($"{scheme}://*:{port}", chart.GetEnvironment(server, "pod")["ASPNETCORE_URLS"]);
+            Assert.Equal(scheme, server.ReadinessProbe.HttpGet.Scheme, ignoreCase: true);
+        }
+    }
+
     [Fact]
     public async Task The_certificate_names_every_Service_that_a_node_or_a_client_uses()
     {
-        var chart = await RenderedChart.CreateAsync("tls: {enabled: true, extraHosts: [kv.example.com]}");
+        var chart = await RenderedChart.CreateAsync(
+            "{tls: {enabled: true, extraHosts: [kv.example.com]}, web: {enabled: true}}");
         var largest = await RenderedChart.CreateAsync("replicas: 9");
 
         var pem = chart.Get<V1Secret>("shop-kvstore-tls").Data["tls.crt"];
@@ -161,7 +179,7 @@ public sealed class ChartTests
         [
             .. nodes.Select(node => new Uri(node.Split('=')[1]).Host),
             "shop-kvstore-primary", "shop-kvstore-primary.data", "shop-kvstore-primary.data.svc",
-            "shop-kvstore-read.data.svc.cluster.local", "localhost", "kv.example.com",
+            "shop-kvstore-read.data.svc.cluster.local", "shop-kvstore-web.data.svc", "localhost", "kv.example.com",
         ];
         Assert.All(hosts, host => Assert.True(certificate.MatchesHostname(host)));
     }

@@ -15,4 +15,19 @@ public sealed class ComposeOverlayTests
             Assert.Contains($"\n  {service}:\n", overlay, StringComparison.Ordinal);
         }
     }
+
+    [Fact]
+    public void With_the_TLS_overlay_every_program_listens_for_https_on_its_usual_port()
+    {
+        var overlay = YamlDocuments.Parse(File.ReadAllText(Repository.GetPath("docker-compose.tls.yml"))).Single();
+
+        foreach (var service in ComposeFile.Services.Keys.Except(["dashboard"]))
+        {
+            var plain = ComposeFile.Services[service]["environment"]!;
+            var secure = overlay["services"]![service]!["environment"]!;
+            var url = $"{secure["PUBLIC_URL"]}";
+            Assert.Equal($"https://*:{plain["HTTP_PORTS"]}", $"{secure["ASPNETCORE_URLS"]}");
+            Assert.Equal(plain["PUBLIC_URL"] is not null, url.StartsWith("https://", StringComparison.Ordinal));
+        }
+    }
 }

@@ -1,3 +1,4 @@
+using System.Net.Security;
 using KvStore.Client;
 using KvStore.Web;
 using KvStore.Web.Cluster;
@@ -19,6 +20,9 @@ internal sealed class TestWebApp : IAsyncDisposable
 
     public Uri Address => new(_app.Urls.First());
 
+    /// <summary><see cref="Token"/>, unless the settings have replaced it.</summary>
+    public string LoginToken => _app.Services.GetRequiredService<WebOptions>().Token;
+
     public ClusterMonitor Monitor => _app.Services.GetRequiredService<ClusterMonitor>();
 
     public NodeClient NodeClient => _app.Services.GetRequiredService<NodeClient>();
@@ -26,7 +30,9 @@ internal sealed class TestWebApp : IAsyncDisposable
     /// <summary>Starts the application.</summary>
     /// <param name="cluster">The cluster to monitor, or null for two unreachable nodes.</param>
     /// <param name="secret">The cluster secret to send, or null for the correct one.</param>
-    public static async Task<TestWebApp> StartAsync(TestCluster? cluster = null, string? secret = null)
+    /// <param name="settings">Environment variables, which override the test defaults.</param>
+    public static async Task<TestWebApp> StartAsync(
+        TestCluster? cluster = null, string? secret = null, Dictionary<string, string>? settings = null)
     {
         var nodes = cluster is null
             ? UnreachableNodes
@@ -40,6 +46,7 @@ internal sealed class TestWebApp : IAsyncDisposable
             "--ALLOWED_HOSTS=page.example",
             "--ASPIRE_DASHBOARD_URL=http://aspire.example",
             "--Logging:LogLevel:Default=None",
+            .. (settings ?? []).Select(setting => $"--{setting.Key}={setting.Value}"),
         ]);
         var web = new TestWebApp(app);
         web.Monitor.Changed += static () => { }; // A subscriber makes the monitor poll as often as for an open page.
@@ -48,8 +55,11 @@ internal sealed class TestWebApp : IAsyncDisposable
     }
 
     /// <summary>Creates a client that neither follows redirects nor stores cookies.</summary>
-    public HttpClient CreateClient() =>
-        new(new SocketsHttpHandler { AllowAutoRedirect = false, UseCookies = false }) { BaseAddress = Address };
+    public HttpClient CreateClient(SslClientAuthenticationOptions? tls = null) =>
+        new(new SocketsHttpHandler { AllowAutoRedirect = false, UseCookies = false, SslOptions = tls ?? new() })
+        {
+            BaseAddress = Address,
+        };
 
     /// <summary>Waits until the monitor's view of the cluster satisfies a condition, and returns that view.</summary>
     /// <param name="description">Completes "Timed out waiting for …".</param>

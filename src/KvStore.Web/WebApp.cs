@@ -2,6 +2,7 @@ using KvStore.Client;
 using KvStore.Web.Cluster;
 using KvStore.Web.Components;
 using Microsoft.AspNetCore.DataProtection;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
 using OpenTelemetry.Instrumentation.AspNetCore;
 
 namespace KvStore.Web;
@@ -26,7 +27,7 @@ internal static partial class WebApp
         var options = WebOptions.Read(builder.Configuration);
         builder.AddServiceDefaults();
         builder.WebHost.UseStaticWebAssets(); // Needed when running from the build output instead of a published app.
-        builder.WebHost.ConfigureKestrel(kestrel => kestrel.AddServerHeader = false);
+        builder.WebHost.ConfigureKestrel(kestrel => ConfigureServer(kestrel, options.Certificates));
         if (builder.Configuration["urls"] is null && builder.Configuration["http_ports"] is null)
         {
             builder.WebHost.UseUrls($"http://localhost:{DefaultPort}");
@@ -65,6 +66,7 @@ internal static partial class WebApp
         });
 
         var app = builder.Build();
+        options.Certificates?.OnReloadFailed = reason => LogCertificateReloadFailed(app.Logger, reason);
         app.Use(app.Services.GetRequiredService<LoginMiddleware>().InvokeAsync);
         app.MapDefaultEndpoints();
         app.MapStaticAssets();
@@ -79,6 +81,25 @@ internal static partial class WebApp
         }
 
         return app;
+    }
+
+    private static void ConfigureServer(KestrelServerOptions kestrel, Certificates? certificates)
+    {
+        kestrel.AddServerHeader = false;
+        if (certificates?.LocalCertificate is null)
+        {
+            return;
+        }
+
+        kestrel.ConfigureHttpsDefaults(https =>
+        {
+            https.ServerCertificateSelector = (_, _) => certificates.LocalCertificate!.TargetCertificate;
+            https.OnAuthenticate = (_, tls) =>
+            {
+                tls.ServerCertificateSelectionCallback = null;
+                tls.ServerCertificateContext = certificates.LocalCertificate; // This includes the intermediates.
+            };
+        });
     }
 
     private static void AddNodeClient(IServiceCollection services, WebOptions options)
@@ -107,4 +128,7 @@ internal static partial class WebApp
 
     [LoggerMessage(1, LogLevel.Information, "Log in to the cluster page at {Address}/login?t={Token}")]
     private static partial void LogLoginLink(ILogger logger, string address, string token);
+
+    [LoggerMessage(2, LogLevel.Error, "Failed to reload the TLS certificates. {Reason}")]
+    private static partial void LogCertificateReloadFailed(ILogger logger, string reason);
 }

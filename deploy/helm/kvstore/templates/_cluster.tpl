@@ -36,7 +36,11 @@
 {{- define "kvstore.hosts" -}}
 {{- $fullname := include "kvstore.fullname" . -}}
 {{- $hosts := list "localhost" -}}
-{{- range list (include "kvstore.primaryName" .) (printf "%s-read" $fullname) -}}
+{{- $services := list (include "kvstore.primaryName" .) (printf "%s-read" $fullname) -}}
+{{- if .Values.web.enabled -}}
+  {{- $services = append $services (printf "%s-web" $fullname) -}}
+{{- end -}}
+{{- range $services -}}
   {{- $host := printf "%s.%s" . $.Release.Namespace -}}
   {{- $hosts = concat $hosts (list . $host (printf "%s.svc" $host) (printf "%s.svc.%s" $host $.Values.tls.clusterDomain)) -}}
 {{- end -}}

@@ -1,6 +1,7 @@
 {{- if .Values.web.enabled }}
 {{- $name := printf "%s-web" (include "kvstore.fullname" .) }}
-# The cluster page. It logs its login link at startup.
+{{- $scheme := include "kvstore.scheme" . }}
+# The cluster page. It prints its login link at startup.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -22,13 +23,14 @@ spec:
             - {name: http, containerPort: 8010}
           env:
             {{- include "kvstore.env" . | nindent 12 }}
-            - {name: HTTP_PORTS, value: "8010"}
+            - {name: ASPNETCORE_URLS, value: "{{ $scheme }}://*:8010"}
+            - {name: HTTP_PORTS, value: ""}
             {{- include "kvstore.telemetryEnv" (list . $name) | nindent 12 }}
             {{- with .Values.web.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
           readinessProbe:
-            httpGet: {path: /health, port: http}
+            httpGet: {path: /health, port: http, scheme: {{ upper $scheme }}}
           resources: {{- toYaml .Values.web.resources | nindent 12 }}
           volumeMounts: {{- include "kvstore.volumeMounts" . | nindent 12 }}
       volumes: {{- include "kvstore.volumes" . | nindent 8 }}

@@ -1,3 +1,7 @@
+using System.Net;
+using System.Text.RegularExpressions;
+using KvStore.Tests.Telemetry;
+
 namespace KvStore.Tests.Web;
 
 /// <summary>Tests that the cluster page's token can be neither overheard, read in telemetry, nor guessed.</summary>
@@ -16,5 +20,28 @@ public sealed class TokenProtectionTests
         using var login = await client.GetAsync($"/login?t={web.LoginToken}");
 
         Assert.Contains("; secure", login.Headers.GetValues("Set-Cookie").Single(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_generated_token_is_not_exported_at_any_log_level()
+    {
+        await using var collector = await OtlpReceiver.StartAsync();
+        await using var web = await TestWebApp.StartAsync(settings: new()
+        {
+            ["WEB_TOKEN"] = "",
+            ["OTEL_EXPORTER_OTLP_ENDPOINT"] = collector.GrpcEndpoint,
+            ["OTEL_BLRP_SCHEDULE_DELAY"] = "50",
+            ["Logging:OpenTelemetry:LogLevel:Default"] = "Trace",
+        });
+        using var client = web.CreateClient();
+
+        using var login = await client.GetAsync($"/login?t={web.LoginToken}");
+        using var later = await client.GetAsync("/favicon.svg");
+
+        await collector.WaitForAsync(
+            () => collector.Logs.Any(log => Regex.IsMatch(log.Body, "Sending file.*favicon")),
+            TimeSpan.FromSeconds(90));
+        Assert.Equal(HttpStatusCode.Redirect, login.StatusCode);
+        Assert.DoesNotContain(collector.Logs, log => log.Body.Contains(web.LoginToken, StringComparison.Ordinal));
     }
 }

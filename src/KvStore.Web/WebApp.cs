@@ -4,6 +4,7 @@ using KvStore.Web.Components;
 using Microsoft.AspNetCore.DataProtection;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using OpenTelemetry.Instrumentation.AspNetCore;
+using OpenTelemetry.Logs;
 
 namespace KvStore.Web;
 
@@ -12,6 +13,8 @@ internal static partial class WebApp
 {
     /// <summary>The port to listen on if none is configured.</summary>
     public const int DefaultPort = 8010;
+
+    private const string RequestLogCategory = "Microsoft.AspNetCore.Hosting.Diagnostics";
 
     /// <summary>Builds the application from environment variables and command-line arguments.</summary>
     /// <param name="args">Settings that override the environment, such as <c>--NODES=…</c>.</param>
@@ -54,6 +57,11 @@ internal static partial class WebApp
         builder.Logging.AddFilter("Microsoft.AspNetCore.DataProtection", LogLevel.Error);
         builder.Logging.AddFilter("Microsoft.AspNetCore.Antiforgery", LogLevel.None);
 
+        // The log of requests has their URLs, and that of a login has the token. A provider's own level would override
+        // the first filter.
+        builder.Logging.AddFilter(RequestLogCategory, LogLevel.Warning);
+        builder.Logging.AddFilter<OpenTelemetryLoggerProvider>(RequestLogCategory, LogLevel.Warning);
+
         // An open page reconnects immediately, which would delay shutdown for the whole default timeout.
         builder.Services.Configure<HostOptions>(host => host.ShutdownTimeout = TimeSpan.FromSeconds(2));
 
@@ -75,9 +83,7 @@ internal static partial class WebApp
         app.MapRazorComponents<App>().AddInteractiveServerRenderMode().DisableAntiforgery();
         if (!options.IsTokenConfigured)
         {
-            var publicUrl = options.PublicUrl?.GetLeftPart(UriPartial.Authority);
-            app.Lifetime.ApplicationStarted.Register(() =>
-                LogLoginLink(app.Logger, publicUrl ?? app.Urls.First().Replace("[::]", "localhost"), options.Token));
+            app.Lifetime.ApplicationStarted.Register(() => PrintLoginLink(app, options));
         }
 
         return app;
@@ -100,6 +106,14 @@ internal static partial class WebApp
                 tls.ServerCertificateContext = certificates.LocalCertificate; // This includes the intermediates.
             };
         });
+    }
+
+    // A logger would also send the token to the telemetry collector.
+    private static void PrintLoginLink(WebApplication app, WebOptions options)
+    {
+        var address = options.PublicUrl?.GetLeftPart(UriPartial.Authority)
+            ?? app.Urls.First().Replace("[::]", "localhost");
+        Console.WriteLine($"Log in to the cluster page at {address}/login?t={options.Token}");
     }
 
     private static void AddNodeClient(IServiceCollection services, WebOptions options)
@@ -126,9 +140,6 @@ internal static partial class WebApp
             });
     }
 
-    [LoggerMessage(1, LogLevel.Information, "Log in to the cluster page at {Address}/login?t={Token}")]
-    private static partial void LogLoginLink(ILogger logger, string address, string token);
-
-    [LoggerMessage(2, LogLevel.Error, "Failed to reload the TLS certificates. {Reason}")]
+    [LoggerMessage(1, LogLevel.Error, "Failed to reload the TLS certificates. {Reason}")]
     private static partial void LogCertificateReloadFailed(ILogger logger, string reason);
 }

@@ -46,7 +46,7 @@ public sealed partial class DependencyTests
         ["src/KvStore.Storage"] = "Types Transactions . Snapshots State Cache Log Rows Trees Engine/RocksDb Engine",
         ["src/KvStore.Scripting"] = ". Libraries Compiler Runtime",
         ["src/KvStore.Backup"] = ". Targets",
-        ["src/KvStore.Client"] = "Cluster . Api Configuration",
+        ["src/KvStore.Client"] = "Cluster . Api Configuration Security",
         ["src/KvStore.Transport"] = "Listeners Tunnels Relay Http Sockets Memory",
         ["src/KvStore.Proxy"] = ". Http Redis Leaders Telemetry Configuration",
         ["src/KvStore.Hosting"] = ". Operations Resources",

@@ -36,7 +36,7 @@ public sealed class ReadyAnnouncerTests
     [Fact]
     public async Task WEB_TOKEN_keeps_both_tokens_out_of_the_log()
     {
-        var log = await AnnounceAsync(ReadOptions("page-token"), pollsWithoutLeader: 2);
+        var log = await AnnounceAsync(ReadOptions("a-long-page-token"), pollsWithoutLeader: 2);
 
         Assert.Contains(SlowStart, log, StringComparison.Ordinal);
         Assert.Contains(Ready, log, StringComparison.Ordinal);

@@ -16,10 +16,12 @@ public sealed class TokenProtectionTests
         settings["urls"] = $"https://127.0.0.1:{FreePort.Next()}";
         await using var web = await TestWebApp.StartAsync(settings: settings);
         using var client = web.CreateClient(root.CreateClientOptions("127.0.0.1"));
+        client.DefaultRequestVersion = HttpVersion.Version20;
 
         using var login = await client.GetAsync($"/login?t={web.LoginToken}");
 
         Assert.Contains("; secure", login.Headers.GetValues("Set-Cookie").Single(), StringComparison.Ordinal);
+        Assert.Equal(HttpVersion.Version11, login.Version); // HTTP/2 would allow many guesses at a time.
     }
 
     [Fact]
@@ -43,5 +45,28 @@ public sealed class TokenProtectionTests
             TimeSpan.FromSeconds(90));
         Assert.Equal(HttpStatusCode.Redirect, login.StatusCode);
         Assert.DoesNotContain(collector.Logs, log => log.Body.Contains(web.LoginToken, StringComparison.Ordinal));
+    }
+
+    [Theory]
+    [InlineData("/login?t=guess", null)]
+    [InlineData("/", "kvstore-web=guess")] // Anyone can compute the cookie of a guessed token.
+    public async Task Wrong_guesses_delay_the_logins_from_their_real_address(string path, string? cookie)
+    {
+        await using var web = await TestWebApp.StartAsync(settings: new() { ["ForwardedHeaders_Enabled"] = "true" });
+        using var client = web.CreateClient();
+        var guessCount = 0;
+
+        await Eventually.IsTrueAsync("a login to be delayed", async () =>
+        {
+            using var request = new HttpRequestMessage(HttpMethod.Get, path);
+            request.Headers.TryAddWithoutValidation("Cookie", cookie);
+            request.Headers.Add("X-Forwarded-For", $"{new IPAddress(++guessCount)}");
+            using var response = await client.SendAsync(request);
+            Assert.Equal(HttpStatusCode.Unauthorized, response.StatusCode);
+            return Regex.IsMatch(await client.GetStringAsync("/metrics"), @"delayed_logins_total(\{.*\})? [1-9]");
+        });
+
+        using var login = await client.GetAsync($"/login?t={web.LoginToken}");
+        Assert.Equal(HttpStatusCode.Redirect, login.StatusCode);
     }
 }

@@ -29,7 +29,6 @@ public sealed class WebOptionsTests
     [InlineData("JOIN", "leader")]
     [InlineData("NODES", "leader=http://leader,http://follower1")]
     [InlineData("NODES", "a=http://leader,a=http://follower1")]
-    [InlineData("WEB_TOKEN", "short")]
     [InlineData("ASPIRE_DASHBOARD_URL", "here")]
     public void An_invalid_setting_is_reported_with_its_value_and_the_valid_values(string name, string value)
     {
@@ -37,6 +36,17 @@ public sealed class WebOptionsTests
 
         var failure = Assert.Single(error.Errors);
         Assert.StartsWith($"{name} is '{value}', but must be ", failure, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("short")]
+    [InlineData("fifteen-letters")]
+    public void A_short_token_is_refused_without_being_repeated(string token)
+    {
+        var error = Assert.Throws<SettingsException>(() => Read(new(MinimalSettings) { ["WEB_TOKEN"] = token }));
+
+        var failure = Assert.Single(error.Errors);
+        Assert.StartsWith("WEB_TOKEN is '***', but must be at least 16 characters", failure, StringComparison.Ordinal);
     }
 
     private static WebOptions Read(Dictionary<string, string?> settings) =>

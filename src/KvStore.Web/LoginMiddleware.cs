@@ -1,5 +1,8 @@
+using System.Net;
 using System.Security.Cryptography;
+using KvStore.Client;
 using KvStore.Web.Components;
+using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http.HttpResults;
 
 namespace KvStore.Web;
@@ -7,9 +10,9 @@ namespace KvStore.Web;
 /// <summary>Authenticates browsers. The login link exchanges the token for a cookie that later requests send.</summary>
 /// <remarks>
 /// The cookie is an HMAC keyed with the token. It does not reveal the token, and it stays valid across restarts as long
-/// as the token is unchanged.
+/// as the token is unchanged. Anyone can compute it for a guessed token, so a wrong cookie is a failed login too.
 /// </remarks>
-internal sealed class LoginMiddleware(WebOptions options)
+internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle)
 {
     private const string CookieName = "kvstore-web";
 
@@ -25,7 +28,7 @@ internal sealed class LoginMiddleware(WebOptions options)
     /// Passes on an authenticated request, and responds to any other with the login page. Probes, style sheets and
     /// icons need no authentication.
     /// </summary>
-    public Task InvokeAsync(HttpContext context, RequestDelegate next)
+    public async Task InvokeAsync(HttpContext context, RequestDelegate next)
     {
         var request = context.Request;
         var headers = context.Response.Headers;
@@ -39,31 +42,34 @@ internal sealed class LoginMiddleware(WebOptions options)
         if (!HttpMethods.IsPost(request.Method) && !options.AllowedHosts.AllowsOrigin(name => request.Headers[name]))
         {
             context.Response.StatusCode = StatusCodes.Status403Forbidden;
-            return context.Response.WriteAsync(
+            await context.Response.WriteAsync(
                 "The request comes from another origin. If a reverse proxy serves this page under another name, add "
                 + "that name to ALLOWED_HOSTS.",
                 context.RequestAborted);
+            return;
         }
 
         var token = request.Query["t"].ToString();
         if (request.Path == "/login")
         {
-            if (FixedTimeEquals(token, options.Token))
+            if (await AuthenticateAsync(context, token, options.Token))
             {
                 SignIn(context);
-                return Task.CompletedTask;
+                return;
             }
         }
-        else if (AllowsAnonymous(request.Path) || FixedTimeEquals(request.Cookies[CookieName] ?? "", _cookieValue))
+        else if (AllowsAnonymous(request.Path)
+            || await AuthenticateAsync(context, request.Cookies[CookieName], _cookieValue))
         {
-            return next(context);
+            await next(context);
+            return;
         }
 
         var loginPage = new RazorComponentResult<LoginPage>(new { IsTokenInvalid = token.Length > 0 })
         {
             StatusCode = StatusCodes.Status401Unauthorized,
         };
-        return loginPage.ExecuteAsync(context);
+        await loginPage.ExecuteAsync(context);
     }
 
     private static bool AllowsAnonymous(PathString path) =>
@@ -74,6 +80,31 @@ internal sealed class LoginMiddleware(WebOptions options)
         CryptographicOperations.FixedTimeEquals(Hash(left), Hash(right));
 
     private static byte[] Hash(string text) => SHA256.HashData(Encoding.UTF8.GetBytes(text));
+
+    private async ValueTask<bool> AuthenticateAsync(HttpContext context, string? presented, string expected)
+    {
+        if (string.IsNullOrEmpty(presented))
+        {
+            return false;
+        }
+
+        // The address in context.Connection can come from X-Forwarded-For, which the client chooses.
+        var client = context.Features.Get<IConnectionSocketFeature>()?.Socket.RemoteEndPoint as IPEndPoint;
+        var slot = LoginThrottle.GetSlot(client?.Address);
+        if (throttle.GetDelay(slot) is var delay && delay > TimeSpan.Zero)
+        {
+            throttle.CountDelay();
+            await Task.Delay(delay, context.RequestAborted);
+        }
+
+        var isCorrect = FixedTimeEquals(presented, expected);
+        if (!isCorrect)
+        {
+            throttle.RecordFailure(slot);
+        }
+
+        return isCorrect;
+    }
 
     private void SignIn(HttpContext context)
     {

@@ -1,3 +1,4 @@
+using System.Diagnostics.Metrics;
 using KvStore.Client;
 using KvStore.Web.Cluster;
 using KvStore.Web.Components;
@@ -38,6 +39,7 @@ internal static partial class WebApp
 
         builder.Services.AddSingleton(options);
         builder.Services.AddSingleton(new ClusterDiscovery(options.Seeds));
+        builder.Services.AddSingleton(new LoginThrottle(TimeProvider.System));
         builder.Services.AddSingleton<LoginMiddleware>();
         builder.Services.AddSingleton<ClusterMonitor>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<ClusterMonitor>());
@@ -75,6 +77,8 @@ internal static partial class WebApp
 
         var app = builder.Build();
         options.Certificates?.OnReloadFailed = reason => LogCertificateReloadFailed(app.Logger, reason);
+        app.Services.GetRequiredService<LoginThrottle>()
+            .Observe(app.Services.GetRequiredService<IMeterFactory>().Create(LoginThrottle.MeterName));
         app.Use(app.Services.GetRequiredService<LoginMiddleware>().InvokeAsync);
         app.MapDefaultEndpoints();
         app.MapStaticAssets();
@@ -92,6 +96,9 @@ internal static partial class WebApp
     private static void ConfigureServer(KestrelServerOptions kestrel, Certificates? certificates)
     {
         kestrel.AddServerHeader = false;
+
+        // With HTTP/2, one connection could guess a hundred tokens during one delay.
+        kestrel.ConfigureEndpointDefaults(static endpoint => endpoint.Protocols = HttpProtocols.Http1);
         if (certificates?.LocalCertificate is null)
         {
             return;

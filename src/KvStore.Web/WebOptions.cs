@@ -7,9 +7,9 @@ namespace KvStore.Web;
 /// <summary>The cluster page's settings, read and validated once at startup.</summary>
 /// <param name="Seeds"><c>NODES</c> and <c>JOIN</c>: where the page starts to look for the cluster's members.</param>
 /// <param name="Credentials">The credentials for admin requests, or null if the cluster has none.</param>
-/// <param name="Certificates">The TLS certificates for connecting to nodes, or null if none are configured.</param>
+/// <param name="Certificates">The TLS certificates for nodes and browsers, or null if none are configured.</param>
 /// <param name="Token">The token with which a browser logs in.</param>
-/// <param name="IsTokenConfigured">False if the token was generated, in which case the login link is logged.</param>
+/// <param name="IsTokenConfigured">False if the token was generated, in which case the login link is printed.</param>
 /// <param name="AspireDashboard">The browser-facing URL of the Aspire dashboard, or null to omit links to it.</param>
 /// <param name="AllowedHosts">The origins besides its own from which the page accepts requests.</param>
 internal sealed record WebOptions(
@@ -21,7 +21,7 @@ internal sealed record WebOptions(
     Uri? AspireDashboard,
     AllowedHosts AllowedHosts)
 {
-    private const int MinTokenLength = 8;
+    private const int MinTokenLength = 16;
     private const int GeneratedTokenLength = 32;
 
     /// <summary><c>PUBLIC_URL</c>: where a browser reaches the page; null for its listening address.</summary>
@@ -51,7 +51,10 @@ internal sealed record WebOptions(
         var token = settings.GetString("WEB_TOKEN");
         if (token is { Length: < MinTokenLength })
         {
-            settings.AddError("WEB_TOKEN", $"at least {MinTokenLength} characters long");
+            settings.AddError(
+                "WEB_TOKEN",
+                $"at least {MinTokenLength} characters long. Use `openssl rand -hex 32`, or leave it unset",
+                isSecret: true);
         }
 
         var options = new WebOptions(

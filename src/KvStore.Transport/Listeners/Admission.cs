@@ -1,4 +1,5 @@
 using System.Diagnostics.Metrics;
+using KvStore.Client;
 using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Transport;
@@ -64,19 +65,18 @@ public sealed class Admission
         Time = time;
         Throttle = new LoginThrottle(time);
         MaxClients = Math.Min(Math.Min(MaxClientsCeiling, budget.MaxConnections), _maxFiles);
-        var meter = meters?.Create("KvStore.Admission");
-        meter?.CreateObservableGauge(
+        if (meters?.Create(LoginThrottle.MeterName) is not { } meter)
+        {
+            return;
+        }
+
+        Throttle.Observe(meter);
+        meter.CreateObservableGauge(
             "kvstore.admission.clients", () => ClientCount, description: "Connections that have authenticated.");
-        meter?.CreateObservableCounter(
+        meter.CreateObservableCounter(
             "kvstore.admission.dropped_connections",
             () => DropCount,
             description: "Connections that were closed before they authenticated.");
-        meter?.CreateObservableCounter(
-            "kvstore.admission.failed_logins", () => Throttle.FailureCount, description: "Wrong credentials.");
-        meter?.CreateObservableCounter(
-            "kvstore.admission.delayed_logins",
-            () => Throttle.DelayCount,
-            description: "Logins that had to wait after failures from their address.");
     }
 
     /// <summary>The maximum number of authenticated connections, apart from the operator's reserve.</summary>

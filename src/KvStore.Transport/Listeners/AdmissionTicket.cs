@@ -1,6 +1,7 @@
 using System.Net;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
+using KvStore.Client;
 using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Transport;

@@ -1,7 +1,8 @@
+using System.Diagnostics.Metrics;
 using System.Net;
 using System.Net.Sockets;
 
-namespace KvStore.Transport;
+namespace KvStore.Client;
 
 /// <summary>Decides how long a login waits, from the recent failures of its address. Thread-safe.</summary>
 /// <remarks>
@@ -9,14 +10,12 @@ namespace KvStore.Transport;
 /// delay for a refusal, and reconnect. It has a maximum, so that an attacker cannot lock out the clients that share
 /// its address. A success forgives nothing, because an attacker may have one valid password.
 /// </remarks>
-internal sealed class LoginThrottle(TimeProvider time)
+public sealed class LoginThrottle(TimeProvider time)
 {
-    public const int FreeFailures = 5;
+    /// <summary>The name of the meter that has the metrics of logins.</summary>
+    public const string MeterName = "KvStore.Admission";
 
-    public static readonly TimeSpan DelayPerFailure = TimeSpan.FromMilliseconds(100);
-
-    /// <summary>The time after which one failure is forgiven.</summary>
-    public static readonly TimeSpan ForgiveInterval = TimeSpan.FromSeconds(5);
+    private const int FreeFailures = 5;
 
     // This limits the delay to 1 s, which is below the default timeouts of Redis clients.
     private const int MaxFailures = FreeFailures + 9;
@@ -26,17 +25,24 @@ internal sealed class LoginThrottle(TimeProvider time)
 
     private const int Ipv6PrefixBytes = 8; // One host can have a whole /64.
 
+    private static readonly TimeSpan DelayPerFailure = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan ForgiveInterval = TimeSpan.FromSeconds(5); // For one failure.
+
     private readonly long _startedAt = time.GetTimestamp();
     private readonly long[] _forgivenAtTicks = new long[SlotCount];
     private readonly Lock _gate = new();
     private long _delayCount;
 
+    /// <summary>The number of calls of <see cref="RecordFailure"/>.</summary>
     public long FailureCount { get; private set; }
 
+    /// <summary>The number of calls of <see cref="CountDelay"/>.</summary>
     public long DelayCount => Volatile.Read(ref _delayCount);
 
+    /// <summary>The time since this instance was created.</summary>
     public TimeSpan Now => time.GetElapsedTime(_startedAt);
 
+    /// <summary>Returns the slot in which the failures of an address are counted.</summary>
     public static int GetSlot(IPAddress? address)
     {
         address = address is { IsIPv4MappedToIPv6: true } ? address.MapToIPv4() : address;
@@ -47,6 +53,18 @@ internal sealed class LoginThrottle(TimeProvider time)
         return hash.ToHashCode() & (SlotCount - 1);
     }
 
+    /// <summary>Reports the numbers of failed and delayed logins as metrics.</summary>
+    public void Observe(Meter meter)
+    {
+        meter.CreateObservableCounter(
+            "kvstore.admission.failed_logins", () => FailureCount, description: "Wrong credentials.");
+        meter.CreateObservableCounter(
+            "kvstore.admission.delayed_logins",
+            () => DelayCount,
+            description: "Logins that had to wait after failures from their address.");
+    }
+
+    /// <summary>Returns how long a login from a slot must wait before its credentials are checked.</summary>
     public TimeSpan GetDelay(int slot)
     {
         var remainingTicks = Volatile.Read(ref _forgivenAtTicks[slot]) - Now.Ticks;
@@ -54,6 +72,7 @@ internal sealed class LoginThrottle(TimeProvider time)
         return failures < FreeFailures ? TimeSpan.Zero : (failures - FreeFailures + 1) * DelayPerFailure;
     }
 
+    /// <summary>Records wrong credentials, which delays the next logins from a slot.</summary>
     public void RecordFailure(int slot)
     {
         lock (_gate)
@@ -65,5 +84,6 @@ internal sealed class LoginThrottle(TimeProvider time)
         }
     }
 
+    /// <summary>Records that a login has had to wait.</summary>
     public void CountDelay() => Interlocked.Increment(ref _delayCount);
 }

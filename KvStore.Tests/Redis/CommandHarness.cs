@@ -132,7 +132,7 @@ internal sealed class CommandHarness : IDisposable
         {
             try
             {
-                lastError = MultiTransaction.TryEnqueue(multi, CreateRequest(arguments), UnrestrictedCaller.Instance)
+                lastError = MultiTransaction.CheckAndQueue(multi, CreateRequest(arguments), UnrestrictedCaller.Instance)
                     ?? lastError;
             }
             catch (CommandException e)

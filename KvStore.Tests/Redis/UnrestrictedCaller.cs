@@ -39,7 +39,7 @@ internal sealed class UnrestrictedCaller : IRedisCaller
         return command;
     }
 
-    public string? TryAuthorize(Command command, Arguments request, string context, Transaction? txn) => null;
+    public string? CheckPermission(Command command, Arguments request, string context, Transaction? txn) => null;
 
     public bool IsPermitted(Command command, Arguments request, Transaction txn) => true;
 

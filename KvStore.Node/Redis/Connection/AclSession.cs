@@ -56,7 +56,7 @@ internal sealed class AclSession(RedisConnection connection)
     /// <param name="commandName">The command that carries the credentials, for the ACL log.</param>
     /// <returns>Null on success; the error if the credentials are wrong or cannot be checked yet.</returns>
     /// <exception cref="CommandException">There are too many clients.</exception>
-    public string? TryAuthenticate(string userName, ReadOnlySpan<byte> password, string commandName)
+    public string? CheckAndLogIn(string userName, ReadOnlySpan<byte> password, string commandName)
     {
         // These are read first, because the node can catch up at any moment.
         var isInSync = _catchUp.IsInSync;
@@ -208,8 +208,8 @@ internal sealed class AclSession(RedisConnection connection)
             || subscriber.AllSubscriptionsSatisfy(current.CanSubscribe);
     }
 
-    /// <inheritdoc cref="IRedisCaller.TryAuthorize"/>
-    public string? TryAuthorize(Command command, Arguments request, string context, Transaction? txn = null)
+    /// <inheritdoc cref="IRedisCaller.CheckPermission"/>
+    public string? CheckPermission(Command command, Arguments request, string context, Transaction? txn = null)
     {
         if (_isUnrestricted)
         {

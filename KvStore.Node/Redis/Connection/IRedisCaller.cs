@@ -38,13 +38,13 @@ internal interface IRedisCaller : ICommandCaller, IScriptCaller
     /// <param name="context">One of the <see cref="AclContext"/> constants.</param>
     /// <param name="txn">The transaction of the handler that asks, if one does. A denial is its side effect.</param>
     /// <returns>Null if it may; the error if the client is not authenticated, or lacks a permission.</returns>
-    string? TryAuthorize(Command command, Arguments request, string context, Transaction? txn = null);
+    string? CheckPermission(Command command, Arguments request, string context, Transaction? txn = null);
 
-    /// <summary>Throws the error of <see cref="TryAuthorize"/>, if there is one.</summary>
+    /// <summary>Throws the error of <see cref="CheckPermission"/>, if there is one.</summary>
     /// <exception cref="CommandException">The client is not authenticated, or lacks a permission.</exception>
     void Authorize(Command command, Arguments request, string context, Transaction? txn = null)
     {
-        if (TryAuthorize(command, request, context, txn) is { } error)
+        if (CheckPermission(command, request, context, txn) is { } error)
         {
             throw new CommandException(error);
         }

@@ -201,8 +201,8 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
 
     bool IRedisCaller.CanFlush => Server.Options.AllowFlush;
 
-    string? IRedisCaller.TryAuthorize(Command command, Arguments request, string context, Transaction? txn) =>
-        Session.TryAuthorize(command, request, context, txn);
+    string? IRedisCaller.CheckPermission(Command command, Arguments request, string context, Transaction? txn) =>
+        Session.CheckPermission(command, request, context, txn);
 
     bool IRedisCaller.IsPermitted(Command command, Arguments request, Transaction txn) =>
         Session.User is { } user && user.Check(command, request, txn) is null;

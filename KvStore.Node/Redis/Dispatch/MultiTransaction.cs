@@ -81,7 +81,7 @@ internal sealed class MultiTransaction(MultiState multi)
     /// <summary>Validates a request, and queues it.</summary>
     /// <returns>Null on success; otherwise the error, after which <c>EXEC</c> must abort.</returns>
     /// <exception cref="CommandException">An argument is too long, with the same consequence.</exception>
-    public static string? TryEnqueue(MultiState multi, Arguments request, IRedisCaller caller)
+    public static string? CheckAndQueue(MultiState multi, Arguments request, IRedisCaller caller)
     {
         multi.OnReceived(request);
         if (!ExecutableCommand.TryResolve(caller.Commands, request, out var command, out var error))
@@ -90,7 +90,7 @@ internal sealed class MultiTransaction(MultiState multi)
         }
 
         command.ValidateSubcommand(request);
-        if (caller.TryAuthorize(command, request, AclContext.Multi) is { } denial)
+        if (caller.CheckPermission(command, request, AclContext.Multi) is { } denial)
         {
             return denial;
         }

@@ -169,7 +169,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 }
                 catch (CommandException e)
                 {
-                    await RejectAsync(request, e.Message);
+                    Reject(request, e.Message);
                 }
                 catch (CorruptionException)
                 {
@@ -336,13 +336,15 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         connection.IsClosing |= isOverLimit;
         if (!connection.HasSession && connection.TryStartSession() is { } unavailable)
         {
-            return RejectAsync(request, unavailable);
+            Reject(request, unavailable);
+            return ValueTask.CompletedTask;
         }
 
         if (isOverLimit)
         {
             const string TooMany = "NOAUTH Too many requests without a login. Connect again, and send AUTH first.";
-            return RejectAsync(request, connection.Session.DescribeMissingLogin(TooMany));
+            Reject(request, connection.Session.DescribeMissingLogin(TooMany));
+            return ValueTask.CompletedTask;
         }
 
         connection.Session.BeginRequest();
@@ -356,9 +358,10 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             var found = _server.Commands.Find(request[0].Span);
             if (found is null || !found.Has(CommandFlags.NeverQueued))
             {
-                if (MultiTransaction.TryEnqueue(multi, request, connection) is { } refusal)
+                if (MultiTransaction.CheckAndQueue(multi, request, connection) is { } refusal)
                 {
-                    return RejectAsync(request, refusal);
+                    Reject(request, refusal);
+                    return ValueTask.CompletedTask;
                 }
 
                 _replies.Add(Reply.Status("QUEUED"));
@@ -373,12 +376,14 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
         if (!ExecutableCommand.TryResolve(_server.Commands, request, out var command, out var error))
         {
-            return RejectAsync(request, error);
+            Reject(request, error);
+            return ValueTask.CompletedTask;
         }
 
-        if (connection.Session.TryAuthorize(command, request, AclContext.TopLevel) is { } denial)
+        if (connection.Session.CheckPermission(command, request, AclContext.TopLevel) is { } denial)
         {
-            return RejectAsync(request, denial);
+            Reject(request, denial);
+            return ValueTask.CompletedTask;
         }
 
         if (!connection.Ticket.IsAdmitted && !command.Has(CommandFlags.NoAuth))
@@ -389,10 +394,11 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         command.ValidateArguments(request);
         if (connection.IsInSubscribedMode && !command.Has(CommandFlags.AllowedWhileSubscribed))
         {
-            return RejectAsync(
+            Reject(
                 request,
                 $"ERR Can't execute '{command.Name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET "
                 + "are allowed in this context");
+            return ValueTask.CompletedTask;
         }
 
         _calls.Current = command;
@@ -400,12 +406,11 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     }
 
     // An exception costs as much as many short requests, so the errors that any client can get are not thrown.
-    private ValueTask RejectAsync(Arguments request, string error)
+    private void Reject(Arguments request, string error)
     {
         _calls.RecordIfRejected(request);
         var reply = Reply.Error(error);
         _replies.Add(_calls.Current is null ? MultiTransaction.OnRejected(connection, request, reply) : reply);
-        return ValueTask.CompletedTask;
     }
 
     private void FinishRequest(Arguments request)

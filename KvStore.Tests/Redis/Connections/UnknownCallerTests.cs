@@ -37,7 +37,7 @@ public sealed class UnknownCallerTests : IDisposable
     public void EXEC_without_a_caller_executes_no_command()
     {
         var multi = new MultiState();
-        Assert.Null(MultiTransaction.TryEnqueue(multi, Parse("SET secret 1"), UnrestrictedCaller.Instance));
+        Assert.Null(MultiTransaction.CheckAndQueue(multi, Parse("SET secret 1"), UnrestrictedCaller.Instance));
         var txn = BeginTransaction(caller: null);
 
         var reply = Assert.Single(new MultiTransaction(multi).Execute(txn).Items!);

@@ -64,7 +64,7 @@ internal static class ConnectionCommands
             return Reply.Error("NOPROTO unsupported protocol version");
         }
 
-        if (TryApplyHelloOptions(connection, request) is { } error)
+        if (CheckAndApplyHelloOptions(connection, request) is { } error)
         {
             return Reply.Error(error);
         }
@@ -82,7 +82,7 @@ internal static class ConnectionCommands
     }
 
     // Returns null on success. After an error, no option has taken effect.
-    private static string? TryApplyHelloOptions(RedisConnection connection, Arguments request)
+    private static string? CheckAndApplyHelloOptions(RedisConnection connection, Arguments request)
     {
         int? userIndex = null;
         var name = connection.Name;
@@ -112,7 +112,7 @@ internal static class ConnectionCommands
 
         var session = connection.Session;
         if (userIndex is { } user
-            && session.TryAuthenticate(request.GetString(user), request[user + 1].Span, "hello") is { } refusal)
+            && session.CheckAndLogIn(request.GetString(user), request[user + 1].Span, "hello") is { } refusal)
         {
             return refusal;
         }
@@ -147,7 +147,7 @@ internal static class ConnectionCommands
 
         await WaitForLoginAsync(connection);
         var userName = hasUserName ? request.GetString(1) : User.DefaultName;
-        var error = connection.Session.TryAuthenticate(userName, request[request.Count - 1].Span, "auth");
+        var error = connection.Session.CheckAndLogIn(userName, request[request.Count - 1].Span, "auth");
         return error is null ? Reply.Ok : Reply.Error(error);
     }
 

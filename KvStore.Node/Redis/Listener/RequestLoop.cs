@@ -16,8 +16,10 @@ namespace KvStore.Node.Redis;
 internal sealed class RequestLoop(RedisConnection connection, ConnectionContext transport, RelayHandover handover)
 {
     // Without these limits, an unauthenticated client could keep a thread busy and pile up replies that it never reads.
-    private const int MaxUnauthenticatedBytes = 64 << 10;
+    private const int MaxUnauthenticatedBytes = Admission.MaxRedisBytesBeforeLogin;
     private const int MaxUnauthenticatedRequests = 256;
+    private const string TooManyRequests =
+        "NOAUTH Too many requests without a login. Connect again, and send AUTH first.";
 
     // A turn ends at either limit. Lower ones shorten the wait of the thread's other clients, but cost a long pipeline
     // more system calls. The count also covers rejected requests, which are not timed.
@@ -162,6 +164,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     await Task.Yield();
                 }
 
+                _unauthenticated.Bytes += _requestEnd - requestStart;
                 connection.Relay?.BeginRequest(_requestEnd - requestStart);
                 try
                 {
@@ -202,6 +205,11 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 _calls.Current = null;
                 _replies.Add(connection.CloseAfter(Reply.Error($"ERR Protocol error: {error}")));
             }
+            else if (HasSentTooMuchBeforeLogin(_consumedBytes + received.Buffer.Length))
+            {
+                _calls.Current = null;
+                _replies.Add(connection.CloseAfter(Reply.Error(TooManyRequests)));
+            }
 
             _calls.ReportBatch();
             _server.Statistics.Add(Counter.BytesIn, received.Buffer.Length - unread.Length);
@@ -235,6 +243,12 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
         connection.AdmitIfPossible();
     }
+
+    // The request reader skips empty lines and arrays, so input can arrive without ever becoming a request.
+    private bool HasSentTooMuchBeforeLogin(long receivedBytes) =>
+        connection.IsUnauthenticated
+        && AcceptsRequests
+        && _unauthenticated.Bytes + receivedBytes - _requestEnd > MaxUnauthenticatedBytes;
 
     private bool TryReadRequest(ref ReadOnlySequence<byte> unread, out Arguments request)
     {
@@ -342,8 +356,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
         if (isOverLimit)
         {
-            const string TooMany = "NOAUTH Too many requests without a login. Connect again, and send AUTH first.";
-            Reject(request, connection.Session.DescribeMissingLogin(TooMany));
+            Reject(request, connection.Session.DescribeMissingLogin(TooManyRequests));
             return ValueTask.CompletedTask;
         }
 
@@ -439,6 +452,5 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
         // A client may keep asking a node that is not ready for its login.
         _unauthenticated.Requests += connection.HasSession && !_server.Node.CatchUp.IsCatchingUp ? 1 : 0;
-        _unauthenticated.Bytes += request.ByteCount;
     }
 }

@@ -34,18 +34,42 @@ public sealed class RequestFloodTests
         Assert.Equal("+PONG", lateReplies[^1]);
     }
 
-    [Fact]
-    public async Task A_client_is_disconnected_after_too_many_bytes_without_a_login()
+    [Theory]
+    [InlineData("node")]
+    [InlineData("proxy")]
+    public async Task A_client_is_disconnected_after_too_many_bytes_without_a_login(string kind)
     {
-        await using var test = await StartAsync("node");
+        await using var test = await StartAsync(kind);
         var client = await test.ConnectAsync();
-        for (var i = 0; i < 5; i++)
+        var request = $"ECHO {new string('a', 16_000)}";
+        for (var i = 0; i < 4; i++)
         {
-            Assert.Matches("^-NOAUTH Authentication", await client.ExecuteAsync($"ECHO {new string('a', 16_000)}"));
+            Assert.Matches("^-NOAUTH Authentication", await client.ExecuteAsync(request));
         }
 
-        Assert.Equal(TooManyRequests, await client.ExecuteAsync("PING"));
+        Assert.Equal(TooManyRequests, await client.ExecuteAsync($"ECHO {new string('a', 1_500)}"));
         await WaitUntilClosedAsync(client);
+    }
+
+    [Theory]
+    [InlineData("node", "\n")]
+    [InlineData("node", "*0\r\n")]
+    [InlineData("proxy", "\n")]
+    public async Task Empty_requests_count_toward_the_bytes_without_a_login(string kind, string empty)
+    {
+        await using var test = await StartAsync(kind);
+        var client = await test.ConnectAsync();
+        const int FirstBytes = 60 << 10;
+        var remainingBytes = Admission.MaxRedisBytesBeforeLogin - FirstBytes - RedisClient.Encode("PING").Length;
+
+        await client.SendAsync(Repeat(FirstBytes / empty.Length));
+        Assert.Equal("-NOAUTH Authentication required.", await client.ExecuteAsync("PING"));
+        await client.SendAsync(Repeat((remainingBytes / empty.Length) + 1));
+
+        Assert.Equal(TooManyRequests, await client.ReadReplyAsync());
+        await WaitUntilClosedAsync(client);
+
+        byte[] Repeat(int count) => Encoding.ASCII.GetBytes(string.Concat(Enumerable.Repeat(empty, count)));
     }
 
     [Fact]

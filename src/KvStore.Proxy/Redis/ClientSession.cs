@@ -14,9 +14,6 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         "UNKNOWN The leader was lost repeatedly with this request in flight, so it is not sent again. "
         + "It may or may not have taken effect.";
 
-    // A client can pipeline any amount behind its login, so the rest waits unread instead of being refused.
-    private const int MaxUnauthenticatedBytes = 32 << 10;
-
     private static readonly TimeSpan SendTimeout = TimeSpan.FromMinutes(1);
 
     // How long a retired leader may stay silent. One that is reachable finishes its commands and says so sooner.
@@ -234,7 +231,9 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                     return;
                 }
 
-                if (_unauthenticatedBytes > MaxUnauthenticatedBytes && _loginWait is { Task.IsCompleted: false })
+                // A client can pipeline any amount behind its login, so the rest waits unread instead of being refused.
+                if (_unauthenticatedBytes > Admission.MaxRedisBytesBeforeLogin
+                    && _loginWait is { Task.IsCompleted: false })
                 {
                     await _loginWait.Task;
                     continue;

@@ -14,6 +14,12 @@ namespace KvStore.Transport;
 /// </remarks>
 public sealed class Admission
 {
+    /// <summary>
+    /// How much input a node accepts from a Redis client before its login. A proxy forwards more than this before it
+    /// waits for the login, so that the node either reports one or closes the connection.
+    /// </summary>
+    public const int MaxRedisBytesBeforeLogin = 64 << 10;
+
     /// <summary>The setting for the time in which a connection must authenticate.</summary>
     public const string TimeoutSetting = "LOGIN_TIMEOUT_MS";
 

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Net;
 using System.Runtime.ExceptionServices;
 using KvStore.Resp;
 using KvStore.Transport;
@@ -70,6 +71,24 @@ public sealed class RequestFloodTests
         await WaitUntilClosedAsync(client);
 
         byte[] Repeat(int count) => Encoding.ASCII.GetBytes(string.Concat(Enumerable.Repeat(empty, count)));
+    }
+
+    [Theory]
+    [InlineData("node")]
+    [InlineData("proxy")]
+    public async Task An_HTTP_connection_is_closed_after_too_many_rejections_without_a_login(string kind)
+    {
+        await using var test = await StartAsync(kind);
+        using var client = new HttpClient { BaseAddress = test.Server.Address };
+
+        for (var count = 1; count <= MaxRequestsBeforeLogin; count++)
+        {
+            using var probe = await client.GetAsync("/alive");
+            using var rejection = await client.GetAsync("/keys/a");
+
+            Assert.Equal(HttpStatusCode.Unauthorized, rejection.StatusCode);
+            Assert.Equal(count == MaxRequestsBeforeLogin, rejection.Headers.ConnectionClose == true);
+        }
     }
 
     [Fact]

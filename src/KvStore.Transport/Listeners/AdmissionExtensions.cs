@@ -7,6 +7,8 @@ namespace KvStore.Transport;
 /// <summary>Puts a server's connections and HTTP requests under its <see cref="Admission"/>.</summary>
 public static class AdmissionExtensions
 {
+    private const int MaxRejectedRequests = 256;
+
     // What is left of the last response is at most the transport's buffer.
     private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(30);
 
@@ -124,6 +126,7 @@ public static class AdmissionExtensions
         {
             ticket.Renew();
             ticket.SuspendDeadline();
+            context.Response.OnStarting(CloseAfterTooManyRejections, context);
         }
 
         try
@@ -170,5 +173,20 @@ public static class AdmissionExtensions
 
         await ticket.WaitForLoginAsync(credentials);
         return true;
+    }
+
+    // A server error does not count, because that is what a probe gets from a node that is not ready.
+    private static Task CloseAfterTooManyRejections(object state)
+    {
+        var context = (HttpContext)state;
+        var ticket = context.GetTicket();
+        var isRejected = context.Response.StatusCode
+            is >= StatusCodes.Status400BadRequest and < StatusCodes.Status500InternalServerError;
+        if (isRejected && !ticket.IsAdmitted && ++ticket.RejectedRequestCount >= MaxRejectedRequests)
+        {
+            context.Response.Headers.Connection = "close";
+        }
+
+        return Task.CompletedTask;
     }
 }

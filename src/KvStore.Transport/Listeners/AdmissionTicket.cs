@@ -67,6 +67,9 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     /// <summary>Whether the current HTTP request comes from a proxy that slows its clients down itself.</summary>
     internal bool IsFromTrustedProxy { get; set; }
 
+    /// <summary>How many HTTP requests got a client error while the connection was not admitted.</summary>
+    internal int RejectedRequestCount { get; set; }
+
     // Admission changes the members below, under its lock.
 
     internal AdmissionState State

@@ -40,7 +40,9 @@ internal sealed class RelayFrameTarget : FuzzTarget
         var admission = new Admission(
             UnlimitedMemory.CreateBudget(), TimeSpan.FromHours(1), TimeProvider.System, NullLogger<Admission>.Instance);
         using var ticket = admission.Enter(new DefaultConnectionContext());
-        var session = new RelayedSession(new RelayFrameWriter(pipe.Writer), Handshake, ticket, isInMulti: () => false);
+        var commands = Redis.UnrestrictedCaller.Instance.Commands;
+        var session = new RelayedSession(
+            new RelayFrameWriter(pipe.Writer), Handshake, ticket, commands, isInMulti: () => false);
         session.OnRequest(bytes: 0, queuedTotal: 0, needsReplay: false, newSettings: null);
         Flush(); // The session reads the frames that follow Attached.
         var frames = new List<byte[]>();

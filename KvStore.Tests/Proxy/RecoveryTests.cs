@@ -147,23 +147,29 @@ public sealed class RecoveryTests
             "ACL SETUSER bob (>hunter2",
             "CONFIG SET hunter2 requirepass",
             "CLIENT hunter2",
+            $"HELLO 2 hunter2{new string('a', 500)}",
             "MULTI;AUHT hunter2;EXEC",
             "MULTI;ACL SETUSER bob hunter2;EXEC",
             "MULTI;INCR m;CONFIG SET hunter2 requirepass;EXEC",
         ];
+        const string Control = "ECHO hunter2"; // Shows that the search finds a reply that is logged.
 
         List<string> logged = [];
-        foreach (var mistake in mistakes)
+        foreach (var requests in mistakes.Append(Control))
         {
-            await client.ExecutePipelineAsync([.. mistake.Split(';'), "INCR n"]);
-            var entry = await loop.QueryAsync(replica => replica.Store.ReadEntry(replica.Raft.LastIndex)!);
-            if (entry.Receipt.Span.IndexOf("hunter2"u8) >= 0)
+            var lastIndex = await loop.QueryAsync(replica => replica.Raft.LastIndex);
+            await client.ExecutePipelineAsync([.. requests.Split(';'), "INCR n"]);
+            if (await loop.QueryAsync(replica => IsLoggedAfter(replica, lastIndex)))
             {
-                logged.Add(mistake);
+                logged.Add(requests);
             }
         }
 
-        Assert.True(logged.Count == 0, $"Logged: {string.Join(", ", logged)}");
+        Assert.Equal([Control], logged);
+
+        static bool IsLoggedAfter(Replica replica, long index) => Enumerable
+            .Range(1, (int)(replica.Raft.LastIndex - index))
+            .Any(offset => replica.Store.ReadEntry(index + offset)!.Receipt.Span.IndexOf("hunter2"u8) >= 0);
     }
 
     [Fact]
@@ -174,6 +180,7 @@ public sealed class RecoveryTests
         string[] requests =
         [
             "AUHT bob hunter2", "SAVE", "AUTH bob hunter2", "XGROUP NOSUCH", "XPENDING none g",
+            "CLIENT MAINT_NOTIFICATIONS ON", "CONFIG SET set", "SLOWLOG GET 1 2", "AUTH user password", "HELLO a",
             "EVAL \"return {err='ERR unknown command'}\" 0",
         ];
         var errors = await client.ExecutePipelineAsync(requests);

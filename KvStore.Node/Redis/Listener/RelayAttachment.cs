@@ -49,7 +49,8 @@ internal sealed class RelayAttachment(
         }
 
         var output = new RelayFrameWriter(connection.Replies.Output);
-        var session = new RelayedSession(output, handshake, connection.Ticket, () => connection.Multi is not null)
+        var session = new RelayedSession(
+            output, handshake, connection.Ticket, connection.Server.Commands, () => connection.Multi is not null)
         {
             Receipts = handshake.Attempt is { } attempt ? new ReceiptWriter(attempt, connection.Account) : null,
         };
@@ -114,7 +115,7 @@ internal sealed class RelayAttachment(
                 EndTransaction(multi, reply);
             }
 
-            connection.Replies.Add(RelayedSession.RecoverReply(reply, command, request));
+            connection.Replies.Add(ReceiptSecrets.RecoverReply(reply, command, request));
             return true;
         }
 

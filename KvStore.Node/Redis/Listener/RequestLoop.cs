@@ -165,7 +165,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 }
 
                 _unauthenticated.Bytes += _requestEnd - requestStart;
-                connection.Relay?.BeginRequest(_requestEnd - requestStart);
+                connection.Relay?.BeginRequest(request, _requestEnd - requestStart);
                 try
                 {
                     await DispatchAsync(request);

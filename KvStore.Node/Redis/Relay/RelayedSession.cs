@@ -11,13 +11,13 @@ namespace KvStore.Node.Redis;
 /// </summary>
 /// <param name="isInMulti">Returns whether the client has sent <c>MULTI</c> and not yet ended it.</param>
 internal sealed class RelayedSession(
-    RelayFrameWriter output, RelayHandshake handshake, AdmissionTicket ticket, Func<bool> isInMulti)
+    RelayFrameWriter output,
+    RelayHandshake handshake,
+    AdmissionTicket ticket,
+    CommandTable commands,
+    Func<bool> isInMulti)
 {
     private const int MaxUnreportedSettingsBytes = 64 << 10;
-
-    // Stands for the error in the log, because that quotes the request. An older release sends it on as it is.
-    private static readonly Reply UnknownCommand = Reply.Error("ERR unknown command");
-    private static readonly byte[] LoggedUnknownCommand = [(byte)'-', .. UnknownCommand.Text.Span, .. "\r\n"u8];
 
     // The commands besides SELECT that a recovery executes again, because they change the state of the connection.
     private static readonly FrozenSet<string> SessionCommands = FrozenSet.Create(
@@ -29,6 +29,7 @@ internal sealed class RelayedSession(
     private long _position = handshake.StartPosition;
     private long _requestEnd = handshake.StartPosition; // Beyond the position only while a request executes.
     private long _replayPosition = handshake.StartPosition;
+    private Arguments _request; // Valid only while it executes.
     private ExecutedRequest _answered;
     private long _unreportedSettingsBytes;
     private long? _blockedIndex; // What the proxy has last been told for the current request.
@@ -54,6 +55,7 @@ internal sealed class RelayedSession(
     public RelayFrame? RecoveryFailure { get; set; }
 
     /// <summary>Whether the reply to the current request must stay out of the log.</summary>
+    /// <seealso cref="ReceiptSecrets"/>
     public bool IsReplySecret { get; set; }
 
     /// <summary>The position of the latest request that has completed with a log entry of this attempt.</summary>
@@ -83,20 +85,6 @@ internal sealed class RelayedSession(
     public static bool IsSessionCommand(Command? command) => command is not null
         && (command.Has(CommandFlags.SelectsDatabase) || SessionCommands.Contains(command.Name));
 
-    /// <summary>Returns the reply that a receipt has logged for a request.</summary>
-    /// <param name="command">The request's command, or null if it is unknown. A script can return any error.</param>
-    public static Reply RecoverReply(byte[] logged, Command? command, Arguments request)
-    {
-        if (command is not null || !logged.AsSpan().SequenceEqual(LoggedUnknownCommand))
-        {
-            return new Reply(ReplyKind.Serialized, Text: logged);
-        }
-
-        var error = new ArrayBufferWriter<byte>();
-        Reply.Error(CommandTable.DescribeUnknown(request)).WriteTo(error, isResp3: false);
-        return new Reply(ReplyKind.Serialized, Text: error.WrittenMemory);
-    }
-
     /// <summary>Returns whether an earlier leader may have delivered the messages of a completed request.</summary>
     /// <remarks>A write publishes only once it is committed, so one that is logged now has never done so.</remarks>
     public bool MayHavePublished(long position) =>
@@ -104,7 +92,11 @@ internal sealed class RelayedSession(
 
     /// <summary>Notes that a request is about to execute. <see cref="OnRequest"/> must follow.</summary>
     /// <param name="bytes">The input that was consumed since the previous request.</param>
-    public void BeginRequest(long bytes) => _requestEnd = _position + bytes;
+    public void BeginRequest(Arguments request, long bytes)
+    {
+        _request = request;
+        _requestEnd = _position + bytes;
+    }
 
     /// <summary>Keeps the reply to the current request for the next receipt, if a recovery needs it.</summary>
     /// <param name="command">The request's command; null if it was rejected.</param>
@@ -137,7 +129,7 @@ internal sealed class RelayedSession(
         {
             Receipts?.Add(_requestEnd, reply, isResp3);
         }
-        else if (HideArguments(reply, command) is { } error)
+        else if (ReceiptSecrets.GetLoggableError(reply, commands.Find(_request[0].Span), _request) is { } error)
         {
             Receipts?.Add(_requestEnd, error, isResp3);
         }
@@ -226,6 +218,7 @@ internal sealed class RelayedSession(
     {
         _position += bytes;
         _requestEnd = _position;
+        _request = default;
         _blockedIndex = null;
         IsReplySecret = false;
         _isUnrepeatable = false;
@@ -310,18 +303,6 @@ internal sealed class RelayedSession(
         var handover = HasUnansweredWrite ? RelayFrame.InDoubt : RelayFrame.Detached;
         var frame = RecoveryFailure ?? (disconnectsClient ? RelayFrame.Closed : handover);
         output.WriteFrame(HasRestoreFailed ? RelayFrame.NotRestored : frame);
-    }
-
-    // An error can quote a password that was sent in the wrong place. Returns what the log may hold, or null. Of the
-    // rejections, only that of an unknown command repeats what the client has sent.
-    private static Reply? HideArguments(in Reply error, Command? command)
-    {
-        if (command is null)
-        {
-            return error.Text.Span.StartsWith(UnknownCommand.Text.Span) ? UnknownCommand : error;
-        }
-
-        return command.TakesOnlyData || !error.Text.Span.Contains((byte)'\'') ? error : (Reply?)null;
     }
 
     /// <param name="QueuedTotal">The request is answered once the reply queue has dequeued this many replies.</param>

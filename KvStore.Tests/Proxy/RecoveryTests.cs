@@ -255,6 +255,7 @@ public sealed class RecoveryTests
     [InlineData("MULTI;DEL large;CLIENT SETNAME late;EXEC")]
     [InlineData("MULTI;ACL SETUSER ada on;EXEC")]
     [InlineData("ACL GENPASS")]
+    [InlineData("SLOWLOG GET")]
     [InlineData("ACL SETUSER bob hunter2")]
     [InlineData("HELLO 2 hunter2")]
     [InlineData("AUTH bob old;ACL SETUSER bob resetpass >new")]

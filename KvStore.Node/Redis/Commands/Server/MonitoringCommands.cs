@@ -43,6 +43,7 @@ internal static class MonitoringCommands
         var count = request.GetOptionalInteger(2, "ERR count should be greater than or equal to -1", min: -1)
             ?? DefaultSlowLogCount;
         var limit = count is < 0 or > SlowLog.MaxLength ? SlowLog.MaxLength : (int)count;
+        connection.Relay?.IsReplySecret = true; // It has the arguments of other requests.
         return connection.Server.SlowLog.GetNewest(limit);
     }
 

@@ -23,6 +23,8 @@ internal sealed class TestWebApp : IAsyncDisposable
     /// <summary><see cref="Token"/>, unless the settings have replaced it.</summary>
     public string LoginToken => _app.Services.GetRequiredService<WebOptions>().Token;
 
+    public IServiceProvider Services => _app.Services;
+
     public ClusterMonitor Monitor => _app.Services.GetRequiredService<ClusterMonitor>();
 
     public NodeClient NodeClient => _app.Services.GetRequiredService<NodeClient>();

@@ -1,6 +1,8 @@
 using System.Net;
 using System.Text.RegularExpressions;
 using KvStore.Tests.Telemetry;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
 
 namespace KvStore.Tests.Web;
 
@@ -68,5 +70,18 @@ public sealed class TokenProtectionTests
 
         using var login = await client.GetAsync($"/login?t={web.LoginToken}");
         Assert.Equal(HttpStatusCode.Redirect, login.StatusCode);
+    }
+
+    [Theory]
+    [InlineData("Logging:LogLevel:Default")]
+    [InlineData("Logging:Console:LogLevel:Default")]
+    [InlineData("Logging:Console:LogLevel:Microsoft.AspNetCore.Hosting.Diagnostics")]
+    public async Task No_setting_turns_on_the_log_of_request_URLs(string setting)
+    {
+        await using var web = await TestWebApp.StartAsync(settings: new() { [setting] = "Information" });
+
+        var loggers = web.Services.GetRequiredService<ILoggerFactory>();
+
+        Assert.False(loggers.CreateLogger("Microsoft.AspNetCore.Hosting.Diagnostics").IsEnabled(LogLevel.Information));
     }
 }

@@ -46,7 +46,7 @@ internal sealed class ReadyAnnouncer(
         output.WriteLine(new ReadyMessage(redis, http, pageLink, dashboardLink, leader.SimulatedLag));
     }
 
-    // If WEB_TOKEN is set, no token is written to the log.
+    // If WEB_TOKEN is set, no token is printed.
     private string CreateLink(Uri site, string? token) =>
         (token is null || options.IsTokenConfigured ? site : new Uri(site, $"/login?t={token}")).AbsoluteUri;
 }

@@ -5,7 +5,6 @@ using KvStore.Web.Components;
 using Microsoft.AspNetCore.DataProtection;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using OpenTelemetry.Instrumentation.AspNetCore;
-using OpenTelemetry.Logs;
 
 namespace KvStore.Web;
 
@@ -58,11 +57,7 @@ internal static partial class WebApp
         builder.Services.AddDataProtection().UseEphemeralDataProtectionProvider();
         builder.Logging.AddFilter("Microsoft.AspNetCore.DataProtection", LogLevel.Error);
         builder.Logging.AddFilter("Microsoft.AspNetCore.Antiforgery", LogLevel.None);
-
-        // The log of requests has their URLs, and that of a login has the token. A provider's own level would override
-        // the first filter.
-        builder.Logging.AddFilter(RequestLogCategory, LogLevel.Warning);
-        builder.Logging.AddFilter<OpenTelemetryLoggerProvider>(RequestLogCategory, LogLevel.Warning);
+        builder.Services.PostConfigure<LoggerFilterOptions>(SuppressRequestLog);
 
         // An open page reconnects immediately, which would delay shutdown for the whole default timeout.
         builder.Services.Configure<HostOptions>(host => host.ShutdownTimeout = TimeSpan.FromSeconds(2));
@@ -113,6 +108,16 @@ internal static partial class WebApp
                 tls.ServerCertificateContext = certificates.LocalCertificate; // This includes the intermediates.
             };
         });
+    }
+
+    // The log of requests has their URLs, and that of a login has the token. A provider that has any rule of its own
+    // ignores the general ones.
+    private static void SuppressRequestLog(LoggerFilterOptions filters)
+    {
+        foreach (var provider in filters.Rules.Select(rule => rule.ProviderName).Append(null).Distinct().ToList())
+        {
+            filters.Rules.Add(new LoggerFilterRule(provider, RequestLogCategory, LogLevel.Warning, filter: null));
+        }
     }
 
     // A logger would also send the token to the telemetry collector.

@@ -35,7 +35,8 @@ public sealed class LoginTests : IAsyncLifetime
         using var response = await SendAsync(method, path, cookie);
 
         Assert.Equal(HttpStatusCode.Unauthorized, response.StatusCode);
-        Assert.False(response.Headers.Contains("Set-Cookie"));
+        response.Headers.TryGetValues("Set-Cookie", out var cookies);
+        Assert.All(cookies ?? [], deletion => Assert.StartsWith("kvstore-web=;", deletion, StringComparison.Ordinal));
         var page = await response.Content.ReadAsStringAsync();
         Assert.Contains("Open the login link", page, StringComparison.Ordinal);
         var hasToken = path.Contains("t=", StringComparison.Ordinal);

@@ -1,8 +1,13 @@
 using System.Net;
 using System.Text.RegularExpressions;
+using KvStore.Client;
 using KvStore.Tests.Telemetry;
+using KvStore.Web;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
 
 namespace KvStore.Tests.Web;
 
@@ -83,5 +88,70 @@ public sealed class TokenProtectionTests
         var loggers = web.Services.GetRequiredService<ILoggerFactory>();
 
         Assert.False(loggers.CreateLogger("Microsoft.AspNetCore.Hosting.Diagnostics").IsEnabled(LogLevel.Information));
+    }
+
+    [Fact]
+    public async Task Parallel_guesses_wait_one_after_the_other()
+    {
+        await using var web = await TestWebApp.StartAsync();
+        var time = new StoppedTime();
+        var throttle = new LoginThrottle(time);
+        using var login = new LoginMiddleware(web.Services.GetRequiredService<WebOptions>(), throttle, time);
+        using var abort = new CancellationTokenSource();
+        var slot = LoginThrottle.GetSlot(address: null);
+        while (throttle.GetDelay(slot) == TimeSpan.Zero)
+        {
+            throttle.RecordFailure(slot);
+        }
+
+        Task[] guesses = [GuessAsync(), GuessAsync(), GuessAsync()];
+
+        Assert.Equal(1, time.TimerCount);
+        await abort.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => Task.WhenAll(guesses));
+
+        Task GuessAsync() => login.InvokeAsync(
+            new DefaultHttpContext
+            {
+                Request = { Path = "/login", QueryString = new("?t=guess") },
+                RequestAborted = abort.Token,
+            },
+            _ => Task.CompletedTask);
+    }
+
+    [Fact]
+    public async Task The_number_of_connections_is_limited()
+    {
+        await using var web = await TestWebApp.StartAsync();
+
+        var limits = web.Services.GetRequiredService<IOptions<KestrelServerOptions>>().Value.Limits;
+
+        Assert.Equal(1_000, limits.MaxConcurrentConnections);
+    }
+
+    [Fact]
+    public async Task A_wrong_cookie_is_deleted()
+    {
+        await using var web = await TestWebApp.StartAsync();
+        using var client = web.CreateClient();
+        client.DefaultRequestHeaders.Add("Cookie", "kvstore-web=stale");
+
+        using var response = await client.GetAsync("/");
+
+        Assert.Equal(HttpStatusCode.Unauthorized, response.StatusCode);
+        Assert.Matches("^kvstore-web=; expires=.* 1970 ", response.Headers.GetValues("Set-Cookie").Single());
+    }
+
+    private sealed class StoppedTime : TimeProvider
+    {
+        public int TimerCount { get; private set; }
+
+        public override long GetTimestamp() => 0;
+
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
+        {
+            TimerCount++;
+            return base.CreateTimer(callback, state, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        }
     }
 }

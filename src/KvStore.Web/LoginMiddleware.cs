@@ -12,7 +12,7 @@ namespace KvStore.Web;
 /// The cookie is an HMAC keyed with the token. It does not reveal the token, and it stays valid across restarts as long
 /// as the token is unchanged. Anyone can compute it for a guessed token, so a wrong cookie is a failed login too.
 /// </remarks>
-internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle)
+internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle, TimeProvider time) : IDisposable
 {
     private const string CookieName = "kvstore-web";
 
@@ -21,6 +21,7 @@ internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle
         "default-src 'self'; style-src 'self' 'unsafe-inline'; base-uri 'self'; form-action 'self'; "
         + "frame-ancestors 'none'";
 
+    private readonly SemaphoreSlim _delayTurn = new(1);
     private readonly string _cookieValue =
         Convert.ToHexString(HMACSHA256.HashData(Encoding.UTF8.GetBytes(options.Token), "cluster page"u8));
 
@@ -64,6 +65,11 @@ internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle
             await next(context);
             return;
         }
+        else if (request.Cookies.ContainsKey(CookieName))
+        {
+            // A page that was open before the token changed would fail a login each time it reconnects.
+            context.Response.Cookies.Delete(CookieName);
+        }
 
         var loginPage = new RazorComponentResult<LoginPage>(new { IsTokenInvalid = token.Length > 0 })
         {
@@ -71,6 +77,8 @@ internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle
         };
         await loginPage.ExecuteAsync(context);
     }
+
+    public void Dispose() => _delayTurn.Dispose();
 
     private static bool AllowsAnonymous(PathString path) =>
         path == "/health" || path == "/alive" || path == "/metrics" || Path.GetExtension(path) is ".css" or ".svg";
@@ -94,7 +102,7 @@ internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle
         if (throttle.GetDelay(slot) is var delay && delay > TimeSpan.Zero)
         {
             throttle.CountDelay();
-            await Task.Delay(delay, context.RequestAborted);
+            await WaitInTurnAsync(delay, context.RequestAborted);
         }
 
         var isCorrect = FixedTimeEquals(presented, expected);
@@ -104,6 +112,20 @@ internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle
         }
 
         return isCorrect;
+    }
+
+    // The delays pass one after the other, so more connections get no more guesses.
+    private async Task WaitInTurnAsync(TimeSpan delay, CancellationToken aborted)
+    {
+        await _delayTurn.WaitAsync(aborted);
+        try
+        {
+            await Task.Delay(delay, time, aborted);
+        }
+        finally
+        {
+            _delayTurn.Release();
+        }
     }
 
     private void SignIn(HttpContext context)

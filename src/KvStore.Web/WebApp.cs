@@ -14,6 +14,7 @@ internal static partial class WebApp
     /// <summary>The port to listen on if none is configured.</summary>
     public const int DefaultPort = 8010;
 
+    private const int MaxConnections = 1_000; // The WebSocket of a page that has logged in does not count.
     private const string RequestLogCategory = "Microsoft.AspNetCore.Hosting.Diagnostics";
 
     /// <summary>Builds the application from environment variables and command-line arguments.</summary>
@@ -39,7 +40,8 @@ internal static partial class WebApp
         builder.Services.AddSingleton(options);
         builder.Services.AddSingleton(new ClusterDiscovery(options.Seeds));
         builder.Services.AddSingleton(new LoginThrottle(TimeProvider.System));
-        builder.Services.AddSingleton<LoginMiddleware>();
+        builder.Services.AddSingleton(provider =>
+            new LoginMiddleware(options, provider.GetRequiredService<LoginThrottle>(), TimeProvider.System));
         builder.Services.AddSingleton<ClusterMonitor>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<ClusterMonitor>());
         builder.Services.AddHostedService(provider =>
@@ -91,8 +93,9 @@ internal static partial class WebApp
     private static void ConfigureServer(KestrelServerOptions kestrel, Certificates? certificates)
     {
         kestrel.AddServerHeader = false;
+        kestrel.Limits.MaxConcurrentConnections = MaxConnections;
 
-        // With HTTP/2, one connection could guess a hundred tokens during one delay.
+        // With HTTP/2, one connection could queue a hundred guesses.
         kestrel.ConfigureEndpointDefaults(static endpoint => endpoint.Protocols = HttpProtocols.Http1);
         if (certificates?.LocalCertificate is null)
         {

@@ -32,6 +32,15 @@ public sealed class TokenProtectionTests
     }
 
     [Fact]
+    public async Task HTTPS_without_a_certificate_is_an_error_that_names_the_settings()
+    {
+        var error = await Assert.ThrowsAsync<SettingsException>(
+            () => TestWebApp.StartAsync(settings: new() { ["urls"] = "https://127.0.0.1:0" }));
+
+        Assert.Contains("TLS_CERT_FILE and TLS_KEY_FILE", error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_generated_token_is_not_exported_at_any_log_level()
     {
         await using var collector = await OtlpReceiver.StartAsync();

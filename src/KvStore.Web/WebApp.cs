@@ -29,6 +29,7 @@ internal static partial class WebApp
             ContentRootPath = AppContext.BaseDirectory,
         });
         var options = WebOptions.Read(builder.Configuration);
+        RequireCertificateForHttps(builder.Configuration, options);
         builder.AddServiceDefaults();
         builder.WebHost.UseStaticWebAssets(); // Needed when running from the build output instead of a published app.
         builder.WebHost.ConfigureKestrel(kestrel => ConfigureServer(kestrel, options.Certificates));
@@ -88,6 +89,23 @@ internal static partial class WebApp
         }
 
         return app;
+    }
+
+    private static void RequireCertificateForHttps(ConfigurationManager configuration, WebOptions options)
+    {
+        var usesHttps = configuration["urls"] is { Length: > 0 } urls
+            ? urls.Contains("https://", StringComparison.OrdinalIgnoreCase)
+            : !string.IsNullOrEmpty(configuration["https_ports"]);
+        var hasCertificate = options.Certificates?.LocalCertificate is not null
+            || configuration.GetSection("Kestrel:Certificates:Default").Exists();
+        if (usesHttps && !hasCertificate)
+        {
+            throw new SettingsException(
+            [
+                "The page has an https:// address but no certificate. Set TLS_CERT_FILE and TLS_KEY_FILE, or give "
+                + "ASPNETCORE_URLS an http:// address.",
+            ]);
+        }
     }
 
     private static void ConfigureServer(KestrelServerOptions kestrel, Certificates? certificates)

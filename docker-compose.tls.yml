@@ -51,6 +51,7 @@ services:
     environment:
       <<: *nodes
       ASPNETCORE_URLS: https://*:8010
+      HTTP_PORTS: ""
       PUBLIC_URL: https://localhost:${WEB_PORT:-8010}
       PRIMARY_URL: https://localhost:${PRIMARY_PORT:-8090}
       PRIMARY_REDIS_URL: rediss://localhost:${PRIMARY_REDIS_PORT:-6390}

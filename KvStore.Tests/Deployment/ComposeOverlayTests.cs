@@ -30,4 +30,12 @@ public sealed class ComposeOverlayTests
             Assert.Equal(plain["PUBLIC_URL"] is not null, url.StartsWith("https://", StringComparison.Ordinal));
         }
     }
+
+    [Fact]
+    public void With_the_TLS_overlay_the_page_has_no_HTTP_port_to_warn_about()
+    {
+        var overlay = YamlDocuments.Parse(File.ReadAllText(Repository.GetPath("docker-compose.tls.yml"))).Single();
+
+        Assert.Equal("", overlay["services"]!["web"]!["environment"]!["HTTP_PORTS"]?.ToString());
+    }
 }

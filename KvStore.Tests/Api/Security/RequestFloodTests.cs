@@ -91,7 +91,7 @@ public sealed class RequestFloodTests
         }
     }
 
-    [Fact]
+    [SocketThreadFact]
     public async Task A_request_is_rejected_without_an_exception()
     {
         await using var test = await StartAsync("node");
@@ -99,6 +99,7 @@ public sealed class RequestFloodTests
         await admin.ExecuteAsync("ACL SETUSER shop on >secret ~shop:* &* +get +multi +discard +subscribe");
         var client = await test.ConnectAsync();
         var pollers = test.Server.Services.GetRequiredService<SocketThreads>().Pollers;
+        Assert.NotEmpty(pollers);
         ConcurrentQueue<string> thrown = [];
         (string Request, string Reply)[] rows =
         [

@@ -14,7 +14,7 @@ public sealed class TurnTakingTests
 
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(90);
 
-    [Theory]
+    [SocketThreadTheory]
     [InlineData("redis", "x\r\n", "-ERR unknown", 1_500)]
     [InlineData("redis", "LCS text text LEN\r\n", ":200", 250)] // Few, but slow.
     [InlineData("tunnel", "x\r\n", "-ERR unknown", 1_500)]
@@ -63,6 +63,7 @@ public sealed class TurnTakingTests
     private static async Task<int> SendAndAwaitTwoTurnsAsync(TestNode node, Socket socket, byte[] pipeline)
     {
         var pollers = node.Services.GetRequiredService<SocketThreads>().Pollers;
+        Assert.NotEmpty(pollers);
         var held = new SemaphoreSlim(0);
         var sent = new TaskCompletionSource();
         var observed = new TaskCompletionSource();

@@ -19,14 +19,14 @@ internal sealed class HostileClients(NodeEndpoint server, string? secret, Cancel
 
     /// <summary>The connections that <see cref="RunAsync"/> opens besides the silent ones.</summary>
     public const int ActiveConnections =
-        3 + Heads + Bodies + Writers + Readers + Subscribers + (2 * Flooders) + HttpFlooders;
+        3 + Heads + Bodies + Writers + Readers + Subscribers + (3 * Flooders) + HttpFlooders;
 
     private const int Heads = 1_000;
     private const int Bodies = 16;
     private const int Writers = 371;
     private const int Readers = 16;
     private const int Subscribers = 4;
-    private const int Flooders = 20; // With a login, and as many without.
+    private const int Flooders = 20; // Each: with a login, without one, and with empty lines.
     private const int HttpFlooders = 4;
     private const int ChannelsPerRequest = 500;
     private const int StreamsPerInterval = 250;
@@ -41,11 +41,14 @@ internal sealed class HostileClients(NodeEndpoint server, string? secret, Cancel
     private static readonly byte[] Login = Encode("AUTH shop its-password\r\n");
     private static readonly byte[] Ok = Encode("+OK\r\n");
     private static readonly byte[] UnknownCommands = Encode(string.Concat(Enumerable.Repeat("x\n", 32 << 10)));
+    private static readonly byte[] EmptyLines = Encode(new string('\n', 4 << 20));
     private static readonly byte[] AnonymousRequests =
         Encode(string.Concat(Enumerable.Repeat("GET /keys/a HTTP/1.1\r\nHost: a\r\n\r\n", 500)));
     private static readonly byte[] LongTarget = Encode($"GET /keys/{new string('a', 250_000)}");
     private static readonly byte[] LongHeaders = Encode(
         "GET /keys/a HTTP/1.1\r\n" + string.Concat(Enumerable.Repeat($"X-Filler: {new string('a', 5_000)}\r\n", 50)));
+
+    private readonly long _createdAt = TimeProvider.System.GetTimestamp();
 
     private long _connectionCount;
     private long _loginCount;
@@ -79,9 +82,10 @@ internal sealed class HostileClients(NodeEndpoint server, string? secret, Cancel
             RepeatAsync(Writers, redis, LeaveSetUnfinishedAsync),
             RepeatAsync(Readers, redis, ReadSlowlyAsync),
             RepeatAsync(Subscribers, redis, SubscribeAsync),
-            RepeatAsync(Flooders, redis, stream => FloodAsync(stream, UnknownCommands)),
-            RepeatAsync(Flooders, redis, LogInAndFloodAsync),
-            RepeatAsync(HttpFlooders, http, stream => FloodAsync(stream, AnonymousRequests)));
+            RepeatAsync(Flooders, redis, stream => FloodAsync(stream, UnknownCommands), isFlood: true),
+            RepeatAsync(Flooders, redis, stream => FloodAsync(stream, EmptyLines), isFlood: true),
+            RepeatAsync(Flooders, redis, LogInAndFloodAsync, isFlood: true),
+            RepeatAsync(HttpFlooders, http, stream => FloodAsync(stream, AnonymousRequests), isFlood: true));
     }
 
     private static byte[] Encode(string text) => Encoding.ASCII.GetBytes(text);
@@ -95,7 +99,14 @@ internal sealed class HostileClients(NodeEndpoint server, string? secret, Cancel
         return header;
     }
 
-    private Task RepeatAsync(int count, int port, Func<Stream, Task> misbehave) =>
+    // All flooders strike at the same moments.
+    private Task WaitForNextFloodAsync()
+    {
+        var sinceLast = TimeProvider.System.GetElapsedTime(_createdAt).Ticks % FloodInterval.Ticks;
+        return Task.Delay(FloodInterval - TimeSpan.FromTicks(sinceLast) + PaceInterval, stop);
+    }
+
+    private Task RepeatAsync(int count, int port, Func<Stream, Task> misbehave, bool isFlood = false) =>
         Task.WhenAll(Enumerable.Range(0, count).Select(async seed =>
         {
             var random = new Random(seed);
@@ -103,7 +114,7 @@ internal sealed class HostileClients(NodeEndpoint server, string? secret, Cancel
             {
                 try
                 {
-                    await Task.Delay(random.Next(MaxReconnectDelayMs), stop);
+                    await (isFlood ? WaitForNextFloodAsync() : Task.Delay(random.Next(MaxReconnectDelayMs), stop));
 
                     // A reset leaves no port in TIME_WAIT.
                     using var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { LingerState = new(true, 0) };
@@ -218,17 +229,18 @@ internal sealed class HostileClients(NodeEndpoint server, string? secret, Cancel
         await FloodAsync(stream, UnknownCommands);
     }
 
-    // Sends pipelines of short requests, each of which is rejected, and reads the errors.
+    // Sends pipelines of short requests, each of which is rejected or skipped, and reads the errors.
     private async Task FloodAsync(Stream stream, byte[] pipeline)
     {
-        await Task.WhenAll(SendPipelinesAsync(), DiscardAsync(stream));
+        var closed = DiscardAsync(stream);
+        await Task.WhenAll(SendPipelinesAsync(), closed);
 
         async Task SendPipelinesAsync()
         {
-            while (true)
+            while (!closed.IsCompleted)
             {
                 await stream.WriteAsync(pipeline, stop);
-                await Task.Delay(FloodInterval, stop);
+                await await Task.WhenAny(WaitForNextFloodAsync(), closed);
             }
         }
     }

@@ -155,6 +155,21 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task A_short_message_does_not_wait_behind_a_long_one()
+    {
+        // This tunnel does not run, so its first batch is never sent.
+        var tunnel = new Tunnel(new TunnelLink(Stream.Null, Stream.Null, abort: () => { }), int.MaxValue);
+        var upload = tunnel.Open();
+        var request = tunnel.Open();
+
+        await upload.Output.WriteAsync(new byte[Window]);
+        await request.Output.WriteAsync(new byte[100]);
+
+        Assert.InRange(upload.SentBytes, Window / 2, Window - 1); // The batch is full.
+        Assert.Equal(100, request.SentBytes);
+    }
+
+    [Fact]
     public async Task Data_without_credit_closes_the_tunnel()
     {
         await SendAsync([.. Frame(TunnelFrame.Open), .. Frame(TunnelFrame.Data, Window), .. new byte[Window]]);

@@ -33,12 +33,16 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
     private bool _isReadPending;
     private bool _hasUnexaminedData;
     private bool _isReadable; // The socket might have more data.
+    private bool _hasBacklog; // The last receive filled its buffer.
     private bool _isCanceled;
     private bool _isHungUp;
     private bool _isCompleted;
 
     /// <summary>Is told how many bytes each call of <c>AdvanceTo</c> has consumed.</summary>
     public Action<long>? OnConsumed { get; set; }
+
+    /// <summary>The most that one turn receives while the socket has a backlog.</summary>
+    public int BacklogTurnBytes { get; set; } = BufferBytes;
 
     /// <summary>How many reads have completed after a wait, in which the thread has served other connections.</summary>
     public int TurnCount { get; private set; }
@@ -249,7 +253,8 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
             _hasUnexaminedData = true;
 
             // If the buffer was not filled, the socket is drained and new data raises a new event. A hang-up does not.
-            _isReadable = _isHungUp || _end == _buffer!.Length;
+            _hasBacklog = _end == _buffer!.Length;
+            _isReadable = _isHungUp || _hasBacklog;
             return true;
         }
 
@@ -310,7 +315,7 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
         var unread = _end - _start;
         if (_buffer is null)
         {
-            _buffer = BufferPool.Rent(BufferBytes);
+            _buffer = BufferPool.Rent(_hasBacklog ? BacklogTurnBytes : BufferBytes);
         }
         else if (_end == _buffer.Length)
         {

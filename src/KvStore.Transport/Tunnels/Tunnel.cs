@@ -28,7 +28,10 @@ public sealed class Tunnel(
     // Data waits for the next batch above this size. The other frames cannot wait, so they have a limit of their own,
     // which is reached only if the other side keeps provoking them without reading.
     private const int FullBatchBytes = 256 << 10;
-    private const int MaxBatchBytes = 2 * FullBatchBytes;
+    private const int MaxBatchBytes = (2 * FullBatchBytes) + ShortMessageBytes;
+
+    // A full batch has this much more room for short messages, which would otherwise wait for a turn of each long one.
+    private const int ShortMessageBytes = 64 << 10;
 
     private readonly ConcurrentDictionary<int, TunnelStream> _streams = [];
 
@@ -125,7 +128,9 @@ public sealed class Tunnel(
     /// <returns>The number of bytes added. If it is 0, the stream is notified when there is room.</returns>
     internal int WriteData(TunnelStream stream, ReadOnlySpan<byte> bytes)
     {
-        var count = Math.Clamp(FullBatchBytes - _batch.WrittenCount, 0, bytes.Length);
+        var isShort = stream.MessageBytes + bytes.Length <= ShortMessageBytes;
+        var maxBytes = isShort ? FullBatchBytes + ShortMessageBytes : FullBatchBytes;
+        var count = Math.Clamp(maxBytes - _batch.WrittenCount, 0, bytes.Length);
         if (count > 0)
         {
             Write(TunnelFrame.Data, stream.Id, count);

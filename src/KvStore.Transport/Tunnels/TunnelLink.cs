@@ -9,6 +9,9 @@ public sealed class TunnelLink(Stream input, Stream output, Action abort)
 {
     private const int MaxUnsentBytes = 512 << 10;
 
+    // A tunnel carries many clients. With the turn of a single one, its backlog would delay all of them by seconds.
+    private const int TurnBytes = 256 << 10;
+
     private static readonly TimeSpan ProgressPollInterval = TimeSpan.FromMilliseconds(5);
 
     private long _writtenBytes;
@@ -32,6 +35,7 @@ public sealed class TunnelLink(Stream input, Stream output, Action abort)
     {
         connection.Features.Get<MemoryAccount>()?.Dispose();
         var pipe = connection.Transport;
+        (pipe.Input as SocketReader)?.BacklogTurnBytes = TurnBytes;
         return new TunnelLink(pipe.Input.AsStream(), pipe.Output.AsStream(), connection.Abort)
         {
             Poller = connection.GetPoller(),

@@ -67,6 +67,9 @@ public sealed class TunnelStream
     /// <summary>Whether the stream is in line for the tunnel's next batch. Only the tunnel uses it.</summary>
     internal bool IsWaitingForRoom { get; set; }
 
+    /// <summary>How much the stream has sent since it last received data. Protected by the tunnel's gate.</summary>
+    internal long MessageBytes { get; private set; }
+
     bool INonBlockingSocket.CanContinueInline =>
         Poller.Current is not { } current || current == _tunnel.Link.Poller;
 
@@ -113,6 +116,7 @@ public sealed class TunnelStream
 
             var count = _credit == 0 ? 0 : _tunnel.WriteData(this, bytes[..Math.Min(bytes.Length, _credit)]);
             _credit -= count;
+            MessageBytes += count;
             return count > 0 ? count : -Linux.WouldBlock;
         }
     }
@@ -210,6 +214,7 @@ public sealed class TunnelStream
 
             data.CopyTo(_received.AsSpan(_end));
             _end += data.Length;
+            MessageBytes = 0;
         }
 
         Notify();

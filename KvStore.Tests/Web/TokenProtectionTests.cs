@@ -4,10 +4,8 @@ using KvStore.Client;
 using KvStore.Tests.Telemetry;
 using KvStore.Web;
 using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Options;
 
 namespace KvStore.Tests.Web;
 
@@ -129,13 +127,26 @@ public sealed class TokenProtectionTests
     }
 
     [Fact]
-    public async Task The_number_of_connections_is_limited()
+    public async Task A_browser_that_has_logged_in_does_not_wait_behind_guesses()
     {
         await using var web = await TestWebApp.StartAsync();
+        var time = new StoppedTime();
+        var throttle = new LoginThrottle(time);
+        using var login = new LoginMiddleware(web.Services.GetRequiredService<WebOptions>(), throttle, time);
+        var first = new DefaultHttpContext { Request = { Path = "/login", QueryString = new($"?t={web.LoginToken}") } };
+        await login.InvokeAsync(first, _ => Task.CompletedTask);
+        var slot = LoginThrottle.GetSlot(address: null);
+        while (throttle.GetDelay(slot) == TimeSpan.Zero)
+        {
+            throttle.RecordFailure(slot);
+        }
 
-        var limits = web.Services.GetRequiredService<IOptions<KestrelServerOptions>>().Value.Limits;
+        var later = new DefaultHttpContext { Request = { Path = "/" } };
+        later.Request.Headers.Cookie = first.Response.Headers.SetCookie.ToString().Split(';')[0];
+        var isServed = false;
+        _ = login.InvokeAsync(later, _ => Task.FromResult(isServed = true));
 
-        Assert.Equal(1_000, limits.MaxConcurrentConnections);
+        Assert.True(isServed);
     }
 
     [Fact]

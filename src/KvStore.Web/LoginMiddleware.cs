@@ -10,7 +10,8 @@ namespace KvStore.Web;
 /// <summary>Authenticates browsers. The login link exchanges the token for a cookie that later requests send.</summary>
 /// <remarks>
 /// The cookie is an HMAC keyed with the token. It does not reveal the token, and it stays valid across restarts as long
-/// as the token is unchanged. Anyone can compute it for a guessed token, so a wrong cookie is a failed login too.
+/// as the token is unchanged. Anyone can compute it for a guessed token, so a wrong cookie is a failed login too. Its
+/// random suffix cannot be guessed, and so exempts a browser that has logged in to this process from the delays.
 /// </remarks>
 internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle, TimeProvider time) : IDisposable
 {
@@ -22,6 +23,7 @@ internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle
         + "frame-ancestors 'none'";
 
     private readonly SemaphoreSlim _delayTurn = new(1);
+    private readonly string _cookieSuffix = RandomNumberGenerator.GetHexString(32);
     private readonly string _cookieValue =
         Convert.ToHexString(HMACSHA256.HashData(Encoding.UTF8.GetBytes(options.Token), "cluster page"u8));
 
@@ -59,8 +61,7 @@ internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle
                 return;
             }
         }
-        else if (AllowsAnonymous(request.Path)
-            || await AuthenticateAsync(context, request.Cookies[CookieName], _cookieValue))
+        else if (AllowsAnonymous(request.Path) || await HasValidCookieAsync(context))
         {
             await next(context);
             return;
@@ -88,6 +89,11 @@ internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle
         CryptographicOperations.FixedTimeEquals(Hash(left), Hash(right));
 
     private static byte[] Hash(string text) => SHA256.HashData(Encoding.UTF8.GetBytes(text));
+
+    private async ValueTask<bool> HasValidCookieAsync(HttpContext context) =>
+        context.Request.Cookies[CookieName] is { } cookie
+        && (FixedTimeEquals(cookie, $"{_cookieValue}.{_cookieSuffix}")
+            || await AuthenticateAsync(context, cookie.Split('.', 2)[0], _cookieValue));
 
     private async ValueTask<bool> AuthenticateAsync(HttpContext context, string? presented, string expected)
     {
@@ -130,7 +136,7 @@ internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle
 
     private void SignIn(HttpContext context)
     {
-        context.Response.Cookies.Append(CookieName, _cookieValue, new CookieOptions
+        context.Response.Cookies.Append(CookieName, $"{_cookieValue}.{_cookieSuffix}", new CookieOptions
         {
             HttpOnly = true,
             IsEssential = true,

@@ -14,7 +14,6 @@ internal static partial class WebApp
     /// <summary>The port to listen on if none is configured.</summary>
     public const int DefaultPort = 8010;
 
-    private const int MaxConnections = 1_000; // The WebSocket of a page that has logged in does not count.
     private const string RequestLogCategory = "Microsoft.AspNetCore.Hosting.Diagnostics";
 
     /// <summary>Builds the application from environment variables and command-line arguments.</summary>
@@ -111,7 +110,6 @@ internal static partial class WebApp
     private static void ConfigureServer(KestrelServerOptions kestrel, Certificates? certificates)
     {
         kestrel.AddServerHeader = false;
-        kestrel.Limits.MaxConcurrentConnections = MaxConnections;
 
         // With HTTP/2, one connection could queue a hundred guesses.
         kestrel.ConfigureEndpointDefaults(static endpoint => endpoint.Protocols = HttpProtocols.Http1);

@@ -208,7 +208,9 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             else if (HasSentTooMuchBeforeLogin(_consumedBytes + received.Buffer.Length))
             {
                 _calls.Current = null;
-                _replies.Add(connection.CloseAfter(Reply.Error(TooManyRequests)));
+                var unavailable = connection.HasSession ? null : connection.TryStartSession();
+                var refusal = unavailable ?? connection.Session.DescribeMissingLogin(TooManyRequests);
+                _replies.Add(connection.CloseAfter(Reply.Error(refusal)));
             }
 
             _calls.ReportBatch();

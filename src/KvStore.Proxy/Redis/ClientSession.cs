@@ -196,6 +196,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
 
         await using var dropping = _ticket.Dropped.Register(connection.Stream.Abort);
         _loginWait = _ticket.IsAdmitted ? null : new(TaskCreationOptions.RunContinuationsAsynchronously);
+        _unauthenticatedBytes = _state.Requests.EndPosition - _state.Requests.AnsweredPosition; // As the node counts.
         _hasAbandonedLeader = false;
         _input.Resume();
         var sending = SendRequestsAsync(connection);

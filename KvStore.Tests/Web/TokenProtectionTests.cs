@@ -143,10 +143,11 @@ public sealed class TokenProtectionTests
 
         var later = new DefaultHttpContext { Request = { Path = "/" } };
         later.Request.Headers.Cookie = first.Response.Headers.SetCookie.ToString().Split(';')[0];
-        var isServed = false;
-        _ = login.InvokeAsync(later, _ => Task.FromResult(isServed = true));
+        var serving = login.InvokeAsync(later, _ => Task.CompletedTask);
 
-        Assert.True(isServed);
+        Assert.Equal(0, time.TimerCount);
+        await serving;
+        Assert.Equal(StatusCodes.Status200OK, later.Response.StatusCode);
     }
 
     [Fact]

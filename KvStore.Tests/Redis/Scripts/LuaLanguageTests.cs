@@ -50,6 +50,7 @@ public class LuaLanguageTests : ScriptConformance
     [InlineData("return show(next({goto = 1}), ({['_ENV'] = 2})._ENV)", "(goto,2)")]
     [InlineData("local _ENV = 5 return (function() return show(_ENV, type(_ENV)) end)()", "(5,number)")]
     [InlineData("return (function(a, ...) if a then end return show(arg.n, arg[2]) end)(1, 2, 3)", "(2,3)")]
+    [InlineData("return (function(...) return (function() return show(arg[1]) end)() end)(4)", "(4)")]
     [InlineData("local arg = 1 return (function(...) return show(arg, ...) end)(2)", "(nil,2)")]
     public void The_tokens_are_those_of_Lua_5_1(string statements, string expected) =>
         AssertResult(expected, statements);

@@ -44,7 +44,6 @@ internal sealed class SourceTranslator
     private int _lineBreakCount;
     private int _breakCount;
     private int _blockDepth;
-    private int _lastArgOffset = -1;
 
     private SourceTranslator(string source)
     {
@@ -150,11 +149,11 @@ internal sealed class SourceTranslator
                 break;
             case "break" when ++_breakCount > MaxBreaks:
                 throw CreateError($"chunk has more than {MaxBreaks} breaks");
-            case "arg":
-                _lastArgOffset = _output.Length;
+            case "arg" when _functions.TryPeek(out var function):
+                function.ArgOwner?.UsesArg = true;
                 break;
             case "function":
-                _functions.Push(new FunctionScope(_blockDepth++));
+                _functions.Push(new FunctionScope(_blockDepth++, _functions.FirstOrDefault()?.ArgOwner));
                 break;
             case "do" or "if":
                 _blockDepth++;
@@ -173,7 +172,7 @@ internal sealed class SourceTranslator
         if (_functions.TryPeek(out var function) && function.BlockDepth == _blockDepth)
         {
             _functions.Pop();
-            if (function is { IsVarArg: true, UsesVarArgs: false, BodyOffset: { } offset } && _lastArgOffset > offset)
+            if (function is { UsesArg: true, UsesVarArgs: false, BodyOffset: { } offset })
             {
                 _varArgTableOffsets.Add(offset);
             }
@@ -284,7 +283,7 @@ internal sealed class SourceTranslator
         return text;
     }
 
-    private sealed class FunctionScope(int blockDepth)
+    private sealed class FunctionScope(int blockDepth, FunctionScope? outerArgOwner)
     {
         /// <summary>The number of blocks around the function.</summary>
         public int BlockDepth => blockDepth;
@@ -292,7 +291,12 @@ internal sealed class SourceTranslator
         /// <summary>Where the output continues after the parameters and <c>local arg</c>; null before that.</summary>
         public int? BodyOffset { get; set; }
 
+        /// <summary>The innermost vararg function, whose local the name <c>arg</c> refers to here.</summary>
+        public FunctionScope? ArgOwner => IsVarArg ? this : outerArgOwner;
+
         public bool IsVarArg { get; set; }
+
+        public bool UsesArg { get; set; }
 
         public bool UsesVarArgs { get; set; }
     }

@@ -8,7 +8,8 @@ namespace KvStore.SystemTests.Lua;
 /// <para>
 /// The rules avoid what Lua leaves unspecified: the order of <c>pairs</c>, the length of an array with holes,
 /// addresses, and a table variable that changes while it is being indexed. They also avoid a constant -0, which Lua 5.1
-/// confuses with 0, and nil as a key, whose error has no line here. Loops and functions use up fuel, so programs end.
+/// confuses with 0, and nil as a key, whose error has no line here. Loops and functions use up fuel, and strings are
+/// truncated, so every program ends soon.
 /// </para>
 /// </remarks>
 internal static class LuaGrammar
@@ -251,17 +252,17 @@ internal static class LuaGrammar
             @s
             $string
             $string
-            ($S .. $S)
-            ($S .. $N .. $S)
+            ($S .. $S):sub(1, 60)
+            ($S .. $N .. $S):sub(1, 60)
             (@o .. $O and 'c')
             tostring($n)
             type($x)
             (@s):sub($N, $integer)
             @s:$transform()
-            string.rep($S, $integer)
-            (string.gsub($S, $pattern, $replacement))
-            string.format($format, $N)
-            table.concat($a, $S)
+            string.rep($S, $integer):sub(1, 60)
+            (string.gsub($S, $pattern, $replacement)):sub(1, 60)
+            string.format($format, $N):sub(1, 60)
+            table.concat($a, $S):sub(1, 60)
             redis.call('echo', $n)
             """,
         ["transform"] = "upper\nlower\nreverse",

@@ -219,7 +219,9 @@ internal static class RedisLibrary
 
         if (function.Callback.Type != LuaValueType.Function)
         {
-            return "callback argument given to redis.register_function must be a function";
+            return function.Callback.Type == LuaValueType.Nil
+                ? "redis.register_function must get a callback argument"
+                : "callback argument given to redis.register_function must be a function";
         }
 
         return function.Flags.Except(ScriptHeader.KnownFlags).Any() ? "unknown flag given" : null;

@@ -155,7 +155,7 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
-    public async Task A_short_message_does_not_wait_behind_a_long_one()
+    public async Task A_short_message_does_not_wait_behind_long_ones()
     {
         // This tunnel does not run, so its first batch is never sent.
         var tunnel = new Tunnel(new TunnelLink(Stream.Null, Stream.Null, abort: () => { }), int.MaxValue);
@@ -163,6 +163,11 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
         var request = tunnel.Open();
 
         await upload.Output.WriteAsync(new byte[Window]);
+        for (var i = 0; i < 10; i++)
+        {
+            await tunnel.Open().Output.WriteAsync(new byte[16 << 10]); // The first piece of another upload.
+        }
+
         await request.Output.WriteAsync(new byte[100]);
 
         Assert.InRange(upload.SentBytes, Window / 2, Window - 1); // The batch is full.

@@ -103,8 +103,7 @@ internal sealed class LeaderTunnels(Certificates certificates, string? token, IL
                 : socket;
             await RequestTunnelAsync(stream, timeout.Token);
 
-            var link = new TunnelLink(stream, stream, () => TcpStreams.Abort(socket)) { Poller = poller };
-            var tunnel = new Tunnel(link, MaxUnsentBytes);
+            var tunnel = new Tunnel(TunnelLink.FromConnected(socket, stream, poller), MaxUnsentBytes);
             await using var retirement = leader.Retired.Register(tunnel.Drain);
             opened.SetResult(tunnel);
             await tunnel.RunAsync();

@@ -49,4 +49,11 @@ public static class ConnectionExtensions
             ThreadPool.UnsafeQueueUserWorkItem(work, preferLocal: false);
         }
     }
+
+    /// <summary>Sets the most that one turn of a poller receives while the connection has a backlog.</summary>
+    internal static void SetTurnBytes(this ConnectionContext connection, int bytes)
+    {
+        (connection.Transport.Input as SocketReader)?.BacklogTurnBytes = bytes;
+        (connection as LayeredConnection)?.SetChunkBytes(bytes);
+    }
 }

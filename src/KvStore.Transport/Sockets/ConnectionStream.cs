@@ -33,6 +33,9 @@ internal sealed class ConnectionStream(ConnectionContext connection) : Stream
     /// <summary>Makes the pending read and write complete. Unlike disposing, this is thread-safe.</summary>
     public void Abort() => connection.Abort();
 
+    /// <inheritdoc cref="ConnectionExtensions.SetTurnBytes"/>
+    public void SetTurnBytes(int bytes) => connection.SetTurnBytes(bytes);
+
     /// <inheritdoc cref="TcpStreams.PrepareUpgrade"/>
     public IDuplexPipe PrepareUpgrade()
     {

@@ -18,7 +18,7 @@ internal sealed class LayeredConnection
     /// <summary>The most that the connection beneath should buffer in each direction.</summary>
     public const int InnerBufferBytes = 32 << 10;
 
-    private const int ChunkBytes = 16 << 10; // The most that one TLS record holds.
+    private const int RecordBytes = 16 << 10; // The most that one TLS record holds.
 
     private static readonly byte[] PlaintextError =
         [.. "-ERR This port requires TLS: connect with rediss://, or redis-cli --tls.\r\n"u8];
@@ -31,6 +31,7 @@ internal sealed class LayeredConnection
     private readonly SocketWriter _output;
     private readonly Task _receiving;
     private Task _sending; // At first, the handshake. It never fails.
+    private volatile int _chunkBytes = RecordBytes;
     private volatile bool _isBroken;
     private volatile bool _isHungUp;
 
@@ -80,6 +81,13 @@ internal sealed class LayeredConnection
 
     public bool CanContinueInline => (_inner as INonBlockingSocket)?.CanContinueInline != false;
 
+    /// <summary>Sets how much input is read ahead, and so how much the reader can get at once.</summary>
+    public void SetChunkBytes(int bytes)
+    {
+        _chunkBytes = bytes;
+        _inner.SetTurnBytes(bytes);
+    }
+
     public void Post(IThreadPoolWorkItem work) => _inner.Post(work);
 
     public void ScheduleRead() => Post(this);
@@ -112,7 +120,7 @@ internal sealed class LayeredConnection
             return _isBroken ? -Linux.BrokenPipe : -Linux.WouldBlock;
         }
 
-        var count = Math.Min(bytes.Length, ChunkBytes);
+        var count = Math.Min(bytes.Length, RecordBytes);
         var chunk = ArrayPool<byte>.Shared.Rent(count);
         bytes[..count].CopyTo(chunk);
         _sending = SendAsync(chunk, count);
@@ -211,14 +219,32 @@ internal sealed class LayeredConnection
         {
             await handshake;
             Post(this); // Sends what was written meanwhile.
+            Task<int>? readable = null;
             for (var isOpen = !_isBroken; isOpen;)
             {
-                _ = await _stream.ReadAsync(Memory<byte>.Empty); // An idle connection holds no chunk.
-                var chunk = ArrayPool<byte>.Shared.Rent(ChunkBytes);
+                // An idle connection holds no chunk.
+                _ = await (readable is null ? _stream.ReadAsync(Memory<byte>.Empty) : new ValueTask<int>(readable));
+                readable = null;
+                var chunk = ArrayPool<byte>.Shared.Rent(_chunkBytes);
                 var count = await _stream.ReadAsync(chunk);
+
+                // A read returns one TLS record. A larger chunk also takes those that have already arrived.
+                for (var added = count; added > 0 && chunk.Length - count >= RecordBytes; count += added)
+                {
+                    if (_stream.ReadAsync(Memory<byte>.Empty).AsTask() is { IsCompletedSuccessfully: false } pending)
+                    {
+                        readable = pending;
+                        break;
+                    }
+
+                    added = await _stream.ReadAsync(chunk.AsMemory(count));
+                }
+
                 isOpen = count > 0 && await TryDeliverAsync(chunk.AsMemory(0, count));
                 ArrayPool<byte>.Shared.Return(chunk);
             }
+
+            await (readable ?? Task.CompletedTask);
         }
         catch (Exception)
         {

@@ -28,10 +28,12 @@ public sealed class Tunnel(
     // Data waits for the next batch above this size. The other frames cannot wait, so they have a limit of their own,
     // which is reached only if the other side keeps provoking them without reading.
     private const int FullBatchBytes = 256 << 10;
-    private const int MaxBatchBytes = (2 * FullBatchBytes) + ShortMessageBytes;
+    private const int MaxBatchBytes = (2 * FullBatchBytes) + ExtraBatchBytes;
 
-    // A full batch has this much more room for short messages, which would otherwise wait for a turn of each long one.
-    private const int ShortMessageBytes = 64 << 10;
+    // A full batch has more room for streams that add little to it, which would otherwise wait for a turn of each long
+    // message. A long message comes in pieces of at least 16 KiB, so it does not take that room.
+    private const int ExtraBatchBytes = 64 << 10;
+    private const int ShortMessageBytes = 8 << 10;
 
     private readonly ConcurrentDictionary<int, TunnelStream> _streams = [];
 
@@ -39,6 +41,7 @@ public sealed class Tunnel(
     private readonly List<TunnelStream> _waitingForRoom = [];
     private ArrayBufferWriter<byte> _batch = new();
     private TaskCompletionSource _batchReady = new();
+    private long _batchNumber;
     private int _lastStreamId;
     private bool _isDraining;
     private bool _isClosed;
@@ -128,13 +131,15 @@ public sealed class Tunnel(
     /// <returns>The number of bytes added. If it is 0, the stream is notified when there is room.</returns>
     internal int WriteData(TunnelStream stream, ReadOnlySpan<byte> bytes)
     {
-        var isShort = stream.MessageBytes + bytes.Length <= ShortMessageBytes;
-        var maxBytes = isShort ? FullBatchBytes + ShortMessageBytes : FullBatchBytes;
+        var batchedBytes = stream.LastBatch.Number == _batchNumber ? stream.LastBatch.Bytes : 0;
+        var isShort = batchedBytes + bytes.Length <= ShortMessageBytes;
+        var maxBytes = isShort ? FullBatchBytes + ExtraBatchBytes : FullBatchBytes;
         var count = Math.Clamp(maxBytes - _batch.WrittenCount, 0, bytes.Length);
         if (count > 0)
         {
             Write(TunnelFrame.Data, stream.Id, count);
             _batch.Write(bytes[..count]);
+            stream.LastBatch = (_batchNumber, batchedBytes + count);
         }
         else if (!stream.IsWaitingForRoom)
         {
@@ -212,6 +217,7 @@ public sealed class Tunnel(
                 }
 
                 (batch, _batch) = (_batch, batch);
+                _batchNumber++;
                 _batchReady = new();
                 waiting = [.. _waitingForRoom];
                 _waitingForRoom.Clear();

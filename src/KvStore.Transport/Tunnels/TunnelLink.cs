@@ -35,7 +35,7 @@ public sealed class TunnelLink(Stream input, Stream output, Action abort)
     {
         connection.Features.Get<MemoryAccount>()?.Dispose();
         var pipe = connection.Transport;
-        (pipe.Input as SocketReader)?.BacklogTurnBytes = TurnBytes;
+        connection.SetTurnBytes(TurnBytes);
         return new TunnelLink(pipe.Input.AsStream(), pipe.Output.AsStream(), connection.Abort)
         {
             Poller = connection.GetPoller(),
@@ -43,6 +43,15 @@ public sealed class TunnelLink(Stream input, Stream output, Action abort)
             RemoteEndPoint = connection.RemoteEndPoint,
             Progress = connection as ISendProgress,
         };
+    }
+
+    /// <summary>Uses a connection from <see cref="TcpStreams.ConnectAsync"/>.</summary>
+    /// <param name="stream">The TLS stream over the socket, or the socket itself.</param>
+    /// <param name="poller">The poller that serves the socket.</param>
+    public static TunnelLink FromConnected(Stream socket, Stream stream, Poller? poller)
+    {
+        (socket as ConnectionStream)?.SetTurnBytes(TurnBytes);
+        return new TunnelLink(stream, stream, () => TcpStreams.Abort(socket)) { Poller = poller };
     }
 
     internal ValueTask<int> ReceiveAsync(Memory<byte> buffer) => input.ReadAsync(buffer);

@@ -67,8 +67,8 @@ public sealed class TunnelStream
     /// <summary>Whether the stream is in line for the tunnel's next batch. Only the tunnel uses it.</summary>
     internal bool IsWaitingForRoom { get; set; }
 
-    /// <summary>How much the stream has sent since it last received data. Protected by the tunnel's gate.</summary>
-    internal long MessageBytes { get; private set; }
+    /// <summary>The last batch that has data of this stream, and how much. Only the tunnel uses it.</summary>
+    internal (long Number, int Bytes) LastBatch { get; set; }
 
     bool INonBlockingSocket.CanContinueInline =>
         Poller.Current is not { } current || current == _tunnel.Link.Poller;
@@ -116,7 +116,6 @@ public sealed class TunnelStream
 
             var count = _credit == 0 ? 0 : _tunnel.WriteData(this, bytes[..Math.Min(bytes.Length, _credit)]);
             _credit -= count;
-            MessageBytes += count;
             return count > 0 ? count : -Linux.WouldBlock;
         }
     }
@@ -214,7 +213,6 @@ public sealed class TunnelStream
 
             data.CopyTo(_received.AsSpan(_end));
             _end += data.Length;
-            MessageBytes = 0;
         }
 
         Notify();

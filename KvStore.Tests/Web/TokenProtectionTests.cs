@@ -98,7 +98,7 @@ public sealed class TokenProtectionTests
     }
 
     [Fact]
-    public async Task Parallel_guesses_wait_one_after_the_other()
+    public async Task Parallel_guesses_wait_one_after_the_other_and_only_up_to_a_limit()
     {
         await using var web = await TestWebApp.StartAsync();
         var time = new StoppedTime();
@@ -111,43 +111,56 @@ public sealed class TokenProtectionTests
             throttle.RecordFailure(slot);
         }
 
-        Task[] guesses = [GuessAsync(), GuessAsync(), GuessAsync()];
+        Task[] guesses = [.. Enumerable.Range(0, 100).Select(_ => GuessAsync())];
+        var excess = GuessAsync();
 
         Assert.Equal(1, time.TimerCount);
+        Assert.True(excess.IsCompleted);
+        Assert.Equal(StatusCodes.Status429TooManyRequests, await excess);
         await abort.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => Task.WhenAll(guesses));
 
-        Task GuessAsync() => login.InvokeAsync(
-            new DefaultHttpContext
+        async Task<int> GuessAsync()
+        {
+            var context = new DefaultHttpContext
             {
                 Request = { Path = "/login", QueryString = new("?t=guess") },
                 RequestAborted = abort.Token,
-            },
-            _ => Task.CompletedTask);
+            };
+            await login.InvokeAsync(context, _ => Task.CompletedTask);
+            return context.Response.StatusCode;
+        }
     }
 
     [Fact]
-    public async Task A_browser_that_has_logged_in_does_not_wait_behind_guesses()
+    public async Task A_browser_that_has_logged_in_does_not_wait_behind_guesses_even_after_a_restart()
     {
         await using var web = await TestWebApp.StartAsync();
         var time = new StoppedTime();
         var throttle = new LoginThrottle(time);
         using var login = new LoginMiddleware(web.Services.GetRequiredService<WebOptions>(), throttle, time);
         var first = new DefaultHttpContext { Request = { Path = "/login", QueryString = new($"?t={web.LoginToken}") } };
-        await login.InvokeAsync(first, _ => Task.CompletedTask);
+        using var earlier = new LoginMiddleware(web.Services.GetRequiredService<WebOptions>(), throttle, time);
+        await earlier.InvokeAsync(first, _ => Task.CompletedTask);
+        var second = CreateNextRequest(first);
+        await login.InvokeAsync(second, _ => Task.CompletedTask);
         var slot = LoginThrottle.GetSlot(address: null);
         while (throttle.GetDelay(slot) == TimeSpan.Zero)
         {
             throttle.RecordFailure(slot);
         }
 
-        var later = new DefaultHttpContext { Request = { Path = "/" } };
-        later.Request.Headers.Cookie = first.Response.Headers.SetCookie.ToString().Split(';')[0];
+        var later = CreateNextRequest(second);
         var serving = login.InvokeAsync(later, _ => Task.CompletedTask);
 
         Assert.Equal(0, time.TimerCount);
         await serving;
         Assert.Equal(StatusCodes.Status200OK, later.Response.StatusCode);
+
+        static DefaultHttpContext CreateNextRequest(HttpContext previous) => new()
+        {
+            Request = { Path = "/", Headers = { Cookie = $"{previous.Response.Headers.SetCookie}".Split(';')[0] } },
+        };
     }
 
     [Fact]

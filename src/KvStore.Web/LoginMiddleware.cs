@@ -17,6 +17,9 @@ internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle
 {
     private const string CookieName = "kvstore-web";
 
+    // A request that waits holds its connection and buffers, and no timeout of the server applies to it.
+    private const int MaxWaitingLogins = 100;
+
     // Blazor needs inline styles. The page loads nothing from other origins and cannot be framed.
     private const string ContentSecurityPolicy =
         "default-src 'self'; style-src 'self' 'unsafe-inline'; base-uri 'self'; form-action 'self'; "
@@ -26,6 +29,10 @@ internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle
     private readonly string _cookieSuffix = RandomNumberGenerator.GetHexString(32);
     private readonly string _cookieValue =
         Convert.ToHexString(HMACSHA256.HashData(Encoding.UTF8.GetBytes(options.Token), "cluster page"u8));
+
+    private int _waitingCount;
+
+    private string CurrentCookie => $"{_cookieValue}.{_cookieSuffix}";
 
     /// <summary>
     /// Passes on an authenticated request, and responds to any other with the login page. Probes, style sheets and
@@ -52,23 +59,49 @@ internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle
             return;
         }
 
-        var token = request.Query["t"].ToString();
-        if (request.Path == "/login")
-        {
-            if (await AuthenticateAsync(context, token, options.Token))
-            {
-                SignIn(context);
-                return;
-            }
-        }
-        else if (AllowsAnonymous(request.Path) || await HasValidCookieAsync(context))
+        var isLogin = request.Path == "/login";
+        var cookie = request.Cookies[CookieName] ?? "";
+        if (!isLogin && (AllowsAnonymous(request.Path) || FixedTimeEquals(cookie, CurrentCookie)))
         {
             await next(context);
             return;
         }
-        else if (request.Cookies.ContainsKey(CookieName))
+
+        var token = request.Query["t"].ToString();
+        var (presented, expected) = isLogin ? (token, options.Token) : (cookie.Split('.', 2)[0], _cookieValue);
+        var slot = GetThrottleSlot(context);
+        if (presented.Length > 0 && !await TryWaitForTurnAsync(slot, context.RequestAborted))
         {
-            // A page that was open before the token changed would fail a login each time it reconnects.
+            context.Response.StatusCode = StatusCodes.Status429TooManyRequests;
+            headers.Connection = "close";
+            await context.Response.WriteAsync(
+                "Too many logins from this address have failed. Try again later.", context.RequestAborted);
+            return;
+        }
+
+        if (FixedTimeEquals(presented, expected))
+        {
+            SetCookie(context); // This also renews a cookie from before a restart.
+            if (isLogin)
+            {
+                context.Response.Redirect("/");
+            }
+            else
+            {
+                await next(context);
+            }
+
+            return;
+        }
+
+        if (presented.Length > 0)
+        {
+            throttle.RecordFailure(slot);
+        }
+
+        // A page that was open before the token changed would fail a login each time it reconnects.
+        if (!isLogin && cookie.Length > 0)
+        {
             context.Response.Cookies.Delete(CookieName);
         }
 
@@ -90,60 +123,45 @@ internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle
 
     private static byte[] Hash(string text) => SHA256.HashData(Encoding.UTF8.GetBytes(text));
 
-    private async ValueTask<bool> HasValidCookieAsync(HttpContext context) =>
-        context.Request.Cookies[CookieName] is { } cookie
-        && (FixedTimeEquals(cookie, $"{_cookieValue}.{_cookieSuffix}")
-            || await AuthenticateAsync(context, cookie.Split('.', 2)[0], _cookieValue));
+    // The address in context.Connection can come from X-Forwarded-For, which the client chooses.
+    private static int GetThrottleSlot(HttpContext context) => LoginThrottle.GetSlot(
+        (context.Features.Get<IConnectionSocketFeature>()?.Socket.RemoteEndPoint as IPEndPoint)?.Address);
 
-    private async ValueTask<bool> AuthenticateAsync(HttpContext context, string? presented, string expected)
+    // The delays pass one after the other, so more connections get no more guesses. Returns false if too many wait.
+    private async ValueTask<bool> TryWaitForTurnAsync(int slot, CancellationToken aborted)
     {
-        if (string.IsNullOrEmpty(presented))
+        var delay = throttle.GetDelay(slot);
+        if (delay == TimeSpan.Zero)
         {
-            return false;
+            return true;
         }
 
-        // The address in context.Connection can come from X-Forwarded-For, which the client chooses.
-        var client = context.Features.Get<IConnectionSocketFeature>()?.Socket.RemoteEndPoint as IPEndPoint;
-        var slot = LoginThrottle.GetSlot(client?.Address);
-        if (throttle.GetDelay(slot) is var delay && delay > TimeSpan.Zero)
-        {
-            throttle.CountDelay();
-            await WaitInTurnAsync(delay, context.RequestAborted);
-        }
-
-        var isCorrect = FixedTimeEquals(presented, expected);
-        if (!isCorrect)
-        {
-            throttle.RecordFailure(slot);
-        }
-
-        return isCorrect;
-    }
-
-    // The delays pass one after the other, so more connections get no more guesses.
-    private async Task WaitInTurnAsync(TimeSpan delay, CancellationToken aborted)
-    {
-        await _delayTurn.WaitAsync(aborted);
+        throttle.CountDelay();
         try
         {
-            await Task.Delay(delay, time, aborted);
+            if (Interlocked.Increment(ref _waitingCount) > MaxWaitingLogins)
+            {
+                return false;
+            }
+
+            await _delayTurn.WaitAsync(aborted);
+            await Task.Delay(delay, time, aborted).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            _delayTurn.Release();
+            aborted.ThrowIfCancellationRequested();
+            return true;
         }
         finally
         {
-            _delayTurn.Release();
+            Interlocked.Decrement(ref _waitingCount);
         }
     }
 
-    private void SignIn(HttpContext context)
+    private void SetCookie(HttpContext context) => context.Response.Cookies.Append(CookieName, CurrentCookie, new()
     {
-        context.Response.Cookies.Append(CookieName, $"{_cookieValue}.{_cookieSuffix}", new CookieOptions
-        {
-            HttpOnly = true,
-            IsEssential = true,
-            MaxAge = TimeSpan.FromDays(3),
-            SameSite = SameSiteMode.Lax, // Strict would break a login link opened from another site, such as a chat.
-            Secure = context.Request.IsHttps,
-        });
-        context.Response.Redirect("/");
-    }
+        HttpOnly = true,
+        IsEssential = true,
+        MaxAge = TimeSpan.FromDays(3),
+        SameSite = SameSiteMode.Lax, // Strict would break a login link opened from another site, such as a chat.
+        Secure = context.Request.IsHttps,
+    });
 }

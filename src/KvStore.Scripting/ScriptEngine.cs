@@ -131,7 +131,7 @@ public sealed class ScriptEngine
 
     private static LuaTable ToLuaArray(Arguments request, int start, int count)
     {
-        var array = new LuaTable(count, 0);
+        var array = new LuaTable(count == 1 ? 2 : count, 0); // A capacity of 1 would become 8.
         for (var i = 0; i < count; i++)
         {
             array[i + 1] = ReplyConverter.ToLuaString(request[start + i].Span);

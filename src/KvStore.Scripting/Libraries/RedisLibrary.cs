@@ -161,10 +161,7 @@ internal static class RedisLibrary
         var function = call.Count switch
         {
             1 => ParseNamedArguments(call),
-            2 => new LibraryFunction(call[0].TryRead<string>(out var name) ? name : "", Description: null, Flags: [])
-            {
-                Callback = call[1],
-            },
+            2 => ParsePositionalArguments(call),
             _ => throw call.Error("wrong number of arguments to redis.register_function"),
         };
         if (GetRegistrationError(function) is { } error)
@@ -174,6 +171,15 @@ internal static class RedisLibrary
 
         call.ThrowIf(!functions.TryAdd(function.Name, function), "Function already exists in the library");
         return call.Return();
+    }
+
+    private static LibraryFunction ParsePositionalArguments(LuaCall call)
+    {
+        var name = LuaConvert.AsString(call[0])
+            ?? throw call.Error("first argument to redis.register_function must be a string");
+        call.ThrowIf(
+            call[1].Type != LuaValueType.Function, "second argument to redis.register_function must be a function");
+        return new LibraryFunction(name, Description: null, Flags: []) { Callback = call[1] };
     }
 
     private static LibraryFunction ParseNamedArguments(LuaCall call)

@@ -31,6 +31,10 @@ internal static class LuaInternals
     public static void ShareFields(LuaTable source, LuaTable target) =>
         HashPartField.SetValue(target, HashPartField.GetValue(source));
 
+    /// <summary>Reads a table. <c>TryRead</c> is generic, and compares types when it runs.</summary>
+    [UnsafeAccessor(UnsafeAccessorKind.Method)]
+    public static extern bool TryReadTable(this ref LuaValue value, out LuaTable table);
+
     /// <summary>Ends the sharing of the stack's registers, from an index on, with closures.</summary>
     [UnsafeAccessor(UnsafeAccessorKind.Method)]
     public static extern void CloseUpValues(LuaState state, int frameBase);

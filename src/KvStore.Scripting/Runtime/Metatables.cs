@@ -36,7 +36,7 @@ internal static class Metatables
 
     /// <summary>Returns the metatable of a value, or null if it is not a table or has none.</summary>
     public static LuaTable? Get(LuaValue value) =>
-        value.TryRead<LuaTable>(out var table) && table.Metatable is { } metatable ? Unwrap(metatable) : null;
+        value.TryReadTable(out var table) && table.Metatable is { } metatable ? Unwrap(metatable) : null;
 
     /// <summary>Sets or removes the metatable of a script's table.</summary>
     public static void Set(LuaTable table, LuaTable? metatable)
@@ -105,7 +105,7 @@ internal static class Metatables
 
     // The metatables of the libraries have no items, and need no adapter.
     private static LuaTable Unwrap(LuaTable metatable) =>
-        metatable.GetArraySpan() is [{ Type: LuaValueType.Table } real, ..] ? real.Read<LuaTable>() : metatable;
+        metatable.GetArraySpan() is { IsEmpty: false } items && items[0].TryReadTable(out var real) ? real : metatable;
 
     // Each step hashes the key again.
     private static void ChargeStep(LuaCall call, LuaValue key)
@@ -139,8 +139,10 @@ internal static class Metatables
     private static int IndexMissingKey(LuaCall call)
     {
         var arguments = call.Arguments;
-        return Find(arguments[0], "__index") is { Type: LuaValueType.Table } parent
-            && parent.Read<LuaTable>().TryGetValue(arguments[1], out var found)
+        return Get(arguments[0]) is { } metatable
+            && metatable.TryGetValue("__index", out var handler)
+            && handler.TryReadTable(out var parent)
+            && parent.TryGetValue(arguments[1], out var found)
                 ? call.Return(found)
                 : call.Return(Index(call, arguments[0], arguments[1]));
     }

@@ -10,7 +10,7 @@ internal sealed class StreamWriteOptions
     private const int DefaultLimit = 100 * RedisStream.MaxNodeEntries;
 
     // While the new entries are small, one in this many appends measures the oldest entries, which may be larger.
-    private const int AppendsPerMeasurement = 16;
+    private const int AppendsPerMeasurement = RedisStream.MaxNodeEntries / 2;
 
     private readonly StreamDeletePolicy _policy;
     private readonly long? _limit;

@@ -1,5 +1,6 @@
 using System.Net.Security;
 using KvStore.Node.Replication;
+using KvStore.Tests.Api;
 using KvStore.Transport;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
@@ -275,6 +276,24 @@ public sealed class RedisFailoverTests
             return (await direct.ExecuteAsync("CLIENT LIST")).Contains(" db=1 ", StringComparison.Ordinal);
         });
         Assert.Equal("$1 1", await idle.ExecuteAsync("GET kept"));
+    }
+
+    [Fact]
+    public async Task The_bytes_before_a_login_are_counted_anew_for_each_leader()
+    {
+        await using var test = await RelayScenario.StartAsync(AdmissionScenario.Secret);
+        await test.ConnectAsync(
+            $"AUTH default {AdmissionScenario.Secret}", "ACL SETUSER default resetpass >secret");
+        var client = await test.ConnectAsync();
+        var request = $"ECHO {new string('a', 15_000)}";
+        Assert.All(await client.ExecutePipelineAsync(request, request, request, request), AssertIsRefused);
+
+        await test.TransferLeadershipAsync("follower1");
+
+        AssertIsRefused(await client.ExecuteAsync(request));
+        Assert.Equal("+OK", await client.ExecuteAsync("AUTH secret"));
+
+        static void AssertIsRefused(string reply) => Assert.Equal("-NOAUTH Authentication required.", reply);
     }
 
     [Fact]

@@ -60,6 +60,9 @@ public sealed class OutdatedUsersTests : IAsyncLifetime
         using var client = await node.ConnectRedisAsync();
         var replies = await client.ExecutePipelineAsync([.. Enumerable.Repeat("GET k", 1_000)]);
         Assert.All(replies, reply => Assert.StartsWith("-LOADING", reply));
+        using var flooding = await node.ConnectRedisAsync();
+        await flooding.SendAsync(Encoding.ASCII.GetBytes(new string('\n', (64 << 10) + 1)));
+        Assert.StartsWith("-LOADING", await flooding.ReadReplyAsync());
 
         await _cluster.ResumeReplicationAsync("follower2");
         await Eventually.IsTrueAsync("the node to serve", async () => await client.ExecuteAsync("GET k") == "$1 v");

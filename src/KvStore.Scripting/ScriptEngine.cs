@@ -24,6 +24,7 @@ public sealed class ScriptEngine
     private static readonly ConcurrentBag<ScriptEngine> Pool = [];
 
     private readonly LuaState _state = LuaState.Create();
+    private readonly LuaTable _globals = new(0, 4) { Metatable = GlobalsMetatable }; // Empty between two runs.
 
     private ScriptEngine()
     {
@@ -63,7 +64,6 @@ public sealed class ScriptEngine
         var arguments = ToLuaArray(request, firstArgumentIndex, request.Count - firstArgumentIndex);
         var context = new ScriptContext(txn, executor, memory ?? new ScriptMemory(txn))
         {
-            Globals = functionName is null ? CreateGlobals(("KEYS", keys), ("ARGV", arguments)) : CreateGlobals(),
             IsReadOnly = isReadOnly || script.IsReadOnly,
             AllowsOom = script.AllowsOom,
         };
@@ -79,11 +79,11 @@ public sealed class ScriptEngine
         Reply reply;
         try
         {
-            reply = WithEngine(context, engine =>
+            reply = WithEngine(context, (script, functionName, keys, arguments), static (engine, context, call) =>
             {
-                var result = functionName is null
-                    ? engine.RunChunk(script, context)
-                    : engine.CallFunction(script, context, functionName, keys, arguments);
+                var result = call.functionName is null
+                    ? engine.RunScript(call.script, context, call.keys, call.arguments)
+                    : engine.CallFunction(call.script, context, call.functionName, call.keys, call.arguments);
                 var converted = new ResultConverter(context).Convert(result);
                 context.Charge(0); // Settles the CPU time.
                 return converted;
@@ -112,13 +112,11 @@ public sealed class ScriptEngine
     {
         // RedisLibrary rejects redis.call while a library is loading, so the executor is never called.
         var memory = new ScriptMemory(txn);
-        var context = new ScriptContext(txn, static (_, _, _) => throw new UnreachableException(), memory)
-        {
-            Globals = CreateGlobals(),
-        };
+        var context = new ScriptContext(txn, static (_, _, _) => throw new UnreachableException(), memory);
         try
         {
-            var functions = WithEngine(context, engine => engine.RegisterFunctions(library, context));
+            var functions = WithEngine(
+                context, library, static (engine, context, library) => engine.RegisterFunctions(library, context));
             context.Charge(0);
             return functions;
         }
@@ -140,31 +138,21 @@ public sealed class ScriptEngine
         return array;
     }
 
-    private static LuaTable CreateGlobals(params ReadOnlySpan<(string Name, LuaTable Value)> variables)
-    {
-        var globals = new LuaTable(0, 4);
-        foreach (var (name, value) in variables)
-        {
-            globals[name] = value;
-        }
-
-        globals["_G"] = globals;
-        globals.Metatable = GlobalsMetatable;
-        return globals;
-    }
-
     /// <summary>
     /// Runs an action on a pooled engine. If the action throws, the engine is dropped, because its Lua state may be
     /// inconsistent.
     /// </summary>
-    private static T WithEngine<T>(ScriptContext context, Func<ScriptEngine, T> action)
+    private static TResult WithEngine<TArgument, TResult>(
+        ScriptContext context, TArgument argument, Func<ScriptEngine, ScriptContext, TArgument, TResult> action)
     {
         var engine = Pool.TryTake(out var pooled) ? pooled : new ScriptEngine();
-        context.Attach(engine._state);
+        engine._globals["_G"] = engine._globals;
+        context.Attach(engine._state, engine._globals);
         try
         {
-            var result = action(engine);
+            var result = action(engine, context, argument);
             ScriptContext.Detach(engine._state);
+            engine._globals.Clear();
             if (engine._state.Stack.GetBuffer().Length <= MaxPooledStackSlots && !engine._state.IsRunning)
             {
                 Pool.Add(engine);
@@ -180,10 +168,6 @@ public sealed class ScriptEngine
         {
             ExceptionDispatchInfo.Throw(Unwrap(e));
             throw;
-        }
-        finally
-        {
-            context.Globals.Clear(); // The pooled state can still refer to them, and so to a possibly large ARGV.
         }
     }
 
@@ -204,11 +188,18 @@ public sealed class ScriptEngine
         ? LuaConvert.AsString(table["err"]) ?? "ERR unknown error"
         : $"ERR {BaseLibrary.ToPlainString(error)}";
 
+    private LuaValue RunScript(Script script, ScriptContext context, LuaTable keys, LuaTable arguments)
+    {
+        _globals["KEYS"] = keys;
+        _globals["ARGV"] = arguments;
+        return RunChunk(script, context);
+    }
+
     /// <summary>Runs compiled code and returns its first result, or nil if it has none.</summary>
     private LuaValue RunChunk(Script script, ScriptContext context)
     {
         context.DeclareString(script.MaxConstantLength);
-        var resultCount = LuaCall.GetResult(_state.RunAsync(new LuaClosure(_state, script.Code, context.Globals)));
+        var resultCount = LuaCall.GetResult(_state.RunAsync(new LuaClosure(_state, script.Code, _globals)));
         var result = resultCount == 0 ? LuaValue.Nil : _state.Stack[0];
         _state.Stack.PopUntil(0);
         return result;

@@ -102,7 +102,7 @@ internal class DataCommand : ExecutableCommand
     }
 
     /// <summary>Returns the first key of a request; empty if it has none.</summary>
-    public ReadOnlyMemory<byte> GetFirstKey(Arguments request) =>
+    public virtual ReadOnlyMemory<byte> GetFirstKey(Arguments request) =>
         Keys.HasFixedKeys && Keys.First < request.Count ? request[Keys.First] : Keys.GetKeys(request).FirstOrDefault();
 
     /// <summary>Estimates the memory that a request and its reply occupy while the request is in flight.</summary>

@@ -14,7 +14,7 @@ public sealed class ScriptContextTests
         using var store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", new Random(1));
         var txn = new Transaction(store.State.LogTail);
         txn.Budget.MaxSteps = 20_000; // 80 ms of CPU time.
-        var context = new ScriptContext(txn, static (_, _, _) => 0, new ScriptMemory(txn)) { Globals = new LuaTable() };
+        var context = new ScriptContext(txn, static (_, _, _) => 0, new ScriptMemory(txn));
 
         Thread.Sleep(200); // Simulates a thread that the scheduler does not run.
         context.Charge(1);

@@ -43,6 +43,11 @@ internal struct ResultConverter(ScriptContext context)
                 return TooDeep;
             case LuaValueType.Table:
                 var table = value.Read<LuaTable>();
+                if (ConvertStatus(table) is { } status)
+                {
+                    return status;
+                }
+
                 using (context.Hold(table))
                 {
                     return ConvertTable(table, depth + 1);
@@ -56,7 +61,8 @@ internal struct ResultConverter(ScriptContext context)
     private static int GetHeight(Reply reply) =>
         reply.HasEncodedItems ? 1 : reply.Items is { } items ? 1 + items.Select(GetHeight).DefaultIfEmpty().Max() : 0;
 
-    private Reply ConvertTable(LuaTable table, int depth)
+    // Returns null unless the table stands for an error or a status.
+    private readonly Reply? ConvertStatus(LuaTable table)
     {
         if (table["err"].TryRead<string>(out var error))
         {
@@ -70,6 +76,11 @@ internal struct ResultConverter(ScriptContext context)
             return ReplyConverter.CreateSingleLineReply(ReplyKind.Status, status);
         }
 
+        return null;
+    }
+
+    private Reply ConvertTable(LuaTable table, int depth)
+    {
         if (LuaConvert.IsNumber(table["double"], out var number))
         {
             Hold(Score.MaxTextBytes);

@@ -64,7 +64,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     public List<Publication>? Publications { get; private set; }
 
     /// <summary>The script's own globals, which fall back to the shared ones.</summary>
-    public required LuaTable Globals { get; init; }
+    public LuaTable Globals { get; private set; } = null!;
 
     /// <summary>The transaction in which the script runs.</summary>
     public Transaction Transaction => txn;
@@ -98,9 +98,10 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     public static void Detach(LuaState state) => state.Registry[RegistryKey] = LuaValue.Nil;
 
     /// <summary>Makes this context available to host functions through <see cref="From"/>, and sets the hook.</summary>
-    public void Attach(LuaState state)
+    public void Attach(LuaState state, LuaTable globals)
     {
         _state = state;
+        Globals = globals;
         state.Registry[RegistryKey] = LuaValue.FromObject(this);
         state.SetHook(Hook, "", _instructionsPerHook);
     }

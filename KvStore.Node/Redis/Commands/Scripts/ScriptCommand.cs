@@ -37,6 +37,13 @@ internal sealed class ScriptCommand : DataCommand
         return (int)count;
     }
 
+    public override ReadOnlyMemory<byte> GetFirstKey(Arguments request) => Keys.HasFinder
+        && request.Count > FirstKeyIndex
+        && Arguments.TryParseInteger(request[KeyCountIndex].Span, out var count)
+        && count > 0
+            ? request[FirstKeyIndex]
+            : default;
+
     public override bool RunsOnFollower(Arguments request) =>
         FindSubcommand(request) is null or { IsReadOnly: true } or { RunsOnFollower: true };
 

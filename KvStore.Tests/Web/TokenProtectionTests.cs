@@ -133,7 +133,7 @@ public sealed class TokenProtectionTests
     }
 
     [Fact]
-    public async Task A_browser_that_has_logged_in_does_not_wait_behind_guesses_even_after_a_restart()
+    public async Task A_cookie_is_renewed_after_a_restart_and_then_does_not_wait_behind_guesses()
     {
         await using var web = await TestWebApp.StartAsync();
         var time = new StoppedTime();

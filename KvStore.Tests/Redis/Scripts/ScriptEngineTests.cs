@@ -268,6 +268,18 @@ public sealed class ScriptEngineTests
     }
 
     [Fact]
+    public void A_function_cannot_see_the_arguments_of_an_earlier_script()
+    {
+        using var store = new CommandHarness();
+        const string Peek = "function() return {rawget(_G, 'KEYS') == nil, rawget(_G, 'ARGV') == nil} end";
+        store.Run("FUNCTION", "LOAD", $"#!lua name=spy\nredis.register_function('peek', {Peek})");
+
+        store.Run("EVAL", "_G = nil", "1", "key", "secret");
+
+        Assert.Equal("*2 :1 :1", store.Run("FCALL", "peek", "0"));
+    }
+
+    [Fact]
     public void No_state_leaks_into_the_next_script()
     {
         using var store = new CommandHarness();

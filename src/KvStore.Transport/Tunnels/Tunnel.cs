@@ -31,7 +31,7 @@ public sealed class Tunnel(
     private const int MaxBatchBytes = (2 * FullBatchBytes) + ExtraBatchBytes;
 
     // A full batch has more room for streams that add little to it, which would otherwise wait for a turn of each long
-    // message. A long message comes in pieces of at least 16 KiB, so it does not take that room.
+    // message. A stream with a backlog writes larger pieces, and so takes none of that room.
     private const int ExtraBatchBytes = 64 << 10;
     private const int ShortMessageBytes = 8 << 10;
 

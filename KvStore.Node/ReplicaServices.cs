@@ -55,7 +55,7 @@ internal static class ReplicaServices
             provider.GetRequiredService<Replica>(),
             provider.GetRequiredService<LoopSignal>(),
             provider.GetRequiredService<NodeThreads>(),
-            provider.GetRequiredService<PeerNetwork>().CheckKeepAlives,
+            provider.GetRequiredService<PeerNetwork>().CheckConnections,
             provider.GetRequiredService<Watchdog>().Loop,
             GetTime(provider)));
         services.AddSingleton<ReplicationLoop>();

@@ -9,6 +9,12 @@ internal interface IRelayedCommand
     /// <summary>The receipts of the attempt to which the command belongs.</summary>
     ReceiptWriter Receipts { get; }
 
+    /// <summary>
+    /// Returns whether the write must wait until its proxy has replies that its receipt omits. If so, the command is
+    /// passed to <see cref="Replication.Replica.Resume"/> later.
+    /// </summary>
+    bool StartWaitingForProxy() => false;
+
     /// <summary>Returns the receipt for the entry with the writes of the latest run.</summary>
     ByteString CreateReceipt();
 

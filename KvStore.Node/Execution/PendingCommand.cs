@@ -115,6 +115,11 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// </summary>
     public bool HasShortReply { get; set; }
 
+    /// <summary>
+    /// Set by the handler of a <see cref="Relayed"/> write: its reply, if that is large and has yet to be logged.
+    /// </summary>
+    public EncodedReply? LargeReply { get; set; }
+
     /// <summary>Whether the command has given a reserved thread back once, to wait for a backdated command.</summary>
     public bool HasReleasedThread { get; set; }
 
@@ -185,6 +190,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     public void DiscardExecution()
     {
         Transaction = null;
+        LargeReply = null;
         IsExecuted = false;
         Mode = Mode.IsOnDedicatedThread ? ExecutionMode.Dedicated : ExecutionMode.LoopCached;
     }
@@ -268,6 +274,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
         }
 
         Transaction = null;
+        LargeReply = null;
     }
 
     private void MoveTo(CommandState next, bool isAllowed)

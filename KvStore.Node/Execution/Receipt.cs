@@ -5,7 +5,13 @@ namespace KvStore.Node.Execution;
 /// disk and must not change: the session's ID and the request's position, 8 bytes each, and then any number of replies.
 /// A reply is the low 4 bytes of its request's position, its length in 4 bytes, and its RESP. All is little-endian.
 /// </summary>
-/// <remarks>A request's position is that of its end, in the bytes that the client has sent.</remarks>
+/// <remarks>
+/// A request's position is that of its end, in the bytes that the client has sent.
+/// <para>
+/// A write that is logged in fragments can leave its own reply out. The reply is then in <i>pieces</i>, which are the
+/// receipts of fragments: the session's ID, the position 0, the whole reply's length in 4 bytes, and its next bytes.
+/// </para>
+/// </remarks>
 internal readonly ref struct Receipt(ReadOnlySpan<byte> bytes)
 {
     public const int ReplyHeaderBytes = 2 * sizeof(int);
@@ -22,13 +28,37 @@ internal readonly ref struct Receipt(ReadOnlySpan<byte> bytes)
     /// <summary>The encoded replies to that request and to earlier ones, for <see cref="ReadReply"/>.</summary>
     public ReadOnlySpan<byte> Replies => _bytes[HeaderBytes..];
 
-    public static ByteString Encode(long sessionId, long position, ReadOnlySpan<byte> replies = default)
+    /// <param name="ownReply">The reply to the request at that position, unless it is among the others.</param>
+    public static ByteString Encode(
+        long sessionId, long position, ReadOnlySpan<byte> replies = default, EncodedReply? ownReply = null)
     {
-        var bytes = new byte[HeaderBytes + replies.Length];
-        BinaryPrimitives.WriteInt64LittleEndian(bytes, sessionId);
-        BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(sizeof(long)), position);
+        var bytes = Allocate(sessionId, position, replies.Length + ((ReplyHeaderBytes + ownReply?.Length) ?? 0));
         replies.CopyTo(bytes.AsSpan(HeaderBytes));
+        if (ownReply is not null)
+        {
+            var rest = bytes.AsSpan(HeaderBytes + replies.Length);
+            WriteReplyHeader(rest, position, ownReply.Length);
+            ownReply.CopyTo(offset: 0, rest[ReplyHeaderBytes..]);
+        }
+
         return UnsafeByteOperations.UnsafeWrap(bytes);
+    }
+
+    /// <summary>Encodes a range of a reply as a piece.</summary>
+    public static ByteString EncodePiece(long sessionId, EncodedReply reply, int offset, int length)
+    {
+        var bytes = Allocate(sessionId, position: 0, sizeof(int) + length);
+        BinaryPrimitives.WriteInt32LittleEndian(bytes.AsSpan(HeaderBytes), reply.Length);
+        reply.CopyTo(offset, bytes.AsSpan(HeaderBytes + sizeof(int)));
+        return UnsafeByteOperations.UnsafeWrap(bytes);
+    }
+
+    /// <summary>Returns the bytes of a piece.</summary>
+    /// <param name="replyBytes">The length of the whole reply.</param>
+    public ReadOnlySpan<byte> ReadPiece(out int replyBytes)
+    {
+        replyBytes = BinaryPrimitives.ReadInt32LittleEndian(_bytes[HeaderBytes..]);
+        return _bytes[(HeaderBytes + sizeof(int))..];
     }
 
     public static void WriteReplyHeader(Span<byte> destination, long position, int replyBytes)
@@ -46,5 +76,13 @@ internal readonly ref struct Receipt(ReadOnlySpan<byte> bytes)
         var reply = replies.Slice(ReplyHeaderBytes, BinaryPrimitives.ReadInt32LittleEndian(replies[sizeof(int)..]));
         replies = replies[(ReplyHeaderBytes + reply.Length)..];
         return reply;
+    }
+
+    private static byte[] Allocate(long sessionId, long position, int contentBytes)
+    {
+        var bytes = new byte[HeaderBytes + contentBytes];
+        BinaryPrimitives.WriteInt64LittleEndian(bytes, sessionId);
+        BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(sizeof(long)), position);
+        return bytes;
     }
 }

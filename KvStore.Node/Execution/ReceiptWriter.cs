@@ -9,14 +9,15 @@ namespace KvStore.Node.Execution;
 /// takes them into the log. A read that preceded that write could not be executed again afterwards. Thread-safe.
 /// </summary>
 /// <remarks>
-/// Dropping a reply is always safe: a recovery that needs it then closes the client's connection.
+/// Such a reply can be <i>omitted</i>, if it is large or secret. The next write then waits until the proxy has it (see
+/// <see cref="FindOmittedBefore"/>). Failing that, a recovery that needs the reply closes the client's connection.
 /// </remarks>
 /// <param name="account">Is charged for the replies; null for no limit.</param>
 internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account = null) : IDisposable
 {
     /// <summary>
-    /// The size of the largest reply that a write logs for itself, and of all the others in its receipt. A higher value
-    /// makes a pipeline of large reads and writes replicate more; a lower one closes more connections in a failover.
+    /// The size of the replies to earlier requests that a receipt can hold. A higher value makes a pipeline of large
+    /// reads and writes replicate more; a lower one makes more of its writes wait for the proxy.
     /// </summary>
     public const int MaxReplyBytes = 128 << 10;
 
@@ -28,6 +29,9 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
     private readonly Lock _lock = new();
     private ArrayBufferWriter<byte> _replies = new();
     private MemoryCharge _charge = new(account, MemoryUse.Commands);
+    private long _latestPosition;
+    private long _firstOmitted; // A range that has all omitted replies which the proxy may lack; or 0 and 0.
+    private long _lastOmitted;
     private bool _isDisposed;
     private bool _wasUsed;
 
@@ -43,13 +47,46 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
     {
         lock (_lock)
         {
-            Append(position, reply, isResp3);
-            if (_replies.WrittenCount > 2 * MaxReplyBytes)
+            var start = _replies.WrittenCount;
+            var mayFit =
+                start + reply.Text.Length < MaxReplyBytes && reply.EstimateMemoryBytes() <= MaxReplyMemoryBytes;
+            if (mayFit)
             {
-                DropOldest();
+                Append(position, reply, isResp3);
+            }
+
+            if (!mayFit || _replies.WrittenCount > MaxReplyBytes)
+            {
+                Truncate(start);
+                Omit(position);
             }
 
             ChargeOrRelease();
+        }
+    }
+
+    /// <summary>Notes that no receipt is going to have the reply to a request.</summary>
+    public void Omit(long position)
+    {
+        lock (_lock)
+        {
+            _firstOmitted = _lastOmitted == 0 ? position : Math.Min(_firstOmitted, position);
+            _lastOmitted = Math.Max(_lastOmitted, position);
+        }
+    }
+
+    /// <summary>Returns up to where the proxy must have the replies before a write is logged; 0 for nowhere.</summary>
+    /// <param name="start">The position at which the write's request starts.</param>
+    public long FindOmittedBefore(long start)
+    {
+        if (Volatile.Read(ref _lastOmitted) == 0)
+        {
+            return 0;
+        }
+
+        lock (_lock)
+        {
+            return _firstOmitted <= start ? Math.Min(_lastOmitted, start) : 0;
         }
     }
 
@@ -58,21 +95,20 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
     {
         lock (_lock)
         {
-            DropOldest();
             Append(position, reply, isResp3);
-            var receipt = TakeReceipt(position);
+            var receipt = TakeReceipt(position, ownReply: null);
             ChargeOrRelease(); // Only now, because the reply to a write may be the only copy of what it has removed.
             return receipt;
         }
     }
 
-    /// <summary>Returns a receipt that adds no reply.</summary>
-    public ByteString CreateReceipt(long position)
+    /// <summary>Returns the receipt for a write, with the replies that no earlier receipt has.</summary>
+    /// <param name="ownReply">The reply to the write; null if it has none yet, or that is logged in pieces.</param>
+    public ByteString CreateReceipt(long position, EncodedReply? ownReply = null)
     {
         lock (_lock)
         {
-            DropOldest();
-            return TakeReceipt(position);
+            return TakeReceipt(position, ownReply);
         }
     }
 
@@ -92,6 +128,11 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
             }
 
             Keep(kept);
+            if (answeredPosition >= _lastOmitted)
+            {
+                _firstOmitted = 0;
+                _lastOmitted = 0;
+            }
         }
     }
 
@@ -122,22 +163,14 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
 
     private void Append(long position, in Reply reply, bool isResp3)
     {
-        if (reply.Text.Length > MaxReplyBytes || reply.EstimateMemoryBytes() > MaxReplyMemoryBytes)
-        {
-            return;
-        }
-
         _wasUsed = true;
+        _latestPosition = position;
         var start = _replies.WrittenCount;
         _replies.GetSpan(Receipt.ReplyHeaderBytes);
         _replies.Advance(Receipt.ReplyHeaderBytes);
         reply.WriteTo(_replies, isResp3);
         var replyBytes = _replies.WrittenCount - start - Receipt.ReplyHeaderBytes;
         Receipt.WriteReplyHeader(Written[start..], position, replyBytes);
-        if (replyBytes > MaxReplyBytes)
-        {
-            Truncate(start);
-        }
     }
 
     private void ChargeOrRelease()
@@ -146,18 +179,6 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
         {
             Release();
         }
-    }
-
-    // Within one long pipeline the proxy acknowledges nothing, although it has probably received these.
-    private void DropOldest()
-    {
-        ReadOnlySpan<byte> kept = Written;
-        while (kept.Length > MaxReplyBytes + Receipt.ReplyHeaderBytes)
-        {
-            Receipt.ReadReply(ref kept, nearPosition: 0, out _);
-        }
-
-        Keep(kept);
     }
 
     private void Keep(ReadOnlySpan<byte> newest)
@@ -170,7 +191,7 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
     }
 
     // A later request can get its reply while the write is in flight. That reply waits for the next receipt.
-    private ByteString TakeReceipt(long position)
+    private ByteString TakeReceipt(long position, EncodedReply? ownReply)
     {
         var written = Written;
         var taken = ArrayPool<byte>.Shared.Rent(written.Length);
@@ -193,7 +214,7 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
             }
         }
 
-        var receipt = Receipt.Encode(attempt.SessionId, position, taken.AsSpan(0, takenBytes));
+        var receipt = Receipt.Encode(attempt.SessionId, position, taken.AsSpan(0, takenBytes), ownReply);
         ArrayPool<byte>.Shared.Return(taken);
         Truncate(keptBytes);
         return receipt;
@@ -207,6 +228,12 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
 
     private void Release()
     {
+        for (ReadOnlySpan<byte> rest = Written; !rest.IsEmpty;)
+        {
+            Receipt.ReadReply(ref rest, _latestPosition, out var position);
+            Omit(position);
+        }
+
         _replies = new ArrayBufferWriter<byte>();
         _charge.Set(0);
     }

@@ -136,6 +136,15 @@ internal sealed class PeerConnection(
         }
     }
 
+    /// <summary>Aborts the connection if the peer has sent nothing for some time.</summary>
+    public void AbortIfSilentFor(TimeSpan duration)
+    {
+        if (time.GetElapsedTime(LastReceivedAt) > duration)
+        {
+            Abort();
+        }
+    }
+
     /// <summary>Receives messages until the connection is closed or aborted.</summary>
     /// <exception cref="InvalidDataException">The peer sent a malformed message.</exception>
     public async Task ReadAsync(CancellationToken cancellationToken)

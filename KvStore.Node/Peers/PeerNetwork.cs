@@ -5,6 +5,11 @@ namespace KvStore.Node.Peers;
 /// <summary>Sends the replica's messages over the connections that the peers have at the moment.</summary>
 internal sealed class PeerNetwork(PeerDirectory peers) : IPeerNetwork
 {
+    // Longer than the time between a leader's heartbeats, and shorter than any election timeout.
+    private static readonly TimeSpan LeaderSilence = TimeSpan.FromSeconds(1.25);
+
+    private string? _leaderId;
+
     public void SetPeers(IReadOnlyList<Member> members) => peers.SetMembers(members);
 
     public void Send(string to, Message message) => peers.Find(to)?.Connection?.Send(message);
@@ -29,11 +34,21 @@ internal sealed class PeerNetwork(PeerDirectory peers) : IPeerNetwork
         peers.Find(peer) is { IsRefused: true, Connection: null } refused ? refused.ConnectionError : null;
 
     /// <inheritdoc cref="PeerConnection.CheckKeepAlive"/>
-    public void CheckKeepAlives(bool wasProcessPaused)
+    /// <param name="leaderId">Null while there is no leader.</param>
+    public void CheckConnections(bool wasProcessPaused, string? leaderId)
     {
         foreach (var peer in peers.All)
         {
             peer.Connection?.CheckKeepAlive(wasProcessPaused);
         }
+
+        // If a leader is replaced because it has fallen silent, the pub/sub messages that it has yet to deliver would
+        // arrive after those that their publishers send to its successor.
+        if (leaderId is not null && _leaderId is not null && leaderId != _leaderId)
+        {
+            peers.Find(_leaderId)?.Connection?.AbortIfSilentFor(LeaderSilence);
+        }
+
+        _leaderId = leaderId ?? _leaderId;
     }
 }

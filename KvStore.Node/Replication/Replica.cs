@@ -226,6 +226,13 @@ internal sealed class Replica
         _proposer.CancelBlocking(command);
     }
 
+    /// <summary>Ends the wait that <see cref="IRelayedCommand.StartWaitingForProxy"/> has started.</summary>
+    public void Resume(PendingCommand command)
+    {
+        CheckOnLoop();
+        _scheduler.Resume(command);
+    }
+
     /// <summary>Completes all pending requests and rejects new writes, because the node is shutting down.</summary>
     public void Stop()
     {

@@ -1,13 +1,16 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Globalization;
+using System.Net.Sockets;
+using KvStore.Tests.Proxy;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Failover;
 
 /// <summary>
 /// Clients that never retry use the primary endpoint while one leader after another is killed or frozen, for
-/// <c>KVSTORE_FAILOVER_ROUNDS</c> (100). None may get an error, lose its connection, or see a result twice.
+/// <c>KVSTORE_FAILOVER_ROUNDS</c> (100), and for a quarter as many faults of the link. None may get an error, lose its
+/// connection, or see a result twice.
 /// </summary>
 [Collection(ExclusiveTests.Name)]
 public sealed class ExactlyOnceTests(ITestOutputHelper output)
@@ -16,42 +19,84 @@ public sealed class ExactlyOnceTests(ITestOutputHelper output)
     private const int PipelineDepth = 100;
     private const string LastJob = "last";
 
+    private static readonly string Padding = new Random(1).GetHexString(1 << 20);
+
     private readonly ConcurrentDictionary<string, bool> _jobs = []; // Whether each has been popped.
     private readonly ConcurrentDictionary<string, bool> _sharedCounts = [];
     private long _roundTrips;
+    private long _messageCount;
     private volatile bool _isStopping;
+
+    private static int Rounds => int.Parse(
+        Environment.GetEnvironmentVariable("KVSTORE_FAILOVER_ROUNDS") ?? "100", CultureInfo.InvariantCulture);
 
     [Fact]
     public async Task Every_command_takes_effect_once_and_gets_its_reply()
     {
-        var rounds = int.Parse(
-            Environment.GetEnvironmentVariable("KVSTORE_FAILOVER_ROUNDS") ?? "100", CultureInfo.InvariantCulture);
         await using var cluster = new FailoverCluster(output);
         await cluster.StartAsync();
-        Func<RedisClient, int, long, Task>[] kinds = [IncrementAsync, PushAsync, RunScriptAsync, PipelineAsync];
-        var ids = Enumerable.Range(0, ClientsPerKind).ToList();
-        var workers = ids.ConvertAll(_ => PopAsync(cluster.Proxy));
-        List<Task> writers = [.. from kind in kinds from id in ids select RepeatAsync(cluster.Proxy, kind, id)];
-        writers.Add(UseHttpAsync(cluster.Proxy));
-        var firstExit = Task.WhenAny([.. writers, .. workers]);
 
-        for (var round = 0; round < rounds && !firstExit.IsCompleted; round++)
+        await RunClientsAsync(
+            cluster.Proxy,
+            Rounds,
+            round => cluster.FailLeaderAsync(freezes: round % 2 == 1, failsSuccessor: round % 5 == 4));
+    }
+
+    [Fact]
+    public async Task Every_command_takes_effect_once_when_only_the_link_to_the_leader_fails()
+    {
+        await using var test = await RelayScenario.StartAsync();
+        Action deliverLate = () => { };
+
+        await RunClientsAsync(test.Proxy, Rounds / 4, async round =>
         {
-            var target = Interlocked.Read(ref _roundTrips) + (10 * writers.Count);
+            deliverLate();
+            if (round % 2 == 0)
+            {
+                test.ResetLinks();
+                return;
+            }
+
+            // The sessions leave the stalled tunnels by themselves. The next round delivers what is in those.
+            var count = Interlocked.Read(ref _messageCount);
+            deliverLate = test.RedisLink.StallConnections();
             await Eventually.IsTrueAsync(
-                "progress", () => Task.FromResult(Interlocked.Read(ref _roundTrips) > target || firstExit.IsCompleted));
-            await cluster.FailLeaderAsync(freezes: round % 2 == 1, failsSuccessor: round % 5 == 4);
+                "messages", () => Task.FromResult(Interlocked.Read(ref _messageCount) > count + 100 || _isStopping));
+        });
+    }
+
+    [Fact]
+    public async Task A_rolling_restart_of_proxies_leaves_no_executed_command_without_its_reply()
+    {
+        await using var cluster = new ProcessCluster(output) { Size = 3, Settings = { ["PREFERRED_LEADER"] = "none" } };
+        await cluster.StartAsync();
+        ProcessNode[] proxies = [await cluster.StartProxyAsync(), await cluster.StartProxyAsync()];
+        try
+        {
+            await proxies[0].ExecuteAsync($"SET padding {new string('x', 10_000)}");
+            List<Task> clients = [.. Enumerable.Range(0, ClientsPerKind).Select(id => CountAcrossAsync(proxies, id))];
+            var firstExit = Task.WhenAny(clients);
+            for (var round = 0; round < Rounds / 4 && !firstExit.IsCompleted; round++)
+            {
+                await WaitForRoundTripsAsync(10 * clients.Count, firstExit);
+
+                // As when a machine is drained, the leader stops with every other proxy.
+                var leader = round % 2 == 1 ? await cluster.WaitForStableLeaderAsync() : null;
+                await using var stopped = proxies[round / 2 % 2];
+                await Task.WhenAll(leader?.StopAsync() ?? Task.CompletedTask, stopped.StopAsync());
+                await cluster.StartAsync();
+                proxies[round / 2 % 2] = await cluster.StartProxyAsync();
+            }
+
+            _isStopping = true;
+            await Task.WhenAll(clients);
+            output.WriteLine($"{_roundTrips} round trips.");
         }
-
-        _isStopping = true;
-        output.WriteLine(await cluster.DescribeRecoveriesAsync());
-        await Task.WhenAll(writers);
-        await cluster.Proxy.ExecuteAsync($"LPUSH jobs {string.Join(' ', ids.Select(_ => LastJob))}");
-        await Task.WhenAll(workers);
-
-        output.WriteLine($"{rounds} rounds, {_roundTrips} round trips, {_jobs.Count} jobs.");
-        Assert.DoesNotContain(_jobs, job => !job.Value);
-        Assert.Equal($":{_sharedCounts.Count + 1}", await cluster.Proxy.ExecuteAsync("INCR shared"));
+        finally
+        {
+            _isStopping = true;
+            await Task.WhenAll(proxies.Select(proxy => proxy.DisposeAsync().AsTask()));
+        }
     }
 
     // This prints the pauses, which depend on the machine.
@@ -122,6 +167,16 @@ public sealed class ExactlyOnceTests(ITestOutputHelper output)
         Assert.All(await client.ExecutePipelineAsync([.. writes]), reply => Assert.Equal("+OK", reply));
     }
 
+    private static async Task ReadLargeAsync(RedisClient client, int id, long count)
+    {
+        var value = $"{Padding.AsSpan(0, 200_000)}{count}";
+        var replies = await client.ExecutePipelineAsync($"SET taken {value}", "GET taken", "DEL taken");
+        Assert.True(replies.SequenceEqual(["+OK", $"${value.Length} {value}", ":1"]), replies[^1]);
+    }
+
+    private static async Task PublishAsync(RedisClient client, int id, long count) =>
+        Assert.StartsWith(":", await client.ExecuteAsync($"PUBLISH counts {count}"), StringComparison.Ordinal);
+
     private static string Bulk(long number) => $"${$"{number}".Length} {number}";
 
     private static async Task RunScriptAsync(RedisClient client, int id, long count)
@@ -141,6 +196,102 @@ public sealed class ExactlyOnceTests(ITestOutputHelper output)
         Assert.Equal(values.SelectMany(value => new[] { $":{value}", Bulk(value) }), replies);
     }
 
+    private async Task RunClientsAsync(NodeEndpoint proxy, int rounds, Func<int, Task> injectFault)
+    {
+        Func<RedisClient, int, long, Task>[] kinds = [IncrementAsync, PushAsync, RunScriptAsync, PipelineAsync];
+        var ids = Enumerable.Range(0, ClientsPerKind).ToList();
+        using var subscriber = await proxy.ConnectRedisAsync();
+        await subscriber.ExecuteAsync("SUBSCRIBE counts");
+        List<Task> workers = [.. ids.Select(_ => PopAsync(proxy)), ReceiveInOrderAsync(subscriber)];
+        List<Task> writers = [.. from kind in kinds from id in ids select RepeatAsync(proxy, kind, id)];
+        writers.Add(UseHttpAsync(proxy));
+        writers.Add(RepeatAsync(proxy, PushLargeAsync, id: 0));
+        writers.Add(RepeatAsync(proxy, ReadLargeAsync, id: 0));
+        writers.Add(RepeatAsync(proxy, PublishAsync, id: 0));
+        var firstExit = Task.WhenAny([.. writers, .. workers]);
+
+        for (var round = 0; round < rounds && !firstExit.IsCompleted; round++)
+        {
+            await WaitForRoundTripsAsync(10 * writers.Count, firstExit);
+            await Task.WhenAny(injectFault(round), firstExit).Unwrap();
+        }
+
+        _isStopping = true;
+        output.WriteLine(await FailoverCluster.DescribeRecoveriesAsync(proxy));
+        await Task.WhenAll(writers);
+        await proxy.ExecuteAsync($"LPUSH jobs {string.Join(' ', ids.Select(_ => LastJob))}");
+        await proxy.ExecuteAsync($"PUBLISH counts {long.MaxValue}");
+        await Task.WhenAll(workers);
+
+        var largeCount = _jobs.Keys.Count(job => job.StartsWith("large", StringComparison.Ordinal));
+        output.WriteLine(
+            $"{rounds} rounds, {_roundTrips} round trips, {_jobs.Count} jobs, of which {largeCount} had 1 MiB, "
+            + $"{_messageCount} messages.");
+        Assert.DoesNotContain(_jobs, job => !job.Value);
+        Assert.Equal($":{_sharedCounts.Count + 1}", await proxy.ExecuteAsync("INCR shared"));
+    }
+
+    private Task WaitForRoundTripsAsync(int count, Task firstExit)
+    {
+        var target = Interlocked.Read(ref _roundTrips) + count;
+        return Eventually.IsTrueAsync(
+            "progress", () => Task.FromResult(Interlocked.Read(ref _roundTrips) > target || firstExit.IsCompleted));
+    }
+
+    // A count that skips a number shows that a command was executed and not answered.
+    private async Task CountAcrossAsync(ProcessNode[] proxies, int id)
+    {
+        string[] pipeline = [.. Enumerable.Range(0, 20).SelectMany(_ => new[] { $"INCR counter{id}", "GET padding" })];
+        var count = 0;
+        for (var turn = id; !_isStopping; turn++)
+        {
+            try
+            {
+                using var client = await proxies[turn % 2].ConnectRedisAsync();
+                await client.SendPipelineAsync(pipeline);
+                for (var i = 0; !_isStopping && await client.ReadReplyAsync() is { } reply; i++)
+                {
+                    if (reply.StartsWith("-TRYAGAIN", StringComparison.Ordinal))
+                    {
+                        break;
+                    }
+
+                    Assert.StartsWith(i % 2 == 0 ? $":{++count}" : "$10000 ", reply, StringComparison.Ordinal);
+                    if (i % pipeline.Length == 0)
+                    {
+                        await Task.WhenAny(client.SendPipelineAsync(pipeline)); // It can fail, unlike the reads.
+                        Interlocked.Increment(ref _roundTrips);
+                        client.RenewDeadline();
+                    }
+                }
+            }
+            catch (Exception e) when (e is IOException or SocketException)
+            {
+                // The proxy has stopped.
+            }
+        }
+    }
+
+    private async Task PushLargeAsync(RedisClient client, int id, long count)
+    {
+        var job = $"large{count}";
+        _jobs[job] = false;
+        Assert.StartsWith(":", await client.ExecuteAsync($"LPUSH jobs {Padding}/{job}"), StringComparison.Ordinal);
+    }
+
+    private async Task ReceiveInOrderAsync(RedisClient subscriber)
+    {
+        for (var previous = 0L; previous < long.MaxValue; subscriber.RenewDeadline())
+        {
+            var message = await subscriber.ReadReplyAsync();
+            Assert.NotNull(message);
+            var number = long.Parse(message.Split(' ')[^1], CultureInfo.InvariantCulture);
+            Assert.True(number > previous, $"Message {number} came after {previous}.");
+            previous = number;
+            Interlocked.Increment(ref _messageCount);
+        }
+    }
+
     private async Task IncrementAsync(RedisClient client, int id, long count)
     {
         Assert.Equal($":{count}", await client.ExecuteAsync($"INCR counter{id}"));
@@ -155,19 +306,20 @@ public sealed class ExactlyOnceTests(ITestOutputHelper output)
         Assert.StartsWith(":", await client.ExecuteAsync($"LPUSH jobs {job}"), StringComparison.Ordinal);
     }
 
-    private async Task PopAsync(ProcessNode proxy)
+    private async Task PopAsync(NodeEndpoint proxy)
     {
         using var client = await proxy.ConnectRedisAsync();
         while (await client.ExecuteAsync("BRPOP jobs 0") is var reply
             && !reply.EndsWith(LastJob, StringComparison.Ordinal))
         {
-            Assert.True(_jobs.TryUpdate(reply.Split(' ')[^1], true, comparisonValue: false), reply);
+            var job = reply[(reply.LastIndexOfAny([' ', '/']) + 1)..];
+            Assert.True(_jobs.TryUpdate(job, true, comparisonValue: false), job);
             client.RenewDeadline();
         }
     }
 
     // A repeated DELETE would find no key.
-    private async Task UseHttpAsync(ProcessNode proxy)
+    private async Task UseHttpAsync(NodeEndpoint proxy)
     {
         while (!_isStopping)
         {
@@ -176,7 +328,7 @@ public sealed class ExactlyOnceTests(ITestOutputHelper output)
         }
     }
 
-    private async Task RepeatAsync(ProcessNode proxy, Func<RedisClient, int, long, Task> step, int id)
+    private async Task RepeatAsync(NodeEndpoint proxy, Func<RedisClient, int, long, Task> step, int id)
     {
         using var client = await proxy.ConnectRedisAsync();
         for (var count = 1L; !_isStopping; count++)

@@ -16,6 +16,13 @@ internal sealed class FailoverCluster(ITestOutputHelper output) : IAsyncDisposab
 
     public ProcessNode Proxy => _proxy ?? throw new InvalidOperationException("The cluster has not started.");
 
+    /// <summary>Returns a proxy's counts of recoveries, and of the unknown outcomes that have occurred.</summary>
+    public static async Task<string> DescribeRecoveriesAsync(NodeEndpoint proxy) => string.Join(
+        '\n',
+        from line in (await proxy.Client.GetStringAsync("/metrics")).Split('\n')
+        where line.StartsWith("kvstore_proxy_", StringComparison.Ordinal) && line.Split(' ')[1] != "0"
+        select line);
+
     public async Task StartAsync()
     {
         await Nodes.StartAsync();
@@ -39,13 +46,6 @@ internal sealed class FailoverCluster(ITestOutputHelper output) : IAsyncDisposab
         await (freezes ? leader.ResumeAsync() : Nodes.StartAndWaitAsync(leader));
         await Nodes.WaitForLeaderAsync();
     }
-
-    /// <summary>Returns the proxy's counts of recoveries, and of the unknown outcomes that have occurred.</summary>
-    public async Task<string> DescribeRecoveriesAsync() => string.Join(
-        '\n',
-        from line in (await Proxy.Client.GetStringAsync("/metrics")).Split('\n')
-        where line.StartsWith("kvstore_proxy_", StringComparison.Ordinal) && line.Split(' ')[1] != "0"
-        select line);
 
     public async ValueTask DisposeAsync()
     {

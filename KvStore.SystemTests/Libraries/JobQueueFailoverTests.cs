@@ -37,7 +37,7 @@ public sealed class JobQueueFailoverTests(ITestOutputHelper output)
         }
 
         output.WriteLine(await running);
-        var recoveries = await cluster.DescribeRecoveriesAsync();
+        var recoveries = await FailoverCluster.DescribeRecoveriesAsync(cluster.Proxy);
         output.WriteLine(recoveries);
         Assert.Contains("kvstore_proxy_recoveries_total", recoveries, StringComparison.Ordinal);
         client.RenewDeadline();

@@ -26,7 +26,7 @@ public sealed class ReceiptWriterTests : IDisposable
     }
 
     [Fact]
-    public void A_long_pipeline_keeps_its_latest_replies()
+    public void Each_reply_of_a_long_pipeline_is_either_logged_or_awaited()
     {
         const int Count = 1_000;
         for (var position = 1; position < Count; position++)
@@ -36,8 +36,23 @@ public sealed class ReceiptWriterTests : IDisposable
 
         var positions = GetPositions(_writer.CreateReceipt(Count, Reply.Ok, isResp3: false));
 
-        Assert.InRange(positions.Count, 100, 2 + (ReceiptWriter.MaxReplyBytes / 1_000));
-        Assert.Equal(Enumerable.Range(1, Count).TakeLast(positions.Count).Select(number => (long)number), positions);
+        Assert.InRange(positions.Count, 100, 1 + (ReceiptWriter.MaxReplyBytes / 1_000));
+        Assert.Equal([.. Enumerable.Range(1, positions.Count - 1), Count], positions);
+        Assert.Equal(0, _writer.FindOmittedBefore(start: positions.Count - 1));
+        Assert.Equal(Count - 1, _writer.FindOmittedBefore(start: Count - 1));
+        _writer.Acknowledge(Count - 1);
+        Assert.Equal(0, _writer.FindOmittedBefore(start: Count));
+    }
+
+    [Fact]
+    public void Replies_that_are_released_to_save_memory_are_awaited()
+    {
+        _writer.Add(5, new byte[10_000], isResp3: false);
+
+        _writer.ReleaseIfUnused();
+        _writer.ReleaseIfUnused();
+
+        Assert.Equal(5, _writer.FindOmittedBefore(start: 9));
     }
 
     [Fact]

@@ -1,8 +1,10 @@
 using System.Net;
+using System.Net.Sockets;
 using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Transport;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 
 namespace KvStore.Tests.Proxy;
 
@@ -250,24 +252,193 @@ public sealed class RecoveryTests
     }
 
     [Theory]
-    [InlineData("GETDEL large")]
-    [InlineData("GET large;DEL large")]
-    [InlineData("MULTI;DEL large;CLIENT SETNAME late;EXEC")]
+    [InlineData("UNWATCH", @"\+OK")]
+    [InlineData("CLIENT ID", @":\d+")]
+    [InlineData("CONFIG GET databases", @"%1 \$9 databases \$2 16")]
+    [InlineData("CLIENT SETNAME late;CLIENT GETNAME", @"\+OK \$4 late")]
+    public async Task A_transaction_with_commands_for_its_connection_is_recovered(string commands, string replies)
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var client = await test.ConnectAsync("HELLO 3", "HSET h f \"a\r\nb\"", "ZADD z 1.5 m");
+        string[] requests = ["MULTI", "INCR n", "HGETALL h", .. commands.Split(';'), "GET none", "ZPOPMIN z", "EXEC"];
+
+        test.SilenceLeader();
+        await client.SendPipelineAsync(requests);
+        await test.WaitForReplyAsync("GET n", "$1 1");
+        await test.CrashLeaderAsync();
+
+        Assert.Matches(
+            $@"(?s)^\*\d :1 %1 \$1 f \$4 a.+b {replies} _ \*2 \$1 m ,1.5$",
+            (await client.ReadRepliesAsync(requests.Length))[^1]);
+        Assert.Equal(":2", await client.ExecuteAsync("INCR n"));
+    }
+
+    // No receipt has these replies, so the write behind them waits until the proxy does.
+    [Theory]
+    [InlineData("GET large", "^\\$131073 ")]
+    [InlineData("GET half;GET half;GET half", "^\\$65537 ")]
+    [InlineData("ACL GENPASS", "^\\$64 ")]
+    [InlineData("SLOWLOG GET", "^\\*")]
+    [InlineData("ACL SETUSER bob hunter2", "^-ERR")]
+    [InlineData("HELLO 2 hunter2", "^-ERR")]
+    public async Task A_write_does_not_overtake_a_reply_that_is_not_logged(string requests, string pattern)
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var client = await test.ConnectAsync(
+            $"SETRANGE large {ReceiptWriter.MaxReplyBytes} x", $"SETRANGE half {ReceiptWriter.MaxReplyBytes / 2} x");
+
+        test.SilenceLeader();
+        await client.SendPipelineAsync(["INCR n", .. requests.Split(';'), "DEL large half", "INCR n"]);
+        await test.WaitForReplyAsync("EXISTS n", ":1");
+        await Eventually.IsTrueAsync("the leader to have all requests", async () =>
+            (await test.Cluster.Leader.ExecuteAsync("INFO commandstats")).Contains("cmdstat_incr:calls=2"));
+        await test.CrashLeaderAsync();
+
+        var replies = await client.ReadRepliesAsync(requests.Split(';').Length + 3);
+        Assert.All(replies[1..^2], reply => Assert.Matches(pattern, reply));
+        Assert.Equal([":1", ":2", ":2"], [replies[0], .. replies[^2..]]);
+    }
+
+    [Fact]
+    public async Task A_write_behind_a_large_reply_goes_on_if_the_client_does_not_read()
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var client = await test.ConnectAsync("SETRANGE large 1000000 x");
+
+        await client.SendPipelineAsync([.. Enumerable.Repeat("GET large", 30), "INCR n"]);
+
+        await test.WaitForReplyAsync("GET n", "$1 1");
+        Assert.Equal(":1", (await client.ReadRepliesAsync(31))[^1]);
+    }
+
+    [Theory]
+    [InlineData(Loss.Crash, 150_000)]
+    [InlineData(Loss.BrokenLink, 1 << 20)]
+    [InlineData(Loss.Crash, 5 << 20)]
+    [InlineData(Loss.Silence, 3 << 20)]
+    public async Task What_a_write_has_removed_reaches_its_client_at_any_size(Loss loss, int bytes)
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var value = new Random(1).GetHexString(bytes);
+        var entries = value.Chunk(bytes / 100).Select((chunk, i) => $"XADD s {i + 1} f {new string(chunk)}").ToArray();
+        var taker = await test.ConnectAsync($"SET k {value}", $"HSET h f {value}");
+        await taker.ExecutePipelineAsync([.. entries, "XGROUP CREATE s g 0"]);
+        var stream = await taker.ExecuteAsync("XREAD STREAMS s 0");
+        var worker = await test.ConnectAsync("PING");
+        await worker.SendPipelineAsync("BRPOP jobs 0");
+        await test.WaitForBlockedClientAsync();
+
+        test.SilenceLeader();
+        await taker.SendPipelineAsync(
+            "GETDEL k", "HGETDEL h FIELDS 1 f", "XREADGROUP GROUP g c STREAMS s >", "SET done 1");
+        var direct = await test.ConnectToNodeAsync("leader");
+        await direct.ExecuteAsync($"LPUSH jobs {value}");
+        await test.WaitForReplyAsync("EXISTS jobs", ":0");
+        await test.WaitForReplyAsync("EXISTS done", ":1");
+        await LoseAsync(test, loss);
+
+        string[] expected = [$"${bytes} {value}", $"*1 ${bytes} {value}", stream, "+OK"];
+        Assert.True((await taker.ReadRepliesAsync(4)).SequenceEqual(expected));
+        Assert.True(await worker.ReadReplyAsync() == $"*2 $4 jobs ${bytes} {value}");
+        Assert.Equal(":0", await taker.ExecuteAsync("EXISTS k h jobs"));
+    }
+
+    [Fact]
+    public async Task The_large_reply_of_a_write_without_rows_is_recovered()
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var value = new Random(1).GetHexString(3 << 20);
+        var client = await test.ConnectAsync($"SET k {value}", "MULTI", "GET k", "FLUSHALL");
+
+        test.SilenceLeader();
+        await client.SendPipelineAsync("EXEC");
+        await test.WaitForReplyAsync("DBSIZE", ":0");
+        await test.CrashLeaderAsync();
+
+        Assert.True(await client.ReadReplyAsync() == $"*2 ${value.Length} {value} +OK");
+    }
+
+    [Fact]
+    public async Task A_client_that_has_a_part_of_a_reply_gets_the_rest_from_the_next_leader()
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var value = new Random(1).GetHexString(24 << 20); // More than the buffers between the leader and the client.
+        await test.ConnectAsync($"SET k {value}");
+        using var client = new TcpClient { ReceiveBufferSize = 64 << 10 };
+        await client.ConnectAsync(IPAddress.Loopback, test.Proxy.RedisPort);
+        var expected = Encoding.ASCII.GetBytes($"${value.Length}\r\n{value}\r\n:0\r\n");
+        var received = new byte[expected.Length];
+        await client.GetStream().WriteAsync("GETDEL k\r\nEXISTS k\r\n"u8.ToArray());
+        await client.GetStream().ReadExactlyAsync(received.AsMemory(0, 1));
+
+        await test.CrashLeaderAsync();
+
+        await client.GetStream().ReadExactlyAsync(received.AsMemory(1));
+        Assert.True(received.AsSpan().SequenceEqual(expected));
+        await test.Proxy.WaitForMetricAsync("recoveries.*redis", 1);
+    }
+
+    [Fact]
+    public async Task A_session_leaves_a_tunnel_that_forwards_nothing_and_its_late_requests_have_no_effect()
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var subscriber = await test.ConnectToNodeAsync("leader");
+        await subscriber.ExecuteAsync("SUBSCRIBE news");
+        var client = await test.ConnectAsync("INCR n");
+
+        var release = test.RedisLink.StallConnections();
+
+        Assert.Equal([":0", ":2"], await client.ExecutePipelineAsync("PUBLISH news late", "INCR n"));
+        await client.ExecuteAsync("PUBLISH news first");
+        release();
+        Assert.Equal(":3", await client.ExecuteAsync("INCR n"));
+        await client.ExecuteAsync("PUBLISH news second");
+        Assert.Matches(" first,.* second$", string.Join(',', await subscriber.ReadRepliesAsync(2)));
+    }
+
+    [Fact]
+    public async Task A_leader_without_a_lease_publishes_nothing_for_a_proxy()
+    {
+        await using var test = await RelayScenario.StartAsync(proxySettings: new() { ["LEADER_TIMEOUT_MS"] = "60000" });
+        var publisher = await test.ConnectAsync("PING");
+        var local = await test.ConnectToNodeAsync("leader");
+        await local.ExecuteAsync("PSUBSCRIBE *");
+        (await test.Cluster.PostAdminAsync("/admin/cut/600")).AssertOk();
+        var reads = test.Cluster.Leader.Services.GetRequiredService<ReadExecutor>();
+        await Eventually.IsTrueAsync("the lease to lapse", () => Task.FromResult(!reads.HasLease));
+
+        // The isolated leader would count its own subscriber.
+        Assert.Equal(":0", await publisher.ExecuteAsync("PUBLISH other hello"));
+    }
+
+    [Fact]
+    public async Task A_proxy_that_stops_during_a_failover_still_answers_what_it_has_relayed()
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var client = await test.ConnectAsync("PING");
+        test.SilenceLeader();
+        await client.SendPipelineAsync("INCR n", "INCR n");
+        await test.WaitForReplyAsync("GET n", "$1 2");
+
+        test.Proxy.Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
+        await test.CrashLeaderAsync();
+
+        Assert.Equal([":1", ":2"], await client.ReadRepliesAsync(2));
+        Assert.Null(await client.ReadReplyAsync());
+    }
+
+    [Theory]
     [InlineData("MULTI;ACL SETUSER ada on;EXEC")]
-    [InlineData("ACL GENPASS")]
-    [InlineData("SLOWLOG GET")]
-    [InlineData("ACL SETUSER bob hunter2")]
-    [InlineData("HELLO 2 hunter2")]
     [InlineData("AUTH bob old;ACL SETUSER bob resetpass >new")]
     public async Task A_reply_that_cannot_be_recovered_closes_the_connection_after_the_earlier_ones(string requests)
     {
         await using var test = await RelayScenario.StartAsync();
-        var client = await test.ConnectAsync(
-            $"SETRANGE large {ReceiptWriter.MaxReplyBytes} x", "ACL SETUSER bob on >old ~* +@all");
+        var client = await test.ConnectAsync("ACL SETUSER bob on >old ~* +@all");
+        var lastIndex = await test.Cluster.GetLastIndexAsync();
 
         test.SilenceLeader();
-        await client.SendPipelineAsync(["INCR n", .. requests.Split(';'), "INCR n"]);
-        await test.WaitForReplyAsync("GET n", "$1 2");
+        await client.SendPipelineAsync(["INCR n", .. requests.Split(';')]);
+        await Eventually.IsTrueAsync("the writes", async () => await test.Cluster.GetLastIndexAsync() > lastIndex + 1);
         await test.CrashLeaderAsync();
 
         Assert.Equal(":1", await client.ReadReplyAsync());
@@ -278,7 +449,7 @@ public sealed class RecoveryTests
         }
 
         await test.Proxy.WaitForMetricAsync("unknown_outcomes.*redis.*reply_not_logged", 1);
-        Assert.Equal("$1 2", await (await test.ConnectAsync()).ExecuteAsync("GET n"));
+        Assert.Equal("$1 1", await (await test.ConnectAsync()).ExecuteAsync("GET n"));
     }
 
     [Fact]

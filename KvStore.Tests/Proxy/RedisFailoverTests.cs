@@ -1,3 +1,4 @@
+using System.Net;
 using System.Net.Security;
 using KvStore.Node.Replication;
 using KvStore.Tests.Api;
@@ -276,6 +277,26 @@ public sealed class RedisFailoverTests
             return (await direct.ExecuteAsync("CLIENT LIST")).Contains(" db=1 ", StringComparison.Ordinal);
         });
         Assert.Equal("$1 1", await idle.ExecuteAsync("GET kept"));
+    }
+
+    [Fact]
+    public async Task A_proxy_that_cannot_reach_the_Redis_port_closes_its_caching_clients_and_is_not_ready()
+    {
+        await using var test = await RelayScenario.StartAsync(proxySettings: new() { ["LEADER_TIMEOUT_MS"] = "3000" });
+        var caching = await test.ConnectAsync("HELLO 3", "CLIENT TRACKING ON", "GET k");
+        var target = await test.ConnectAsync("SUBSCRIBE __redis__:invalidate");
+        var idle = await test.ConnectAsync("SET k 1");
+        Assert.StartsWith(">2 $10 invalidate", await caching.ReadReplyAsync(), StringComparison.Ordinal);
+
+        test.RedisLink.Break(LinkFault.Reset);
+
+        Assert.Null(await caching.ReadReplyAsync());
+        Assert.Null(await target.ReadReplyAsync());
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, (await test.Proxy.Client.FetchAsync("/ready")).Status);
+        test.RedisLink.Heal();
+        await Eventually.IsTrueAsync(
+            "readiness", async () => (await test.Proxy.Client.FetchAsync("/ready")).Status == HttpStatusCode.OK);
+        Assert.Equal("$1 1", await idle.ExecuteAsync("GET k"));
     }
 
     [Fact]

@@ -1,7 +1,10 @@
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
+using KvStore.Tests.Api;
 using KvStore.Transport;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 
 namespace KvStore.Tests.Proxy;
 
@@ -156,6 +159,29 @@ public sealed class RedisRelayTests
         var value = new string('y', 17 << 20);
         Assert.Equal("+OK", await client.ExecuteAsync($"SET large {value}"));
         Assert.True(await client.ExecuteAsync("GET large") == $"${value.Length} {value}");
+    }
+
+    [Theory]
+    [InlineData("proxy")]
+    [InlineData("proxy tls")]
+    [InlineData("proxy runtime")]
+    [InlineData("node")]
+    [Trait(Speed.Trait, Speed.Medium)]
+    public async Task A_client_that_reads_late_gets_every_reply_from_a_server_that_stops(string kind)
+    {
+        const int Count = 200;
+        await using var test = await AdmissionScenario.StartAsync(kind);
+        var client = await test.LogInAsync();
+        var idle = await test.LogInAsync();
+        await client.ExecuteAsync($"SET k {new string('v', 1_000)}");
+        await client.SendPipelineAsync([.. Enumerable.Range(0, Count).SelectMany(_ => (string[])["INCR n", "GET k"])]);
+        await Eventually.IsTrueAsync("the writes", async () => await idle.ExecuteAsync("GET n") == $"$3 {Count}");
+
+        test.Server.Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
+        Assert.Null(await idle.ReadReplyAsync());
+        await client.SendPipelineAsync("PING");
+
+        Assert.Equal($":{Count}", (await client.ReadRepliesAsync(2 * Count))[^2]);
     }
 
     [Fact]

@@ -30,14 +30,18 @@ internal sealed class RelayScenario : IAsyncDisposable
     /// <summary>Whether the first leader seems to have no Redis listener.</summary>
     public bool HidesRedisListener { get; set; }
 
+    /// <summary>The link that carries the tunnels to the first leader.</summary>
+    public TcpLink RedisLink => _redisLink;
+
     private List<TcpLink> LeaderLinks => [_httpLinks["leader"], _redisLink];
 
     /// <param name="proxySettings">Environment variables for the proxy alone.</param>
     public static async Task<RelayScenario> StartAsync(
         string secret = "", Dictionary<string, string>? proxySettings = null)
     {
-        var scenario = new RelayScenario(
-            await TestCluster.StartAsync(new() { Size = 3, Secret = secret, Settings = { ["WRITE_QUORUM"] = "1" } }));
+        Dictionary<string, string> settings = new() { ["WRITE_QUORUM"] = "1", ["ALLOW_FLUSH"] = "true" };
+        var scenario =
+            new RelayScenario(await TestCluster.StartAsync(new() { Size = 3, Secret = secret, Settings = settings }));
         var nodes = string.Join(',', scenario._httpLinks.Select(link => $"{link.Key}={link.Value.Url}"));
         scenario._proxy = await scenario.Cluster.StartProxyAsync(new(proxySettings ?? []) { ["NODES"] = nodes });
         await Eventually.IsTrueAsync("a leader", () => Task.FromResult(scenario.Proxy.Tracker.Current != null));

@@ -65,6 +65,37 @@ public sealed class SessionStateTests
         }
     }
 
+    [Theory]
+    [InlineData("the same", true)]
+    [InlineData("another", false)]
+    [InlineData("a shorter", false)]
+    public void A_part_of_a_reply_is_completed_only_by_the_same_reply(string repetition, bool isCompleted)
+    {
+        const int PartBytes = 5 << 20;
+        using var state = new SessionState(UnlimitedMemory.OpenAccount());
+        state.Requests.Append("GET k\r\n"u8);
+        var reply = new byte[6 << 20];
+        new Random(1).NextBytes(reply);
+        var output = new ArrayBufferWriter<byte>();
+        Assert.Null(Receive(CreateFrame(RelayFrame.Data, reply)[..(RelayProtocol.HeaderBytes + PartBytes)]));
+        Assert.Null(state.MoveObstacle);
+
+        state.OnMoved();
+        byte[] repeated = repetition switch { "another" => [1, .. reply], "a shorter" => reply[..10], _ => reply };
+        var finalFrame =
+            Receive([.. CreateCheckpoint(0), .. CreateFrame(RelayFrame.Data, repeated), .. CreateCheckpoint(7)]);
+
+        Assert.Equal(isCompleted ? null : RelayFrame.Closed, finalFrame);
+        Assert.True(output.WrittenSpan.SequenceEqual(isCompleted ? reply : reply.AsSpan(0, PartBytes)));
+        Assert.Equal(!isCompleted, state.HasPartialReply);
+
+        RelayFrame? Receive(byte[] frames)
+        {
+            var input = new ReadOnlySequence<byte>(frames);
+            return state.ReadFrames(ref input, output);
+        }
+    }
+
     private static byte[] CreateCheckpoint(long position) =>
         CreateFrame(RelayFrame.Checkpoint, [.. BitConverter.GetBytes(position), .. BitConverter.GetBytes(position)]);
 

@@ -39,7 +39,7 @@ public sealed class WatchdogTests : IDisposable
         var replica = new Replica(options, store, health, network, workers, _time, new Random(1), NullLogger.Instance);
         using var watchdog = StartWatchdog(threads);
         using var loop =
-            new LoopThread("leader", replica, signal, workers, network.CheckKeepAlives, watchdog.Loop, _time);
+            new LoopThread("leader", replica, signal, workers, network.CheckConnections, watchdog.Loop, _time);
         using var work = new StuckWork(isBusy);
         disk.OnRead = work.Execute;
         loop.Start();

@@ -95,6 +95,7 @@ internal sealed class World
             MaxInflightBytes = 1_500,
             MaxMessageBytes = 400,
             RetainedLogBytes = 4_000,
+            RetainedLogTime = TimeSpan.Zero,
             FragmentBytes = 100,
             MaxInflightFragments = 2,
         },

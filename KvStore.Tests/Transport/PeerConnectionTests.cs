@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Collections.Concurrent;
 using KvStore.Node.Peers;
+using Microsoft.Extensions.Time.Testing;
 
 namespace KvStore.Tests.Transport;
 
@@ -36,6 +37,25 @@ public sealed class PeerConnectionTests
         var connection = new PeerConnection(pipe, (_, _) => { }, onWritable: () => { }, TimeProvider.System);
 
         await Assert.ThrowsAsync<InvalidDataException>(() => connection.ReadAsync(CancellationToken.None));
+    }
+
+    [Theory]
+    [InlineData(1, false)] // It has handed leadership over between two heartbeats.
+    [InlineData(2, true)]
+    public async Task The_connection_to_a_leader_that_was_replaced_for_its_silence_is_aborted(int seconds, bool aborts)
+    {
+        var time = new FakeTimeProvider();
+        var peers = new PeerDirectory("follower2", [], time);
+        var network = new PeerNetwork(peers);
+        var pipe = new StreamPipe(new MemoryStream([0]));
+        peers.FindOrAdd("leader")!.Connection = new PeerConnection(pipe, (_, _) => { }, onWritable: () => { }, time);
+        network.CheckConnections(wasProcessPaused: false, "leader");
+
+        time.Advance(TimeSpan.FromSeconds(seconds));
+        network.CheckConnections(wasProcessPaused: false, leaderId: null);
+        network.CheckConnections(wasProcessPaused: false, "follower1");
+
+        Assert.Equal(aborts, (await pipe.Input.ReadAsync()).IsCanceled);
     }
 
     /// <summary>A stream whose writes stay pending until the test completes them.</summary>

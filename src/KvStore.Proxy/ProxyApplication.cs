@@ -30,7 +30,8 @@ public static class ProxyApplication
         builder.Services.AddSingleton<LeaderTracker>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<LeaderTracker>());
         builder.Services.AddSingleton<RedisBinding>();
-        builder.Services.AddHostedService<RedisEndpoint>();
+        builder.Services.AddSingleton<RedisEndpoint>();
+        builder.Services.AddHostedService(provider => provider.GetRequiredService<RedisEndpoint>());
 
         var app = builder.Build();
         app.ReportListeners(options.Certificates);

@@ -47,6 +47,12 @@ public sealed record RaftLimits
     public long RetainedLogBytes { get; init; } = 64 << 20;
 
     /// <summary>
+    /// For how long compaction leaves entries beyond <see cref="RetainedLogBytes"/>, if the disk has ample room. A
+    /// higher value uses more disk under load; with a lower one, a proxy may not find its receipts after a failure.
+    /// </summary>
+    public TimeSpan RetainedLogTime { get; init; } = TimeSpan.FromSeconds(20);
+
+    /// <summary>
     /// The size up to which compaction keeps the entries after <see cref="NodeHealth.ArchivedIndex"/>; 0 without
     /// backups. A higher value uses more disk while the backup target is down; a lower value causes a gap sooner.
     /// </summary>

@@ -58,6 +58,13 @@ public ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
             return;
         }
 
+        if (reply.Text.Length > MaxCopiedBytes && reply.Kind == ReplyKind.Serialized)
+        {
+            Commit();
+            WriteLarge(output, reply.Text);
+            return;
+        }
+
         var isLarge = reply.HasEncodedItems && reply.Text.Length > MaxCopiedBytes;
         Reserve(MaxFramingBytes + (isLarge ? 0 : reply.Text.Length));
         _written += WriteWithoutItems(_buffer[_written..], reply);

@@ -40,7 +40,7 @@ internal sealed class ClientReads(RedisConnection connection)
 
         txn.SideEffects?.Apply();
         connection.Calls.RecordLookups(txn.Lookups);
-        if (txn.HasRead && Confirm(ticket, txn.ReadPosition) is { } confirmation)
+        if (NeedsConfirmation(txn, read.Reply) && Confirm(ticket, txn.ReadPosition) is { } confirmation)
         {
             var detached = Detach(read.Reply);
 
@@ -144,8 +144,13 @@ internal sealed class ClientReads(RedisConnection connection)
             txn => reply = connection.RunHandler(handler, txn, request, connection.Database),
             allowsStale ? ReadConsistency.Local : ReadConsistency.Lease,
             mode: mode);
-        return new Run(reply, ticket, txn!.HasRead ? txn.ReadPosition : null, txn.Lookups, txn.SideEffects);
+        LogPosition? position = NeedsConfirmation(txn!, reply) ? txn!.ReadPosition : null;
+        return new Run(reply, ticket, position, txn!.Lookups, txn.SideEffects);
     }
+
+    // A leader that wakes from a pause must not publish what the proxy has given up, after what came later.
+    private bool NeedsConfirmation(Transaction txn, in Reply reply) =>
+        txn.HasRead || (reply.Publications is not null && connection.RequiresLeader);
 
     private ValueTask ContinueAsync(DataHandler handler, Arguments request, ExecutionMode mode) =>
         connection.ExecuteInOrderAsync((_, request) => ReadAsync(handler, request, mode), request);
@@ -163,7 +168,7 @@ internal sealed class ClientReads(RedisConnection connection)
         return ticket.IsConfirmed(position) ? null : ticket.ConfirmAsync(position);
     }
 
-    /// <param name="Position">The state that the handler has read; null if it has read nothing.</param>
+    /// <param name="Position">The state that the handler has read; null if there is nothing to confirm.</param>
     /// <param name="SideEffects">To be applied only if the handler does not run again.</param>
     private sealed record Run(
         Reply Reply,

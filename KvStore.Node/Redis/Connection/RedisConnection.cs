@@ -543,7 +543,11 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         UnsubscribeAll();
         Tracking?.Redirect?.Add(null); // The application may not know yet that its cache is no longer kept fresh.
         StopTracking();
-        var closing = _transport.DisposeAsync().AsTask();
+
+        // A client that did not expect the close may be sending more.
+        var closing = IsCloseRequested && !IsKilled && _transport is not TunnelStream
+            ? _transport.DisposeAfterDeliveryAsync()
+            : _transport.DisposeAsync().AsTask();
         await closing.WaitAsync(CloseTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _transport.Abort();
         await closing;

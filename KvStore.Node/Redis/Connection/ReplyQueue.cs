@@ -169,6 +169,7 @@ internal sealed class ReplyQueue(
         catch (LeadershipLostException) when (_relay is { HasUnansweredWrite: false })
         {
             // The next leader must not execute the command after a later one that has already taken effect.
+            _relay.Delivery?.Abandon();
             var later = _pending.Select(pending => pending.Command).OfType<SubmittedCommand>().ToList();
             await Task.WhenAll(later.Select(laterCommand => laterCommand.Completion));
 
@@ -205,7 +206,7 @@ internal sealed class ReplyQueue(
 
     private void Write(in Reply reply, bool isSuppressed, long position, Command? call)
     {
-        var publishes = reply.Publications is not null && _relay?.MayHavePublished(position) != true;
+        var publishes = reply.Publications is not null && _relay?.CanPublish(position) != false;
         var finalReply = publishes ? broker.Publish(reply) : reply;
         if (finalReply.Kind == ReplyKind.Error)
         {

@@ -25,6 +25,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     private readonly Activity? _span;
     private readonly PendingCommand _pending;
     private Reply _reply; // From the most recent execution.
+    private bool _hasLargeReply;
     private (int Hits, int Misses) _lookups;
     private MemoryCharge _replyCharge;
     private StrongBox<Reply>? _unblockReply; // Set once: by Unblock, or when it is too late for that.
@@ -194,10 +195,34 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         return CreateReply(result);
     }
 
-    // A blocking command can write, and still have to wait. It is then executed again after a failover.
-    ByteString IRelayedCommand.CreateReceipt() => _pending is { HasEmptyResult: true, BlockingKeys: not null }
-        ? _connection.Relay!.Receipts!.CreateReceipt(_relayedRequest.Start)
-        : _connection.Relay!.Receipts!.CreateReceipt(_relayedRequest.End, _reply, _isResp3);
+    bool IRelayedCommand.StartWaitingForProxy()
+    {
+        var relay = _connection.Relay!;
+        var position = relay.Receipts!.FindOmittedBefore(_relayedRequest.Start);
+        if (position == 0 || !relay.Delivery!.MustWaitFor(position))
+        {
+            return false;
+        }
+
+        var waiting = relay.Delivery.WaitAsync(position).GetAwaiter();
+        waiting.UnsafeOnCompleted(() => _connection.Server.Loop.Post(replica =>
+        {
+            relay.Receipts.IsFenced |= !waiting.GetResult();
+            replica.Resume(_pending);
+        }));
+        return true;
+    }
+
+    ByteString IRelayedCommand.CreateReceipt()
+    {
+        var receipts = _connection.Relay!.Receipts!;
+
+        // A blocking command can write, and still have to wait. It is then executed again after a failover.
+        var blocksAgain = _pending is { HasEmptyResult: true, BlockingKeys: not null };
+        return blocksAgain ? receipts.CreateReceipt(_relayedRequest.Start)
+            : _hasLargeReply ? receipts.CreateReceipt(_relayedRequest.End, _pending.LargeReply)
+            : receipts.CreateReceipt(_relayedRequest.End, _reply, _isResp3);
+    }
 
     void IRelayedCommand.OnAnswered(WriteResult result)
     {
@@ -246,11 +271,20 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     private void Execute(Transaction txn)
     {
         _reply = default;
+        _pending.LargeReply = null;
         TryChargeReply(0);
         _reply = _connection.RunHandler(_handler, txn, _request, _database);
 
         // The command has its place in the order of writes, so it cannot wait for memory.
         var bytes = _reply.EstimateMemoryBytes();
+        _hasLargeReply =
+            bytes > ReceiptWriter.MaxReplyBytes && txn.Budget.WriteCount > 0 && _pending.Relayed is not null;
+        if (_hasLargeReply)
+        {
+            _pending.LargeReply = new EncodedReply(_reply, _isResp3);
+            bytes += _pending.LargeReply.CopiedBytes;
+        }
+
         var isCharged = TryChargeReply(bytes + CallerEffects.GetMemoryBytes(txn));
         if (!isCharged)
         {
@@ -260,6 +294,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         if (!isCharged && !TryChargeReply(bytes))
         {
             txn.Rollback();
+            _pending.LargeReply = null;
             _reply = Reply.Error(ClientMemory.DescribeShortage(_connection.Server.Memory, "The reply", bytes));
         }
 

@@ -35,7 +35,8 @@ internal sealed class RelayAttachment(
 
     /// <summary>Handles a <see cref="RelayHandshake"/> on a stream of a tunnel.</summary>
     /// <returns>Null if the handshake is refused, in which case the connection closes after an error reply.</returns>
-    public static RelayAttachment? TryAccept(RedisConnection connection, Arguments request, RelayHandover handover)
+    public static RelayAttachment? TryAccept(
+        RedisConnection connection, TunnelStream stream, Arguments request, RelayHandover handover)
     {
         RelayHandshake handshake;
         try
@@ -53,6 +54,8 @@ internal sealed class RelayAttachment(
             output, handshake, connection.Ticket, connection.Server.Commands, () => connection.Multi is not null)
         {
             Receipts = handshake.Attempt is { } attempt ? new ReceiptWriter(attempt, connection.Account) : null,
+            Delivery = handshake.Attempt is null ? null : new(stream, handshake.AnsweredPosition, connection.Server),
+            Fences = connection.Server.Fences,
         };
         var isTrusted = connection.Server.Options.PeerToken is not null; // Then the tunnel has presented it.
         connection.RelayThrough(session, handshake.ClientId, isTrusted ? handshake.ClientAddress : null);
@@ -92,31 +95,30 @@ internal sealed class RelayAttachment(
     }
 
     /// <summary>Forgets the replies that the proxy has received.</summary>
-    /// <param name="acknowledged">The stream's <see cref="TunnelStream.Acknowledged"/>.</param>
-    public void OnAcknowledged(long acknowledged) =>
-        session.Receipts?.Acknowledge(handshake.AnsweredPosition + acknowledged);
+    public void ForgetReceivedReplies() => session.Receipts?.Acknowledge(session.Delivery!.ReceivedPosition);
 
     /// <summary>Answers the current request from its receipt, if an earlier attempt has executed it.</summary>
-    /// <returns>False if the request must be executed.</returns>
+    /// <returns>Null if the request must be executed; otherwise a task that completes when it is answered.</returns>
     /// <exception cref="LeadershipLostException">The reply is lost, so the session cannot continue.</exception>
-    public bool TryAnswerFromReceipt(Arguments request)
+    public Task? TryAnswerFromReceipt(Arguments request)
     {
         if (!session.IsRecovering)
         {
-            return false;
+            return null;
         }
 
         var command = connection.Server.Commands.Find(request[0].Span);
         var isExec = command?.Name == "exec";
         if (_recoveredReplies.Remove(session.CurrentRequest.End, out var reply))
         {
+            _recoveredCharge.Set(Math.Max(_recoveredCharge.Bytes - reply.Length, 0));
             if (isExec && connection.Multi is { } multi)
             {
-                EndTransaction(multi, reply);
+                return AnswerTransactionAsync(multi, reply);
             }
 
             connection.Replies.Add(ReceiptSecrets.RecoverReply(reply, command, request));
-            return true;
+            return Task.CompletedTask;
         }
 
         if (connection.Multi is null ? !RelayedSession.IsSessionCommand(command) : isExec)
@@ -124,7 +126,7 @@ internal sealed class RelayAttachment(
             session.FailIfRecovering();
         }
 
-        return false;
+        return null;
     }
 
     /// <summary>
@@ -221,27 +223,43 @@ internal sealed class RelayAttachment(
         connection.WatchedKeys is not null,
         connection.Replies.AreDisabled);
 
-    // Leaves the connection as the EXEC has left it.
-    private void EndTransaction(MultiState multi, ReadOnlySpan<byte> reply)
+    // Also leaves the connection as the EXEC has left it.
+    private async Task AnswerTransactionAsync(MultiState multi, byte[] logged)
     {
         connection.Multi = null;
         connection.WatchedKeys = null;
-        if (reply.StartsWith("*-1"u8) || reply.StartsWith("_"u8) || reply.StartsWith("-EXECABORT"u8))
-        {
-            return; // None of its commands has run.
-        }
-
+        var reply = new Reply(ReplyKind.Serialized, Text: logged);
+        var hasRun = logged is [(byte)ReplyKind.Array, not (byte)'-', ..];
+        var isAborted = logged is [(byte)ReplyKind.Array, (byte)'-', ..] or [(byte)'_', ..]
+            || logged.AsSpan().StartsWith("-EXECABORT"u8);
         foreach (var (command, request) in multi.Queued)
         {
-            if (command is not DataCommand)
-            {
-                session.FailIfRecovering(); // It runs after the transaction, so the logged reply may lack its part.
-            }
-            else if (reply[0] == (byte)ReplyKind.Array && command.Has(CommandFlags.SelectsDatabase))
+            if (hasRun && command.Has(CommandFlags.SelectsDatabase))
             {
                 connection.Database = DatabaseCommands.TryGetSelected(request) ?? connection.Database;
             }
+            else if (!isAborted && WritesLog(command, request))
+            {
+                session.FailIfRecovering(); // It must not run twice, and its receipt can have replaced this one.
+            }
         }
+
+        // The receipt was logged before the commands that run after the transaction, so they run again.
+        var transaction = new MultiTransaction(multi);
+        if (hasRun && transaction.HasConnectionCommands)
+        {
+            Reply dataReplies = SerializedReply.SplitArray(logged);
+            await connection.ExecuteInOrderAsync(
+                (_, _) => transaction.ExecuteConnectionCommandsAsync(connection, dataReplies), request: default);
+        }
+        else
+        {
+            connection.Replies.Add(reply);
+        }
+
+        static bool WritesLog(Command command, Arguments request) =>
+            (command.Name, command.FindSubcommand(request)?.Name)
+                is ("acl", "setuser" or "deluser") or ("config", "set");
     }
 
     // The replies that are still queued belong to the next leader, so this writes nothing but messages.

@@ -104,7 +104,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     await WaitForAdmissionAsync(unread);
                 }
 
-                _relay?.OnAcknowledged(((TunnelStream)transport).Acknowledged);
+                _relay?.ForgetReceivedReplies();
                 _calls.RestartTimer();
                 _server.Statistics.Add(Counter.Reads);
             }
@@ -307,7 +307,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
     private async ValueTask AcceptRelayAsync(Arguments request)
     {
-        _relay = RelayAttachment.TryAccept(connection, request, handover);
+        _relay = RelayAttachment.TryAccept(connection, (TunnelStream)transport, request, handover);
         if (_relay is not null)
         {
             await _relay.RecoverAsync();
@@ -341,9 +341,9 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     private ValueTask DispatchAsync(Arguments request)
     {
         _calls.Current = null; // A rejected request does not count as a call.
-        if (_relay?.TryAnswerFromReceipt(request) == true)
+        if (_relay?.TryAnswerFromReceipt(request) is { } answering)
         {
-            return ValueTask.CompletedTask;
+            return new ValueTask(answering);
         }
 
         var isOverLimit =

@@ -1,5 +1,6 @@
 using System.Collections.Frozen;
 using KvStore.Node.Execution;
+using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Transport;
 
@@ -41,6 +42,12 @@ internal sealed class RelayedSession(
 
     /// <summary>Collects the replies for the log; null if the proxy's release recovers none.</summary>
     public ReceiptWriter? Receipts { get; init; }
+
+    /// <summary>Follows the replies on their way to the proxy; null if there are no <see cref="Receipts"/>.</summary>
+    public ReplyDelivery? Delivery { get; init; }
+
+    /// <summary>Tells whether the proxy has made a later attempt on this node.</summary>
+    public AttemptFences? Fences { private get; init; }
 
     /// <summary>The positions of the request that is executing.</summary>
     public (long Start, long End) CurrentRequest => (_position, _requestEnd);
@@ -85,10 +92,14 @@ internal sealed class RelayedSession(
     public static bool IsSessionCommand(Command? command) => command is not null
         && (command.Has(CommandFlags.SelectsDatabase) || SessionCommands.Contains(command.Name));
 
-    /// <summary>Returns whether an earlier leader may have delivered the messages of a completed request.</summary>
-    /// <remarks>A write publishes only once it is committed, so one that is logged now has never done so.</remarks>
-    public bool MayHavePublished(long position) =>
-        position <= handshake.PublishedPosition && position != LoggedPosition;
+    /// <summary>Returns whether the messages of a completed request can be delivered once and in order.</summary>
+    /// <remarks>
+    /// An earlier leader may have delivered them, unless they are those of a write that is logged only now. And a later
+    /// attempt, whose proxy has given this one up, may have delivered later ones.
+    /// </remarks>
+    public bool CanPublish(long position) =>
+        (position > handshake.PublishedPosition || position == LoggedPosition)
+        && !(handshake.Attempt is { } attempt && Fences?.IsSuperseded(attempt) == true);
 
     /// <summary>Notes that a request is about to execute. <see cref="OnRequest"/> must follow.</summary>
     /// <param name="bytes">The input that was consumed since the previous request.</param>
@@ -120,18 +131,21 @@ internal sealed class RelayedSession(
             && command?.Has(CommandFlags.Blocking) == true
             && reply.Kind is not (ReplyKind.Error or ReplyKind.Null or ReplyKind.NullArray);
         var isRepeatable = !isError && !_isUnrepeatable && IsSessionCommand(command);
-        if (_requestEnd <= RecoveredPosition || IsReplySecret || isLogged || isRepeatable)
+        if (_requestEnd <= RecoveredPosition || isLogged || (isRepeatable && !IsReplySecret))
         {
             return;
         }
 
-        if (!isError)
+        var loggable = IsReplySecret ? default(Reply?)
+            : isError ? ReceiptSecrets.GetLoggableError(reply, commands.Find(_request[0].Span), _request)
+            : reply;
+        if (loggable is { } logged)
         {
-            Receipts?.Add(_requestEnd, reply, isResp3);
+            Receipts?.Add(_requestEnd, logged, isResp3);
         }
-        else if (ReceiptSecrets.GetLoggableError(reply, commands.Find(_request[0].Span), _request) is { } error)
+        else
         {
-            Receipts?.Add(_requestEnd, error, isResp3);
+            Receipts?.Omit(_requestEnd);
         }
     }
 
@@ -146,7 +160,7 @@ internal sealed class RelayedSession(
         }
     }
 
-    /// <summary>Notes that a session command is about to act on other clients, so that its reply is logged.</summary>
+    /// <summary>Notes that a command is about to act beyond its connection, so that its reply is logged.</summary>
     /// <exception cref="LeadershipLostException">It has been executed before, and its reply is lost.</exception>
     public void BeginUnrepeatable()
     {
@@ -293,6 +307,7 @@ internal sealed class RelayedSession(
             BinaryPrimitives.WriteInt64LittleEndian(payload, _answered.Position);
             BinaryPrimitives.WriteInt64LittleEndian(payload[sizeof(long)..], _answered.ReplayPosition);
             output.WriteFrame(RelayFrame.Checkpoint, payload);
+            Delivery?.OnWritten(_answered.Position);
         }
     }
 

@@ -7,14 +7,16 @@ namespace KvStore.Node.Replication;
 /// The thread of the replication loop, which alternates between waiting and <see cref="Replica.RunIteration"/>. The
 /// process is killed if an iteration fails.
 /// </summary>
-/// <param name="checkKeepAlives">Called before each iteration, with whether the process was paused.</param>
+/// <param name="checkConnections">
+/// Called before each iteration, with whether the process was paused, and with the leader's ID or null.
+/// </param>
 /// <param name="watched">Shows the iterations to the <see cref="Watchdog"/>.</param>
 internal sealed class LoopThread(
     string nodeId,
     Replica replica,
     LoopSignal signal,
     NodeThreads workers,
-    Action<bool> checkKeepAlives,
+    Action<bool, string?> checkConnections,
     WatchedThread watched,
     TimeProvider time) : IDisposable
 {
@@ -69,7 +71,7 @@ internal sealed class LoopThread(
                 var wasProcessPaused = time.GetElapsedTime(waitStartedAt) > timeout + ProcessPauseThreshold;
 
                 watched.BeginWork();
-                checkKeepAlives(wasProcessPaused);
+                checkConnections(wasProcessPaused, replica.Raft.LeaderId);
                 timeout = replica.RunIteration();
                 watched.EndWork();
             }

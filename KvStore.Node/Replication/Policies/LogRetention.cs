@@ -3,18 +3,24 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// Decides how much of the log to keep (Rule 12): an amount in proportion to the disk, more for peers and backups that
-/// are behind, and less once most data has been deleted, because the old entries then take more space than the snapshot
-/// that can replace them.
+/// Decides how much of the log to keep (Rule 12): an amount in proportion to the disk, more of recent entries and for
+/// peers and backups that are behind, and less once most data has been deleted, because the old entries then take more
+/// space than the snapshot that can replace them.
 /// </summary>
 internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode raft)
 {
     private const int CatchUpSizeFactor = 4;
+    private const int RecentSizeFactor = 16;
 
     // Followers and watchers have this long to read the deletes.
     private static readonly TimeSpan GracePeriod = TimeSpan.FromSeconds(10);
 
+    // The last index at each measurement within RetainedLogTime. The entries after the oldest of them are recent.
+    private readonly Queue<(TimeSpan Time, long LastIndex)> _recent = new();
+
     private long _retainedBytes = limits.RetainedLogBytes;
+    private long _maxRecentBytes = limits.RetainedLogBytes;
+    private long _oldIndex; // The entries up to it are not recent.
     private long _compactionLimit; // At most the applied index as of the last fsync.
     private bool _isDiskLow; // The log then grows neither for a large snapshot nor for backups that are behind.
     private long _peakStateBytes; // Since the last trim.
@@ -35,6 +41,7 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
         var budgetBytes = DiskUsage.GetBudgetBytes(usage.CapacityBytes, quotaBytes);
         _retainedBytes = Math.Min(budgetBytes / 16, limits.RetainedLogBytes);
         _isDiskLow = isDiskLow;
+        UpdateRecent(usage, now);
         _isTrimming = now >= _scheduledTrim?.DueAt;
         if (_isTrimming)
         {
@@ -89,8 +96,25 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
 
         if (isOverSize)
         {
-            raft.CompactLog(upTo, _retainedBytes);
+            var isOverMax = raft.Status.GetLogBytesAfter(0) >= _maxRecentBytes + marginBytes;
+            raft.CompactLog(Math.Min(upTo, _oldIndex), _retainedBytes);
+            raft.CompactLog(isOverMax ? upTo : 0, _maxRecentBytes);
         }
+    }
+
+    // Recent entries may take a sixteenth of the free space, unless the disk or the quota is small.
+    private void UpdateRecent(DiskUsage usage, TimeSpan now)
+    {
+        _recent.Enqueue((now, raft.Status.LastIndex));
+        while (_recent.TryPeek(out var oldest) && now - oldest.Time >= limits.RetainedLogTime)
+        {
+            _oldIndex = _recent.Dequeue().LastIndex;
+        }
+
+        var hasRoom =
+            limits.RetainedLogTime > TimeSpan.Zero && _retainedBytes == limits.RetainedLogBytes && !_isDiskLow;
+        var maxBytes = hasRoom ? RecentSizeFactor * _retainedBytes : _retainedBytes;
+        _maxRecentBytes = Math.Clamp(usage.AvailableBytes / 16, _retainedBytes, maxBytes);
     }
 
     // Keeps the entries of peers that are behind, so that they do not need one snapshot after another.

@@ -9,7 +9,7 @@ namespace KvStore.Node.Replication;
 /// A large write while the leader logs its fragments (Rule 18 in docs/replication.md). It creates the entries, and
 /// paces them so that only a few are on their way at a time. Used only on the replication loop.
 /// </summary>
-/// <param name="command">An executed command whose entry has packed rows.</param>
+/// <param name="command">An executed command, after <see cref="Entry.PrepareForFragments"/>.</param>
 /// <param name="firstIndex">The index that the first fragment will get.</param>
 internal sealed class FragmentedWrite(
     PendingCommand command, long firstIndex, RaftStatus raft, RaftLimits limits, ClusterTime clock)
@@ -19,12 +19,15 @@ internal sealed class FragmentedWrite(
 
     // Keyspace events can repeat long keys and field names. Otherwise they stay in the last entry.
     private readonly ReadOnlyMemory<byte> _events =
-        command.Transaction!.Entry!.Events is var events && events.Length > limits.FragmentBytes
-            ? events.Memory
+        command.Transaction!.Entry! is var entry
+        && (entry.Events.Length > limits.FragmentBytes || entry.PackedRows.IsEmpty)
+            ? entry.Events.Memory
             : default;
 
+    private readonly EncodedReply? _reply = command.LargeReply;
     private readonly Queue<long> _inflightIndexes = new();
     private int _offset;
+    private int _replyOffset;
 
     public PendingCommand Command => command;
 
@@ -33,8 +36,8 @@ internal sealed class FragmentedWrite(
     /// <summary>The data of all fragments, if it is in one buffer; otherwise empty.</summary>
     public ReadOnlyMemory<byte> Data => _events.IsEmpty ? _rows : default;
 
-    /// <summary>Whether all rows are in the log, so that the last entry comes next.</summary>
-    public bool IsLogged => _offset == TotalBytes;
+    /// <summary>Whether the rows and the reply are in the log, so that the last entry comes next.</summary>
+    public bool IsLogged => _offset == TotalBytes && _replyOffset == (_reply?.Length ?? 0);
 
     /// <summary>When a fragment last reached its quorum, or the write began.</summary>
     public TimeSpan LastProgressAt { get; private set; } = clock.Elapsed;
@@ -42,7 +45,7 @@ internal sealed class FragmentedWrite(
     /// <summary>The size of the other writes that were logged among the fragments.</summary>
     public long InterleavedBytes { get; set; }
 
-    /// <summary>The size of all fragments together.</summary>
+    /// <summary>The size of the data of all fragments together.</summary>
     public int TotalBytes => _rows.Length + _events.Length;
 
     /// <summary>Returns whether few enough fragments are on their way for another entry to follow.</summary>
@@ -58,16 +61,25 @@ internal sealed class FragmentedWrite(
         return _inflightIndexes.Count < limits.MaxInflightFragments;
     }
 
-    /// <summary>Creates the entry with the next piece of the rows.</summary>
+    /// <summary>Creates the entry with the next piece of the rows or, after them, of the reply.</summary>
     public Entry CreateFragment(long index)
     {
+        var entry = CreateEntry(Kind.Data, index);
+        _inflightIndexes.Enqueue(index);
+        if (_offset == TotalBytes)
+        {
+            var length = Math.Min(limits.FragmentBytes, _reply!.Length - _replyOffset);
+            var sessionId = command.Relayed!.Receipts.Attempt.SessionId;
+            entry.Receipt = Receipt.EncodePiece(sessionId, _reply, _replyOffset, length);
+            _replyOffset += length;
+            return entry;
+        }
+
         var rest = _offset < _rows.Length ? _rows[_offset..] : _events[(_offset - _rows.Length)..];
         var data = rest[..Math.Min(limits.FragmentBytes, rest.Length)];
-        var entry = CreateEntry(Kind.Data, index);
         entry.Fragment.Offset = _offset;
         entry.Fragment.Data = UnsafeByteOperations.UnsafeWrap(data);
         _offset += data.Length;
-        _inflightIndexes.Enqueue(index);
         return entry;
     }
 
@@ -83,6 +95,7 @@ internal sealed class FragmentedWrite(
         _write.Fragment.EventsBytes = _events.Length;
         _write.PackedRows = ByteString.Empty;
         _write.Events = _events.IsEmpty ? _write.Events : ByteString.Empty;
+        command.LargeReply = null;
     }
 
     private Fragment CreateHeader(Kind kind) =>

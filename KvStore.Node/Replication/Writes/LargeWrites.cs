@@ -33,10 +33,12 @@ internal sealed class LargeWrites(
     public bool CanContinueRun => _run is { } run
         && (!IsLeaderOf(run) || (run.HasRoom() && !(run.IsLogged && scheduler.Exclusive is not null)));
 
-    /// <summary>Returns whether an executed command's writes are too large for one entry.</summary>
+    /// <summary>Returns whether an executed command's writes and its reply are too large for one entry.</summary>
     public bool IsLarge(PendingCommand command) =>
-        command.Transaction is { Entry: { PackedRows.IsEmpty: false } entry }
-        && entry.PackedRows.Length + entry.Events.Length > options.Limits.MaxEntryBytes;
+        command.Transaction?.Entry is { } entry
+        && (!entry.PackedRows.IsEmpty || command.LargeReply is not null)
+        && (long)entry.PackedRows.Length + entry.Events.Length + (command.LargeReply?.Length ?? 0)
+            > options.Limits.MaxEntryBytes;
 
     /// <summary>Starts the run of a validated large command, or makes the command wait for its turn.</summary>
     public void StartRunOrWait(PendingCommand command)
@@ -55,6 +57,7 @@ internal sealed class LargeWrites(
         }
 
         appender.ProposeBatch();
+        command.Transaction!.Entry!.PrepareForFragments();
         _run = new FragmentedWrite(command, appender.NextIndex, raft, options.Limits, clock);
         appender.ProposeFragment(_run.CreateFragment(appender.NextIndex), _run.Data);
 

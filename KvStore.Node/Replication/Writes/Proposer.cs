@@ -177,6 +177,9 @@ internal sealed class Proposer(
                     CommandScheduler.Suspend(command);
                     _awaitingPreviousLease.Enqueue(command);
                     continue;
+                case Verdict.AwaitProxy:
+                    CommandScheduler.Suspend(command);
+                    continue;
                 case Verdict.Respond response:
                     Respond(command, response);
                     break;
@@ -243,6 +246,12 @@ internal sealed class Proposer(
     /// <param name="headroomBytes">What the batch has left of the headroom. An accepted write reduces it.</param>
     private Verdict CheckQuota(PendingCommand command, ref long headroomBytes)
     {
+        // A deletion must work on a full disk, even if its reply then cannot be recovered.
+        if (command.LargeReply?.Length > Math.Max(headroomBytes, options.Limits.MaxEntryBytes))
+        {
+            command.LargeReply = null;
+        }
+
         if (command.Transaction is not { Growth.HasAddedData: true } txn)
         {
             return Verdict.Append.Instance;
@@ -318,6 +327,11 @@ internal sealed class Proposer(
             && CanAcceptWrites)
         {
             return Verdict.AwaitPreviousLease.Instance;
+        }
+
+        if (txn.Entry is not null && command.Relayed?.StartWaitingForProxy() == true)
+        {
+            return Verdict.AwaitProxy.Instance;
         }
 
         if (txn.Clock.LastReadUs > 0 && !command.Mode.IsPinned)
@@ -406,6 +420,12 @@ internal sealed class Proposer(
         public sealed record AwaitPreviousLease : Verdict
         {
             public static readonly Verdict Instance = new AwaitPreviousLease();
+        }
+
+        /// <summary>Validate the command again once its proxy has the replies that no receipt holds.</summary>
+        public sealed record AwaitProxy : Verdict
+        {
+            public static readonly Verdict Instance = new AwaitProxy();
         }
 
         /// <summary>Complete the command without logging it, so it never takes effect (Accurate Outcomes).</summary>

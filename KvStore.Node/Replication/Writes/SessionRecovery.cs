@@ -79,10 +79,10 @@ internal sealed class SessionRecovery(
         var bySession = searches.ToDictionary(search => search.Attempt.SessionId);
         using (reader)
         {
-            reader?.VisitReceipts((index, writeQuorum, bytes) =>
+            reader?.VisitReceipts((index, writeQuorum, fragment, bytes) =>
             {
                 var receipt = new Receipt(bytes);
-                bySession.GetValueOrDefault(receipt.SessionId)?.Add(index, writeQuorum, receipt);
+                bySession.GetValueOrDefault(receipt.SessionId)?.Add(index, writeQuorum, fragment, receipt);
             });
         }
     }
@@ -151,6 +151,9 @@ internal sealed class SessionRecovery(
     {
         private readonly long _answeredPosition = answeredPosition;
 
+        // The reply whose pieces are being read, and the first index of their run.
+        private (long FirstIndex, byte[] Bytes, int Length) _pieces;
+
         public RelayAttempt Attempt => attempt;
 
         /// <summary>No later entry has a receipt of an earlier attempt.</summary>
@@ -164,11 +167,22 @@ internal sealed class SessionRecovery(
 
         public Dictionary<long, byte[]> Replies { get; } = [];
 
-        public void Add(long index, int writeQuorum, Receipt receipt)
+        public void Add(long index, int writeQuorum, Fragment? fragment, Receipt receipt)
         {
+            if (fragment is { Type: Fragment.Types.Kind.Data })
+            {
+                AddPiece(fragment.FirstIndex, receipt);
+                return;
+            }
+
             if (index > lastIndex || receipt.Position <= _answeredPosition)
             {
                 return;
+            }
+
+            if (fragment?.FirstIndex == _pieces.FirstIndex && _pieces.Length == _pieces.Bytes.Length)
+            {
+                Replies[receipt.Position] = _pieces.Bytes;
             }
 
             Position = Math.Max(Position, receipt.Position);
@@ -181,6 +195,18 @@ internal sealed class SessionRecovery(
                     Replies[position] = reply.ToArray();
                 }
             }
+        }
+
+        private void AddPiece(long firstIndex, Receipt receipt)
+        {
+            var piece = receipt.ReadPiece(out var replyBytes);
+            if (firstIndex != _pieces.FirstIndex)
+            {
+                _pieces = (firstIndex, GC.AllocateUninitializedArray<byte>(replyBytes), Length: 0);
+            }
+
+            piece.CopyTo(_pieces.Bytes.AsSpan(_pieces.Length));
+            _pieces.Length += piece.Length;
         }
     }
 }

@@ -58,6 +58,18 @@ internal sealed class TcpLink : IAsyncDisposable
         }
     }
 
+    /// <summary>Holds back all bytes of the existing connections, like a middlebox that has lost them.</summary>
+    /// <returns>An action that delivers them, and lets those connections work again.</returns>
+    public Action StallConnections()
+    {
+        lock (_lock)
+        {
+            List<TcpLinkConnection> stalled = [.. _connections.Keys];
+            stalled.ForEach(connection => connection.Flow.Close());
+            return () => stalled.ForEach(connection => connection.Flow.Open());
+        }
+    }
+
     /// <summary>Removes the fault, and delivers the bytes that were held back.</summary>
     public void Heal()
     {

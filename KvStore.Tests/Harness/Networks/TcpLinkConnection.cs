@@ -12,6 +12,9 @@ internal sealed class TcpLinkConnection(
 
     private readonly Socket _server = new(SocketType.Stream, ProtocolType.Tcp);
 
+    /// <summary>Holds back both directions of this connection alone.</summary>
+    public AsyncGate Flow { get; } = new();
+
     /// <summary>Connects to the server and forwards bytes until both sides have closed.</summary>
     public async Task RunAsync(Uri server, CancellationToken cancellationToken)
     {
@@ -68,7 +71,7 @@ internal sealed class TcpLinkConnection(
         }
     }
 
-    private static async Task ForwardAsync(
+    private async Task ForwardAsync(
         Socket source,
         Socket destination,
         AsyncGate gate,
@@ -80,6 +83,7 @@ internal sealed class TcpLinkConnection(
         {
             var count = await TryReceiveAsync(source, buffer, cancellationToken);
             await gate.WaitAsync(cancellationToken);
+            await Flow.WaitAsync(cancellationToken);
             if (count is null)
             {
                 Reset(destination);

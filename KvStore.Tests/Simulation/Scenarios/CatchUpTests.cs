@@ -60,6 +60,22 @@ public sealed class CatchUpTests
         Assert.Equal(isKept, _snapshotIds.Count == 0);
     }
 
+    [Fact]
+    public void Recent_entries_are_kept_within_a_bound_for_the_recovery_of_receipts()
+    {
+        var cluster = CreateCluster(keyCount: 50, Limits with { RetainedLogBytes = 1_000 });
+        var retainedCount = CountEntries(cluster.GetRaft(Follower));
+        cluster.World.Machines.ForEach(machine => machine.Disk.Volume = SimulatedVolume.Large);
+        cluster.Wait(1);
+
+        cluster.Update("leader", KeyOperation.Put, 40 * retainedCount);
+        cluster.Wait(1);
+        Assert.InRange(CountEntries(cluster.GetRaft(Follower)), 10 * retainedCount, 30 * retainedCount);
+
+        cluster.Wait(Limits.RetainedLogTime.TotalSeconds);
+        Assert.InRange(CountEntries(cluster.GetRaft(Follower)), 1, 2 * retainedCount);
+    }
+
     private static int CountEntries(RaftStatus node) => (int)(node.LastIndex - node.FirstIndex + 1);
 
     private Scenario CreateCluster(int keyCount, RaftLimits limits)

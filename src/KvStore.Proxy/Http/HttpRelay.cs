@@ -51,13 +51,11 @@ internal sealed class HttpRelay(
         Refused, // The node has failed the request before it looked for the receipt.
     }
 
-    /// <summary>Creates the response to a health probe while the proxy knows of no leader.</summary>
-    public static IResult Unhealthy()
-    {
-        const string Reason = "The proxy reaches no leader. GET /replication on a node shows which nodes are missing.";
-        return new HealthInfo("unhealthy", "proxy", Id: null, Reason, [Reason])
+    /// <summary>Creates the response to a health probe that fails.</summary>
+    public static IResult Unhealthy(
+        string reason = "The proxy reaches no leader. GET /replication on a node shows which nodes are missing.") =>
+        new HealthInfo("unhealthy", "proxy", Id: null, reason, [reason])
             .ToResult(StatusCodes.Status503ServiceUnavailable);
-    }
 
     /// <summary>Sends the request to the leader, and its response to the client.</summary>
     /// <exception cref="ApiException">The request cannot be relayed, and was not sent.</exception>
@@ -177,16 +175,15 @@ internal sealed class HttpRelay(
         e is HttpRequestException or IOException or SocketException or OperationCanceledException
             or ObjectDisposedException;
 
-    // A write whose response breaks off can be recovered only if the client has none of it.
-    private static async ValueTask BufferIfShortAsync(
-        HttpResponseMessage response, RelayAttempt? relayed, CancellationToken cancellationToken)
+    // A write whose response breaks off can be recovered only if the client has none of it. The response repeats at
+    // most the request's key and value.
+    private static async ValueTask BufferAsync(
+        HttpContext context, HttpResponseMessage response, CancellationToken cancellationToken)
     {
         try
         {
-            if (relayed is not null && response.Content.Headers.ContentLength <= CopyBufferBytes)
-            {
-                await response.Content.LoadIntoBufferAsync(cancellationToken);
-            }
+            await response.Content.LoadIntoBufferAsync(cancellationToken);
+            HttpMemory.Of(context).HoldResponse(RelayBytes + (response.Content.Headers.ContentLength ?? 0));
         }
         catch
         {
@@ -343,7 +340,7 @@ internal sealed class HttpRelay(
             await using var retirement = leader.Retired.Register(() => abandon.CancelAfter(
                 RelayedRequest.IsSent(message) && !leader.HasVanished ? RetirementTimeout : default));
             response = await SendAsync(context, message, leader, abandon.Token);
-            await BufferIfShortAsync(response, relayed, abandon.Token);
+            await (relayed is null ? ValueTask.CompletedTask : BufferAsync(context, response, abandon.Token));
         }
         catch (Exception e) when (IsConnectionFailure(e) && !context.RequestAborted.IsCancellationRequested)
         {

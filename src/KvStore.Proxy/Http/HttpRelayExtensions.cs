@@ -43,8 +43,15 @@ internal static class HttpRelayExtensions
         && !RequestTarget.TryGetEncodedKey(context, out _);
 
     // Unlike the leader's /health, this ignores the cluster's problems: the operator needs the proxy to fix them.
-    private static async Task<IResult> CheckReadinessAsync(LeaderTracker tracker, CancellationToken aborted) =>
-        await tracker.WaitForLeaderAsync(HttpRelay.ProbeTimeout, aborted) is null
-            ? HttpRelay.Unhealthy()
-            : new HealthInfo("healthy", "proxy", Id: null, Detail: null, Reasons: null).ToResult();
+    private static async Task<IResult> CheckReadinessAsync(RedisEndpoint redis, CancellationToken aborted)
+    {
+        if (await redis.Tracker.WaitForLeaderAsync(HttpRelay.ProbeTimeout, aborted) is not { } leader)
+        {
+            return HttpRelay.Unhealthy();
+        }
+
+        return await redis.CanReachAsync(leader, HttpRelay.ProbeTimeout)
+            ? new HealthInfo("healthy", "proxy", Id: null, Detail: null, Reasons: null).ToResult()
+            : HttpRelay.Unhealthy($"The proxy cannot reach the Redis port of {leader.NodeId}. Its log has the cause.");
+    }
 }

@@ -113,7 +113,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     {
         endpoint.Subscribers.Remove(client);
         _state.Dispose();
-        var closing = client.DisposeAsync().AsTask();
+        var closing = _ticket.IsAdmitted ? client.DisposeAfterDeliveryAsync() : client.DisposeAsync().AsTask();
         await closing.WaitAsync(SendTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         client.Abort();
         await closing;
@@ -125,6 +125,10 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         if (finalFrame is RelayFrame.ReplyNotLogged)
         {
             endpoint.Metrics.RecordRedisUnknownOutcome(UnknownOutcomeReason.ReplyNotLogged);
+        }
+        else if (finalFrame is RelayFrame.Closed && _state.HasPartialReply)
+        {
+            endpoint.Metrics.RecordRedisUnknownOutcome(UnknownOutcomeReason.PartialReply);
         }
 
         if (_isAborted || _input.IsDone || finalFrame is not (null or RelayFrame.Detached or RelayFrame.InDoubt))
@@ -155,10 +159,12 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         {
             endpoint.Logger.RequestNotRepeated("Redis", $"{client.RemoteEndPoint}", leader.NodeId);
             endpoint.Metrics.RecordRedisUnknownOutcome(UnknownOutcomeReason.RepeatedLoss);
-            endpoint.Commands.Reject(_state.Requests.Unanswered, NotRepeatedError, _output);
+            var rejected = _state.HasPartialReply ? default : _state.Requests.Unanswered;
+            endpoint.Commands.Reject(rejected, NotRepeatedError, _output);
             return false;
         }
 
+        _state.OnMoved();
         return true;
     }
 
@@ -179,7 +185,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     private async Task<bool> WaitForSubscribersAsync(LeaderConnection connection)
     {
         using var waiting = CancellationTokenSource.CreateLinkedTokenSource(
-            connection.Stream.ConnectionClosed, client.ConnectionClosed, endpoint.Stopping);
+            connection.Stream.ConnectionClosed, client.ConnectionClosed);
         return await endpoint.Subscribers.WaitAsync(connection.Leader, waiting.Token);
     }
 
@@ -198,6 +204,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         _loginWait = _ticket.IsAdmitted ? null : new(TaskCreationOptions.RunContinuationsAsynchronously);
         _unauthenticatedBytes = _state.Requests.EndPosition - _state.Requests.AnsweredPosition; // As the node counts.
         _hasAbandonedLeader = false;
+        _state.Requests.TakeAnsweredBytes(); // The handshake has told the leader of these.
         _input.Resume();
         var sending = SendRequestsAsync(connection);
         var watching = LeaveRetiredLeaderAsync(connection, finished.Token);
@@ -218,7 +225,6 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     private async Task SendRequestsAsync(LeaderConnection connection)
     {
         var isReadingClient = false;
-        var acknowledgedPosition = _state.Requests.AnsweredPosition;
         try
         {
             connection.Stream.Output.Write(_state.Requests.Unanswered.Span);
@@ -227,7 +233,6 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 if (_input.IsDone || endpoint.Stopping.IsCancellationRequested)
                 {
                     // The node answers what it has received, cancels a blocked command, and closes the session.
-                    _input.IsDone = true;
                     await connection.Stream.ShutdownSendAsync();
                     return;
                 }
@@ -249,13 +254,6 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                     return;
                 }
 
-                var answeredBytes = int.CreateSaturating(_state.Requests.AnsweredPosition - acknowledgedPosition);
-                if (answeredBytes > 0 && connection.Leader.LogsReceipts)
-                {
-                    connection.Stream.Acknowledge(answeredBytes);
-                    acknowledgedPosition += answeredBytes;
-                }
-
                 if (!_state.Requests.HasUnanswered)
                 {
                     _state.WaitingSinceMs = Environment.TickCount64;
@@ -267,6 +265,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                     connection.Stream.Output.Write(segment.Span);
                 }
 
+                Acknowledge(connection);
                 _unauthenticatedBytes += _ticket.IsAdmitted ? 0 : received.Buffer.Length;
                 _input.Reader.AdvanceTo(received.Buffer.End);
                 _input.IsDone = received.IsCompleted;
@@ -301,6 +300,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             var unread = received.Buffer;
             var finalFrame = _state.ReadFrames(ref unread, _output);
             connection.Stream.Input.AdvanceTo(unread.Start, unread.End);
+            Acknowledge(connection);
             if (!_ticket.IsAdmitted && _state.Login is { } login)
             {
                 OnLogin(isOperator: login == RelayFrame.AuthenticatedOperator);
@@ -322,6 +322,17 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             {
                 return finalFrame;
             }
+        }
+    }
+
+    // A write may be waiting for this. With nothing in flight, it can go with the next request and cost no packet.
+    private void Acknowledge(LeaderConnection connection)
+    {
+        if (connection.Leader.LogsReceipts
+            && _state.Requests.HasUnanswered
+            && _state.Requests.TakeAnsweredBytes() is > 0 and var bytes)
+        {
+            connection.Stream.Acknowledge(bytes);
         }
     }
 

@@ -23,6 +23,10 @@ public sealed record CommandClassifier(Func<Arguments, bool> IsBlocking)
     internal static IEnumerable<ActivityContext> FindTraceParents(ReadOnlyMemory<byte> requests) =>
         Parse(requests).Select(TraceParent.Find).OfType<ActivityContext>();
 
+    /// <summary>Returns whether some requests contain <c>CLIENT TRACKING</c>.</summary>
+    internal static bool EnablesTracking(ReadOnlyMemory<byte> requests) =>
+        Parse(requests).Any(request => request.Count > 1 && request.Is(0, "CLIENT"u8) && request.Is(1, "TRACKING"u8));
+
     // Returns the complete requests, each of which is valid until the next one is read.
     private static IEnumerable<Arguments> Parse(ReadOnlyMemory<byte> bytes)
     {

@@ -40,6 +40,15 @@ internal sealed class LeaderTunnels(Certificates certificates, string? token, IL
         }
     }
 
+    /// <summary>Returns a tunnel to a leader, for whichever thread has used one last.</summary>
+    public Task<Tunnel> GetAnyAsync(Leader leader)
+    {
+        lock (_gate)
+        {
+            return GetAsync(leader, _slots.LastOrDefault()?.Poller);
+        }
+    }
+
     /// <summary>Closes every tunnel once its streams have closed.</summary>
     public Task CloseAsync()
     {

@@ -20,12 +20,15 @@ internal sealed class RedisEndpoint(
 
     private const int MaxClientIdPrefix = 1 << 20; // Keeps IDs below 2^53, which JavaScript and Lua represent exactly.
 
+    // Covers a failover with the default timeouts, and ends before Compose and Kubernetes kill the process.
+    private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(5);
 
     // Each open session, with the task that serves it.
     private readonly ConcurrentDictionary<ClientSession, Task> _sessions = [];
     private readonly Lock _gate = new();
     private (Leader? Leader, string Cause) _lastFailure;
+    private volatile Leader? _unreachable; // Since a session failed to reach it, no probe has succeeded.
     private Task _runTask = Task.CompletedTask;
 
     // The random upper half separates these IDs from those of other proxies and of the nodes' direct clients.
@@ -83,6 +86,7 @@ internal sealed class RedisEndpoint(
     public void ReportFailure(Leader leader, Exception failure)
     {
         tracker.ReportFailure(leader);
+        _unreachable = failure is TunnelRefusedException ? null : leader;
         lock (_gate)
         {
             var cause = failure is OperationCanceledException ? "The connection timed out." : failure.Message;
@@ -94,6 +98,22 @@ internal sealed class RedisEndpoint(
         }
     }
 
+    /// <summary>Returns false if a session has failed to reach a leader's Redis port, and a probe does too.</summary>
+    public async Task<bool> CanReachAsync(Leader leader, TimeSpan timeout)
+    {
+        if (_unreachable != leader)
+        {
+            return true;
+        }
+
+        Task opening = Tunnels.GetAnyAsync(leader);
+        await opening.WaitAsync(timeout, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var hasAnswered = opening
+            is { IsCompletedSuccessfully: true } or { Exception.InnerException: TunnelRefusedException };
+        _unreachable = hasAnswered ? null : _unreachable;
+        return hasAnswered;
+    }
+
     private async Task RunAsync(MultiAddressListener listener)
     {
         await using (listener)
@@ -101,7 +121,7 @@ internal sealed class RedisEndpoint(
             const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing;
             await listener.AcceptAsync(OnAccepted, logger, Stopping).ConfigureAwait(Quietly);
             await listener.UnbindAsync();
-            await Task.WhenAll(_sessions.Values).WaitAsync(ShutdownTimeout, time).ConfigureAwait(Quietly);
+            await Task.WhenAll(_sessions.Values).WaitAsync(DrainTimeout, time).ConfigureAwait(Quietly);
             foreach (var session in _sessions.Keys)
             {
                 session.Abort();

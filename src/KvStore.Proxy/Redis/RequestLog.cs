@@ -24,6 +24,7 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
     private int _offset;
     private int _count; // The log holds the last _count bytes before _endPosition.
     private long _endPosition;
+    private long _acknowledgedPosition;
     private (long Position, long AfterIndex)? _next; // What AfterIndex becomes once that position is answered.
 
     /// <summary>The requests before this position have their replies.</summary>
@@ -106,6 +107,17 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
             {
                 Clear();
             }
+        }
+    }
+
+    /// <summary>Returns by how much <see cref="AnsweredPosition"/> has grown since the previous call.</summary>
+    public int TakeAnsweredBytes()
+    {
+        lock (_gate)
+        {
+            var bytes = int.CreateSaturating(AnsweredPosition - _acknowledgedPosition);
+            _acknowledgedPosition = AnsweredPosition;
+            return bytes;
         }
     }
 

@@ -21,6 +21,7 @@ internal sealed class SessionAttacher(
     private const int MaxTracedBytes = 32 << 10;
 
     private static readonly TimeSpan AttachTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan StoppingTimeout = TimeSpan.FromSeconds(2); // Enough for a leadership transfer.
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan MaxUntrustedTurn = TimeSpan.FromMilliseconds(100);
 
@@ -32,13 +33,16 @@ internal sealed class SessionAttacher(
     private static bool IsAttachFailure(Exception e) =>
         ClientInput.IsConnectionFailure(e) || e is AuthenticationException;
 
-    /// <summary>Waits until a leader has accepted the session. An idle client waits indefinitely.</summary>
+    /// <summary>Waits until a leader has accepted the session.</summary>
+    /// <remarks>An idle client waits indefinitely, unless its cache may be going stale.</remarks>
     /// <returns>Null if the client must be disconnected.</returns>
     public async Task<LeaderConnection?> AttachAsync()
     {
         input.Resume();
         state.WaitingSinceMs ??= Environment.TickCount64;
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(endpoint.Stopping, _ticket.Dropped);
+        using var stopped = new CancellationTokenSource();
+        await using var stopping = endpoint.Stopping.Register(() => Stop(stopped));
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(stopped.Token, _ticket.Dropped);
         using var urgent = new CancellationTokenSource();
         var timing = StartTimeoutAtFirstRequestAsync(deadline, urgent);
         var isFailover = endpoint.Tracker.Current is null || state.Requests.EndPosition > 0;
@@ -69,7 +73,7 @@ internal sealed class SessionAttacher(
         }
 
         // Any error would claim that nothing was written.
-        if (state.Attempts.IsInDoubt)
+        if (state.Attempts.IsInDoubt || state.HasPartialReply)
         {
             var reason = _remainingRestoreAttempts > 0 ? UnknownOutcomeReason.NoLeader : _refusal;
             endpoint.Metrics.RecordRedisUnknownOutcome(reason);
@@ -83,6 +87,19 @@ internal sealed class SessionAttacher(
 
         RejectWaitingRequests(hasTimedOut: deadline.IsCancellationRequested);
         return null;
+    }
+
+    // A proxy that stops still answers what it has relayed. Only a leader can answer a request that is in doubt.
+    private void Stop(CancellationTokenSource stopped)
+    {
+        if (!state.Requests.HasUnanswered)
+        {
+            stopped.Cancel();
+        }
+        else if (!state.Attempts.IsInDoubt)
+        {
+            stopped.CancelAfter(StoppingTimeout);
+        }
     }
 
     private async Task<LeaderConnection?> RetryAttachAsync(CancellationToken urgent, CancellationToken deadline)
@@ -258,7 +275,8 @@ internal sealed class SessionAttacher(
 
     private async Task StartTimeoutAtFirstRequestAsync(CancellationTokenSource deadline, CancellationTokenSource urgent)
     {
-        var hasRequest = !state.Requests.Unanswered.IsEmpty;
+        // A client with a cache sends nothing while it reads from that, and only a close tells it to stop.
+        var hasRequest = !state.Requests.Unanswered.IsEmpty || state.IsCaching;
         try
         {
             while (!hasRequest && !input.IsStopped)

@@ -9,8 +9,9 @@ namespace KvStore.Proxy;
 /// <param name="account">Is charged for the state.</param>
 internal sealed class SessionState(MemoryAccount account) : IDisposable
 {
-    // A reply waits for its checkpoint up to this size. A client that has a part of one cannot move.
-    private const int MaxHeldBytes = 256 << 10;
+    // A reply waits for its checkpoint up to this size, or up to the lower one while memory is scarce.
+    private const int MaxHeldBytes = 4 << 20;
+    private const int MinHeldBytes = 256 << 10;
 
     private const int SubscriptionOverheadBytes = 64; // An array's header, and its slot in the set.
 
@@ -26,6 +27,9 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
     private static readonly byte[] FullCommand =
         Encoding.ASCII.GetBytes($"{RelayProtocol.Name} {RelayProtocol.Full}\r\n");
 
+    private static readonly byte[] InvalidationSubscription =
+        [.. "*2\r\n$9\r\nSUBSCRIBE\r\n$20\r\n__redis__:invalidate\r\n"u8];
+
     private readonly HashSet<byte[]> _subscriptions = new(ByContent);
     private MemoryCharge _charge = new(account, MemoryUse.State);
     private long _subscriptionBytes;
@@ -33,6 +37,8 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
     private byte[] _streamIds = [];
     private int _remainingDataBytes; // Of the data frame that has arrived in part.
     private bool _isAtCheckpoint = true;
+    private PartialReply? _partialReply; // Null unless frames have been consumed before their checkpoint.
+    private bool _hasUncommittedState; // Whether one of those frames has changed the session.
     private long _inDoubtPosition; // The requests up to here were unanswered when a leader left them in doubt.
     private long _publishedPosition;
 
@@ -51,10 +57,28 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
 
     public bool HasSubscriptions => _subscriptions.Count > 0;
 
+    /// <summary>Whether the client relies on invalidations to keep a cache fresh.</summary>
+    public bool IsCaching =>
+        _subscriptions.Contains(InvalidationSubscription) || CommandClassifier.EnablesTracking(_settings);
+
+    /// <summary>Whether the client has a part of a reply, so that nothing but the rest may follow.</summary>
+    public bool HasPartialReply => _partialReply is not null;
+
     /// <summary>Why the session cannot continue on another connection; null if it can.</summary>
-    public UnknownOutcomeReason? MoveObstacle => !_isAtCheckpoint ? UnknownOutcomeReason.PartialReply
-        : !Requests.IsComplete ? UnknownOutcomeReason.RequestNotKept
-        : null;
+    /// <remarks>A subscriber may have a part of a message, which no leader sends again.</remarks>
+    public UnknownOutcomeReason? MoveObstacle =>
+        _partialReply is { } reply
+        && (!reply.CanRestart || _hasUncommittedState || HasSubscriptions || !Requests.HasUnanswered)
+            ? UnknownOutcomeReason.PartialReply
+            : Requests.IsComplete ? null : UnknownOutcomeReason.RequestNotKept;
+
+    /// <summary>Prepares for the frames of another connection.</summary>
+    public void OnMoved()
+    {
+        _remainingDataBytes = 0;
+        _isAtCheckpoint = true;
+        _partialReply?.Restart();
+    }
 
     /// <summary>Notes that a leader may have executed the unanswered requests.</summary>
     /// <param name="mayHavePublished">Whether it may also have delivered their messages.</param>
@@ -74,7 +98,10 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
     }
 
     /// <summary>Consumes the frames that a checkpoint has committed, and copies their data to the client.</summary>
-    /// <returns>The node's final frame, or null if it has not arrived.</returns>
+    /// <returns>
+    /// The node's final frame, or null if it has not arrived. <see cref="RelayFrame.Closed"/> also stands for a reply
+    /// that cannot be completed, in which case the session still <see cref="HasPartialReply"/>.
+    /// </returns>
     /// <exception cref="InvalidDataException">A frame is malformed.</exception>
     public RelayFrame? ReadFrames(ref ReadOnlySequence<byte> input, IBufferWriter<byte> clientOutput)
     {
@@ -85,9 +112,10 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
             if (_remainingDataBytes > 0)
             {
                 var data = reader.UnreadSpan[..Math.Min(_remainingDataBytes, reader.UnreadSpan.Length)];
-                clientOutput.Write(data);
+                clientOutput.Write(_partialReply is null ? data : _partialReply.Take(data));
                 reader.Advance(data.Length);
                 _remainingDataBytes -= data.Length;
+                finalFrame = _partialReply is { HasDiverged: true } ? RelayFrame.Closed : null;
             }
             else if ((_isAtCheckpoint && MustHold(reader)) || !TryReadFrame(ref reader, ref finalFrame))
             {
@@ -137,13 +165,8 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
     }
 
     // Returns whether the frames end before the next checkpoint, final frame or malformed frame.
-    private static bool MustHold(SequenceReader<byte> reader)
+    private static bool LacksCheckpoint(SequenceReader<byte> reader)
     {
-        if (reader.Remaining > MaxHeldBytes)
-        {
-            return false;
-        }
-
         while (reader.TryRead(out var kind) && reader.TryReadLittleEndian(out int length) && length <= reader.Remaining)
         {
             if (length < 0 || (RelayFrame)kind is not (RelayFrame.Data or RelayFrame.Settings or RelayFrame.Blocked
@@ -157,6 +180,43 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
         }
 
         return true;
+    }
+
+    private bool MustHold(in SequenceReader<byte> reader)
+    {
+        if (_partialReply is not null || !LacksCheckpoint(reader))
+        {
+            return false;
+        }
+
+        if (reader.Remaining <= (account.Budget.IsScarce ? MinHeldBytes : MaxHeldBytes))
+        {
+            return true;
+        }
+
+        _partialReply = new PartialReply();
+        return false;
+    }
+
+    // Returns false if the frame shows that the leader is not going to repeat a partial reply.
+    private bool ContinuesPartialReply(RelayFrame kind, long previousPosition)
+    {
+        if (kind != RelayFrame.Checkpoint)
+        {
+            _hasUncommittedState |= kind is not RelayFrame.Data;
+            return !(kind == RelayFrame.Blocked && _partialReply!.IsRepeating);
+        }
+
+        _hasUncommittedState = false;
+        if (!_partialReply!.IsRepeating)
+        {
+            _partialReply = null;
+            return true;
+        }
+
+        // The part can span several replies, which this leader may send one by one.
+        _partialReply.CanRestart &= Requests.AnsweredPosition == previousPosition;
+        return Requests.AnsweredPosition + "\r\n".Length < Requests.EndPosition;
     }
 
     private void OnCheckpoint(long answeredPosition, long replayPosition)
@@ -208,6 +268,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
             return false;
         }
 
+        var previousPosition = Requests.AnsweredPosition;
         switch (kind)
         {
             case RelayFrame.Data:
@@ -246,6 +307,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
         }
 
         _isAtCheckpoint = kind == RelayFrame.Checkpoint;
+        finalFrame = HasPartialReply && !ContinuesPartialReply(kind, previousPosition) ? RelayFrame.Closed : null;
         return true;
 
         static byte[] ReadPayload(ref SequenceReader<byte> reader, int length)

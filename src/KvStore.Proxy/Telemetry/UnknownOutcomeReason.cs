@@ -9,10 +9,10 @@ internal enum UnknownOutcomeReason
     /// <summary>The log no longer reaches back to when the request was sent.</summary>
     LogCompacted,
 
-    /// <summary>The request has taken effect, but its reply was too large for a receipt.</summary>
+    /// <summary>The request has taken effect, but no receipt has its reply.</summary>
     ReplyNotLogged,
 
-    /// <summary>The client has received a part of a large reply.</summary>
+    /// <summary>The client has a part of a large reply, which the next leader has not repeated.</summary>
     PartialReply,
 
     /// <summary>The proxy lacked the memory to keep the request.</summary>

@@ -112,11 +112,14 @@ internal struct EncodedEntry
 
     /// <summary>Removes the first entry, ordinary or not, from an encoded <see cref="EntryBatch"/>.</summary>
     /// <returns>The entry's <see cref="Entry.Receipt"/>, which may be empty.</returns>
-    public static ReadOnlySpan<byte> ReadReceipt(scoped ref ReadOnlySpan<byte> batch, out int writeQuorum)
+    /// <param name="fragment">The entry's <see cref="Entry.Fragment"/>, if it has that and a receipt.</param>
+    public static ReadOnlySpan<byte> ReadReceipt(
+        scoped ref ReadOnlySpan<byte> batch, out int writeQuorum, out Fragment? fragment)
     {
         var position = 1;
         var end = (int)ReadVarint(batch, ref position) + position;
         ReadOnlySpan<byte> receipt = default;
+        ReadOnlySpan<byte> encodedFragment = default;
         writeQuorum = 0;
         while (position < end)
         {
@@ -126,6 +129,10 @@ internal struct EncodedEntry
             {
                 receipt = batch.Slice(position, number);
             }
+            else if (tag == ((Entry.FragmentFieldNumber << 3) | LengthDelimited))
+            {
+                encodedFragment = batch.Slice(position, number);
+            }
             else if (tag == ((Entry.WriteQuorumFieldNumber << 3) | Varint))
             {
                 writeQuorum = number;
@@ -134,6 +141,7 @@ internal struct EncodedEntry
             position += (tag & 7) is Fixed64 or LengthDelimited ? number : 0;
         }
 
+        fragment = receipt.IsEmpty || encodedFragment.IsEmpty ? null : Fragment.Parser.ParseFrom(encodedFragment);
         batch = batch[end..];
         return receipt;
     }

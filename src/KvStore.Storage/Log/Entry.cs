@@ -131,6 +131,25 @@ public sealed partial class Entry
     /// <summary>Sets the term and the index.</summary>
     public void SetPosition(long term, long index) => (Term, Index) = (term, index);
 
+    /// <summary>Gives the entry a form that can be logged in fragments, which need at least a byte of data.</summary>
+    public void PrepareForFragments()
+    {
+        if (HasInlineMutation)
+        {
+            PackedRows = RowBlock.Pack([GetInlineRow()]);
+            Key = ByteString.Empty;
+            Value = ByteString.Empty;
+            IsDelete = false;
+            IsExpiration = false;
+            ExpiresAtMs = 0;
+            Type = default;
+        }
+        else if (PackedRows.IsEmpty && Events.IsEmpty)
+        {
+            Events = new KeyspaceEventList { Flags = 1 }.ToByteString(); // It deletes all keys, and has no rows.
+        }
+    }
+
     private RowBlock? CreateBlock()
     {
         if (!PackedRows.IsEmpty)

@@ -61,9 +61,12 @@ public sealed class LogReader : IDisposable
     }
 
     /// <summary>Passes the receipt of each entry in the range that has one to a callback, in order.</summary>
-    /// <param name="visit">Receives the entry's index, its write quorum, and its <see cref="Entry.Receipt"/>.</param>
+    /// <param name="visit">
+    /// Receives the entry's index, its write quorum, its <see cref="Entry.Fragment"/> and its
+    /// <see cref="Entry.Receipt"/>.
+    /// </param>
     /// <exception cref="StorageException">The disk failed, or an entry is missing.</exception>
-    public void VisitReceipts(Action<long, int, ReadOnlySpan<byte>> visit)
+    public void VisitReceipts(Action<long, int, Fragment?, ReadOnlySpan<byte>> visit)
     {
         var nextIndex = _firstIndex;
         _log.Visit(LogStore.CreateLogKey(_firstIndex, 0), (key, batch) =>
@@ -71,10 +74,10 @@ public sealed class LogReader : IDisposable
             var (index, _) = LogStore.DecodeLogKey(key);
             for (; !batch.IsEmpty && index <= Math.Min(nextIndex, LastIndex); index++)
             {
-                var receipt = EncodedEntry.ReadReceipt(ref batch, out var writeQuorum);
+                var receipt = EncodedEntry.ReadReceipt(ref batch, out var writeQuorum, out var fragment);
                 if (index == nextIndex && !receipt.IsEmpty)
                 {
-                    visit(index, writeQuorum, receipt);
+                    visit(index, writeQuorum, fragment, receipt);
                 }
 
                 nextIndex = Math.Max(nextIndex, index + 1);

@@ -15,7 +15,8 @@ namespace KvStore.Transport;
 /// </para>
 /// <para>
 /// With a <see cref="RelayAttempt"/>, the proxy also acknowledges on the stream by how much the answered position has
-/// grown since the handshake. The node leaves the replies up to there out of its receipts.
+/// grown since the handshake, whenever it has further requests in flight. The node leaves the replies up to there out
+/// of its receipts.
 /// </para>
 /// </remarks>
 public static class RelayProtocol

@@ -79,6 +79,12 @@ internal sealed class LayeredConnection
 
     public long SentBytes => _output.SentBytes;
 
+    /// <summary>The connection beneath.</summary>
+    public ConnectionContext Inner => _inner;
+
+    /// <summary>Whether output is on its way to <see cref="Inner"/>.</summary>
+    public bool IsSending => !Volatile.Read(ref _sending).IsCompleted;
+
     public bool CanContinueInline => (_inner as INonBlockingSocket)?.CanContinueInline != false;
 
     /// <summary>Sets how much input is read ahead, and so how much the reader can get at once.</summary>

@@ -46,6 +46,9 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
     /// <inheritdoc cref="ISendProgress.SentBytes"/>
     public long SentBytes => Volatile.Read(ref _sentBytes);
 
+    /// <summary>Whether flushed data is waiting for the socket.</summary>
+    public bool HasUnsent => Volatile.Read(ref _unsentBytes) > 0;
+
     public override bool CanGetUnflushedBytes => true;
 
     public override long UnflushedBytes => _newBytes;

@@ -9,6 +9,10 @@ namespace KvStore.Transport;
 /// <remarks>
 /// The tunnel never stops reading: each stream has room for all the data that it has given credit for. When the
 /// connection breaks, or the other side violates the protocol (<see cref="TunnelFrame"/>), every stream is closed.
+/// <para>
+/// TCP cannot tell that a middlebox has stopped forwarding, so the opening side sends heartbeats, which the other side
+/// echoes. Each waits for the echo of the previous one, so that its arrival proves both directions to either side.
+/// </para>
 /// </remarks>
 /// <param name="maxUnsentBytes">The number of unsent bytes on a stream above which a send waits.</param>
 /// <param name="accept">Starts serving a stream that the other side has opened. Null if this side opens them.</param>
@@ -22,6 +26,10 @@ public sealed class Tunnel(
     /// </summary>
     public const string Command = "TUNNEL/1";
 
+    /// <summary>How often the opening side sends a heartbeat.</summary>
+    public static readonly TimeSpan HeartbeatInterval = TimeSpan.FromMilliseconds(500);
+
+    private const int HeartbeatStreamId = 0;
     private const int HeaderBytes = 1 + (2 * sizeof(int));
     private const int ReceiveBufferBytes = 32 << 10;
 
@@ -36,6 +44,9 @@ public sealed class Tunnel(
     private const int ShortMessageBytes = 8 << 10;
 
     private readonly ConcurrentDictionary<int, TunnelStream> _streams = [];
+    private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private long _heartbeatCount;
+    private int _silentIntervals; // Counted rather than timed, so that a pause of this process does not count.
 
     // Protected by Gate, like changes to _streams.
     private readonly List<TunnelStream> _waitingForRoom = [];
@@ -59,12 +70,19 @@ public sealed class Tunnel(
     /// <summary>Whether the connection has ended. This is true before any stream ends for that reason.</summary>
     public bool IsClosed => Volatile.Read(ref _isClosed);
 
+    /// <summary>How many heartbeats or echoes have arrived. It stays 0 if the other side's release has none.</summary>
+    public long HeartbeatCount => Volatile.Read(ref _heartbeatCount);
+
+    /// <summary>The clock of the heartbeats.</summary>
+    public TimeProvider Time { get; init; } = TimeProvider.System;
+
     /// <summary>Protects the tunnel and its streams. No reader or writer is called while it is held.</summary>
     internal Lock Gate { get; } = new();
 
-    /// <summary>Moves data until the connection ends, and then closes every stream.</summary>
+    /// <summary>Moves data until the connection ends or falls silent, and then closes every stream.</summary>
     /// <exception cref="InvalidDataException">The other side has violated the protocol.</exception>
-    public Task RunAsync() => Task.WhenAll(CloseAfterAsync(SendAsync()), CloseAfterAsync(ReceiveAsync()));
+    public Task RunAsync() =>
+        Task.WhenAll(CloseAfterAsync(SendAsync()), CloseAfterAsync(ReceiveAsync()), CloseAfterAsync(WatchAsync()));
 
     /// <summary>Opens a stream. It can be written at once.</summary>
     /// <param name="account">Is charged for the stream's buffers, until the stream is disposed.</param>
@@ -82,7 +100,7 @@ public sealed class Tunnel(
             {
                 _lastStreamId++; // It can wrap around.
             }
-            while (_streams.ContainsKey(_lastStreamId));
+            while (_lastStreamId == HeartbeatStreamId || _streams.ContainsKey(_lastStreamId));
 
             Write(TunnelFrame.Open, _lastStreamId);
             return Add(_lastStreamId, account);
@@ -194,11 +212,38 @@ public sealed class Tunnel(
             }
 
             link.Abort();
+            _closed.TrySetResult();
             Volatile.Read(ref _batchReady).TrySetResult();
             foreach (var stream in _streams.Values)
             {
                 stream.OnClosed();
             }
+        }
+    }
+
+    // Returns when the other side has been silent for too long.
+    private async Task WatchAsync()
+    {
+        var maxSilentIntervals = TcpKeepAlive.SilenceTimeout / HeartbeatInterval;
+        var sentCount = 0L;
+        while (!IsClosed && (HeartbeatCount == 0 || Interlocked.Increment(ref _silentIntervals) <= maxSilentIntervals))
+        {
+            if (accept is null && sentCount == HeartbeatCount)
+            {
+                sentCount++;
+                SendHeartbeat();
+            }
+
+            await _closed.Task.WaitAsync(HeartbeatInterval, Time)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    private void SendHeartbeat()
+    {
+        lock (Gate)
+        {
+            Write(TunnelFrame.Acknowledge, HeartbeatStreamId, count: 1);
         }
     }
 
@@ -238,6 +283,7 @@ public sealed class Tunnel(
         var kept = 0;
         while (await link.ReceiveAsync(buffer.AsMemory(kept)) is > 0 and var count)
         {
+            Volatile.Write(ref _silentIntervals, 0);
             var partialHeader = ReadFrames(buffer.AsSpan(0, kept + count));
             partialHeader.CopyTo(buffer);
             kept = partialHeader.Length;
@@ -288,6 +334,14 @@ public sealed class Tunnel(
                 break;
             case TunnelFrame.Credit when count > 0:
                 Find(streamId)?.OnCredit(count);
+                break;
+            case TunnelFrame.Acknowledge when streamId == HeartbeatStreamId:
+                Interlocked.Increment(ref _heartbeatCount);
+                if (accept is not null)
+                {
+                    SendHeartbeat();
+                }
+
                 break;
             case TunnelFrame.Acknowledge when count > 0:
                 Find(streamId)?.OnAcknowledged(count);

@@ -21,6 +21,9 @@ internal enum TunnelFrame : byte
     /// <summary>The sender neither writes nor reads the stream any more. What it has sent can still be read.</summary>
     Close,
 
-    /// <summary>Adds the count to the receiver's <see cref="TunnelStream.Acknowledged"/>.</summary>
+    /// <summary>
+    /// Adds the count to the receiver's <see cref="TunnelStream.Acknowledged"/>. For stream 0, which is never opened,
+    /// it is a heartbeat.
+    /// </summary>
     Acknowledge,
 }

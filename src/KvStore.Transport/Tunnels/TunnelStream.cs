@@ -64,6 +64,15 @@ public sealed class TunnelStream
     /// <summary>The sum of what the other side has passed to <see cref="Acknowledge"/>.</summary>
     public long Acknowledged => Volatile.Read(ref _acknowledged);
 
+    /// <summary>Called when <see cref="Acknowledged"/> has grown, on the tunnel's thread. It must not block.</summary>
+    public Action? AcknowledgedChanged { get; set; }
+
+    /// <summary>The tunnel that carries the stream.</summary>
+    public Tunnel Tunnel => _tunnel;
+
+    /// <summary>Whether nothing more can be sent, because either side has closed the stream or the tunnel.</summary>
+    public bool IsClosed => Volatile.Read(ref _isClosed);
+
     /// <summary>Whether the stream is in line for the tunnel's next batch. Only the tunnel uses it.</summary>
     internal bool IsWaitingForRoom { get; set; }
 
@@ -234,7 +243,11 @@ public sealed class TunnelStream
         Notify();
     }
 
-    internal void OnAcknowledged(int count) => Interlocked.Add(ref _acknowledged, count);
+    internal void OnAcknowledged(int count)
+    {
+        Interlocked.Add(ref _acknowledged, count);
+        AcknowledgedChanged?.Invoke();
+    }
 
     /// <summary>Handles the end of the other side's data.</summary>
     internal void OnEnd()

@@ -1,0 +1,65 @@
+using KvStore.Resp;
+
+namespace KvStore.Node.Execution;
+
+/// <summary>
+/// The RESP of a write's large reply, for the log. The executing thread encodes it, because that would take the
+/// replication loop too long. It refers to the largest values instead of copying them.
+/// </summary>
+internal sealed class EncodedReply : IBufferWriter<byte>, ISharingWriter
+{
+    private const int BufferBytes = 128 << 10;
+
+    private readonly List<ReadOnlyMemory<byte>> _segments = [];
+    private Memory<byte> _free;
+
+    public EncodedReply(in Reply reply, bool isResp3) => reply.WriteTo(this, isResp3);
+
+    public int Length { get; private set; }
+
+    /// <summary>The memory that the encoding takes beyond that of the reply.</summary>
+    public long CopiedBytes { get; private set; }
+
+    /// <summary>Fills a buffer with the bytes from an offset on.</summary>
+    public void CopyTo(int offset, Span<byte> destination)
+    {
+        foreach (var segment in _segments)
+        {
+            var source = segment.Span[Math.Min(offset, segment.Length)..];
+            var count = Math.Min(source.Length, destination.Length);
+            source[..count].CopyTo(destination);
+            destination = destination[count..];
+            offset = Math.Max(offset - segment.Length, 0);
+        }
+    }
+
+    Memory<byte> IBufferWriter<byte>.GetMemory(int sizeHint) => Reserve(sizeHint);
+
+    Span<byte> IBufferWriter<byte>.GetSpan(int sizeHint) => Reserve(sizeHint).Span;
+
+    void IBufferWriter<byte>.Advance(int count)
+    {
+        Add(_free[..count]);
+        _free = _free[count..];
+    }
+
+    void ISharingWriter.WriteShared(ReadOnlyMemory<byte> bytes) => Add(bytes);
+
+    private Memory<byte> Reserve(int bytes)
+    {
+        if (_free.Length < Math.Max(bytes, 1))
+        {
+            // A value that nearly fills a buffer would waste the rest of it.
+            _free = GC.AllocateUninitializedArray<byte>(bytes > BufferBytes / 8 ? bytes : BufferBytes);
+            CopiedBytes += _free.Length;
+        }
+
+        return _free;
+    }
+
+    private void Add(ReadOnlyMemory<byte> segment)
+    {
+        _segments.Add(segment);
+        Length = checked(Length + segment.Length);
+    }
+}

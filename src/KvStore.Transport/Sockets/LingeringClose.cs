@@ -1,0 +1,78 @@
+using System.Net.Sockets;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Connections.Features;
+
+namespace KvStore.Transport;
+
+/// <summary>
+/// Delays the close of a connection until its client has received everything. A closed socket answers further input
+/// with a reset, which discards the output that the kernel still holds (RFC 9112, section 9.6).
+/// </summary>
+public static class LingeringClose
+{
+    // The offsets of tcpi_unacked and tcpi_notsent_bytes in Linux's struct tcp_info.
+    private const int TcpInfoOption = 11;
+    private const int UnacknowledgedOffset = 24;
+    private const int UnsentOffset = 144;
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
+
+    /// <summary>
+    /// Disposes a client's connection once the client's machine has acknowledged all output, or the connection has
+    /// ended or been aborted. Nothing else may be using it.
+    /// </summary>
+    public static async Task DisposeAfterDeliveryAsync(this ConnectionContext connection)
+    {
+        try
+        {
+            await connection.Transport.Output.FlushAsync();
+            if (HasUndeliveredOutput(connection))
+            {
+                await LingerAsync(connection);
+            }
+        }
+        catch (Exception e)
+            when (e is IOException or SocketException or ObjectDisposedException or OperationCanceledException)
+        {
+            // The connection has failed, so there is nothing to wait for.
+        }
+        finally
+        {
+            await connection.DisposeAsync();
+        }
+    }
+
+    // The input is discarded, because a client may not read until it has sent a whole pipeline. After its end, nothing
+    // can cause a reset.
+    private static async Task LingerAsync(ConnectionContext connection)
+    {
+        var input = connection.Transport.Input;
+        await using var polling = new Timer(_ => input.CancelPendingRead(), state: null, PollInterval, PollInterval);
+        for (var hasEnded = false; !hasEnded && HasUndeliveredOutput(connection);)
+        {
+            var received = await input.ReadAsync();
+            input.AdvanceTo(received.Buffer.End);
+            hasEnded = received.IsCompleted;
+        }
+    }
+
+    private static bool HasUndeliveredOutput(ConnectionContext connection)
+    {
+        if (connection.Transport.Output is SocketWriter { HasUnsent: true })
+        {
+            return true;
+        }
+
+        if (connection is LayeredConnection layered)
+        {
+            return layered.IsSending || HasUndeliveredOutput(layered.Inner);
+        }
+
+        var socket = (connection as SocketConnection)?.Socket
+            ?? connection.Features.Get<IConnectionSocketFeature>()?.Socket;
+        Span<byte> info = stackalloc byte[UnsentOffset + sizeof(int)];
+        return OperatingSystem.IsLinux()
+            && socket?.GetRawSocketOption((int)ProtocolType.Tcp, TcpInfoOption, info) == info.Length
+            && (BitConverter.ToInt32(info[UnacknowledgedOffset..]) | BitConverter.ToInt32(info[UnsentOffset..])) != 0;
+    }
+}

@@ -8,17 +8,36 @@ namespace KvStore.Client;
 /// <param name="Lag">The simulated lag; null if it is off.</param>
 public sealed record ReadyMessage(string RedisUrl, string HttpUrl, string PageLink, string? DashboardLink, LagInfo? Lag)
 {
+    private const int GlideTimeoutMs = 250;
+
+    /// <summary><see cref="RedisUrl"/> as a connection string for StackExchange.Redis, which accepts no URL.</summary>
+    public string ConnectionString
+    {
+        get
+        {
+            var url = new Uri(RedisUrl);
+            return url.Scheme == "rediss" ? $"{url.Authority},ssl=true" : url.Authority;
+        }
+    }
+
     /// <summary>Returns the message as a block of lines, with an empty one before and after it.</summary>
     public override string ToString()
     {
         var lag = Lag is null
             ? "off"
             : $"{Lag.MinDelayMs} to {Lag.MaxDelayMs} ms per write. To turn it off, set it to 0 on the cluster page.";
+        if (Lag?.MaxDelayMs >= GlideTimeoutMs)
+        {
+            lag += $"{Environment.NewLine}                 valkey-glide gives up after {GlideTimeoutMs} ms on writes "
+                + "that still apply: raise its requestTimeout.";
+        }
+
         return $"""
 
             KvStore is ready.
 
               Redis          {RedisUrl}
+              Redis in .NET  {ConnectionString}
               HTTP           {HttpUrl}
               Cluster page   {PageLink}
               Dashboard      {DashboardLink ?? "none"}

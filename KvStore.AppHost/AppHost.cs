@@ -19,10 +19,9 @@ var redisPassword = builder.AddSetting("redis-password", "", isSecret: true);
 var allowedHosts = builder.AddSetting("allowed-hosts", "");
 var clientMemory = builder.AddSetting("client-memory-mb", "");
 var traceKeys = builder.AddSetting("trace-keys", "true");
-var followers = builder.Configuration.GetValue("Followers", 5);
 var kvstore = builder.AddKvStore("kvstore", redisPassword, prefix: "")
-    .WithFollowers(followers)
-    .WithEnvironment("WRITE_QUORUM", builder.AddSetting("write-quorum", followers == 0 ? "" : Math.Min(3, followers)))
+    .WithFollowers(builder.Configuration.GetValue("Followers", 5))
+    .WithEnvironment("WRITE_QUORUM", builder.AddSetting("write-quorum", ""))
     .WithEnvironment("MIN_DELAY_MS", builder.AddSetting("min-delay-ms", 0))
     .WithEnvironment("MAX_DELAY_MS", builder.AddSetting("max-delay-ms", 1000))
     .WithEnvironment("WRITE_TIMEOUT_MS", builder.AddSetting("write-timeout-ms", 5000))

@@ -122,7 +122,6 @@ internal sealed record NodeOptions : ReplicaOptions
         // A node that joins does not know the size of its cluster yet.
         var followers = nodes.Count == 0 ? MaxFollowers : nodes.Count - 1;
         var minQuorum = nodes.Count > 1 ? 1 : 0;
-        var defaultQuorum = Math.Min(3, followers);
         var defaultCacheMb = GetDefaultCacheMb(ContainerMemory.ReadLimitBytes());
         var backup = BackupOptions.Read(settings);
         var options = new NodeOptions
@@ -135,9 +134,9 @@ internal sealed record NodeOptions : ReplicaOptions
             PeerUrl = configuredUrl ?? publicUrl ?? DerivePeerUrl(settings, joinUrls),
             PublicUrl = publicUrl,
             PreferredLeader = GetPreferredLeader(settings, nodes),
-            WriteQuorum = GetInteger(
-                "WRITE_QUORUM", minQuorum, followers, defaultQuorum, "how many followers must acknowledge a write"),
-            IsWriteQuorumDefault = settings.GetString("WRITE_QUORUM") is null,
+            WriteQuorum = settings.GetString("WRITE_QUORUM") is null
+                ? null
+                : GetInteger("WRITE_QUORUM", minQuorum, followers, 0, "how many followers must acknowledge a write"),
             MinDelayMs = GetInteger("MIN_DELAY_MS", 0, MaxDurationMs, 0, "the shortest simulated lag"),
             MaxDelayMs = GetInteger("MAX_DELAY_MS", 0, MaxDurationMs, 0, "the longest simulated lag"),
             WriteTimeout = TimeSpan.FromMilliseconds(

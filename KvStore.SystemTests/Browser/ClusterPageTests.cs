@@ -44,6 +44,8 @@ public sealed class ClusterPageTests : BrowserTest
         await GetSlider(page, "Minimum simulated lag").PressAsync("ArrowRight");
         await Web.WaitForViewAsync(
             "the new settings", view => view.Leader?.Writes is { WriteQuorum: 4, MinDelayMs: 10, MaxDelayMs: 10 });
+        await GetButton(page, "Use the default: half of the nodes").ClickAsync();
+        await Web.WaitForViewAsync("the default", view => view.Leader?.Status is { WriteQuorumIsDefault: true });
 
         await GetButton(page, "Isolate the leader for 20 s").ClickAsync();
         await Expect(GetNodeCard(page, "leader")).ToHaveAttributeAsync("data-state", "isolated");

@@ -30,7 +30,7 @@ public sealed class AppHostMembershipTests(ITestOutputHelper output) : IDisposab
 
         await using (var run = await StartAsync(followers: 2))
         {
-            await WaitForVotersAsync(run, writeQuorum: 2, "leader", "follower1", "follower2");
+            await WaitForVotersAsync(run, writeQuorum: 1, "leader", "follower1", "follower2");
             (await run.Primary.Client.PutKeyAsync("river", "Răut")).AssertOk();
         }
 

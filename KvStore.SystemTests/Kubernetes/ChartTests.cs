@@ -107,14 +107,16 @@ public sealed class ChartTests
     }
 
     [Theory]
+    [InlineData(1, null)]
     [InlineData(1, 0)]
     [InlineData(2, 1)]
-    [InlineData(6, 3)]
+    [InlineData(6, null)]
     [InlineData(9, 4)]
-    public async Task Nodes_and_proxies_accept_their_settings(int replicas, int writeQuorum)
+    public async Task Nodes_and_proxies_accept_their_settings(int replicas, int? writeQuorum)
     {
+        var chosen = writeQuorum is null ? "" : $"writeQuorum: {writeQuorum}, ";
         var chart = await RenderedChart.CreateAsync(
-            $"{{replicas: {replicas}, cache: {{size: 2Gi}}, storage: {{quota: 10Ti}}}}");
+            $"{{replicas: {replicas}, {chosen}cache: {{size: 2Gi}}, storage: {{quota: 10Ti}}}}");
         var proxy = chart.Get<V1Deployment>("shop-kvstore-primary").Spec.Template;
 
         var options = NodeOptions.Read(Configure(chart.Nodes.Spec.Template));
@@ -122,6 +124,9 @@ public sealed class ChartTests
 
         Assert.Equal(replicas, options.Nodes.Count);
         Assert.Equal(writeQuorum, options.WriteQuorum);
+        Assert.Equal(
+            writeQuorum is null ? "default" : $"{writeQuorum}",
+            chart.Get<V1Job>("shop-kvstore-members-after").Spec.Template.Spec.Containers.Single().Args[^1]);
         Assert.Equal(0, options.MaxDelayMs);
         Assert.False(options.AllowFlush);
         Assert.Equal(TimeSpan.FromSeconds(2), options.Timeouts.Election);

@@ -26,6 +26,23 @@ public sealed class MemberSyncCommandTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task The_default_write_quorum_can_be_restored_and_replaced_by_an_equal_number()
+    {
+        var reset = (await SyncAsync("leader,follower1", "--write-quorum default")).AssertSuccess();
+        Assert.Matches(@"(?s)from 2 to the default, now 1\..*Removed follower2\.", reset.Error);
+        Assert.True(await IsDefaultAsync());
+
+        var repeated = (await SyncAsync("leader,follower1", "--write-quorum default")).AssertSuccess();
+        Assert.DoesNotContain("Changed", repeated.Error, StringComparison.Ordinal);
+
+        (await SyncAsync("leader,follower1", "--write-quorum 1")).AssertSuccess();
+        Assert.False(await IsDefaultAsync());
+
+        async Task<bool> IsDefaultAsync() =>
+            (await _cluster.Client.GetJsonAsync("/replication")).GetProperty("write_quorum_is_default").GetBoolean();
+    }
+
+    [Fact]
     public async Task Nothing_is_removed_or_raised_until_the_new_member_votes()
     {
         (await SyncAsync("leader,follower1,new", "--max-time 2")).AssertError(1, "Gave up after 2 s.");

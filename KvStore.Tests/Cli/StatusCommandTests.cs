@@ -21,6 +21,19 @@ public sealed class StatusCommandTests
     }
 
     [Fact]
+    public async Task A_write_quorum_that_leaves_no_node_to_spare_gets_a_warning()
+    {
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 3 });
+        var withSpare = await WaitUntilHealthyAsync(["status", "--node", cluster.Leader.Url]);
+        await cluster.SetQuorumAsync(2);
+
+        var without = await WaitUntilHealthyAsync(["status", "--node", cluster.Leader.Url]);
+
+        Assert.DoesNotContain("Warning", withSpare.Output, StringComparison.Ordinal);
+        Assert.Contains("Warning: a write needs every node", without.Output, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_single_node_has_no_follower_that_could_lag()
     {
         await using var single = await TestCluster.StartAsync(new() { Size = 1 });

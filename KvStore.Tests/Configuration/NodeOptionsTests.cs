@@ -17,7 +17,7 @@ public sealed class NodeOptionsTests
 
         Assert.Equal(["leader", "follower1", "follower2"], options.Nodes);
         Assert.Equal(new Uri("http://follower1:8001"), options.Addresses[1].Address);
-        Assert.Equal(2, options.WriteQuorum); // The default of 3 is capped at the number of followers.
+        Assert.Null(options.WriteQuorum);
         Assert.Equal(0, options.MinDelayMs);
         Assert.Equal(0, options.MaxDelayMs);
         Assert.Equal(TimeSpan.FromSeconds(5), options.WriteTimeout);
@@ -115,7 +115,7 @@ public sealed class NodeOptionsTests
     {
         (string, string)[] single = [("NODE_ID", "dev"), ("NODES", "dev=http://localhost:8000")];
 
-        Assert.Equal(0, Read(single).WriteQuorum);
+        Assert.Equal(0, Read([.. single, ("WRITE_QUORUM", "0")]).WriteQuorum);
         var error = Assert.Single(ReadErrors([.. single, ("WRITE_QUORUM", "1")]));
         Assert.StartsWith("WRITE_QUORUM is '1'", error, StringComparison.Ordinal);
     }

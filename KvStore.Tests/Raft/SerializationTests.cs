@@ -180,6 +180,18 @@ public sealed class SerializationTests
         Assert.Equal(json, JsonSerializer.Serialize(JsonSerializer.Deserialize(json, typeInfo)!, typeInfo));
     }
 
+    [Fact]
+    public void A_default_write_quorum_is_stored_as_a_number_too_which_is_all_that_earlier_releases_read()
+    {
+        var hardState = new HardState(StartupSettings: Settings with { IsWriteQuorumDefault = true });
+        var typeInfo = StoreJsonContext.Default.HardState;
+
+        var json = JsonSerializer.Serialize(hardState, typeInfo);
+
+        Assert.Contains(SettingsJson[..^1] + ",\"IsWriteQuorumDefault\":true}", json, StringComparison.Ordinal);
+        Assert.True(JsonSerializer.Deserialize(json, typeInfo)!.StartupSettings!.IsWriteQuorumDefault);
+    }
+
     // Compares the bytes as Latin-1 text, so that a failure shows the JSON.
     private static void AssertSameBytes(byte[] expected, byte[] actual) =>
         Assert.Equal(Encoding.Latin1.GetString(expected), Encoding.Latin1.GetString(actual));

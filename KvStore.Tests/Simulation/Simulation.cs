@@ -111,9 +111,10 @@ internal static class Simulation
 
     private static void RandomizeParameters(World world, SimulationPlan plan)
     {
+        var writeQuorum = plan.NodeCount == 1 ? 0 : world.Random.Next(1, plan.NodeCount);
         world.Options = world.Options with
         {
-            WriteQuorum = plan.NodeCount == 1 ? 0 : world.Random.Next(1, plan.NodeCount),
+            WriteQuorum = writeQuorum == plan.NodeCount / 2 ? null : writeQuorum,
             MaxDelayMs = world.Pick(0, 0, 300, 1000),
             Timeouts = world.OneIn(3) ? new RaftTimeouts(TimeSpan.FromSeconds(2)) : RaftTimeouts.Default,
             Limits = world.Options.Limits with { MaxPendingEntries = world.Pick(5, 60, 60) },

@@ -29,6 +29,21 @@ public sealed class AvailabilityMetricsTests
     }
 
     [Fact]
+    public async Task The_leader_counts_a_relayed_Redis_write_that_misses_the_write_quorum()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new TestCluster { Size = 3, Settings = { ["WRITE_QUORUM"] = "2", ["WRITE_TIMEOUT_MS"] = "1500" } });
+        await using var proxy = await cluster.StartProxyAsync();
+        using var client = await proxy.ConnectRedisAsync();
+        await cluster.StopNodeAsync("follower2");
+        await cluster.Leader.WaitForMetricAsync("kvstore_write_unknown_outcomes_total", labelValue: null, 0);
+
+        Assert.StartsWith("-UNKNOWN 1 of 2", await client.ExecuteAsync("INCR n"), StringComparison.Ordinal);
+
+        await cluster.Leader.WaitForMetricAsync("kvstore_write_unknown_outcomes_total", labelValue: null, 1);
+    }
+
+    [Fact]
     public async Task A_learner_is_no_unhealthy_follower_and_a_removed_follower_has_no_series()
     {
         await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 2 });

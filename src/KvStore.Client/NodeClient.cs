@@ -155,6 +155,10 @@ public sealed class NodeClient(HttpMessageInvoker http)
         return SendAsync(request, OperationTimeout, Json.QuorumChange, cancellationToken);
     }
 
+    /// <summary>Returns to the default write quorum, and waits until that is committed.</summary>
+    public Task<QuorumChange> ResetWriteQuorumAsync(Uri leader, CancellationToken cancellationToken) => SendAsync(
+        Delete(leader, "/config/quorum", "override"), OperationTimeout, Json.QuorumChange, cancellationToken);
+
     /// <summary>Gets the range of the simulated lag.</summary>
     public Task<LagInfo> GetLagAsync(Uri leader, CancellationToken cancellationToken) =>
         SendAsync(Get(leader, "/config/lag"), StatusTimeout, Json.LagInfo, cancellationToken);

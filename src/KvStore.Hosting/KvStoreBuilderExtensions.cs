@@ -89,8 +89,8 @@ public static class KvStoreBuilderExtensions
     }
 
     /// <summary>
-    /// Sets how many followers must acknowledge a write before it succeeds. The default is 3, or all followers if there
-    /// are fewer.
+    /// Sets how many followers must acknowledge a write before it succeeds. The default is half of the nodes, rounded
+    /// down, and follows their number.
     /// </summary>
     /// <param name="cluster">The cluster.</param>
     /// <param name="followers">The write quorum, from 1 to the number of followers; 0 for a single node.</param>

@@ -20,13 +20,8 @@ public record RaftOptions
     /// </summary>
     public string? PreferredLeader { get; init; }
 
-    /// <summary>The write quorum in <see cref="Settings"/>.</summary>
-    public int WriteQuorum { get; init; } = 3;
-
-    /// <summary>
-    /// Whether <see cref="WriteQuorum"/> is derived from <see cref="Nodes"/>, and so applies only to a new cluster.
-    /// </summary>
-    public bool IsWriteQuorumDefault { get; init; }
+    /// <summary>The write quorum in <see cref="Settings"/>; null for the default, which follows the voters.</summary>
+    public int? WriteQuorum { get; init; }
 
     /// <summary>The minimum simulated lag in <see cref="Settings"/>.</summary>
     public int MinDelayMs { get; init; }
@@ -38,7 +33,8 @@ public record RaftOptions
     /// The startup settings, with this node as the preferred leader. They take effect when this node bootstraps the
     /// cluster, or when it is elected as the preferred leader and they have changed since it last led.
     /// </summary>
-    public ClusterSettings Settings => new(WriteQuorum, MinDelayMs, MaxDelayMs, NodeId);
+    public ClusterSettings Settings =>
+        new(WriteQuorum ?? 0, MinDelayMs, MaxDelayMs, NodeId) { IsWriteQuorumDefault = WriteQuorum is null };
 
     /// <summary>The latest format that this node can read.</summary>
     public int Format { get; init; } = FormatVersions.Latest;

@@ -159,6 +159,7 @@ internal static class ClusterEndpoints
             status.DescribeMembers())
         {
             SimulatedLag = status.SimulatedLag,
+            WriteQuorumIsDefault = status.Settings?.IsWriteQuorumDefault,
         });
     }
 

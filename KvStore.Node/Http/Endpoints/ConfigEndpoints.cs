@@ -23,6 +23,10 @@ internal static class ConfigEndpoints
             .RequireLeader()
             .WithJsonBody<QuorumBody>()
             .Produces<QuorumChange>();
+        app.MapDelete("/config/quorum/override", ResetQuorumAsync)
+            .WithSummary("Return to the default write quorum, which follows the number of voters")
+            .RequireLeader()
+            .Produces<QuorumChange>();
         app.MapGet("/config/lag", GetLagAsync)
             .WithSummary("Get the range of the simulated replication lag")
             .RequireLeader()
@@ -64,7 +68,7 @@ internal static class ConfigEndpoints
         caller.Authorize("config", "SET"u8.ToArray());
 
         // Clients rely on this exact detail both for an out-of-range number (400) and for an invalid body (422).
-        var followerCount = nodeStatus.Current.Members.Count(member => member.Role.IsInNewConfig) - 1;
+        var followerCount = CountFollowers(nodeStatus);
         var detail = followerCount > 0
             ? $"Quorum must be between 1 and {followerCount}"
             : "A single node has no followers, so its quorum is 0. Add a member first.";
@@ -79,12 +83,28 @@ internal static class ConfigEndpoints
             return new ApiProblem(StatusCodes.Status400BadRequest, detail);
         }
 
+        return await ChangeQuorumAsync(admin, (int)quorum, isDefault: false, followerCount);
+    }
+
+    private static async Task<IResult> ResetQuorumAsync(HttpContext context, NodeStatus nodeStatus, ClusterAdmin admin)
+    {
+        Caller.Authenticate(context).Authorize("config", "SET"u8.ToArray());
+        var followerCount = CountFollowers(nodeStatus);
+        var quorum = Quorums.GetDefaultWriteQuorum(followerCount + 1);
+        return await ChangeQuorumAsync(admin, quorum, isDefault: true, followerCount);
+    }
+
+    private static int CountFollowers(NodeStatus nodeStatus) =>
+        nodeStatus.Current.Members.Count(member => member.Role.IsInNewConfig) - 1;
+
+    private static async Task<IResult> ChangeQuorumAsync(
+        ClusterAdmin admin, int newQuorum, bool isDefault, int followerCount)
+    {
         var oldQuorum = 0;
-        var newQuorum = (int)quorum;
         var error = await admin.UpdateSettingsAsync(settings =>
         {
             oldQuorum = settings.WriteQuorum;
-            return settings with { WriteQuorum = newQuorum };
+            return settings with { WriteQuorum = newQuorum, IsWriteQuorumDefault = isDefault };
         });
         return error is null
             ? JsonResponse.Create(new QuorumChange("updated", oldQuorum, newQuorum, followerCount))

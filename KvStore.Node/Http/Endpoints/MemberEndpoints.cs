@@ -61,7 +61,10 @@ internal static class MemberEndpoints
     }
 
     private static MembersInfo Describe(ReplicaStatus status) =>
-        new(status.DescribeMembers(), status.LeaderId, status.Settings?.WriteQuorum, status.IsChangingMembers);
+        new(status.DescribeMembers(), status.LeaderId, status.Settings?.WriteQuorum, status.IsChangingMembers)
+        {
+            WriteQuorumIsDefault = status.Settings?.IsWriteQuorumDefault,
+        };
 
     private static string ReadId(JsonBodyReader body)
     {

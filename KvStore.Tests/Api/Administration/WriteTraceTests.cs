@@ -159,7 +159,8 @@ public sealed class WriteTraceTests : IAsyncLifetime
     public async Task A_write_that_misses_its_quorum_has_an_error_status_with_the_acknowledgement_count()
     {
         const string WaitSpanName = "wait for 2 of 2 followers";
-        await using var cluster = await StartClusterAsync(size: 3, new() { ["WRITE_TIMEOUT_MS"] = "3000" });
+        await using var cluster = await StartClusterAsync(
+            size: 3, new() { ["WRITE_QUORUM"] = "2", ["WRITE_TIMEOUT_MS"] = "3000" });
         await cluster.PauseReplicationAsync("follower2");
 
         (await cluster.Client.PutKeyTracedAsync("k", "v", _traceId)).AssertProblem(HttpStatusCode.ServiceUnavailable);

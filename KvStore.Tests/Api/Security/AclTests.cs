@@ -67,6 +67,7 @@ public sealed class AclTests : IAsyncLifetime
         object[] writes = [new { key = "writeonly", value = "f" }, new { key = "other", delete = true }];
         (await ana.PostAsync("/batch", new { writes })).AssertProblem(HttpStatusCode.Forbidden);
         (await ana.PostAsync("/config/quorum", new { quorum = 1 })).AssertProblem(HttpStatusCode.Forbidden);
+        (await ana.RequestAsync(HttpMethod.Delete, "/config/quorum/override")).AssertProblem(HttpStatusCode.Forbidden);
         (await ana.DeleteKeyAsync("writeonly")).AssertOk();
         Assert.DoesNotContain("other", (await ana.FetchAsync("/replication/writes")).Text, StringComparison.Ordinal);
 

@@ -17,6 +17,7 @@ public sealed class FullLogTests
         await using var cluster = await TestCluster.StartAsync(new()
         {
             Size = 3,
+            Settings = { ["WRITE_QUORUM"] = "2" },
             ChangeOptions = options => options with { Limits = options.Limits with { MaxPendingBytes = LogBytes } },
         });
         using var client = await cluster.Leader.ConnectRedisAsync();

@@ -252,7 +252,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             return false;
         }
 
-        leader.ChangeSettings(settings => settings with { WriteQuorum = maxWriteQuorum });
+        leader.ChangeSettings(settings => settings with { WriteQuorum = maxWriteQuorum, IsWriteQuorumDefault = false });
         return true;
     }
 

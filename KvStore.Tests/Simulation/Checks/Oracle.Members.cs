@@ -76,6 +76,11 @@ internal sealed partial class Oracle
             Fail($"Write Quorum: entry {position} lets writes succeed without any follower of {config}.");
         }
 
+        if (settings.IsWriteQuorumDefault && settings.WriteQuorum != config.NewHalf.Length / 2)
+        {
+            Fail($"Write Quorum: entry {position} has {settings.WriteQuorum} as the default for {config}.");
+        }
+
         if (settings.PreferredLeader.Length > 0 && !config.Contains(settings.PreferredLeader))
         {
             Fail($"Availability: entry {position} prefers {settings.PreferredLeader}, which is not in {config}.");

@@ -122,7 +122,7 @@ internal static class MembershipFaults
             MachineFaults.Crash(fault, machine);
         }
 
-        // Otherwise the write quorum would soon forbid all further removals.
+        // Otherwise a chosen write quorum would soon forbid all further removals. The default one ignores this.
         if (fault.Random.OneIn(2) && fault.World.Leader is { Replica.Raft.LatestSettings.WriteQuorum: > 1 } leader)
         {
             leader.ChangeSettings(settings => settings with { WriteQuorum = 1 });

@@ -24,7 +24,12 @@ internal static class OperatorActions
 
         var writeQuorum = fault.Random.Next(1, voterCount);
         var maxDelayMs = fault.Random.Pick(0, 300, 1_000);
-        leader.ChangeSettings(settings => settings with { WriteQuorum = writeQuorum, MaxDelayMs = maxDelayMs });
+        leader.ChangeSettings(settings => settings with
+        {
+            WriteQuorum = writeQuorum,
+            IsWriteQuorumDefault = writeQuorum == voterCount / 2,
+            MaxDelayMs = maxDelayMs,
+        });
         return $"the operator sets the write quorum to {writeQuorum} and the lag to at most {maxDelayMs} ms";
     }
 

@@ -15,7 +15,7 @@ internal sealed class Scenario
     private ulong _lastCommandId;
 
     /// <summary>Starts the nodes, and waits until the node named "leader" has bootstrapped the cluster.</summary>
-    /// <param name="writeQuorum">The number of followers that must acknowledge a write.</param>
+    /// <param name="writeQuorum">The number of followers that must acknowledge a write; null for the default.</param>
     /// <param name="lagMs">The simulated lag of every entry.</param>
     /// <param name="restored">A disk with a restored snapshot for the first node; null for an empty disk.</param>
     /// <param name="seed">The seed for IDs, timeouts and latencies.</param>
@@ -26,7 +26,7 @@ internal sealed class Scenario
     /// <param name="nodeCount">The size of the cluster.</param>
     /// <param name="spareCount">The number of further nodes, which wait to be added.</param>
     public Scenario(
-        int writeQuorum = 2,
+        int? writeQuorum = 2,
         int lagMs = 0,
         MemoryDisk? restored = null,
         int seed = 1,

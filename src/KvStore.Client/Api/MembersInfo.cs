@@ -5,7 +5,14 @@ namespace KvStore.Client;
 /// <param name="Leader">The leader's ID, or null if the node knows of no leader.</param>
 /// <param name="WriteQuorum">Null until the node has joined a cluster.</param>
 /// <param name="Changing">Whether a member is being promoted or removed, so that another removal has to wait.</param>
-public sealed record MembersInfo(IReadOnlyList<MemberInfo> Members, string? Leader, int? WriteQuorum, bool Changing);
+public sealed record MembersInfo(IReadOnlyList<MemberInfo> Members, string? Leader, int? WriteQuorum, bool Changing)
+{
+    /// <summary>
+    /// Whether the write quorum is half of the voters, and follows their number. Null if the node has no cluster, or
+    /// runs an earlier release, whose write quorum never does.
+    /// </summary>
+    public bool? WriteQuorumIsDefault { get; init; }
+}
 
 /// <summary>A member of the cluster.</summary>
 /// <param name="Id">The member's <c>NODE_ID</c>.</param>

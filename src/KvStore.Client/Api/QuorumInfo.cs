@@ -9,7 +9,7 @@ public sealed record QuorumInfo(int Quorum, int TotalFollowers);
 /// <param name="Quorum">The new write quorum, from 1 to the number of followers.</param>
 public sealed record QuorumBody(int Quorum);
 
-/// <summary>The response to <c>POST /config/quorum</c>.</summary>
+/// <summary>The response to <c>POST /config/quorum</c> and <c>DELETE /config/quorum/override</c>.</summary>
 /// <param name="Status">Always <c>updated</c>.</param>
 /// <param name="OldQuorum">The write quorum before the request.</param>
 /// <param name="NewQuorum">The write quorum of the writes that start from now on.</param>

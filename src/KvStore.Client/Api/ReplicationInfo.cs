@@ -47,6 +47,9 @@ public sealed record ReplicationInfo(
 {
     /// <summary>The range of the simulated lag; null if it is off.</summary>
     public LagInfo? SimulatedLag { get; init; }
+
+    /// <inheritdoc cref="MembersInfo.WriteQuorumIsDefault"/>
+    public bool? WriteQuorumIsDefault { get; init; }
 }
 
 /// <summary>A follower's replication progress, as seen by the leader.</summary>

@@ -13,8 +13,14 @@ public sealed record MembershipGoal(
     IReadOnlyList<NodeAddress> Voters, Func<MemberInfo, bool> IsSurplus, int? WriteQuorum)
 {
     /// <summary>
-    /// Whether to go on without waiting until the added nodes vote, because they have yet to start. The write quorum is
-    /// then only lowered, never raised.
+    /// Whether the cluster is to have the default write quorum, which follows its voters. <see cref="WriteQuorum"/>
+    /// then applies only under a leader of an earlier release, which has no such default.
+    /// </summary>
+    public bool UsesDefaultWriteQuorum { get; init; }
+
+    /// <summary>
+    /// Whether to go on without waiting until the added nodes vote, because they have yet to start. A chosen write
+    /// quorum is then only lowered, never raised.
     /// </summary>
     public bool SkipsCatchUp { get; init; }
 }

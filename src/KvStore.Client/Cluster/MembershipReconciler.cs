@@ -16,6 +16,10 @@ public sealed class MembershipReconciler(ClusterClient cluster, Action<string> r
     /// <exception cref="NodeException">The cluster refused a change. Those before it remain in effect.</exception>
     public async Task<MembersInfo> ReconcileAsync(MembershipGoal goal, CancellationToken cancellationToken)
     {
+        // The default suits every size, so it comes first and needs no further steps.
+        var isDefault = goal.UsesDefaultWriteQuorum && await TryResetWriteQuorumAsync(cancellationToken);
+        var writeQuorum = isDefault ? null : goal.WriteQuorum;
+
         // The changes are planned once, so that a run which is still waiting never undoes those of a later one.
         var current = await GetMembersAsync(cancellationToken);
         var staying = current.Members.Where(member => member.Role != MemberInfo.Leaving).Select(member => member.Id);
@@ -38,7 +42,7 @@ public sealed class MembershipReconciler(ClusterClient cluster, Action<string> r
         while (surplus.Count > 0)
         {
             var id = ChooseNextRemoval(surplus, await cluster.WaitForLeaderAsync(cancellationToken));
-            await PrepareRemovalAsync(goal.WriteQuorum, cancellationToken);
+            await PrepareRemovalAsync(writeQuorum, cancellationToken);
             await cluster.RemoveMemberAsync(id, cancellationToken);
             report($"Removed {id}.");
             surplus.Remove(id);
@@ -48,8 +52,9 @@ public sealed class MembershipReconciler(ClusterClient cluster, Action<string> r
         var members = goal.SkipsCatchUp
             ? await GetMembersAsync(cancellationToken)
             : await WaitUntilSettledAsync(cancellationToken);
-        if (goal.WriteQuorum is > 0 and int quorum
-            && (quorum < members.WriteQuorum || (quorum > members.WriteQuorum && !goal.SkipsCatchUp)))
+        if (writeQuorum is > 0 and int quorum
+            && (quorum != members.WriteQuorum || members.WriteQuorumIsDefault is true)
+            && (quorum <= members.WriteQuorum || !goal.SkipsCatchUp))
         {
             await SetWriteQuorumAsync(members, quorum, cancellationToken);
             members = await GetMembersAsync(cancellationToken);
@@ -77,11 +82,26 @@ public sealed class MembershipReconciler(ClusterClient cluster, Action<string> r
 
         // Only the cluster itself changes the write quorum to 0, when it has a single voter.
         var quorum = Math.Max(Math.Max(wanted.Value, 1), followers / 2);
-        if (quorum < members.WriteQuorum)
+        if (quorum < members.WriteQuorum && members.WriteQuorumIsDefault is not true)
         {
             await SetWriteQuorumAsync(members, quorum, cancellationToken);
         }
     }
+
+    // Returns false if the leader runs an earlier release, as it can during a rolling upgrade.
+    private Task<bool> TryResetWriteQuorumAsync(CancellationToken cancellationToken) => cluster.SendToLeaderAsync(
+        async leader =>
+        {
+            var members = await cluster.Nodes.GetMembersAsync(leader.Address, cancellationToken);
+            if (members.WriteQuorumIsDefault is false)
+            {
+                var change = await cluster.Nodes.ResetWriteQuorumAsync(leader.Address, cancellationToken);
+                report($"Changed the write quorum from {change.OldQuorum} to the default, now {change.NewQuorum}.");
+            }
+
+            return members.WriteQuorumIsDefault is not null;
+        },
+        cancellationToken);
 
     private async Task SetWriteQuorumAsync(MembersInfo current, int quorum, CancellationToken cancellationToken)
     {

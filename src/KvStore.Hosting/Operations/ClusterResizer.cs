@@ -17,8 +17,6 @@ namespace KvStore.Hosting;
 /// </remarks>
 internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider services) : BackgroundService
 {
-    private const int DefaultWriteQuorum = 3;
-
     private static readonly TimeSpan StepInterval = TimeSpan.FromMilliseconds(500);
 
     private readonly ILogger _logger = services.GetRequiredService<ILogger<DistributedApplication>>();
@@ -114,11 +112,16 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
             .Concat(newIds)
             .Select(id => new NodeAddress(id, new Uri(KvStoreNodeResource.GetPeerUrl(id))))
             .ToList();
+        var goal = new MembershipGoal(newVoters, IsSurplus, WriteQuorum: null);
+        if (!_mustSetWriteQuorum)
+        {
+            return goal;
+        }
+
         var followers = staying.Count(member => member.Role == MemberInfo.Voter) + newVoters.Count - 1;
-        int? writeQuorum = _mustSetWriteQuorum
-            ? Math.Min(await GetConfiguredWriteQuorumAsync(cancellationToken), followers)
-            : null;
-        return new MembershipGoal(newVoters, IsSurplus, writeQuorum);
+        return await GetConfiguredWriteQuorumAsync(cancellationToken) is { } writeQuorum
+            ? goal with { WriteQuorum = Math.Min(writeQuorum, followers) }
+            : goal with { UsesDefaultWriteQuorum = true };
     }
 
     // Without its directory, the node is not started in the next run, and is new if the cluster grows again.
@@ -144,7 +147,7 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
     }
 
     // WithWriteQuorum and WithEnvironment can both set the variable, the latter also to a parameter.
-    private async Task<int> GetConfiguredWriteQuorumAsync(CancellationToken cancellationToken)
+    private async Task<int?> GetConfiguredWriteQuorumAsync(CancellationToken cancellationToken)
     {
         var context = new EnvironmentCallbackContext(
             services.GetRequiredService<DistributedApplicationExecutionContext>(),
@@ -157,6 +160,6 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
 
         var value = context.EnvironmentVariables.GetValueOrDefault("WRITE_QUORUM");
         var text = value is IValueProvider provider ? await provider.GetValueAsync(cancellationToken) : $"{value}";
-        return int.TryParse(text, CultureInfo.InvariantCulture, out var quorum) ? quorum : DefaultWriteQuorum;
+        return int.TryParse(text, CultureInfo.InvariantCulture, out var quorum) ? quorum : null;
     }
 }

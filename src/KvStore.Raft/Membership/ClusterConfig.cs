@@ -41,8 +41,9 @@ public sealed record ClusterConfig(
         this with { Members = [.. Members.Where(member => member.NodeId != nodeId)] };
 
     /// <summary>
-    /// Returns a copy whose settings suit the voters that remain after the current change: W is between 1 and their
-    /// number of followers, or 0 for a single node, and the preferred leader is one of them or none.
+    /// Returns a copy whose settings suit the voters that remain after the current change: W is their default, or
+    /// else between 1 and their number of followers, and 0 for a single node. The preferred leader is one of them or
+    /// none.
     /// </summary>
     internal ClusterConfig WithFittedSettings()
     {
@@ -52,7 +53,9 @@ public sealed record ClusterConfig(
         {
             Settings = Settings with
             {
-                WriteQuorum = Math.Clamp(Settings.WriteQuorum, Math.Min(1, followers), followers),
+                WriteQuorum = Settings.IsWriteQuorumDefault
+                    ? Quorums.GetDefaultWriteQuorum(followers + 1)
+                    : Math.Clamp(Settings.WriteQuorum, Math.Min(1, followers), followers),
                 PreferredLeader = isPreferredStaying ? Settings.PreferredLeader : "",
             },
         };

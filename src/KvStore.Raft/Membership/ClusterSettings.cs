@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+
 namespace KvStore.Raft;
 
 /// <summary>
@@ -8,4 +10,15 @@ namespace KvStore.Raft;
 /// <param name="MinDelayMs">The minimum simulated lag of an entry on a follower.</param>
 /// <param name="MaxDelayMs">The maximum simulated lag of an entry on a follower; 0 disables the simulated lag.</param>
 /// <param name="PreferredLeader">The node to which leadership returns whenever it can lead; empty for none.</param>
-public sealed record ClusterSettings(int WriteQuorum, int MinDelayMs, int MaxDelayMs, string PreferredLeader);
+public sealed record ClusterSettings(int WriteQuorum, int MinDelayMs, int MaxDelayMs, string PreferredLeader)
+{
+    /// <summary>
+    /// Whether the operator has not chosen <see cref="WriteQuorum"/>, which therefore follows the number of voters.
+    /// </summary>
+    /// <remarks>
+    /// An earlier release drops this property from the entries that it stores. W then keeps its value, as it always
+    /// did in that release.
+    /// </remarks>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsWriteQuorumDefault { get; init; }
+}

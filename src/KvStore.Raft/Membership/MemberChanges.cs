@@ -13,6 +13,7 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
 {
     private Request? _request; // Accepted in this step, and logged at its end.
     private (long Index, TimeSpan Deadline)? _drain;
+    private bool _isDrainOver;
 
     private ClusterConfig Config => state.Log.ConfigAt(state.LastIndex)!;
 
@@ -120,8 +121,10 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
             return Conflict($"{nodeId} is the only voter. Add another node first.");
         }
 
-        // A write quorum cannot be set to 0, so the step down to a single node lowers it.
-        var writeQuorum = remaining.Count == 1 ? Config.Settings.WriteQuorum - 1 : Config.Settings.WriteQuorum;
+        // A write quorum cannot be set to 0, so the step down to a single node lowers even a chosen one.
+        var writeQuorum = Config.Settings.IsWriteQuorumDefault ? Quorums.GetDefaultWriteQuorum(remaining.Count)
+            : remaining.Count == 1 ? Config.Settings.WriteQuorum - 1
+            : Config.Settings.WriteQuorum;
         if (remaining.Count - 1 < writeQuorum)
         {
             return Conflict($"Without {nodeId} the cluster would have fewer followers ({remaining.Count - 1}) than its "
@@ -259,18 +262,31 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
     // learns their outcome from a heartbeat. They get a bounded time to complete.
     private bool TryDrain(Progress outgoing)
     {
+        if (_isDrainOver)
+        {
+            _isDrainOver = false;
+            return true;
+        }
+
         var (index, deadline) = _drain ??= (state.LastIndex, state.Now + RaftState.ResponseTimeout);
         var acknowledged = leader.Followers.Count(
             follower => follower.Peer.Role != MemberRole.Learner && follower.Visible.UpTo >= index);
-        var isDrained = acknowledged >= Config.Settings.WriteQuorum && outgoing.Visible.UpTo >= index;
+
+        // The joint configuration has lowered a default W, but earlier writes still wait for that of the old voters.
+        var writeQuorum = Config.Settings.IsWriteQuorumDefault
+            ? Quorums.GetDefaultWriteQuorum(Config.Members.Count(member => member.Role != MemberRole.Learner))
+            : Config.Settings.WriteQuorum;
+        var isDrained = acknowledged >= writeQuorum && outgoing.Visible.UpTo >= index;
         if (!isDrained && state.IsActive(outgoing.Peer) && state.Now < deadline)
         {
             return false;
         }
 
+        // The driver completes writes after this step, and must still find the outgoing node's acknowledgements then.
         _drain = null;
+        _isDrainOver = true;
         leader.Sender.SendHeartbeat(outgoing);
-        return true;
+        return false;
     }
 
     private void Complete(Member member)

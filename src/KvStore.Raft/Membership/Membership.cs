@@ -29,7 +29,8 @@ internal sealed class Membership(RaftState state)
         state.ClusterId = CreateId();
         state.BootstrapIndex = state.LastIndex;
         state.IsHardStateDirty = true;
-        state.Log.ResetConfig(state.BootstrapIndex, new ClusterConfig(state.ClusterId, settings, [.. members], format));
+        var config = new ClusterConfig(state.ClusterId, settings, [.. members], format);
+        state.Log.ResetConfig(state.BootstrapIndex, config.WithFittedSettings());
         state.Roster.Update();
         state.Output.Emit(new RaftEvent.ClusterBootstrapped(state.BootstrapIndex));
     }
@@ -143,25 +144,18 @@ internal sealed class Membership(RaftState state)
         var config = state.Log.ConfigAt(state.LastIndex)! with { Format = state.Format };
         var previous = state.StartupSettings;
         var current = state.Options.Settings;
-        var keepsWriteQuorum = state.Options.IsWriteQuorumDefault;
-        if (keepsWriteQuorum && previous is not null)
-        {
-            // The default changes when NODES is edited or replaced by JOIN, which must not affect the cluster.
-            current = current with { WriteQuorum = previous.WriteQuorum };
-        }
-
         var isPreferredLeader = config.Settings.PreferredLeader == state.Options.NodeId;
         _uncommittedStartupSettings = isPreferredLeader && previous != current ? current : null;
         if (_uncommittedStartupSettings is not null)
         {
-            var writeQuorum = keepsWriteQuorum ? config.Settings.WriteQuorum : current.WriteQuorum;
-            state.Output.Emit(new RaftEvent.StartupSettingsChanged(writeQuorum));
-
             // The first time that a node leads, its startup settings are only recorded for later comparison.
             if (previous is not null)
             {
-                config = (config with { Settings = current with { WriteQuorum = writeQuorum } }).WithFittedSettings();
+                config = config with { Settings = ApplyStartupSettings(config.Settings, previous, current) };
+                config = config.WithFittedSettings();
             }
+
+            state.Output.Emit(new RaftEvent.StartupSettingsChanged(config.Settings.WriteQuorum));
         }
 
         state.AppendConfig(config);
@@ -197,6 +191,21 @@ internal sealed class Membership(RaftState state)
             state.AppendConfig(state.Log.ConfigAt(state.LastIndex)! with { Format = CommonFormat });
             state.Output.Emit(new RaftEvent.FormatUpgraded(state.Format));
         }
+    }
+
+    // Starting without a write quorum is no request to change it. Earlier releases have recorded their default like a
+    // chosen value, so such a request could not be told from an upgrade.
+    private static ClusterSettings ApplyStartupSettings(
+        ClusterSettings settings, ClusterSettings previous, ClusterSettings current)
+    {
+        if (!current.IsWriteQuorumDefault)
+        {
+            return current;
+        }
+
+        return previous.MinDelayMs == current.MinDelayMs && previous.MaxDelayMs == current.MaxDelayMs
+            ? settings
+            : settings with { MinDelayMs = current.MinDelayMs, MaxDelayMs = current.MaxDelayMs };
     }
 
     private void Join(Message message)

@@ -14,4 +14,10 @@ public readonly record struct Quorums(int Election, int Commit)
         var majority = (nodeCount / 2) + 1;
         return new Quorums(Election: majority, Commit: nodeCount - majority);
     }
+
+    /// <summary>
+    /// Returns the default W: the followers that make a majority with the leader. A higher W would fail writes in a
+    /// cluster that can still elect a leader. It is never below S, so a successful write is also committed.
+    /// </summary>
+    public static int GetDefaultWriteQuorum(int nodeCount) => nodeCount / 2;
 }

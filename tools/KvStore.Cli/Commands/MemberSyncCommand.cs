@@ -8,20 +8,23 @@ namespace KvStore.Cli.Commands;
 /// <summary><c>kvstore member sync</c>: adds and removes members until they match a list.</summary>
 internal sealed class MemberSyncCommand : MemberChangeCommand
 {
+    private const string DefaultWriteQuorum = "default";
+
     private readonly Argument<string> _members = new("members")
     {
         Description = "All members that the cluster is to have, in the form of NODES: id=url,id=url,...",
     };
 
-    private readonly Option<int?> _writeQuorum = new("--write-quorum")
+    private readonly Option<string?> _writeQuorum = new("--write-quorum")
     {
-        Description = "The write quorum that the cluster is to have; 0 for a single node. Default: unchanged.",
+        Description = $"The write quorum that the cluster is to have: a number, or '{DefaultWriteQuorum}' for half of "
+            + "the nodes at every size. Without this option, the setting is unchanged.",
         HelpName = "followers",
     };
 
     private readonly Option<bool> _skipCatchUp = new("--skip-catch-up")
     {
-        Description = "Do not wait until the new members are voters, and do not raise the write quorum.",
+        Description = "Do not wait until the new members are voters, and do not raise a chosen write quorum.",
     };
 
     public MemberSyncCommand(CliContext context)
@@ -34,7 +37,7 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
 
             Examples:
               kvstore member sync db1=http://db1:8000,db2=http://db2:8000,db4=http://db4:8000
-              kvstore member sync db1=http://db1:8000 --write-quorum 0
+              kvstore member sync db1=http://db1:8000 --write-quorum default
 
             Exit codes:
               0  The members match the list.
@@ -51,9 +54,16 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
         ClusterClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken)
     {
         var wanted = NodeAddress.ParseList(parseResult.GetRequiredValue(_members))!;
-        var goal = new MembershipGoal(
-            wanted, IsSurplus: member => wanted.All(node => node.Id != member.Id), parseResult.GetValue(_writeQuorum))
+        var quorumText = parseResult.GetValue(_writeQuorum);
+        int? writeQuorum = quorumText switch
         {
+            null => null,
+            DefaultWriteQuorum => wanted.Count / 2,
+            _ => int.Parse(quorumText, CultureInfo.InvariantCulture),
+        };
+        var goal = new MembershipGoal(wanted, member => wanted.All(node => node.Id != member.Id), writeQuorum)
+        {
+            UsesDefaultWriteQuorum = quorumText == DefaultWriteQuorum,
             SkipsCatchUp = parseResult.GetValue(_skipCatchUp),
         };
         client.WaitsForStartup = true;
@@ -77,10 +87,11 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
 
         var max = nodes.Count - 1;
         var min = Math.Min(1, max);
-        if (result.GetResult(_writeQuorum)?.Tokens is [{ Value: var text }]
+        if (result.GetResult(_writeQuorum)?.Tokens is [{ Value: not DefaultWriteQuorum and var text }]
             && !(int.TryParse(text, CultureInfo.InvariantCulture, out var quorum) && quorum >= min && quorum <= max))
         {
-            result.AddError($"--write-quorum must be from {min} to {max} for these members, not '{text}'.");
+            result.AddError($"--write-quorum must be from {min} to {max} for these members, or '{DefaultWriteQuorum}', "
+                + $"not '{text}'.");
         }
     }
 }

@@ -48,6 +48,7 @@ internal sealed class StatusCommand : LeafCommand
         output.WriteLine();
         WriteAlarms(output, status);
         output.WriteLine(Summarize(status));
+        WriteQuorumWarning(output, status);
         if (status.SimulatedLag is { } lag)
         {
             output.WriteLine(
@@ -72,6 +73,16 @@ internal sealed class StatusCommand : LeafCommand
         foreach (var node in status.NonMembers)
         {
             output.WriteLine($"{node.Id} responds at {node.Address}, but is not a member. {node.Problem}".TrimEnd());
+        }
+    }
+
+    private static void WriteQuorumWarning(TextWriter output, ClusterStatus status)
+    {
+        var followers = status.Nodes.Count(node => node.Membership != MemberInfo.Learner) - 1;
+        if (followers > 0 && status.WriteQuorum >= followers)
+        {
+            var remedy = followers == 1 ? "Add a third node." : "DELETE /config/quorum/override restores the default.";
+            output.WriteLine($"Warning: a write needs every node, so writes fail while any one is down. {remedy}");
         }
     }
 

@@ -26,6 +26,11 @@
 {{- end -}}
 {{- end }}
 
+{{/* The write quorum that the values choose. Empty for the default, which follows the voters. */}}
+{{- define "kvstore.chosenWriteQuorum" -}}
+{{- if not (kindIs "invalid" .Values.writeQuorum) }}{{ include "kvstore.writeQuorum" . }}{{ end -}}
+{{- end }}
+
 {{/* How many nodes can be down while the others still elect a leader and acknowledge writes. */}}
 {{- define "kvstore.spareNodes" -}}
 {{- $majority := div .Values.replicas 2 | add1 -}}

@@ -15,4 +15,4 @@ metadata:
 data:
   replicas: {{ int .Values.replicas | quote }}
   nodes: {{ include "kvstore.nodes" . | quote }}
-  write-quorum: {{ include "kvstore.writeQuorum" . | quote }}
+  write-quorum: {{ include "kvstore.chosenWriteQuorum" . | quote }}

@@ -2,7 +2,7 @@
 {{- /*
 Two hooks keep the members in step with the pods. The first removes members before their pods are deleted, and adds
 members before their pods exist: a new pod is not ready until it is a member, and with --wait, Helm runs the second hook
-only once all pods are ready. The second waits until the new members vote, and then raises the write quorum.
+only once all pods are ready. The second waits until the new members vote, and then raises a chosen write quorum.
 */}}
 {{- range $phase, $events := dict "before" "pre-upgrade,pre-rollback" "after" "post-install,post-upgrade,post-rollback" }}
 ---
@@ -40,7 +40,7 @@ spec:
           {{- else }}
           command: [kvstore, member, sync, --max-time, "86400"]
           {{- end }}
-          args: [$(NODES), --write-quorum, {{ include "kvstore.writeQuorum" $ | quote }}]
+          args: [$(NODES), --write-quorum, {{ include "kvstore.chosenWriteQuorum" $ | default "default" | quote }}]
           # Argo CD runs the first hook before the installation too, when nothing that it refers to exists.
           env:
             - {name: NODES, value: {{ include "kvstore.nodes" $ | quote }}}

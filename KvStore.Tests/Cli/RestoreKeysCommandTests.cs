@@ -4,6 +4,7 @@ using KvStore.Cli.Infrastructure;
 using KvStore.Cli.Restore;
 using KvStore.Client;
 using KvStore.Rdb;
+using KvStore.Resp;
 using KvStore.Storage;
 
 namespace KvStore.Tests.Cli;
@@ -111,11 +112,35 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
         var restorer = new KeyRestorer(replaces: false, isDryRun: false);
         await Task.Run(() => restorer.Write(connection, keys));
 
-        Assert.Equal(2, restorer.KeptCount + restorer.RestoredCount);
+        Assert.Equal((2, 0), (restorer.KeptCount, restorer.RestoredCount));
         Assert.Empty(restorer.Failed);
         var successor = cluster.Nodes.Single(node => node.IsLeader);
         Assert.Equal("*2 $3 new $3 new", await successor.ExecuteAsync("MGET small large"));
         Assert.Equal(":2", await successor.ExecuteAsync("DBSIZE"));
+    }
+
+    [Theory]
+    [InlineData(null)]
+    [InlineData("small")]
+    [InlineData("large")]
+    public async Task A_write_that_is_sent_again_tells_its_own_key_from_that_of_another_client(string? created)
+    {
+        var restorer = new KeyRestorer(replaces: false, isDryRun: false);
+        var execCount = 0;
+
+        await RestoreSmallAndLargeAsync(
+            restorer,
+            (command, server) =>
+            {
+                if (command[0] == "MULTI" && execCount == 0 && created is not null)
+                {
+                    server.ExecuteOrThrow("RPUSH", created, "new");
+                }
+            },
+            losesReply: (command, _) => command[0] == "EXEC" && ++execCount % 2 == 1);
+
+        Assert.Equal(4, execCount);
+        Assert.Equal(created is null ? (0L, 2L) : (1L, 1L), (restorer.KeptCount, restorer.RestoredCount));
     }
 
     [Fact]
@@ -175,7 +200,7 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
         var second = new KeyRestorer(replaces: false, isDryRun: false);
 
         await Assert.ThrowsAnyAsync<OperationCanceledException>(
-            () => RestoreSmallAndLargeAsync(first, InterruptWhileStaging, interrupt.Token));
+            () => RestoreSmallAndLargeAsync(first, InterruptWhileStaging, interrupt: interrupt.Token));
         Assert.Equal(["*1 $5 small"], await ExecuteAsync("KEYS *"));
         await RestoreSmallAndLargeAsync(second, (_, _) => { });
 
@@ -341,7 +366,10 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
 
     // A key without a payload counts as large. Its list of 2,500 numbers takes three RPUSH commands.
     private async Task RestoreSmallAndLargeAsync(
-        KeyRestorer restorer, Action<string[], RespClient> beforeCommand, CancellationToken interrupt = default)
+        KeyRestorer restorer,
+        Action<string[], RespClient> beforeCommand,
+        Func<string[], Reply, bool>? losesReply = null,
+        CancellationToken interrupt = default)
     {
         var elements = Enumerable.Range(0, 2_500).Select(number => new RdbElement(Encoding.UTF8.GetBytes($"{number}")));
         var large = new RdbValue(DataType.List, [.. elements]);
@@ -349,7 +377,10 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
         List<RdbKey> keys = [RdbKey.FromValue("small"u8.ToArray(), small, 0), new("large"u8.ToArray(), null, large, 0)];
         var password = Uri.EscapeDataString(_cluster.Secret!);
         var leader = new Uri($"redis://default:{password}@127.0.0.1:{_cluster.GetRedisPort("leader")}");
-        await using var target = new InterceptingTarget(new RedisEndpoint(leader, null), beforeCommand);
+        await using var target = new InterceptingTarget(new RedisEndpoint(leader, null), beforeCommand)
+        {
+            LosesReply = losesReply,
+        };
         using var connection = new TargetConnection(target, interrupt);
         await Task.Run(() => restorer.Restore(connection, keys), CancellationToken.None);
     }

@@ -51,10 +51,14 @@ internal sealed class KeyRestorer(bool replaces, bool isDryRun)
     {
         var small = keys.FindAll(key => key.Payload is not null);
         var failureCount = connection.FailureCount;
-        foreach (var (key, error) in small.Zip(KeyWriter.Write(connection, small, replaces)))
+        var errors = KeyWriter.Write(connection, small, replaces);
+
+        // A batch that was sent again finds its own keys, besides those that other clients have created.
+        var wasResent = connection.FailureCount > failureCount;
+        var ownNames = FindRestored(connection, [.. small.Where((_, i) => wasResent && Exists(errors[i]))]);
+        foreach (var (key, error) in small.Zip(errors))
         {
-            // A batch that was sent again finds its own keys.
-            Record(key, Exists(error) && connection.FailureCount > failureCount ? null : error);
+            Record(key, ownNames.Contains(key.Name) ? null : error);
         }
 
         foreach (var key in keys.Where(key => key.Payload is null))
@@ -69,6 +73,21 @@ internal sealed class KeyRestorer(bool replaces, bool isDryRun)
     {
         var replies = connection.Send(keys.ConvertAll(key => RespClient.Command("EXISTS", key.Name)));
         return [.. keys.Where((_, i) => replies[i] is not { Kind: ReplyKind.Integer, Number: 1 })];
+    }
+
+    // Returns the names of the keys that have the backup's value and expiry time in the cluster. The set compares
+    // them by reference.
+    private static HashSet<ReadOnlyMemory<byte>> FindRestored(TargetConnection connection, List<RdbKey> keys)
+    {
+        var names = keys.Select(key => key.Name).ToHashSet();
+        if (keys.Count > 0)
+        {
+            var parsed = keys.ConvertAll(
+                key => key.Payload is { } payload ? RdbKey.FromPayload(key.Name, payload, key.ExpiresAtMs) : key);
+            names.ExceptWith(KeyComparison.FindDifferent(connection, parsed).Select(key => key.Name));
+        }
+
+        return names;
     }
 
     private static string? Stage(TargetConnection connection, byte[] staging, RdbValue value)
@@ -122,6 +141,8 @@ internal sealed class KeyRestorer(bool replaces, bool isDryRun)
             [_, { Kind: ReplyKind.Integer, Number: 0 }, ..] => ExistsError,
             [{ Number: 0 }, { Kind: ReplyKind.Error }, _, var exists] when exists.Number == 0 || !wasResent =>
                 RemovedError,
+            [_, { Kind: ReplyKind.Error }, _, { Number: 1 }] when !replaces =>
+                FindRestored(connection, [key]).Count > 0 ? null : ExistsError,
             _ => null,
         };
     }

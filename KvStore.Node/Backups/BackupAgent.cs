@@ -95,13 +95,14 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
         var scheduler = new SnapshotScheduler(context, archiver, _requests);
         _archiver = archiver;
         _scheduler = scheduler;
+        var startedAt = time.GetTimestamp();
         Task[] tasks = [archiver.RunAsync(termEnded.Token), scheduler.RunAsync(termEnded.Token)];
         try
         {
             // Within the term, a task ends only with an unexpected exception, which is rethrown below.
             while (replica.Status is { IsLeader: true } status && status.Term == term && !tasks.Any(t => t.IsCompleted))
             {
-                UpdateAlarm(archiver, scheduler);
+                UpdateAlarm(archiver, scheduler, termAge: time.GetElapsedTime(startedAt));
                 await Task.Delay(options.ArchiveInterval / 2, time, cancellationToken);
             }
         }
@@ -122,9 +123,10 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
         }
     }
 
-    private void UpdateAlarm(LogArchiver archiver, SnapshotScheduler scheduler)
+    private void UpdateAlarm(LogArchiver archiver, SnapshotScheduler scheduler, TimeSpan termAge)
     {
-        var problem = archiver.Lag < options.AlarmDelay
+        // An inherited lag may be due to a long election, and says nothing about the target until an attempt fails.
+        var problem = archiver.Lag < options.AlarmDelay || (termAge < options.AlarmDelay && archiver.Failure is null)
             ? scheduler.Problem
             : "Committed writes are not being backed up. "
                 + (archiver.Failure ?? $"{options.Target.Location} is too slow, or does not respond.");

@@ -23,6 +23,9 @@ internal sealed record BackupContext(
     /// <inheritdoc cref="Replica.Status"/>
     public ReplicaStatus Status => Replica.Status;
 
+    /// <summary>What this leader and its predecessors have shared with <see cref="ShareTimes"/>.</summary>
+    public BackupTimes KnownTimes => Replica.Policies.Backups;
+
     /// <summary>Evaluates a function on the replication loop, which does not run the continuation.</summary>
     public Task<T> QueryAsync<T>(Func<Replica, T> function)
     {
@@ -59,6 +62,10 @@ internal sealed record BackupContext(
 
     /// <summary>Tells all nodes that their logs need not keep the entries up to an index for the archive.</summary>
     public void ReleaseLog(long index) => Replica.Post(_ => Replica.Policies.Retention.ArchivedIndex = index);
+
+    /// <summary>Tells all nodes how recent the backups are, so that the next leader knows.</summary>
+    public void ShareTimes(long snapshotTimeMs = 0, long archivedUntilMs = 0) =>
+        Replica.Post(_ => KnownTimes.Advance(snapshotTimeMs, archivedUntilMs));
 
     /// <summary>Waits for a duration, unless it is not positive.</summary>
     public Task DelayAsync(TimeSpan duration, CancellationToken cancellationToken) =>

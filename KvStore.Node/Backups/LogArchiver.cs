@@ -25,8 +25,9 @@ internal sealed class LogArchiver(BackupContext context, long leaderTerm) : IDis
     private readonly List<LogSegment> _smallSegments = [];
     private readonly MemoryStream _entries = new();
 
+    private readonly long _startedAtMs = context.NowMs;
     private long _archivedIndex = Unknown;
-    private long _completeUntilMs = context.NowMs; // Everything that was committed by this time is archived.
+    private long _completeUntilMs; // Everything that was committed by this time is archived; 0 at first.
     private long _restartIndex;
     private long _loggedGapIndex; // A target that is down makes the archiver meet the same gap again and again.
     private bool _hasLoggedShortArchive;
@@ -42,15 +43,22 @@ internal sealed class LogArchiver(BackupContext context, long leaderTerm) : IDis
     public string? Failure => _failure;
 
     /// <summary>
-    /// How long the oldest committed entry that is not archived has waited in this term, overestimated by up to one
-    /// interval; zero if there is none.
+    /// How long the oldest committed entry that is not archived has waited, overestimated by up to one interval and by
+    /// any time without a leader; zero if there is none. If no node knows, it counts from the start of this term.
     /// </summary>
     public TimeSpan Lag => context.Status.CommitIndex <= ArchivedIndex
         ? TimeSpan.Zero
-        : TimeSpan.FromMilliseconds(Math.Max(0, context.NowMs - Volatile.Read(ref _completeUntilMs)));
+        : TimeSpan.FromMilliseconds(Math.Max(0, context.NowMs - CompleteUntilMs));
 
     /// <summary>The names of small segments that a larger one has replaced, and that can be deleted.</summary>
     public ConcurrentQueue<string> MergedSegments { get; } = new();
+
+    private long CompleteUntilMs => (Volatile.Read(ref _completeUntilMs), context.KnownTimes.ArchivedUntilMs) switch
+    {
+        (0, 0) => _startedAtMs,
+        (0, var inheritedMs) => inheritedMs,
+        (var ownMs, _) => ownMs,
+    };
 
     private IBackupTarget Target => context.Location.Target;
 
@@ -158,6 +166,7 @@ internal sealed class LogArchiver(BackupContext context, long leaderTerm) : IDis
 
         var hasMore = last?.Index < reader.LastIndex;
         Volatile.Write(ref _completeUntilMs, hasMore ? last!.TimeMs : nowMs);
+        context.ShareTimes(archivedUntilMs: _completeUntilMs);
         return hasMore;
     }
 

@@ -24,9 +24,17 @@ internal sealed class SnapshotScheduler(
     private volatile string? _failure;
     private volatile string? _damage;
     private volatile bool _hasGap;
+    private volatile bool _hasListed;
 
-    /// <summary>The age of the last snapshot or, if none is known, the time since this term began.</summary>
-    public TimeSpan Age => TimeSpan.FromMilliseconds(Math.Max(0, context.NowMs - (_latest?.TimeMs ?? _startedAtMs)));
+    /// <summary>
+    /// The age of the last snapshot or, if the target has none, the time since this term began. It is null while
+    /// neither the target nor another node has said which applies.
+    /// </summary>
+    public TimeSpan? Age => (_latest?.TimeMs ?? context.KnownTimes.SnapshotTimeMs) switch
+    {
+        0 => _hasListed ? GetAge(_startedAtMs) : null,
+        var timeMs => GetAge(timeMs),
+    };
 
     /// <summary>What an operator should know; null if all is well.</summary>
     public string? Problem => _failure ?? _damage ?? (_hasGap || HasUnlistedGap
@@ -88,6 +96,8 @@ internal sealed class SnapshotScheduler(
             .MinBy(snapshot => (snapshot.Index, snapshot.TimeMs));
         return oldest is { IsComplete: false } ? DescribeDamage(oldest, "The oldest snapshot lacks a part.") : null;
     }
+
+    private TimeSpan GetAge(long timeMs) => TimeSpan.FromMilliseconds(Math.Max(0, context.NowMs - timeMs));
 
     /// <summary>Runs a step, and returns why it failed; null if it succeeded.</summary>
     private async Task<string?> AttemptAsync(Func<CancellationToken, Task> step, CancellationToken cancellationToken)
@@ -172,6 +182,8 @@ internal sealed class SnapshotScheduler(
         var isIntact = latest is not null
             && await CheckAsync(latest, () => latest.ReadPartNamesAsync(Target, cancellationToken));
         _latest = isIntact ? latest : null;
+        _hasListed = true;
+        context.ShareTimes(snapshotTimeMs: _latest?.TimeMs ?? 0);
         _hasGap = (history.Ranges is [.., var range] && range.LastIndex < archivedIndex)
             || restartIndex > latest?.Index
             || history.GapMarkers.Any(marker => marker.Index > latest?.Index && marker.Index <= archivedIndex);
@@ -188,6 +200,7 @@ internal sealed class SnapshotScheduler(
         var requestCount = requests.Count;
         var snapshot = await _uploader.WriteAsync(_abandonedParts, cancellationToken);
         _latest = snapshot;
+        context.ShareTimes(snapshotTimeMs: snapshot.TimeMs);
         _hasGap = false;
         context.Log.BackupSnapshotWritten(snapshot.Index, snapshot.SizeBytes);
         for (; requestCount > 0 && requests.TryDequeue(out var request); requestCount--)

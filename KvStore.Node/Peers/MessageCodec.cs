@@ -276,6 +276,8 @@ internal static class MessageCodec
             VisibleIndexes = { entries.VisibleIndexes },
             LeaseRequestMs = entries.LeaseRequestMs,
             ArchivedIndex = entries.ArchivedIndex,
+            BackupSnapshotTimeMs = entries.Health.BackupSnapshotTimeMs,
+            ArchivedUntilMs = entries.Health.ArchivedUntilMs,
         },
         AppendResponse response => new AppendResponseFields
         {
@@ -295,6 +297,8 @@ internal static class MessageCodec
             LeaseRequestMs = response.LeaseRequestMs,
             HeadroomBytesPlusOne = response.Health.HeadroomBytes + 1 ?? 0,
             OverdraftBytes = response.Health.OverdraftBytes,
+            BackupSnapshotTimeMs = response.Health.BackupSnapshotTimeMs,
+            ArchivedUntilMs = response.Health.ArchivedUntilMs,
         },
         _ => null,
     };
@@ -318,7 +322,10 @@ internal static class MessageCodec
             HasMajority = fields.HasMajority,
             ClusterTimeMs = fields.ClusterTimeMs,
             VisibleIndexes = fields.VisibleIndexes,
-            ArchivedIndex = fields.ArchivedIndex,
+            Health = new NodeHealth(
+                ArchivedIndex: fields.ArchivedIndex,
+                BackupSnapshotTimeMs: fields.BackupSnapshotTimeMs,
+                ArchivedUntilMs: fields.ArchivedUntilMs),
             LeaseRequestMs = fields.LeaseRequestMs,
         };
 
@@ -340,7 +347,9 @@ internal static class MessageCodec
             Health = new NodeHealth(
                 fields.IsUnfitToLead,
                 fields.HeadroomBytesPlusOne > 0 ? fields.HeadroomBytesPlusOne - 1 : null,
-                OverdraftBytes: fields.OverdraftBytes),
+                OverdraftBytes: fields.OverdraftBytes,
+                BackupSnapshotTimeMs: fields.BackupSnapshotTimeMs,
+                ArchivedUntilMs: fields.ArchivedUntilMs),
             LeaseRequestMs = fields.LeaseRequestMs,
         };
 }

@@ -79,6 +79,21 @@ public sealed class MessageCodecTests
         Assert.True(bytes.IsEmpty);
     }
 
+    [Fact]
+    public void The_backup_times_reach_the_followers_and_the_leader()
+    {
+        var health = new NodeHealth(ArchivedIndex: 1, BackupSnapshotTimeMs: 2, ArchivedUntilMs: 3);
+        var buffer = new ArrayBufferWriter<byte>();
+        MessageCodec.Write(new AppendEntries(7, 0, null, null, null) { Health = health }, buffer);
+        MessageCodec.Write(new AppendResponse(8, 5, null) { Health = health }, buffer);
+
+        var bytes = new ReadOnlySequence<byte>(buffer.WrittenMemory);
+        Assert.True(MessageCodec.TryRead(ref bytes, out var request));
+        Assert.True(MessageCodec.TryRead(ref bytes, out var response));
+        Assert.Equal(health, Assert.IsType<AppendEntries>(request).Health);
+        Assert.Equal(health with { ArchivedIndex = 0 }, Assert.IsType<AppendResponse>(response).Health);
+    }
+
     [Theory]
     [InlineData(38, "")] // AppendEntries in protobuf, without its sender.
     [InlineData(39, "")] // AppendResponse, likewise.

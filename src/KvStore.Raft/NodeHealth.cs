@@ -16,5 +16,16 @@ namespace KvStore.Raft;
 /// <param name="OverdraftBytes">
 /// From a follower: what the workers of a job queue may log beyond the headroom (Rule 19).
 /// </param>
+/// <param name="BackupSnapshotTimeMs">
+/// From any node: the cluster time of the latest snapshot in the backups; 0 if that is unknown.
+/// </param>
+/// <param name="ArchivedUntilMs">
+/// From any node: the cluster time by which all committed entries are in the backups; 0 if that is unknown.
+/// </param>
 public readonly record struct NodeHealth(
-    bool IsUnfitToLead = false, long? HeadroomBytes = null, long ArchivedIndex = 0, long OverdraftBytes = 0);
+    bool IsUnfitToLead = false,
+    long? HeadroomBytes = null,
+    long ArchivedIndex = 0,
+    long OverdraftBytes = 0,
+    long BackupSnapshotTimeMs = 0,
+    long ArchivedUntilMs = 0);

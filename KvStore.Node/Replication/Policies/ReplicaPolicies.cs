@@ -27,6 +27,8 @@ internal sealed class ReplicaPolicies
 
     public LogRetention Retention { get; }
 
+    public BackupTimes Backups { get; } = new();
+
     public DiskQuota Quota { get; }
 
     public LeadershipPolicy Leadership { get; }
@@ -35,9 +37,15 @@ internal sealed class ReplicaPolicies
     public void BeforeReady()
     {
         _commits.Update();
+        Backups.LearnFromPeers(_raft.Status);
         var isUnfit = Leadership.IsUnfitToLead || _commits.ShouldAvoidLeadership;
         _raft.Health = new NodeHealth(
-            isUnfit, Quota.OwnHeadroomBytes, Retention.ArchivedIndex, Quota.OwnOverdraftBytes);
+            isUnfit,
+            Quota.OwnHeadroomBytes,
+            Retention.ArchivedIndex,
+            Quota.OwnOverdraftBytes,
+            Backups.SnapshotTimeMs,
+            Backups.ArchivedUntilMs);
         Retention.CompactIfDue();
         Leadership.TransferIfDue();
     }

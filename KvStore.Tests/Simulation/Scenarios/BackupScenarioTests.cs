@@ -154,6 +154,60 @@ public sealed class BackupScenarioTests
         Assert.Equal(LastIndex, Backups.Restore(new RestorePoint()).Index);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_leader_that_is_elected_while_the_target_is_down_knows_how_old_the_backups_are(bool isRestarted)
+    {
+        StartBackups();
+        _cluster.Wait(40);
+        Backups.Storage.Fault = BackupStorageFault.Down;
+        _cluster.Write("leader");
+        _cluster.Wait(90);
+        _cluster.Crash("leader");
+        if (isRestarted)
+        {
+            _cluster.Start("leader");
+        }
+
+        _cluster.Wait(10);
+
+        Assert.Equal(isRestarted, _cluster.Leader == "leader");
+        Assert.InRange(Backups.GetAgent(_cluster.Leader).SnapshotAge!.Value.TotalSeconds, 140, 144);
+        Assert.InRange(Backups.GetAgent(_cluster.Leader).ArchiveLag!.Value.TotalSeconds, 100, 103);
+        Assert.True(IsAlarmRaised);
+    }
+
+    [Fact]
+    public void After_a_restart_of_all_nodes_the_age_of_the_snapshot_is_unknown_until_the_target_responds()
+    {
+        StartBackups();
+        Backups.Storage.Fault = BackupStorageFault.Down;
+        _cluster.World.Machines.ForEach(machine => machine.Restart());
+        _cluster.Wait(10);
+        Assert.Null(Backups.GetAgent(_cluster.Leader).SnapshotAge);
+
+        Backups.Storage.Fault = BackupStorageFault.None;
+        _cluster.Wait(20);
+
+        Assert.InRange(Backups.GetAgent(_cluster.Leader).SnapshotAge!.Value.TotalSeconds, 30, 34);
+    }
+
+    [Fact]
+    public void A_long_time_without_a_leader_raises_no_alarm()
+    {
+        StartBackups();
+        _cluster.Partition("follower1 follower2 follower3");
+        _cluster.Crash("leader");
+        _cluster.Wait(60);
+        _cluster.Heal();
+
+        _cluster.WaitUntil(() => _cluster.World.Leader is { } leader
+            && Backups.GetAgent(leader.Name).ArchiveLag is not null);
+
+        Assert.False(IsAlarmRaised);
+    }
+
     [Fact]
     public void A_gap_that_opens_during_a_long_snapshot_raises_the_alarm()
     {

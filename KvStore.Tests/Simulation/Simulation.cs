@@ -77,10 +77,11 @@ internal static class Simulation
     {
         var deadline = world.Time.Now + ConvergenceTimeout;
         var extension = TimeSpan.Zero;
+        var snapshots = new SnapshotProgress(world);
         while (FindDivergence(world) is { } divergence)
         {
             if (extension < MaxSnapshotAllowance
-                && world.Leader?.Replica!.Raft.Peers.Any(peer => extension < GetSnapshotAllowance(world, peer)) == true)
+                && snapshots.GetReceivers(world.Leader).Exists(peer => extension < GetSnapshotAllowance(world, peer)))
             {
                 extension += ConvergencePollInterval;
             }
@@ -101,12 +102,24 @@ internal static class Simulation
         }
     }
 
+    /// <summary>Stops the workloads, heals the network, starts the nodes, and checks that they converge.</summary>
+    public static void HealAndConverge(World world)
+    {
+        world.IsStopping = true;
+        world.Network.MaxDelayMs = 1;
+        Heal(world);
+
+        // After many failbacks, Rule 13 delays the next one by up to 10 minutes unless the operator asks for it.
+        world.Machines.ForEach(machine => machine.Post(replica => replica.Policies.Leadership.ResetFailbackBackoff()));
+        AssertConvergence(world);
+    }
+
     // With one row per chunk and a slow disk, a snapshot can take minutes. A peer may need two, if writes have outrun
     // the first (Rule 12), and reading a chunk takes half of the maximum on average.
     private static TimeSpan GetSnapshotAllowance(World world, Peer peer)
     {
         var readTime = TimeSpan.FromMilliseconds((double)peer.LastChunkNumber * world.MaxBackgroundWorkMs);
-        return peer.SnapshotIndex == 0 ? TimeSpan.Zero : readTime > ConvergenceTimeout ? readTime : ConvergenceTimeout;
+        return TimeSpans.Max(readTime, ConvergenceTimeout);
     }
 
     private static void RandomizeParameters(World world, SimulationPlan plan)
@@ -219,13 +232,7 @@ internal static class Simulation
 
     private static void RunRecoveryPhase(World world)
     {
-        world.IsStopping = true;
-        world.Network.MaxDelayMs = 1;
-        Heal(world);
-
-        // After many failbacks, Rule 13 delays the next one by up to 10 minutes unless the operator asks for it.
-        world.Machines.ForEach(machine => machine.Post(replica => replica.Policies.Leadership.ResetFailbackBackoff()));
-        AssertConvergence(world);
+        HealAndConverge(world);
 
         // The removed nodes that have stayed down return.
         if (world.Machines.Exists(machine => !machine.IsRunning))

@@ -350,4 +350,17 @@ public enum InjectedBug
     /// <summary>A receipt has only the reply of its own write, and not those of the reads before it.</summary>
     [Mutation("[[if (!BUG) ]]Append(position, reply, isResp3); if (_replies.WrittenCount")]
     ReceiptOmitsReads,
+
+    /// <summary>A follower whose leader has disconnected waits for a minute before it campaigns.</summary>
+    [Mutation("state.LastLeaderContactAt = null; Reset([[BUG ? TimeSpan.FromMinutes(1) : ]]NoLeaderTimeout);")]
+    ElectionStartsLate,
+
+    /// <summary>A leader never counts a node that it has let rebuild as healthy, even with its new store.</summary>
+    [Mutation("[[if (BUG) _grantedStoreIds.Add(follower.Peer.Id); ]]if (_grantedStoreIds.Add(follower.StoreId))")]
+    [Mutation("state.IsActive(follower.Peer) && !isDamaged[[ && !_grantedStoreIds.Contains(follower.Peer.Id)]];")]
+    RebuiltNodeStaysUnhealthy,
+
+    /// <summary>A snapshot transfer that has lost a chunk is aborted only after two minutes.</summary>
+    [Mutation("peer.LastSnapshotActivityAt > [[(BUG ? 30 : 1) * ]]RaftState.ResponseTimeout")]
+    StalledSnapshotAbortsLate,
 }

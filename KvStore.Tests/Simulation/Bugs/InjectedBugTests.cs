@@ -88,6 +88,9 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.RecoveryPrecedesCommit] = RecoveryScenarios.RecoverOnLeaderInMinority,
         [InjectedBug.RecoveryIgnoresCompaction] = RecoveryScenarios.RecoverAfterCompaction,
         [InjectedBug.ReceiptOmitsReads] = RecoveryScenarios.CrashTwoLeaders,
+        [InjectedBug.ElectionStartsLate] = LivenessScenarios.LoseLeaderForGood,
+        [InjectedBug.RebuiltNodeStaysUnhealthy] = LivenessScenarios.RemoveLostNodeDuringRebuild,
+        [InjectedBug.StalledSnapshotAbortsLate] = LivenessScenarios.LoseSnapshotChunk,
     };
 
     public static TheoryData<InjectedBug> Bugs =>
@@ -414,6 +417,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         var (nodeCount, spareCount) = scenarioBug switch
         {
             InjectedBug.CommitQuorumAssumesEvenSize => (5, 0),
+            InjectedBug.RebuiltNodeStaysUnhealthy => (3, 0),
             InjectedBug.SkipsJointConfiguration => (5, 1),
             InjectedBug.LearnerCountsTowardsWriteQuorum => (3, 1),
             InjectedBug.CommitsInOldConfigOnly or InjectedBug.ElectsInNewConfigOnly => (4, 0),

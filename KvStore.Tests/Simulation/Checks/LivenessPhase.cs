@@ -9,16 +9,22 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
 {
     private const string ProbeKey = "probe";
 
+    // Availability does not cover the latency of a failover's messages, which can include a fetch and a split vote.
+    private const int MaxFailoverRoundTrips = 10;
+
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
     // The guarantee is that writes resume within this time. One success could be luck, so they must keep succeeding.
     private static readonly TimeSpan MaxOutage = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan RequiredProgress = TimeSpan.FromSeconds(20);
 
-    // Leaves time for the last pause to end, for the core to catch up, and for failbacks to a flapping node.
+    // The guarantee does not cover the fsyncs in which a leader finds its disk too slow, and hands over (Rule 13).
+    private static readonly TimeSpan MaxSlowLeaderTime = TimeSpan.FromSeconds(20);
+
+    // Bounds each step of the phase, including the time in which the core is paused or receives a snapshot.
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(120);
 
-    private readonly List<Machine> _core = [];
+    private readonly SnapshotProgress _snapshots = new(world);
     private readonly HashSet<(string From, string To)> _deadLinks = [];
     private readonly HashSet<string> _cutOff = []; // The nodes whose flapping network is down at the moment.
     private ulong _probeCount;
@@ -38,10 +44,13 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             return; // The cluster has become too small.
         }
 
-        _core.AddRange(world.Members.Except(outside));
-        var core = string.Join(", ", _core.Select(machine => machine.Name));
-        world.Trace($"The liveness phase starts with the core {core}");
+        world.Trace($"The liveness phase starts with the core {DescribeCore(outside)}");
         world.Count("liveness phase");
+
+        // Two faults would otherwise outlast their repair: the duplicates of a crashed leader's heartbeats keep its
+        // followers from replacing it for up to 15 s, and an fsync that is set to fail crashes a node of the core.
+        world.Network.DeliversDuplicates = false;
+        world.Members.Except(outside).ToList().ForEach(machine => machine.Disk.FailNextSync(SyncOutcome.Succeeds));
 
         // The connections stay open, so only the missing messages reveal a dead link.
         world.Network.Filter = (from, to, _) =>
@@ -55,14 +64,96 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             }
         }
 
-        RequireProgress(core, outside);
+        RequireProgress(outside);
         _isOver = true;
         world.Network.Filter = null;
         outside.ForEach(machine => machine.SyncTime = null);
-        if (plan.Faults.Contains(Fault.MembershipChange))
+        if (world.HasChangedMembers && ClockFaults.AreTolerated(world, world.Members.Except(outside).Count()))
         {
-            RemoveAsLost(core, outside);
+            RemoveAsLost(outside);
         }
+    }
+
+    /// <summary>Requires writes to succeed for a while, without a gap that exceeds the guarantee.</summary>
+    /// <param name="outside">The members that are not in the core.</param>
+    public void RequireProgress(List<Machine> outside)
+    {
+        var startedAt = world.Time.Now;
+        var lastProgressAt = startedAt;
+        var outage = TimeSpan.Zero; // Since the last success.
+        var slowLeaderTime = TimeSpan.Zero; // Since the last success.
+        var maxOutage = MaxOutage + TimeSpan.FromMilliseconds(MaxFailoverRoundTrips * 2 * world.Network.MaxDelayMs);
+
+        // No repair ends a pause or an fsync that is in progress.
+        var healthyAt = world.Members.Except(outside).Max(machine => machine.BusyUntil);
+        while (lastProgressAt - startedAt < RequiredProgress)
+        {
+            var hasProgress = Poll(outside);
+            var isOverdue = world.Time.Now - startedAt >= Timeout;
+
+            // A gap is reported when it ends, so that the failure states its length.
+            if (isOverdue || (hasProgress && outage >= maxOutage))
+            {
+                var leaders = world.Machines.Select(machine => machine.Replica?.Raft.LeaderId ?? "none");
+                world.Oracle.Fail(
+                    $"Availability: {DescribeCore(outside)} are a healthy quorum, but no write succeeded for "
+                    + $"{(world.Time.Now - lastProgressAt).TotalSeconds} s. "
+                    + $"The nodes follow {string.Join(", ", leaders)}.");
+            }
+
+            if (hasProgress)
+            {
+                lastProgressAt = world.Time.Now;
+                outage = TimeSpan.Zero;
+                slowLeaderTime = TimeSpan.Zero;
+            }
+            else if (world.Leader?.SyncTime is not null && slowLeaderTime < MaxSlowLeaderTime)
+            {
+                slowLeaderTime += PollInterval;
+            }
+            else if (world.Time.Now > healthyAt && !IsCoreWaitingForSnapshot(outside))
+            {
+                outage += PollInterval;
+            }
+        }
+    }
+
+    /// <summary>Requires the core to finish any change in progress, and to remove the other nodes.</summary>
+    /// <param name="outside">The members that are not in the core. They crash.</param>
+    public void RemoveAsLost(List<Machine> outside)
+    {
+        if (!outside.Exists(world.IsMember))
+        {
+            return;
+        }
+
+        world.Trace("The nodes outside the core are lost, and the operator removes them");
+        outside.ForEach(machine => machine.Crash());
+        world.Network.Heal();
+        for (var elapsed = TimeSpan.Zero; outside.Find(world.IsMember) is { } lost; elapsed += PollInterval)
+        {
+            if (elapsed >= Timeout)
+            {
+                world.Oracle.Fail($"Availability: {DescribeCore(outside)} are a healthy quorum, but cannot remove "
+                    + $"{lost.Name} from {world.Oracle.CommittedConfig}.");
+            }
+
+            if (HasCoreLostStore(outside))
+            {
+                world.Trace("The core has lost a store, so the other nodes return until it has recovered");
+                world.Count("removal waits for the core");
+                Simulation.HealAndConverge(world);
+                outside.ForEach(machine => machine.Crash());
+            }
+            else if (world.Leader is { } leader && !TryLowerWriteQuorum(leader))
+            {
+                leader.Post(replica => world.RemoveMember(replica, lost));
+            }
+
+            world.Time.RunUntil(world.Time.Now + PollInterval);
+        }
+
+        world.Count("lost nodes removed");
     }
 
     private static bool CanVote(Machine machine) =>
@@ -153,41 +244,12 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         }
     }
 
-    private void RequireProgress(string core, List<Machine> outside)
-    {
-        var deadline = world.Time.Now + Timeout;
-        var lastProgressAt = world.Time.Now;
-        var progressSince = world.Time.Now;
-        var outage = TimeSpan.Zero; // Since the last success.
-        while (lastProgressAt - progressSince < RequiredProgress)
-        {
-            if (world.Time.Now >= deadline)
-            {
-                var leaders = world.Machines.Select(machine => machine.Replica?.Raft.LeaderId ?? "none");
-                world.Oracle.Fail(
-                    $"Availability: {core} are a healthy quorum, but for {Timeout.TotalSeconds} s writes did not keep "
-                    + $"succeeding. The nodes follow {string.Join(", ", leaders)}.");
-            }
-
-            if (Poll(outside))
-            {
-                progressSince = outage >= MaxOutage ? world.Time.Now : progressSince;
-                lastProgressAt = world.Time.Now;
-                outage = TimeSpan.Zero;
-            }
-            else if (!IsCoreWaitingForSnapshot(outside))
-            {
-                outage += PollInterval;
-            }
-        }
-    }
-
     // Whenever a flapping node helps to commit, the log can move on by more than is retained for a follower that is
     // receiving a snapshot (Rule 12). That follower then needs another one, and cannot replace the flapping node.
     private bool IsCoreWaitingForSnapshot(List<Machine> outside) =>
         world.Leader is { } leader
         && !outside.Contains(leader)
-        && leader.Replica!.Raft.Peers.Any(peer => peer.SnapshotIndex > 0 && !outside.Exists(m => m.Name == peer.Id));
+        && _snapshots.GetReceivers(leader).Exists(peer => !outside.Exists(machine => machine.Name == peer.Id));
 
     // Runs for one interval, and returns whether a write succeeded in it.
     private bool Poll(List<Machine> outside)
@@ -207,40 +269,14 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             : world.Oracle.CommittedSuccessCount > successCount;
     }
 
-    // The core must be able to finish any change in progress, and to remove the other nodes if they never return.
-    private void RemoveAsLost(string core, List<Machine> outside)
-    {
-        if (!world.HasChangedMembers || !ClockFaults.AreTolerated(world, world.Members.Count - outside.Count))
-        {
-            return;
-        }
+    // A stray row can have reached the core unnoticed, in a snapshot. Once that node is outvoted, the core is no
+    // healthy quorum until the node has been rebuilt and promoted (Rules 11 and 20).
+    private bool HasCoreLostStore(List<Machine> outside) => world.Members.Except(outside).Any(machine =>
+        machine.StoreProblem is not null
+        || (machine.IsAwaitingPromotion && world.Oracle.CommittedConfig.IsVoter(machine.Name)));
 
-        world.Trace("The nodes outside the core are lost, and the operator removes them");
-        world.Count("lost nodes removed");
-        outside.ForEach(machine => machine.Crash());
-        world.Network.Heal();
-        var deadline = world.Time.Now + Timeout;
-        while (outside.Find(world.IsMember) is { } lost && !HasCoreLostStore(outside))
-        {
-            if (world.Time.Now >= deadline)
-            {
-                world.Oracle.Fail($"Availability: {core} are a healthy quorum, but cannot remove {lost.Name} from "
-                    + $"{world.Oracle.CommittedConfig}.");
-            }
-
-            if (world.Leader is { } leader && !TryLowerWriteQuorum(leader))
-            {
-                leader.Post(replica => world.RemoveMember(replica, lost));
-            }
-
-            world.Time.RunUntil(world.Time.Now + PollInterval);
-        }
-    }
-
-    // A stray row can have reached the core unnoticed, in a snapshot. It is then no healthy quorum after all, until the
-    // node has been rebuilt and the others have promoted it (Rule 11).
-    private bool HasCoreLostStore(List<Machine> outside) => world.Members.Except(outside)
-        .Any(machine => machine.IsDamaged || (machine.IsAwaitingPromotion && _core.Contains(machine)));
+    private string DescribeCore(List<Machine> outside) =>
+        string.Join(", ", world.Members.Except(outside).Select(machine => machine.Name));
 
     // An operator lowers the write quorum to the commit quorum. The log is kept for further followers only within a
     // bound, so if writes outrun them they can need one snapshot after another (Rule 12).

@@ -112,6 +112,9 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     /// <summary>How far the latest iteration's fsyncs, and so its readings of the clock, reach ahead.</summary>
     public TimeSpan RemainingSyncTime => TimeSpans.Max(TimeSpan.Zero, _syncEndsAt - world.Time.Now);
 
+    /// <summary>When the pause or the fsync that blocks the loop ends; in the past if there is none.</summary>
+    public TimeSpan BusyUntil => _busyUntil;
+
     /// <summary>Called once, at the end of the next fsync of the loop, before its entries become visible.</summary>
     public Action? DuringNextSync { get; set; }
 

@@ -19,6 +19,9 @@ internal sealed class SimulatedNetwork(World world)
     /// <summary>The probability that a message is delivered a second time.</summary>
     public double DuplicationRate { get; set; }
 
+    /// <summary>Whether the duplicates that are on their way still arrive.</summary>
+    public bool DeliversDuplicates { get; set; } = true;
+
     /// <summary>The maximum latency of a message.</summary>
     public double MaxDelayMs { get; set; } = 1;
 
@@ -204,7 +207,7 @@ internal sealed class SimulatedNetwork(World world)
     {
         var (sender, receiver, _, isDuplicate) = delivery.Envelope;
         var link = _links[sender.Index, receiver.Index];
-        if (!link.IsBlocked && (isDuplicate || link.IsConnected))
+        if (!link.IsBlocked && (isDuplicate ? DeliversDuplicates : link.IsConnected))
         {
             world.Count(isDuplicate ? "late duplicate" : "message");
             receiver.Post(delivery.Receive);

@@ -85,6 +85,25 @@ public sealed class SnapshotScenarioTests
     }
 
     [Fact]
+    public void A_snapshot_that_keeps_starting_over_gets_no_longer_time_to_converge()
+    {
+        // Each attempt is aborted after 4 s.
+        var failure = Assert.Throws<GuaranteeViolationException>(
+            () => LivenessScenarios.LoseSnapshotChunks(new Scenario(), lostCount: 26));
+
+        Assert.StartsWith("Convergence:", failure.Message);
+    }
+
+    [Fact]
+    public void A_snapshot_that_advances_gets_a_longer_time_to_converge()
+    {
+        var cluster = new Scenario();
+        cluster.World.MaxBackgroundWorkMs = 1_200; // Reading the 200 chunks takes about 120 s.
+
+        LivenessScenarios.LoseSnapshotChunks(cluster, lostCount: 0);
+    }
+
+    [Fact]
     public void A_node_that_shuts_down_releases_the_snapshot_that_it_is_sending()
     {
         var leader = _cluster.World.GetMachine("leader");

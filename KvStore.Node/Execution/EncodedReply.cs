@@ -8,10 +8,11 @@ namespace KvStore.Node.Execution;
 /// </summary>
 internal sealed class EncodedReply : IBufferWriter<byte>, ISharingWriter
 {
-    private const int BufferBytes = 128 << 10;
+    private const int BufferBytes = 32 << 10;
 
     private readonly List<ReadOnlyMemory<byte>> _segments = [];
-    private Memory<byte> _free;
+    private Memory<byte> _free; // The rest of the buffer for short items.
+    private Memory<byte> _reserved;
 
     public EncodedReply(in Reply reply, bool isResp3) => reply.WriteTo(this, isResp3);
 
@@ -39,22 +40,29 @@ internal sealed class EncodedReply : IBufferWriter<byte>, ISharingWriter
 
     void IBufferWriter<byte>.Advance(int count)
     {
-        Add(_free[..count]);
-        _free = _free[count..];
+        Add(_reserved[..count]);
+        _free = _reserved.Equals(_free) ? _free[count..] : _free;
     }
 
     void ISharingWriter.WriteShared(ReadOnlyMemory<byte> bytes) => Add(bytes);
 
+    // A long value gets a buffer of its own, so that little of any buffer stays unused.
     private Memory<byte> Reserve(int bytes)
     {
-        if (_free.Length < Math.Max(bytes, 1))
+        var fits = _free.Length >= Math.Max(bytes, 1);
+        if (!fits && bytes > BufferBytes / 8)
         {
-            // A value that nearly fills a buffer would waste the rest of it.
-            _free = GC.AllocateUninitializedArray<byte>(bytes > BufferBytes / 8 ? bytes : BufferBytes);
-            CopiedBytes += _free.Length;
+            return _reserved = Allocate(bytes);
         }
 
-        return _free;
+        _free = fits ? _free : Allocate(BufferBytes);
+        return _reserved = _free;
+    }
+
+    private byte[] Allocate(int bytes)
+    {
+        CopiedBytes += bytes;
+        return GC.AllocateUninitializedArray<byte>(bytes);
     }
 
     private void Add(ReadOnlyMemory<byte> segment)

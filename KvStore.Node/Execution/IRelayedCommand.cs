@@ -1,8 +1,8 @@
 namespace KvStore.Node.Execution;
 
 /// <summary>
-/// The part of a proxy's command that knows its reply. One of the methods is called when the command gets its place in
-/// the order, which is before any later command of its session does.
+/// The part of a proxy's command that knows its reply. <see cref="CreateReceipt"/> or <see cref="OnAnswered"/>
+/// is called when the command gets its place in the order, which is before any later command of its session does.
 /// </summary>
 internal interface IRelayedCommand
 {
@@ -14,6 +14,11 @@ internal interface IRelayedCommand
     /// passed to <see cref="Replication.Replica.Resume"/> later.
     /// </summary>
     bool StartWaitingForProxy() => false;
+
+    /// <summary>Releases the reply of the latest run, because the command is going to run again.</summary>
+    void DiscardReply()
+    {
+    }
 
     /// <summary>Returns the receipt for the entry with the writes of the latest run.</summary>
     ByteString CreateReceipt();

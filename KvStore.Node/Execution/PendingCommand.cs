@@ -190,7 +190,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     public void DiscardExecution()
     {
         Transaction = null;
-        LargeReply = null;
+        Relayed?.DiscardReply();
         IsExecuted = false;
         Mode = Mode.IsOnDedicatedThread ? ExecutionMode.Dedicated : ExecutionMode.LoopCached;
     }

@@ -16,8 +16,8 @@ namespace KvStore.Node.Execution;
 internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account = null) : IDisposable
 {
     /// <summary>
-    /// The size of the replies to earlier requests that a receipt can hold. A higher value makes a pipeline of large
-    /// reads and writes replicate more; a lower one makes more of its writes wait for the proxy.
+    /// The size of the largest reply to an earlier request that a receipt holds; all of them can have twice as much.
+    /// A higher value makes a pipeline of large reads and writes replicate more; a lower one makes more writes wait.
     /// </summary>
     public const int MaxReplyBytes = 128 << 10;
 
@@ -25,13 +25,13 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
     private const int MaxReplyMemoryBytes = 8 * MaxReplyBytes;
 
     private const int IdleBufferBytes = 1 << 10;
+    private const int MaxOmittedRanges = 64;
 
     private readonly Lock _lock = new();
+    private readonly List<(long First, long Last)> _omitted = []; // Positions of replies that the proxy may lack.
     private ArrayBufferWriter<byte> _replies = new();
     private MemoryCharge _charge = new(account, MemoryUse.Commands);
     private long _latestPosition;
-    private long _firstOmitted; // A range that has all omitted replies which the proxy may lack; or 0 and 0.
-    private long _lastOmitted;
     private bool _isDisposed;
     private bool _wasUsed;
 
@@ -48,17 +48,21 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
         lock (_lock)
         {
             var start = _replies.WrittenCount;
-            var mayFit =
-                start + reply.Text.Length < MaxReplyBytes && reply.EstimateMemoryBytes() <= MaxReplyMemoryBytes;
+            var mayFit = reply.Text.Length <= MaxReplyBytes && reply.EstimateMemoryBytes() <= MaxReplyMemoryBytes;
             if (mayFit)
             {
                 Append(position, reply, isResp3);
             }
 
-            if (!mayFit || _replies.WrittenCount > MaxReplyBytes)
+            if (!mayFit || _replies.WrittenCount - start > Receipt.ReplyHeaderBytes + MaxReplyBytes)
             {
                 Truncate(start);
-                Omit(position);
+                AddOmitted(position, position);
+            }
+
+            if (_replies.WrittenCount > 2 * MaxReplyBytes)
+            {
+                OmitOldest(keptBytes: Receipt.ReplyHeaderBytes + MaxReplyBytes);
             }
 
             ChargeOrRelease();
@@ -70,8 +74,7 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
     {
         lock (_lock)
         {
-            _firstOmitted = _lastOmitted == 0 ? position : Math.Min(_firstOmitted, position);
-            _lastOmitted = Math.Max(_lastOmitted, position);
+            AddOmitted(position, position);
         }
     }
 
@@ -79,14 +82,15 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
     /// <param name="start">The position at which the write's request starts.</param>
     public long FindOmittedBefore(long start)
     {
-        if (Volatile.Read(ref _lastOmitted) == 0)
-        {
-            return 0;
-        }
-
         lock (_lock)
         {
-            return _firstOmitted <= start ? Math.Min(_lastOmitted, start) : 0;
+            var position = 0L;
+            foreach (var (first, last) in _omitted)
+            {
+                position = first <= start ? Math.Max(position, Math.Min(last, start)) : position;
+            }
+
+            return position;
         }
     }
 
@@ -128,10 +132,12 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
             }
 
             Keep(kept);
-            if (answeredPosition >= _lastOmitted)
+            for (var i = _omitted.Count - 1; i >= 0; i--)
             {
-                _firstOmitted = 0;
-                _lastOmitted = 0;
+                if (_omitted[i].Last <= answeredPosition)
+                {
+                    _omitted.RemoveAt(i);
+                }
             }
         }
     }
@@ -178,6 +184,39 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
         if (!_isDisposed && !_charge.TrySet(_replies.Capacity))
         {
             Release();
+        }
+    }
+
+    // The proxy has probably received these, so a write need not wait long.
+    private void OmitOldest(int keptBytes)
+    {
+        var first = long.MaxValue;
+        var last = 0L;
+        ReadOnlySpan<byte> kept = Written;
+        while (kept.Length > keptBytes)
+        {
+            Receipt.ReadReply(ref kept, _latestPosition, out var position);
+            first = Math.Min(first, position);
+            last = Math.Max(last, position);
+        }
+
+        if (last > 0)
+        {
+            AddOmitted(first, last);
+            Keep(kept);
+        }
+    }
+
+    // A range that is too wide only makes a write wait for more replies than it needs to.
+    private void AddOmitted(long first, long last)
+    {
+        if (_omitted.Count < MaxOmittedRanges)
+        {
+            _omitted.Add((first, last));
+        }
+        else
+        {
+            _omitted[^1] = (Math.Min(_omitted[^1].First, first), Math.Max(_omitted[^1].Last, last));
         }
     }
 
@@ -228,12 +267,7 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
 
     private void Release()
     {
-        for (ReadOnlySpan<byte> rest = Written; !rest.IsEmpty;)
-        {
-            Receipt.ReadReply(ref rest, _latestPosition, out var position);
-            Omit(position);
-        }
-
+        OmitOldest(keptBytes: 0);
         _replies = new ArrayBufferWriter<byte>();
         _charge.Set(0);
     }

@@ -80,12 +80,13 @@ public sealed class ExactlyOnceTests(ITestOutputHelper output)
             {
                 await WaitForRoundTripsAsync(10 * clients.Count, firstExit);
 
-                // As when a machine is drained, the leader stops with every other proxy.
-                var leader = round % 2 == 1 ? await cluster.WaitForStableLeaderAsync() : null;
-                await using var stopped = proxies[round / 2 % 2];
+                // As when a machine is drained, the leader stops too in half of the rounds.
+                var leader = round / 2 % 2 == 1 ? await cluster.WaitForStableLeaderAsync() : null;
+                await using var stopped = proxies[round % 2];
+                Assert.Contains("redis_clients", await FailoverCluster.DescribeRecoveriesAsync(stopped));
                 await Task.WhenAll(leader?.StopAsync() ?? Task.CompletedTask, stopped.StopAsync());
-                await cluster.StartAsync();
-                proxies[round / 2 % 2] = await cluster.StartProxyAsync();
+                await cluster.StartAndWaitAsync(leader is null ? [] : [leader]);
+                proxies[round % 2] = await cluster.StartProxyAsync();
             }
 
             _isStopping = true;
@@ -313,6 +314,7 @@ public sealed class ExactlyOnceTests(ITestOutputHelper output)
             && !reply.EndsWith(LastJob, StringComparison.Ordinal))
         {
             var job = reply[(reply.LastIndexOfAny([' ', '/']) + 1)..];
+            Assert.True(job[0] != 'l' || reply.EndsWith($" {Padding}/{job}", StringComparison.Ordinal), job);
             Assert.True(_jobs.TryUpdate(job, true, comparisonValue: false), job);
             client.RenewDeadline();
         }

@@ -36,12 +36,21 @@ public sealed class ReceiptWriterTests : IDisposable
 
         var positions = GetPositions(_writer.CreateReceipt(Count, Reply.Ok, isResp3: false));
 
-        Assert.InRange(positions.Count, 100, 1 + (ReceiptWriter.MaxReplyBytes / 1_000));
-        Assert.Equal([.. Enumerable.Range(1, positions.Count - 1), Count], positions);
-        Assert.Equal(0, _writer.FindOmittedBefore(start: positions.Count - 1));
-        Assert.Equal(Count - 1, _writer.FindOmittedBefore(start: Count - 1));
+        Assert.InRange(positions.Count, 100, 2 * ReceiptWriter.MaxReplyBytes / 1_000);
+        Assert.Equal(Enumerable.Range(1, Count).TakeLast(positions.Count).Select(number => (long)number), positions);
+        Assert.Equal(positions[0] - 1, _writer.FindOmittedBefore(start: Count - 1));
         _writer.Acknowledge(Count - 1);
         Assert.Equal(0, _writer.FindOmittedBefore(start: Count));
+    }
+
+    [Fact]
+    public void A_write_does_not_wait_for_the_writes_between_two_omitted_replies()
+    {
+        _writer.Omit(1);
+        _writer.Omit(100);
+
+        Assert.Equal(1, _writer.FindOmittedBefore(start: 50));
+        Assert.Equal(100, _writer.FindOmittedBefore(start: 100));
     }
 
     [Fact]

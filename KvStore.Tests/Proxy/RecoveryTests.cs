@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using KvStore.Node.Execution;
 using KvStore.Node.Replication;
+using KvStore.Tests.Api;
 using KvStore.Transport;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -276,7 +277,7 @@ public sealed class RecoveryTests
     // No receipt has these replies, so the write behind them waits until the proxy does.
     [Theory]
     [InlineData("GET large", "^\\$131073 ")]
-    [InlineData("GET half;GET half;GET half", "^\\$65537 ")]
+    [InlineData("GET half;GET half;GET half;GET half;GET half", "^\\$65537 ")]
     [InlineData("ACL GENPASS", "^\\$64 ")]
     [InlineData("SLOWLOG GET", "^\\*")]
     [InlineData("ACL SETUSER bob hunter2", "^-ERR")]
@@ -359,6 +360,26 @@ public sealed class RecoveryTests
     }
 
     [Fact]
+    public async Task Many_blocked_workers_need_no_room_for_a_large_job_that_only_one_gets()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new() { Size = 1, Settings = { ["CLIENT_MEMORY_MB"] = "32" } });
+        await using var proxy = await cluster.StartProxyAsync(new() { ["CLIENT_MEMORY_MB"] = "256" });
+        var workers = await Task.WhenAll(Enumerable.Range(0, 20).Select(_ => proxy.ConnectRedisAsync()));
+        await Task.WhenAll(workers.Select(worker => worker.SendPipelineAsync("BRPOP jobs 0")));
+        await Eventually.IsTrueAsync("the workers to block", async () =>
+            (await cluster.Leader.ExecuteAsync("INFO clients")).Contains("blocked_clients:20"));
+        var replies = workers.Select(worker => worker.ReadReplyAsync()).ToList();
+
+        await proxy.ExecuteAsync($"LPUSH jobs {new string('x', 3 << 20)}");
+        await Task.WhenAny(replies);
+        await proxy.ExecuteAsync($"LPUSH jobs {string.Join(' ', Enumerable.Range(1, workers.Length - 1))}");
+
+        Assert.All(await Task.WhenAll(replies), reply => Assert.StartsWith("*2 $4 jobs ", reply));
+        Array.ForEach(workers, worker => worker.Dispose());
+    }
+
+    [Fact]
     public async Task A_client_that_has_a_part_of_a_reply_gets_the_rest_from_the_next_leader()
     {
         await using var test = await RelayScenario.StartAsync();
@@ -366,9 +387,14 @@ public sealed class RecoveryTests
         await test.ConnectAsync($"SET k {value}");
         using var client = new TcpClient { ReceiveBufferSize = 64 << 10 };
         await client.ConnectAsync(IPAddress.Loopback, test.Proxy.RedisPort);
-        var expected = Encoding.ASCII.GetBytes($"${value.Length}\r\n{value}\r\n:0\r\n");
+        var expected = Encoding.ASCII.GetBytes($"${value.Length}\r\n{value}\r\n");
         var received = new byte[expected.Length];
-        await client.GetStream().WriteAsync("GETDEL k\r\nEXISTS k\r\n"u8.ToArray());
+
+        // With tracking, the next leader also has an invalidation to send.
+        await client.GetStream().WriteAsync(
+            "CLIENT REPLY OFF\r\nHELLO 3\r\nCLIENT TRACKING ON\r\nCLIENT REPLY ON\r\n"u8.ToArray());
+        await client.GetStream().ReadExactlyAsync(new byte["+OK\r\n".Length]);
+        await client.GetStream().WriteAsync("GETDEL k\r\n"u8.ToArray());
         await client.GetStream().ReadExactlyAsync(received.AsMemory(0, 1));
 
         await test.CrashLeaderAsync();
@@ -394,6 +420,27 @@ public sealed class RecoveryTests
         Assert.Equal(":3", await client.ExecuteAsync("INCR n"));
         await client.ExecuteAsync("PUBLISH news second");
         Assert.Matches(" first,.* second$", string.Join(',', await subscriber.ReadRepliesAsync(2)));
+    }
+
+    [Fact]
+    public async Task An_attempt_that_has_been_superseded_publishes_nothing()
+    {
+        await using var test = await AdmissionScenario.StartAsync("node", password: "", secret: "");
+        var subscriber = await test.ConnectAsync();
+        await subscriber.ExecuteAsync("SUBSCRIBE news");
+        var term = (await test.Cluster.Leader.GetStatusAsync()).GetInt64("term");
+        var loop = test.Server.Services.GetRequiredService<ReplicationLoop>();
+        await loop.RecoverAsync(new RelayAttempt(SessionId: 7, Number: 2, term, LostTerm: term), answeredPosition: 0);
+        var stream = (await test.OpenTunnelAsync()).Tunnel.Open();
+
+        new RelayHandshake("", ClientId: 1, new(IPAddress.Loopback, 1), 0, 0) { Attempt = new(7, Number: 1, term) }
+            .WriteTo(stream.Output);
+        await stream.Output.WriteAsync("PUBLISH news late\r\n"u8.ToArray());
+        await stream.ShutdownSendAsync();
+        await stream.Input.CopyToAsync(Stream.Null);
+
+        await (await test.ConnectAsync()).ExecuteAsync("PUBLISH news next");
+        Assert.EndsWith(" next", await subscriber.ReadReplyAsync(), StringComparison.Ordinal);
     }
 
     [Fact]

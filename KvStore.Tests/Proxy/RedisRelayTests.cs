@@ -185,6 +185,25 @@ public sealed class RedisRelayTests
     }
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
+    public async Task A_proxy_that_stops_lets_a_client_finish_sending_before_it_reads()
+    {
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 1 });
+        await using var proxy = await cluster.StartProxyAsync();
+        using var client = await proxy.ConnectRedisAsync();
+        using var idle = await proxy.ConnectRedisAsync();
+        var large = Enumerable.Repeat($"ECHO {new string('x', 100_000)}", 200).ToArray();
+        await client.SendPipelineAsync([.. large, "INCR n"]);
+        await Eventually.IsTrueAsync("the write", async () => await idle.ExecuteAsync("GET n") == "$1 1");
+
+        proxy.Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
+        Assert.Null(await idle.ReadReplyAsync());
+        await client.SendPipelineAsync(large);
+
+        Assert.Equal(":1", (await client.ReadRepliesAsync(large.Length + 1))[^1]);
+    }
+
+    [Fact]
     public async Task A_monitor_sees_other_clients_and_skipped_replies_stay_skipped()
     {
         await using var test = await RelayScenario.StartAsync();

@@ -142,7 +142,10 @@ public sealed class StoreRestorer(NodeStore store)
         var fits = fragment.Type switch
         {
             Kind.Data => fragment.Offset == next.Offset && fragment.Data.Length <= remainingBytes,
-            Kind.Last => remainingBytes == 0 && fragment.EventsBytes >= 0 && fragment.EventsBytes < next.TotalBytes,
+            Kind.Last => remainingBytes == 0
+                && fragment.EventsBytes >= 0
+                && (fragment.EventsBytes < next.TotalBytes
+                    || (fragment.EventsBytes == next.TotalBytes && entry.DeletesAll)),
             _ => fragment.Type == Kind.Cancel,
         };
         if (!fits || fragment.FirstIndex != next.FirstIndex)

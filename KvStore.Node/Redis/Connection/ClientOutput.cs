@@ -76,7 +76,9 @@ internal sealed class ClientOutput(RedisConnection connection)
     public async ValueTask SendReadyAsync()
     {
         await WriteReadyRepliesAsync();
-        if (connection.Relay?.IsRestoring != true)
+
+        // The client may have the start of a recovered reply, which no push may precede.
+        if (connection.Relay is null or { IsRestoring: false, IsRecovering: false })
         {
             WriteMessages();
             WriteInvalidations();

@@ -195,6 +195,13 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         return CreateReply(result);
     }
 
+    public void DiscardReply()
+    {
+        _reply = default;
+        _pending.LargeReply = null;
+        TryChargeReply(0);
+    }
+
     bool IRelayedCommand.StartWaitingForProxy()
     {
         var relay = _connection.Relay!;
@@ -270,9 +277,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
 
     private void Execute(Transaction txn)
     {
-        _reply = default;
-        _pending.LargeReply = null;
-        TryChargeReply(0);
+        DiscardReply();
         _reply = _connection.RunHandler(_handler, txn, _request, _database);
 
         // The command has its place in the order of writes, so it cannot wait for memory.

@@ -249,6 +249,11 @@ internal sealed class RelayAttachment(
         if (hasRun && transaction.HasConnectionCommands)
         {
             Reply dataReplies = SerializedReply.SplitArray(logged);
+            if (dataReplies.ItemCount == multi.Count)
+            {
+                session.FailIfRecovering(); // The previous release has logged the whole reply, with a later write.
+            }
+
             await connection.ExecuteInOrderAsync(
                 (_, _) => transaction.ExecuteConnectionCommandsAsync(connection, dataReplies), request: default);
         }

@@ -66,6 +66,7 @@ internal sealed class FragmentedWrite(
     {
         var entry = CreateEntry(Kind.Data, index);
         _inflightIndexes.Enqueue(index);
+        entry.Fragment.Offset = _offset;
         if (_offset == TotalBytes)
         {
             var length = Math.Min(limits.FragmentBytes, _reply!.Length - _replyOffset);
@@ -77,7 +78,6 @@ internal sealed class FragmentedWrite(
 
         var rest = _offset < _rows.Length ? _rows[_offset..] : _events[(_offset - _rows.Length)..];
         var data = rest[..Math.Min(limits.FragmentBytes, rest.Length)];
-        entry.Fragment.Offset = _offset;
         entry.Fragment.Data = UnsafeByteOperations.UnsafeWrap(data);
         _offset += data.Length;
         return entry;

@@ -247,7 +247,9 @@ internal sealed class Proposer(
     private Verdict CheckQuota(PendingCommand command, ref long headroomBytes)
     {
         // A deletion must work on a full disk, even if its reply then cannot be recovered.
-        if (command.LargeReply?.Length > Math.Max(headroomBytes, options.Limits.MaxEntryBytes))
+        if (command.LargeReply is { Length: var replyBytes }
+            && replyBytes > options.Limits.MaxEntryBytes
+            && replyBytes - quota.GetOverdraftBytes() > headroomBytes)
         {
             command.LargeReply = null;
         }

@@ -1,9 +1,11 @@
 using Google.Protobuf;
 using KvStore.Backup;
 using KvStore.Node.Configuration;
+using KvStore.Node.Execution;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 using KvStore.Tests.Backup;
+using KvStore.Transport;
 
 namespace KvStore.Tests.Simulation;
 
@@ -82,6 +84,27 @@ public sealed class BackupScenarioTests
         _cluster.Wait(5);
 
         Assert.True(_cluster.World.Counts.Get("fragment Last") > 0);
+        for (var index = firstIndex; index <= LastIndex; index++)
+        {
+            Backups.Restore(new RestorePoint(Index: index));
+        }
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)] // The write has no rows.
+    public void A_write_whose_reply_is_logged_in_pieces_can_be_restored(bool deletesAll)
+    {
+        StartBackups();
+        _cluster.Write("leader");
+        var firstIndex = LastIndex;
+        var command = new SimulatedCommand(1_000, [("key", deletesAll ? KeyOperation.DeleteAll : KeyOperation.Put)]);
+        using var receipts = new ReceiptWriter(new RelayAttempt(7, Number: 1, _cluster.GetRaft("leader").Term));
+        var knowledge = _cluster.World.Oracle.CaptureClientKnowledge(command.Keys);
+        _cluster.Submit("leader", command, relayed: new(command, knowledge, 1, receipts) { PaddedBytes = 500 });
+        _cluster.Wait(5);
+
+        Assert.True(LastIndex > firstIndex + 5);
         for (var index = firstIndex; index <= LastIndex; index++)
         {
             Backups.Restore(new RestorePoint(Index: index));

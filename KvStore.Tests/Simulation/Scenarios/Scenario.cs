@@ -152,11 +152,12 @@ internal sealed class Scenario
     }
 
     /// <summary>Sends a command to a node, and has the oracle check its result.</summary>
-    public void Submit(string to, SimulatedCommand command, Action<WriteResult>? onResult = null)
+    public void Submit(
+        string to, SimulatedCommand command, Action<WriteResult>? onResult = null, RelayedExecution? relayed = null)
     {
         var machine = World.GetMachine(to);
         var knowledge = World.Oracle.CaptureClientKnowledge(command.Keys);
-        machine.Propose(command.ToPendingCommand(), result =>
+        machine.Propose(command.ToPendingCommand(relayed: relayed), result =>
         {
             World.Oracle.OnWriteResult(machine, command, knowledge, result);
             onResult?.Invoke(result);

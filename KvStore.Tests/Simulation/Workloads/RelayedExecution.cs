@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using KvStore.Node.Execution;
+using KvStore.Resp;
 
 namespace KvStore.Tests.Simulation;
 
@@ -19,13 +20,35 @@ internal sealed class RelayedExecution(
     /// <summary>The result that a later receipt reports, if the execution has logged nothing.</summary>
     public WriteResult? UnloggedResult { get; private set; }
 
-    public byte[] SerializedReply => Encoding.ASCII.GetBytes($":{command.Id}\r\n");
+    /// <summary>The size to which the reply is padded, so that a write logs it in pieces; or 0.</summary>
+    public int PaddedBytes { get; init; }
 
-    public ByteString CreateReceipt() => receipts.CreateReceipt(position, (long)command.Id, isResp3: false);
+    /// <summary>Whether the write was logged without its reply, for which the disks had no room.</summary>
+    public bool HasLostReply { get; private set; }
+
+    public byte[] SerializedReply => Encoding.ASCII.GetBytes($"+{Text}\r\n");
+
+    private string Text => $"{command.Id}".PadLeft(PaddedBytes, '0');
+
+    private PendingCommand? Pending { get; set; }
+
+    public void OnExecuted(PendingCommand pending)
+    {
+        Pending = pending;
+        pending.LargeReply = PaddedBytes > 0 ? new EncodedReply(Reply.Status(Text), isResp3: false) : null;
+    }
+
+    public ByteString CreateReceipt()
+    {
+        HasLostReply = PaddedBytes > 0 && Pending is { LargeReply: null, Transaction.Entry.Fragment: null };
+        return PaddedBytes > 0
+            ? receipts.CreateReceipt(position, Pending!.LargeReply)
+            : receipts.CreateReceipt(position, Reply.Status(Text), isResp3: false);
+    }
 
     public void OnAnswered(WriteResult result)
     {
         UnloggedResult = result;
-        receipts.Add(position, (long)command.Id, isResp3: false);
+        receipts.Add(position, Reply.Status(Text), isResp3: false);
     }
 }

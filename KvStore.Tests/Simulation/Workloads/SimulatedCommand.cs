@@ -61,10 +61,16 @@ internal sealed record SimulatedCommand(
     /// optimistically even if its key is contended.
     /// </summary>
     public PendingCommand ToPendingCommand(
-        LogPosition sessionToken = default, CommandPipeline? pipeline = null, IRelayedCommand? relayed = null) =>
-        new(Id % 2 == 0 ? [] : Encoding.UTF8.GetBytes(Operations[0].Key), arrivedAt: 1)
+        LogPosition sessionToken = default, CommandPipeline? pipeline = null, RelayedExecution? relayed = null)
+    {
+        PendingCommand pending = null!;
+        return pending = new(Id % 2 == 0 ? [] : Encoding.UTF8.GetBytes(Operations[0].Key), arrivedAt: 1)
         {
-            Execute = Execute,
+            Execute = txn =>
+            {
+                Execute(txn);
+                relayed?.OnExecuted(pending);
+            },
             IsReadOnly = Operations is [(_, KeyOperation.Get)],
             Pipeline = pipeline,
             Relayed = relayed,
@@ -74,6 +80,7 @@ internal sealed record SimulatedCommand(
             RequiresCommit = RequiresCommit,
             AllowsLeaseRead = RequiresCommit, // Like a Redis command.
         };
+    }
 
     private static bool IsAddition(KeyOperation operation) => operation
         is KeyOperation.Put or KeyOperation.PutIfExists or KeyOperation.PutIfAbsent or KeyOperation.Increment

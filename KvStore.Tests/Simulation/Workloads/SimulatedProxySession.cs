@@ -161,12 +161,24 @@ internal sealed class SimulatedProxySession(World world, long sessionId)
             var position = _answers.Count + 1;
             var reply = recovered.Replies.GetValueOrDefault(position);
             var execution = _requests[position - 1].Executions.Find(run => run.SerializedReply.SequenceEqual(reply));
+            if (reply is null && _requests[position - 1].Executions.Exists(run => run.HasLostReply))
+            {
+                IsClosed = true;
+                Disconnect();
+                return;
+            }
+
             if (execution is null)
             {
                 world.Oracle.Fail($"Exactly Once: request {position} was executed, but its reply is not recovered.");
             }
 
             world.Count(execution!.UnloggedResult is null ? "write recovered" : "unlogged reply recovered");
+            if (execution is { UnloggedResult: null, PaddedBytes: > 0 })
+            {
+                world.Count("large reply recovered");
+            }
+
             if ((position == recovered.Position ? recovered.LastWrite : execution.UnloggedResult) is { } reported)
             {
                 world.Oracle.OnWriteResult(connection.Machine, execution.Command, execution.Knowledge, reported);
@@ -212,7 +224,10 @@ internal sealed class SimulatedProxySession(World world, long sessionId)
         var command = new SimulatedCommand(
             ++_lastCommandId, [(Key, operation)], RequiresCommit: true, IsExpensive: isExpensive);
         var knowledge = world.Oracle.CaptureClientKnowledge(Key);
-        var execution = new RelayedExecution(command, knowledge, position, connection.Receipts);
+        var execution = new RelayedExecution(command, knowledge, position, connection.Receipts)
+        {
+            PaddedBytes = world.MemberBytes > 1 && position % 4 == 0 ? world.Options.Limits.MaxEntryBytes : 0,
+        };
         executions.Add(execution);
         var pending = command.ToPendingCommand(pipeline: connection.Pipeline, relayed: execution);
         var submitted = machine.Propose(pending, result =>

@@ -175,15 +175,18 @@ internal sealed class HttpRelay(
         e is HttpRequestException or IOException or SocketException or OperationCanceledException
             or ObjectDisposedException;
 
-    // A write whose response breaks off can be recovered only if the client has none of it. The response repeats at
-    // most the request's key and value.
+    // A write whose response breaks off can be recovered only if the client has none of it. The response repeats the
+    // request's value, and is streamed if there is no room for that.
     private static async ValueTask BufferAsync(
         HttpContext context, HttpResponseMessage response, CancellationToken cancellationToken)
     {
         try
         {
-            await response.Content.LoadIntoBufferAsync(cancellationToken);
-            HttpMemory.Of(context).HoldResponse(RelayBytes + (response.Content.Headers.ContentLength ?? 0));
+            var bytes = response.Content.Headers.ContentLength ?? context.Request.ContentLength ?? 0;
+            if (HttpMemory.Of(context).TryHoldResponse(RelayBytes + bytes))
+            {
+                await response.Content.LoadIntoBufferAsync(cancellationToken);
+            }
         }
         catch
         {

@@ -24,12 +24,30 @@ internal sealed class ClientInput(PipeReader reader)
         set => _isDone = value;
     }
 
+    /// <summary>Whether bytes have been discarded, so that the rest is not made of requests.</summary>
+    public bool IsDiscarded { get; private set; }
+
     /// <summary>Returns whether an exception means that a connection, to the client or the leader, has ended.</summary>
     public static bool IsConnectionFailure(Exception e) =>
         e is IOException or SocketException or ObjectDisposedException or OperationCanceledException;
 
     /// <summary>Lets the next task read. The previous one must have returned.</summary>
     public void Resume() => _isStopped = false;
+
+    /// <summary>
+    /// Discards the input until it ends or <see cref="Stop"/> is called. A client may not read its replies until it
+    /// has sent its whole pipeline.
+    /// </summary>
+    public async Task DiscardAsync()
+    {
+        for (var hasEnded = false; !hasEnded && !IsStopped;)
+        {
+            var received = await reader.ReadAsync();
+            IsDiscarded |= !received.Buffer.IsEmpty;
+            reader.AdvanceTo(received.Buffer.End);
+            hasEnded = received.IsCompleted;
+        }
+    }
 
     public void Stop()
     {

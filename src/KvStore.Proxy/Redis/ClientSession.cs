@@ -234,6 +234,8 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 {
                     // The node answers what it has received, cancels a blocked command, and closes the session.
                     await connection.Stream.ShutdownSendAsync();
+                    isReadingClient = true;
+                    await (_input.IsDone ? Task.CompletedTask : _input.DiscardAsync());
                     return;
                 }
 

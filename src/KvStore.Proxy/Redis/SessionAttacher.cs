@@ -276,7 +276,10 @@ internal sealed class SessionAttacher(
     private async Task StartTimeoutAtFirstRequestAsync(CancellationTokenSource deadline, CancellationTokenSource urgent)
     {
         // A client with a cache sends nothing while it reads from that, and only a close tells it to stop.
-        var hasRequest = !state.Requests.Unanswered.IsEmpty || state.IsCaching;
+        var isCaching = state.IsCaching;
+        deadline.CancelAfter(isCaching ? endpoint.Options.LeaderTimeout : Timeout.InfiniteTimeSpan);
+        var hasRequest = !state.Requests.Unanswered.IsEmpty;
+        var timesFirstRequest = hasRequest || !isCaching;
         try
         {
             while (!hasRequest && !input.IsStopped)
@@ -290,13 +293,14 @@ internal sealed class SessionAttacher(
             if (hasRequest)
             {
                 // A leader that takes the session, but cannot confirm its request, must not restart the timeout.
-                if (endpoint.Options.LeaderTimeout - state.Attempts.RefusedFor is { Ticks: > 0 } remaining)
-                {
-                    deadline.CancelAfter(remaining);
-                }
-                else
+                var remaining = endpoint.Options.LeaderTimeout - state.Attempts.RefusedFor;
+                if (remaining <= TimeSpan.Zero)
                 {
                     await deadline.CancelAsync();
+                }
+                else if (timesFirstRequest)
+                {
+                    deadline.CancelAfter(remaining);
                 }
 
                 await urgent.CancelAsync();
@@ -353,7 +357,7 @@ internal sealed class SessionAttacher(
     private void RejectWaitingRequests(bool hasTimedOut)
     {
         var waiting = state.Requests.Unanswered;
-        if (input.Reader.TryRead(out var received))
+        if (!input.IsDiscarded && input.Reader.TryRead(out var received))
         {
             waiting = (byte[])[.. waiting.Span, .. received.Buffer.ToArray()];
             input.Reader.AdvanceTo(received.Buffer.End);

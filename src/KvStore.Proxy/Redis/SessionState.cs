@@ -9,7 +9,7 @@ namespace KvStore.Proxy;
 /// <param name="account">Is charged for the state.</param>
 internal sealed class SessionState(MemoryAccount account) : IDisposable
 {
-    // A reply waits for its checkpoint up to this size, or up to the lower one while memory is scarce.
+    // A reply waits for its checkpoint up to this size, or up to the lower one if that could make memory scarce.
     private const int MaxHeldBytes = 4 << 20;
     private const int MinHeldBytes = 256 << 10;
 
@@ -41,6 +41,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
     private bool _hasUncommittedState; // Whether one of those frames has changed the session.
     private long _inDoubtPosition; // The requests up to here were unanswered when a leader left them in doubt.
     private long _publishedPosition;
+    private long _movedPosition; // A partial reply belongs to the requests up to here.
 
     public RequestLog Requests { get; } = new(account);
 
@@ -78,6 +79,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
         _remainingDataBytes = 0;
         _isAtCheckpoint = true;
         _partialReply?.Restart();
+        _movedPosition = Requests.EndPosition;
     }
 
     /// <summary>Notes that a leader may have executed the unanswered requests.</summary>
@@ -189,7 +191,8 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
             return false;
         }
 
-        if (reader.Remaining <= (account.Budget.IsScarce ? MinHeldBytes : MaxHeldBytes))
+        var hasRoom = !account.Budget.WouldBeScarce(account.Budget.LimitBytes / 4);
+        if (reader.Remaining < (hasRoom ? MaxHeldBytes : MinHeldBytes))
         {
             return true;
         }
@@ -216,7 +219,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
 
         // The part can span several replies, which this leader may send one by one.
         _partialReply.CanRestart &= Requests.AnsweredPosition == previousPosition;
-        return Requests.AnsweredPosition + "\r\n".Length < Requests.EndPosition;
+        return Requests.AnsweredPosition + "\r\n".Length < _movedPosition;
     }
 
     private void OnCheckpoint(long answeredPosition, long replayPosition)

@@ -177,7 +177,12 @@ public sealed class StateMachine
     public void Add(Entry entry, Memory<byte> fragmentedRows = default)
     {
         _log.Fragments.Add(entry, fragmentedRows);
-        entry.Fragment?.Data = ByteString.Empty; // The assembler has a copy.
+        if (entry.Fragment is { Type: Fragment.Types.Kind.Data } fragment)
+        {
+            fragment.Data = ByteString.Empty; // The assembler has a copy.
+            entry.Receipt = ByteString.Empty; // A recovery reads it from the log.
+        }
+
         Writer.Add(entry);
         Idempotency.Add(entry);
         _lastBulkIndex = IsBulkWrite(entry) ? entry.Index : _lastBulkIndex;

@@ -7,6 +7,7 @@ namespace KvStore.Transport;
 /// <summary>
 /// Delays the close of a connection until its client has received everything. A closed socket answers further input
 /// with a reset, which discards the output that the kernel still holds (RFC 9112, section 9.6).
+/// Only Linux reports what that is.
 /// </summary>
 public static class LingeringClose
 {
@@ -15,7 +16,9 @@ public static class LingeringClose
     private const int UnacknowledgedOffset = 24;
     private const int UnsentOffset = 144;
 
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
+    // The checks get rarer, so that many clients which do not read cost little.
+    private const int FirstCheckMs = 5;
+    private const int MaxCheckMs = 500;
 
     /// <summary>
     /// Disposes a client's connection once the client's machine has acknowledged all output, or the connection has
@@ -25,7 +28,7 @@ public static class LingeringClose
     {
         try
         {
-            await connection.Transport.Output.FlushAsync();
+            await connection.Transport.Output.CompleteAsync();
             if (HasUndeliveredOutput(connection))
             {
                 await LingerAsync(connection);
@@ -47,9 +50,12 @@ public static class LingeringClose
     private static async Task LingerAsync(ConnectionContext connection)
     {
         var input = connection.Transport.Input;
-        await using var polling = new Timer(_ => input.CancelPendingRead(), state: null, PollInterval, PollInterval);
+        await using var check = new Timer(_ => input.CancelPendingRead());
+        var startedAt = Stopwatch.GetTimestamp();
         for (var hasEnded = false; !hasEnded && HasUndeliveredOutput(connection);)
         {
+            var elapsedMs = (int)Stopwatch.GetElapsedTime(startedAt).TotalMilliseconds;
+            check.Change(Math.Clamp(elapsedMs / 2, FirstCheckMs, MaxCheckMs), Timeout.Infinite);
             var received = await input.ReadAsync();
             input.AdvanceTo(received.Buffer.End);
             hasEnded = received.IsCompleted;

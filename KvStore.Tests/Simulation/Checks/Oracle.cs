@@ -218,7 +218,7 @@ internal sealed partial class Oracle(World world)
             rows.AddRange(data.Span);
         }
 
-        return UnsafeByteOperations.UnsafeWrap(rows.ToArray());
+        return UnsafeByteOperations.UnsafeWrap(rows.ToArray().AsMemory(..^last.Fragment.EventsBytes));
     }
 
     // An installed snapshot covers entries that were never in this machine's log.

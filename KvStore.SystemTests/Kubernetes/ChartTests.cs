@@ -124,9 +124,6 @@ public sealed class ChartTests
 
         Assert.Equal(replicas, options.Nodes.Count);
         Assert.Equal(writeQuorum, options.WriteQuorum);
-        Assert.Equal(
-            writeQuorum is null ? "default" : $"{writeQuorum}",
-            chart.Get<V1Job>("shop-kvstore-members-after").Spec.Template.Spec.Containers.Single().Args[^1]);
         Assert.Equal(0, options.MaxDelayMs);
         Assert.False(options.AllowFlush);
         Assert.Equal(TimeSpan.FromSeconds(2), options.Timeouts.Election);
@@ -139,6 +136,24 @@ public sealed class ChartTests
         IConfiguration Configure(V1PodTemplateSpec pod) => new ConfigurationBuilder()
             .AddInMemoryCollection(chart.GetEnvironment(pod.Spec.Containers.Single(), "shop-kvstore-0"))
             .Build();
+    }
+
+    [Theory]
+    [InlineData("{replicas: 1}", "0", "true")]
+    [InlineData("{replicas: 1, writeQuorum: 0}", "0", "false")]
+    [InlineData("{replicas: 6}", "3", "true")]
+    [InlineData("{replicas: 9, writeQuorum: 2}", "2", "false")]
+    public async Task The_hooks_pass_the_write_quorum_as_a_number_which_earlier_images_accept(
+        string values, string number, string isDefault)
+    {
+        var chart = await RenderedChart.CreateAsync(values);
+
+        foreach (var phase in new[] { "before", "after" })
+        {
+            var hook = chart.Get<V1Job>($"shop-kvstore-members-{phase}").Spec.Template.Spec.Containers.Single();
+            Assert.Equal(["$(NODES)", "--write-quorum", number], hook.Args);
+            Assert.Equal(isDefault, chart.GetEnvironment(hook, "pod")["WRITE_QUORUM_IS_DEFAULT"]);
+        }
     }
 
     [Fact]

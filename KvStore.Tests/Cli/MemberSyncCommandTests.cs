@@ -37,9 +37,32 @@ public sealed class MemberSyncCommandTests : IAsyncLifetime
 
         (await SyncAsync("leader,follower1", "--write-quorum 1")).AssertSuccess();
         Assert.False(await IsDefaultAsync());
+    }
 
-        async Task<bool> IsDefaultAsync() =>
-            (await _cluster.Client.GetJsonAsync("/replication")).GetProperty("write_quorum_is_default").GetBoolean();
+    [Fact]
+    public async Task A_variable_makes_a_number_stand_for_the_default()
+    {
+        (await SyncAsync("leader,follower1,follower2", "--write-quorum 1", isDefault: "false")).AssertSuccess();
+        Assert.False(await IsDefaultAsync());
+
+        (await SyncAsync("leader,follower1,follower2", "--write-quorum 1", isDefault: "true")).AssertSuccess();
+        Assert.True(await IsDefaultAsync());
+    }
+
+    [Fact]
+    public async Task Without_catching_up_the_default_is_restored_only_if_it_is_no_raise()
+    {
+        const string Ids = "leader,follower1,follower2,fourth";
+        await _cluster.AddNodeAsync("fourth");
+        await _cluster.SetQuorumAsync(1);
+
+        var kept = (await SyncAsync(Ids, "--write-quorum default --skip-catch-up")).AssertSuccess();
+        Assert.Contains("4 voters. Write quorum: 1.", kept.Output, StringComparison.Ordinal);
+        Assert.False(await IsDefaultAsync());
+
+        await _cluster.SetQuorumAsync(2);
+        (await SyncAsync(Ids, "--write-quorum default --skip-catch-up")).AssertSuccess();
+        Assert.True(await IsDefaultAsync());
     }
 
     [Fact]
@@ -101,11 +124,14 @@ public sealed class MemberSyncCommandTests : IAsyncLifetime
     private async Task WaitUntilUnreachableAsync(string id) => await _cluster.WaitForFollowerAsync(
         id, follower => follower.GetString("state") == "unreachable", $"{id} to be unreachable");
 
-    private Task<CliResult> SyncAsync(string ids, string options)
+    private async Task<bool> IsDefaultAsync() =>
+        (await _cluster.Client.GetJsonAsync("/replication")).GetProperty("write_quorum_is_default").GetBoolean();
+
+    private Task<CliResult> SyncAsync(string ids, string options, string? isDefault = null)
     {
         var members = string.Join(',', ids.Split(',').Select(id => $"{id}={_cluster.GetUrl(id)}"));
         return KvStoreCli.RunAsync(
             ["member", "sync", members, .. options.Split(' ')],
-            new() { ["CLUSTER_SECRET"] = Secret, ["NODES"] = members });
+            new() { ["CLUSTER_SECRET"] = Secret, ["NODES"] = members, ["WRITE_QUORUM_IS_DEFAULT"] = isDefault });
     }
 }

@@ -17,7 +17,7 @@ public sealed class MembershipReconciler(ClusterClient cluster, Action<string> r
     public async Task<MembersInfo> ReconcileAsync(MembershipGoal goal, CancellationToken cancellationToken)
     {
         // The default suits every size, so it comes first and needs no further steps.
-        var isDefault = goal.UsesDefaultWriteQuorum && await TryResetWriteQuorumAsync(cancellationToken);
+        var isDefault = goal.UsesDefaultWriteQuorum && await TryResetWriteQuorumAsync(goal, cancellationToken);
         var writeQuorum = isDefault ? null : goal.WriteQuorum;
 
         // The changes are planned once, so that a run which is still waiting never undoes those of a later one.
@@ -88,20 +88,29 @@ public sealed class MembershipReconciler(ClusterClient cluster, Action<string> r
         }
     }
 
-    // Returns false if the leader runs an earlier release, as it can during a rolling upgrade.
-    private Task<bool> TryResetWriteQuorumAsync(CancellationToken cancellationToken) => cluster.SendToLeaderAsync(
-        async leader =>
-        {
-            var members = await cluster.Nodes.GetMembersAsync(leader.Address, cancellationToken);
-            if (members.WriteQuorumIsDefault is false)
+    // Returns false if the leader runs an earlier release, as it can during a rolling upgrade, or if the goal forbids
+    // the raise: the operator may have lowered the write quorum to get through an outage.
+    private Task<bool> TryResetWriteQuorumAsync(MembershipGoal goal, CancellationToken cancellationToken) =>
+        cluster.SendToLeaderAsync(
+            async leader =>
             {
+                var members = await cluster.Nodes.GetMembersAsync(leader.Address, cancellationToken);
+                if (members.WriteQuorumIsDefault is not false)
+                {
+                    return members.WriteQuorumIsDefault is true;
+                }
+
+                var voters = members.Members.Count(member => member.Role != MemberInfo.Learner);
+                if (goal.SkipsCatchUp && voters / 2 > members.WriteQuorum)
+                {
+                    return false;
+                }
+
                 var change = await cluster.Nodes.ResetWriteQuorumAsync(leader.Address, cancellationToken);
                 report($"Changed the write quorum from {change.OldQuorum} to the default, now {change.NewQuorum}.");
-            }
-
-            return members.WriteQuorumIsDefault is not null;
-        },
-        cancellationToken);
+                return true;
+            },
+            cancellationToken);
 
     private async Task SetWriteQuorumAsync(MembersInfo current, int quorum, CancellationToken cancellationToken)
     {

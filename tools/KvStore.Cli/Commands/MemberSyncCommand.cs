@@ -63,7 +63,8 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
         };
         var goal = new MembershipGoal(wanted, member => wanted.All(node => node.Id != member.Id), writeQuorum)
         {
-            UsesDefaultWriteQuorum = quorumText == DefaultWriteQuorum,
+            UsesDefaultWriteQuorum = quorumText == DefaultWriteQuorum
+                || (quorumText is not null && Context.IsWriteQuorumDefault),
             SkipsCatchUp = parseResult.GetValue(_skipCatchUp),
         };
         client.WaitsForStartup = true;

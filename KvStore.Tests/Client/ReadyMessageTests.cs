@@ -36,6 +36,14 @@ public sealed class ReadyMessageTests
     }
 
     [Theory]
+    [InlineData("localhost:6390")]
+    [InlineData("10.0.0.1:6390")]
+    [InlineData("redis://host:port")]
+    [InlineData("ask the operator")]
+    public void An_address_that_is_no_Redis_URL_is_printed_as_it_is(string address) =>
+        Assert.Equal(address, GetPrintedConnectionString(address));
+
+    [Theory]
     [InlineData(1000, true)]
     [InlineData(50, false)]
     public void A_lag_that_outlasts_the_timeout_of_valkey_glide_is_pointed_out(int maxDelayMs, bool isExpected)

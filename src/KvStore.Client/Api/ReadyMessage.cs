@@ -10,12 +10,20 @@ public sealed record ReadyMessage(string RedisUrl, string HttpUrl, string PageLi
 {
     private const int GlideTimeoutMs = 250;
 
-    /// <summary><see cref="RedisUrl"/> as a connection string for StackExchange.Redis, which accepts no URL.</summary>
+    /// <summary>
+    /// <see cref="RedisUrl"/> as a connection string for StackExchange.Redis, which accepts no URL. It is unchanged if
+    /// the operator has configured something other than a Redis URL.
+    /// </summary>
     public string ConnectionString
     {
         get
         {
-            var url = new Uri(RedisUrl);
+            if (!Uri.TryCreate(RedisUrl, UriKind.Absolute, out var url)
+                || url is not { Scheme: "redis" or "rediss", Host.Length: > 0 })
+            {
+                return RedisUrl;
+            }
+
             return url.Scheme == "rediss" ? $"{url.Authority},ssl=true" : url.Authority;
         }
     }

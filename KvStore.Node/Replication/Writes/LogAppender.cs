@@ -134,6 +134,11 @@ internal sealed class LogAppender(
     private void Track(PendingCommand command, LogPosition position, int writeQuorum, bool isDuplicate = false)
     {
         command.OnLogged();
-        writes.Add(new LoggedWrite(command, position, writeQuorum, isDuplicate, clock.Elapsed + options.WriteTimeout));
+        var deadline = clock.Elapsed + options.WriteTimeout;
+        writes.Add(new LoggedWrite(command, position, writeQuorum, isDuplicate, deadline)
+        {
+            // The default W promises a commit, which its acknowledgements alone do not give in a joint configuration.
+            RequiresCommit = command.RequiresCommit || _raft.LatestSettings!.IsWriteQuorumDefault,
+        });
     }
 }

@@ -9,6 +9,9 @@ namespace KvStore.Node.Replication;
 internal sealed record LoggedWrite(
     PendingCommand Command, LogPosition Position, int WriteQuorum, bool IsDuplicate, TimeSpan Deadline)
 {
+    /// <summary>Whether the write succeeds only once it is committed, even while the leader cannot commit.</summary>
+    public required bool RequiresCommit { get; init; }
+
     /// <summary>An earlier request that is waiting for the same entry; null if there is none.</summary>
     public LoggedWrite? Previous { get; init; }
 }

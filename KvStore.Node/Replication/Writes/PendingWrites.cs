@@ -7,7 +7,7 @@ namespace KvStore.Node.Replication;
 /// </summary>
 /// <remarks>
 /// A write succeeds when it is committed and W followers have acknowledged it. While the leader cannot commit, its own
-/// fsync and W acknowledgements are enough unless the write <see cref="PendingCommand.RequiresCommit"/>, and the result
+/// fsync and W acknowledgements are enough unless the write <see cref="LoggedWrite.RequiresCommit"/>, and the result
 /// says that the write is not committed. A deposed leader keeps waiting, because the new leader's heartbeats report the
 /// progress of the followers. Used only on the replication loop.
 /// </remarks>
@@ -34,7 +34,12 @@ internal sealed class PendingWrites(RaftStatus raft, CommandQueue commands, Writ
         if (_byIndex.TryGetValue(index, out var previous))
         {
             // Requests for one entry complete together, so the largest of their quorums applies (Write Quorum).
-            write = write with { Previous = previous, WriteQuorum = Math.Max(write.WriteQuorum, previous.WriteQuorum) };
+            write = write with
+            {
+                Previous = previous,
+                WriteQuorum = Math.Max(write.WriteQuorum, previous.WriteQuorum),
+                RequiresCommit = write.RequiresCommit || previous.RequiresCommit,
+            };
         }
 
         _byIndex[index] = write;
@@ -96,7 +101,7 @@ internal sealed class PendingWrites(RaftStatus raft, CommandQueue commands, Writ
     {
         var activeFollowers = raft.Peers.Count(peer => peer.Role != MemberRole.Learner && raft.IsActive(peer));
         CompleteWhere(
-            write => write.Command.RequiresCommit || write.WriteQuorum > activeFollowers,
+            write => write.RequiresCommit || write.WriteQuorum > activeFollowers,
             ClusterDiagnosis.DescribeLostQuorum(raft));
     }
 
@@ -113,7 +118,7 @@ internal sealed class PendingWrites(RaftStatus raft, CommandQueue commands, Writ
         position.Index <= raft.CommitIndex && raft.Terms.TermAt(position.Index) == position.Term;
 
     private bool CanSucceedUncommitted(LoggedWrite write) =>
-        raft.Role == Role.Leader && !raft.CanCommit && !write.Command.RequiresCommit;
+        raft.Role == Role.Leader && !raft.CanCommit && !write.RequiresCommit;
 
     private void CompleteWhere(Func<LoggedWrite, bool> predicate, string? unknownReason)
     {
@@ -137,7 +142,7 @@ internal sealed class PendingWrites(RaftStatus raft, CommandQueue commands, Writ
             unknownReason is not null || (index <= raft.PersistedIndex && acknowledgements >= latest.WriteQuorum),
             $"Durability: the write at {index} would be acknowledged before its fsync or its write quorum.");
         Invariant.Check(
-            unknownReason is not null || isCommitted || !latest.Command.RequiresCommit,
+            unknownReason is not null || isCommitted || !latest.RequiresCommit,
             $"Accurate Outcomes: the write at {index} would be acknowledged before it is committed.");
         if (ReferenceEquals(_byIndex.GetValueOrDefault(index), latest))
         {

@@ -191,6 +191,7 @@ internal sealed partial class Oracle
                 CheckWriteQuorum(machine, success);
                 CheckEntryMatchesCommand(command, success);
                 CheckCommitStatus(command, knowledge, success);
+                CheckDefaultWriteQuorumCommits(machine, success);
                 break;
             case WriteResult.Unchanged unchanged:
                 foreach (var (key, read) in command.Reads!)
@@ -325,6 +326,18 @@ internal sealed partial class Oracle
             {
                 Fail($"Isolation: {durable.Entry} leaves the wrong keys in database {database}.");
             }
+        }
+    }
+
+    // A retry is exempt, because the operator may have chosen a write quorum since the entry was logged.
+    private void CheckDefaultWriteQuorumCommits(Machine machine, WriteResult.Success success)
+    {
+        if (success is { IsCommitted: false, IsDuplicate: false }
+            && machine.Replica?.Raft is { } raft
+            && raft.Term == success.Term
+            && raft.State.Log.ConfigAt(success.Index) is { Settings.IsWriteQuorumDefault: true })
+        {
+            Fail($"Write Quorum: {success} for a write with the default, which requires a commit.");
         }
     }
 

@@ -17,7 +17,8 @@ public readonly record struct Quorums(int Election, int Commit)
 
     /// <summary>
     /// Returns the default W: the followers that make a majority with the leader. A higher W would fail writes in a
-    /// cluster that can still elect a leader. It is never below S, so a successful write is also committed.
+    /// cluster that can still elect a leader. It is never below S, but in a joint configuration that many followers
+    /// need not commit in both halves. So a write with the default W always waits for its commit too.
     /// </summary>
     public static int GetDefaultWriteQuorum(int nodeCount) => nodeCount / 2;
 }

@@ -36,4 +36,11 @@ public sealed record HardState(
     /// <summary>A committed position at which this node is not a member; null if it knows of none (Rule 22).</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public LogPosition? RemovedAt { get; init; }
+
+    /// <summary>
+    /// Whether the operator is known to have chosen the write quorum in <see cref="StartupSettings"/>. Earlier releases
+    /// record their default like a chosen value, and drop this property.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsStartupWriteQuorumChosen { get; init; }
 }

@@ -60,6 +60,9 @@ internal sealed class RaftState(
     /// <inheritdoc cref="HardState.StartupSettings"/>
     public ClusterSettings? StartupSettings { get; set; } = hardState.StartupSettings;
 
+    /// <inheritdoc cref="HardState.IsStartupWriteQuorumChosen"/>
+    public bool IsStartupWriteQuorumChosen { get; set; } = hardState.IsStartupWriteQuorumChosen;
+
     /// <summary>Whether the next <see cref="Ready"/> must include the <see cref="HardState"/>.</summary>
     public bool IsHardStateDirty { get; set; }
 
@@ -262,6 +265,7 @@ internal sealed class RaftState(
             Terms = Terms.Starts,
             Configs = [.. Log.Configs],
             RemovedAt = Roster.RemovedAt,
+            IsStartupWriteQuorumChosen = IsStartupWriteQuorumChosen,
         };
     }
 

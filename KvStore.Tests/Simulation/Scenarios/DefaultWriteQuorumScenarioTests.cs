@@ -1,4 +1,5 @@
 using KvStore.Node.Execution;
+using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
 
@@ -56,6 +57,54 @@ public sealed class DefaultWriteQuorumScenarioTests
         Assert.Equal(1, GetSettings(cluster).WriteQuorum);
     }
 
+    [Theory]
+    [InlineData(4, "leader follower3")]
+    [InlineData(6, "leader follower3 follower4")]
+    public void A_write_that_meets_the_default_of_a_joint_configuration_still_needs_its_commit(int size, string group)
+    {
+        var cluster = new Scenario(writeQuorum: null, nodeCount: size);
+        Assert.True(cluster.RemoveMember("follower3"));
+        cluster.Partition(group);
+        cluster.WaitUntil(() => cluster.GetRaft("leader") is { CanCommit: false, Settings.WriteQuorum: var quorum }
+            && quorum < size / 2);
+        List<WriteResult> results = [];
+
+        cluster.Submit("leader", new SimulatedCommand(1, [("key", KeyOperation.Put)]), results.Add);
+
+        cluster.AssertAllWritesComplete();
+        var unknown = Assert.IsType<WriteResult.Unknown>(Assert.Single(results));
+        Assert.Equal(unknown.WriteQuorum, unknown.ReplicatedTo);
+    }
+
+    [Fact]
+    public void A_start_without_the_write_quorum_of_the_previous_start_restores_the_default()
+    {
+        var cluster = new Scenario(writeQuorum: null, nodeCount: 3);
+        var original = GetSettings(cluster);
+        RestartLeader(cluster, writeQuorum: 2);
+        Assert.Equal(2, GetSettings(cluster).WriteQuorum);
+
+        RestartLeader(cluster, writeQuorum: null);
+        Assert.Equal(original, GetSettings(cluster));
+
+        cluster.ChangeSettings(settings => settings with { WriteQuorum = 2, IsWriteQuorumDefault = false });
+        var chosen = Settle(cluster);
+        RestartLeader(cluster, writeQuorum: null);
+        Assert.Equal(chosen, GetSettings(cluster));
+    }
+
+    [Fact]
+    public void A_startup_write_quorum_that_was_kept_through_an_upgrade_can_be_removed_later()
+    {
+        var cluster = new Scenario(writeQuorum: 2, nodeCount: 3);
+        StopLeaderAsEarlierRelease(cluster);
+        RestartLeader(cluster, writeQuorum: 2);
+
+        RestartLeader(cluster, writeQuorum: null);
+
+        Assert.True(GetSettings(cluster).IsWriteQuorumDefault);
+    }
+
     [Fact]
     public void A_store_of_an_earlier_release_keeps_its_settings()
     {
@@ -63,6 +112,7 @@ public sealed class DefaultWriteQuorumScenarioTests
         var cluster = new Scenario(writeQuorum: 2, nodeCount: 3);
         cluster.ChangeSettings(settings => settings with { MaxDelayMs = 7 });
         var before = Settle(cluster);
+        StopLeaderAsEarlierRelease(cluster);
 
         RestartLeader(cluster, writeQuorum: null);
 
@@ -112,6 +162,14 @@ public sealed class DefaultWriteQuorumScenarioTests
         Simulation.AssertConvergence(cluster.World);
         cluster.AssertWritesResume();
         return GetSettings(cluster);
+    }
+
+    private static void StopLeaderAsEarlierRelease(Scenario cluster)
+    {
+        cluster.Crash("leader");
+        var engine = new MemoryEngine(cluster.World.GetMachine("leader").Disk);
+        using var store = NodeStore.Open(engine, "leader", new Random(1));
+        store.Commit(store.Log.HardState with { IsStartupWriteQuorumChosen = false });
     }
 
     private static void RestartLeader(Scenario cluster, int? writeQuorum)

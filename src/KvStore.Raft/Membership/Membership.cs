@@ -145,8 +145,9 @@ internal sealed class Membership(RaftState state)
         var previous = state.StartupSettings;
         var current = state.Options.Settings;
         var isPreferredLeader = config.Settings.PreferredLeader == state.Options.NodeId;
-        _uncommittedStartupSettings = isPreferredLeader && previous != current ? current : null;
-        if (_uncommittedStartupSettings is not null)
+        var isRecorded = previous == current && (current.IsWriteQuorumDefault || state.IsStartupWriteQuorumChosen);
+        _uncommittedStartupSettings = isPreferredLeader && !isRecorded ? current : null;
+        if (isPreferredLeader && previous != current)
         {
             // The first time that a node leads, its startup settings are only recorded for later comparison.
             if (previous is not null)
@@ -167,6 +168,7 @@ internal sealed class Membership(RaftState state)
         if (_uncommittedStartupSettings is not null)
         {
             state.StartupSettings = _uncommittedStartupSettings;
+            state.IsStartupWriteQuorumChosen = !_uncommittedStartupSettings.IsWriteQuorumDefault;
             state.IsHardStateDirty = true;
             _uncommittedStartupSettings = null;
         }
@@ -193,12 +195,12 @@ internal sealed class Membership(RaftState state)
         }
     }
 
-    // Starting without a write quorum is no request to change it. Earlier releases have recorded their default like a
-    // chosen value, so such a request could not be told from an upgrade.
-    private static ClusterSettings ApplyStartupSettings(
+    // Starting without a write quorum restores the default only if the previous start chose one. Otherwise W has been
+    // set at run time, or the store is from an earlier release, and an upgrade must not change it.
+    private ClusterSettings ApplyStartupSettings(
         ClusterSettings settings, ClusterSettings previous, ClusterSettings current)
     {
-        if (!current.IsWriteQuorumDefault)
+        if (!current.IsWriteQuorumDefault || state.IsStartupWriteQuorumChosen)
         {
             return current;
         }

@@ -14,6 +14,8 @@ public sealed class QuorumCommandTests(TestCluster cluster) : IClassFixture<Test
         await RunAndVerifyAsync(cluster.Leader.Url);
 
         Assert.Equal(3, (await cluster.Client.GetJsonAsync("/config/quorum")).GetInt64("quorum"));
+        var status = await cluster.Client.GetJsonAsync("/replication");
+        Assert.True(status.GetProperty("write_quorum_is_default").GetBoolean());
     }
 
     /// <summary>Runs the command and verifies its output and its files.</summary>

@@ -32,6 +32,7 @@ internal sealed class QuorumExperiment(IReadOnlyList<Uri> nodeUrls, int writesPe
         Action<QuorumResult> onResult, CancellationToken cancellationToken)
     {
         var originalQuorum = (await Client.GetWriteQuorumAsync(LeaderUrl, cancellationToken)).Quorum;
+        var status = await Client.GetReplicationAsync(LeaderUrl, isLoadBalancer: false, cancellationToken);
         try
         {
             await WarmUpAsync(cancellationToken);
@@ -50,7 +51,14 @@ internal sealed class QuorumExperiment(IReadOnlyList<Uri> nodeUrls, int writesPe
         }
         finally
         {
-            await Client.SetWriteQuorumAsync(LeaderUrl, originalQuorum, CancellationToken.None);
+            if (status.WriteQuorumIsDefault is true)
+            {
+                await Client.ResetWriteQuorumAsync(LeaderUrl, CancellationToken.None);
+            }
+            else
+            {
+                await Client.SetWriteQuorumAsync(LeaderUrl, originalQuorum, CancellationToken.None);
+            }
         }
     }
 

@@ -87,7 +87,7 @@ public sealed class ClusterPageTests : BrowserTest
 
         await Expect(GetNodeCard(page, "kvstore-8")).ToHaveAttributeAsync("data-state", "learner");
         await Expect(GetSlider(page, "Write quorum")).ToHaveAttributeAsync("max", "7");
-        await WriteAndCheckLayoutAsync("3 of 7 followers acknowledged the write");
+        await WriteAndCheckLayoutAsync("4 of 7 followers acknowledged the write");
 
         (await Cluster.PostAdminAsync("/config/quorum", new { quorum = 1 })).AssertOk();
         foreach (var follower in Cluster.Followers)

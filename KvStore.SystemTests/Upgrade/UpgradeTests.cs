@@ -90,12 +90,14 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
         """;
 
     private readonly TemporaryFolder _folder = new();
+    private int? _writeQuorum = 1; // Takes effect at the first use of the cluster.
 
     private static string LastRelease => Prerequisites.LastRelease;
 
     private static string ThisBuild => ProcessCluster.ThisBuild;
 
-    private ProcessCluster Cluster => field ??= new(output) { Size = 3, Build = LastRelease, WriteTimeoutMs = 2_500 };
+    private ProcessCluster Cluster =>
+        field ??= new(output) { Size = 3, Build = LastRelease, WriteQuorum = _writeQuorum, WriteTimeoutMs = 2_500 };
 
     public Task InitializeAsync() => Task.CompletedTask;
 
@@ -153,6 +155,8 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
     [InlineData(false)]
     public async Task Keys_that_got_a_TTL_from_one_release_are_deleted_by_the_other(bool isUpgrade)
     {
+        // The releases can differ in their default for three nodes, and neither may change that of the other.
+        _writeQuorum = null;
         var (before, after) = isUpgrade ? (LastRelease, ThisBuild) : (ThisBuild, LastRelease);
         Cluster.Nodes.ToList().ForEach(node => node.Build = before);
         await Cluster.StartAsync();
@@ -162,12 +166,17 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
             HSET @hash a 1 → :1
             HEXPIRE @hash 30 FIELDS 1 a → *1 :1
             """, "brief-");
+        var writeQuorum = await GetWriteQuorumAsync();
 
         await ReplaceAsync(after, Cluster.Nodes);
 
         await WaitForKeyCountAsync(1);
         Assert.Equal("*1 $13 brief-lasting", await SendToLeaderAsync("KEYS *"));
         await Cluster.WaitForConvergenceAsync();
+        Assert.Equal(writeQuorum, await GetWriteQuorumAsync());
+
+        async Task<long> GetWriteQuorumAsync() =>
+            (await Cluster.Leader.GetJsonAsync("/replication")).GetInt64("write_quorum");
     }
 
     [Theory]

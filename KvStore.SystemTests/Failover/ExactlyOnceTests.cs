@@ -123,6 +123,7 @@ public sealed class ExactlyOnceTests(ITestOutputHelper output)
     [Theory]
     [InlineData("GET missing")]
     [InlineData("DEL missing")]
+    [InlineData("PUBLISH news hello")]
     public async Task A_request_that_the_leader_cannot_confirm_waits_until_the_proxys_timeout(string request)
     {
         await using var cluster = new ProcessCluster(output)
@@ -135,7 +136,7 @@ public sealed class ExactlyOnceTests(ITestOutputHelper output)
         await using var proxy = await cluster.StartProxyAsync();
         await Task.WhenAll(cluster.Followers.Select(follower => follower.PauseAsync()));
         await Eventually.IsTrueAsync(
-            "the lease to lapse", async () => (await cluster.Leader.ExecuteAsync(request)).StartsWith('-'));
+            "the lease to lapse", async () => (await cluster.Leader.ExecuteAsync("GET missing")).StartsWith('-'));
 
         Assert.StartsWith("-TRYAGAIN No leader", await proxy.ExecuteAsync(request), StringComparison.Ordinal);
     }

@@ -394,13 +394,19 @@ public sealed class RecoveryTests
         await client.GetStream().WriteAsync(
             "CLIENT REPLY OFF\r\nHELLO 3\r\nCLIENT TRACKING ON\r\nCLIENT REPLY ON\r\n"u8.ToArray());
         await client.GetStream().ReadExactlyAsync(new byte["+OK\r\n".Length]);
-        await client.GetStream().WriteAsync("GETDEL k\r\n"u8.ToArray());
+        await client.GetStream().WriteAsync("GETDEL k\r\nEXISTS k\r\n"u8.ToArray());
         await client.GetStream().ReadExactlyAsync(received.AsMemory(0, 1));
 
         await test.CrashLeaderAsync();
 
         await client.GetStream().ReadExactlyAsync(received.AsMemory(1));
         Assert.True(received.AsSpan().SequenceEqual(expected));
+        using var rest = new StreamReader(client.GetStream());
+        while (await rest.ReadLineAsync() is var line && line != ":0")
+        {
+            Assert.NotNull(line); // A part of an invalidation.
+        }
+
         await test.Proxy.WaitForMetricAsync("recoveries.*redis", 1);
     }
 
@@ -441,21 +447,6 @@ public sealed class RecoveryTests
 
         await (await test.ConnectAsync()).ExecuteAsync("PUBLISH news next");
         Assert.EndsWith(" next", await subscriber.ReadReplyAsync(), StringComparison.Ordinal);
-    }
-
-    [Fact]
-    public async Task A_leader_without_a_lease_publishes_nothing_for_a_proxy()
-    {
-        await using var test = await RelayScenario.StartAsync(proxySettings: new() { ["LEADER_TIMEOUT_MS"] = "60000" });
-        var publisher = await test.ConnectAsync("PING");
-        var local = await test.ConnectToNodeAsync("leader");
-        await local.ExecuteAsync("PSUBSCRIBE *");
-        (await test.Cluster.PostAdminAsync("/admin/cut/600")).AssertOk();
-        var reads = test.Cluster.Leader.Services.GetRequiredService<ReadExecutor>();
-        await Eventually.IsTrueAsync("the lease to lapse", () => Task.FromResult(!reads.HasLease));
-
-        // The isolated leader would count its own subscriber.
-        Assert.Equal(":0", await publisher.ExecuteAsync("PUBLISH other hello"));
     }
 
     [Fact]

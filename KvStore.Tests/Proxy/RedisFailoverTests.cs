@@ -300,6 +300,23 @@ public sealed class RedisFailoverTests
     }
 
     [Fact]
+    public async Task A_client_can_finish_a_huge_pipeline_during_a_failover_before_it_reads()
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var client = await test.ConnectAsync();
+        string[] half = [.. Enumerable.Repeat($"ECHO {new string('x', 100_000)}", 200), "INCR n"];
+        await client.SendPipelineAsync(half);
+        await test.WaitForReplyAsync("GET n", "$1 1");
+
+        await test.TransferLeadershipAsync("follower1");
+        await Eventually.IsTrueAsync(
+            "the proxy to follow", () => Task.FromResult(test.Proxy.Tracker.Current?.NodeId == "follower1"));
+        await client.SendPipelineAsync(half);
+
+        Assert.Equal(":2", (await client.ReadRepliesAsync(2 * half.Length))[^1]);
+    }
+
+    [Fact]
     public async Task The_bytes_before_a_login_are_counted_anew_for_each_leader()
     {
         await using var test = await RelayScenario.StartAsync(AdmissionScenario.Secret);

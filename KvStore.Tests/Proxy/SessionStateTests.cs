@@ -81,6 +81,7 @@ public sealed class SessionStateTests
         Assert.Null(state.MoveObstacle);
 
         state.OnMoved();
+        state.Requests.Append("PING\r\n"u8); // Its reply must not be taken for the rest.
         byte[] repeated = repetition switch { "another" => [1, .. reply], "a shorter" => reply[..10], _ => reply };
         var finalFrame =
             Receive([.. CreateCheckpoint(0), .. CreateFrame(RelayFrame.Data, repeated), .. CreateCheckpoint(7)]);

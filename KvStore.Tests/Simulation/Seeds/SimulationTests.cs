@@ -49,6 +49,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
         $"pipelined {KeyOperation.Put} {nameof(WriteResult.Rejected)}",
         "write recovered",
         "unlogged reply recovered",
+        "large reply recovered",
         $"recovery {nameof(RecoveryResult.Unavailable)}",
         "lock renewed",
         "lock found expired",

@@ -219,6 +219,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             connection.Stream.Abort();
             await finished.CancelAsync();
             await Task.WhenAll(sending, watching);
+            client.ReadAhead(isEnabled: false);
         }
     }
 
@@ -281,6 +282,11 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 _input.IsDone = true;
                 connection.Stream.Abort();
             }
+        }
+        finally
+        {
+            // The session cannot move until the client has read its replies, and it may first finish its pipeline.
+            client.ReadAhead(isEnabled: !_input.IsStopped);
         }
     }
 

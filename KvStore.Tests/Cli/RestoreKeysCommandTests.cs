@@ -144,6 +144,46 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task A_large_stream_whose_consumer_has_read_counts_as_restored_after_it_is_sent_again()
+    {
+        await ExecuteAsync(
+            "XADD large 1 a b", "XGROUP CREATE large g 0", "XREADGROUP GROUP g c STREAMS large >", "XACK large g 1");
+        var stream = await Task.Run(() => KeyReader.ReadAll(GetLeaderEndpoint(), [0]).Single());
+        await ExecuteAsync("DEL large");
+        var restorer = new KeyRestorer(replaces: false, isDryRun: false);
+        var execCount = 0;
+
+        await RestoreAsync(
+            restorer,
+            [stream with { Payload = null }],
+            beforeCommand: (_, _) => { },
+            losesReply: (command, _) => command[0] == "EXEC" && ++execCount == 1);
+
+        Assert.Equal(2, execCount);
+        Assert.Equal((0, 1), (restorer.KeptCount, restorer.RestoredCount));
+    }
+
+    [Fact]
+    public async Task A_key_that_has_expired_is_not_mistaken_for_that_of_another_client()
+    {
+        var value = new RdbValue(DataType.List, [new RdbElement("old"u8.ToArray())]);
+        var restorer = new KeyRestorer(replaces: false, isDryRun: false);
+
+        await RestoreAsync(
+            restorer,
+            [new RdbKey("large"u8.ToArray(), Payload: null, value, ExpiresAtMs: 1)],
+            (command, server) =>
+            {
+                if (command[0] == "MULTI")
+                {
+                    server.ExecuteOrThrow("SET", "large", "new");
+                }
+            });
+
+        Assert.Equal((1, 0), (restorer.KeptCount, restorer.RestoredCount));
+    }
+
+    [Fact]
     public async Task A_large_value_replaces_a_key_only_once_it_is_whole_and_is_staged_with_a_TTL()
     {
         await ExecuteAsync("SET large newer EX 9999");
@@ -375,9 +415,24 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
         var large = new RdbValue(DataType.List, [.. elements]);
         var small = new RdbValue(DataType.List, [new RdbElement("old"u8.ToArray())]);
         List<RdbKey> keys = [RdbKey.FromValue("small"u8.ToArray(), small, 0), new("large"u8.ToArray(), null, large, 0)];
+        await RestoreAsync(restorer, keys, beforeCommand, losesReply, interrupt);
+    }
+
+    private RedisEndpoint GetLeaderEndpoint()
+    {
         var password = Uri.EscapeDataString(_cluster.Secret!);
         var leader = new Uri($"redis://default:{password}@127.0.0.1:{_cluster.GetRedisPort("leader")}");
-        await using var target = new InterceptingTarget(new RedisEndpoint(leader, null), beforeCommand)
+        return new RedisEndpoint(leader, null);
+    }
+
+    private async Task RestoreAsync(
+        KeyRestorer restorer,
+        List<RdbKey> keys,
+        Action<string[], RespClient> beforeCommand,
+        Func<string[], Reply, bool>? losesReply = null,
+        CancellationToken interrupt = default)
+    {
+        await using var target = new InterceptingTarget(GetLeaderEndpoint(), beforeCommand)
         {
             LosesReply = losesReply,
         };

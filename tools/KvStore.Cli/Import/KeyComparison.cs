@@ -22,6 +22,9 @@ internal static class KeyComparison
     public static bool IsUnchanged(RdbKey before, RdbKey after) => HasExpiry(before, after.ExpiresAtMs)
         && before.Payload.GetValueOrDefault().Span.SequenceEqual(after.Payload.GetValueOrDefault().Span);
 
+    /// <summary>Whether an expiry time, which is 0 for none, has been reached.</summary>
+    public static bool IsExpired(long expiresAtMs, long nowMs) => expiresAtMs > 0 && expiresAtMs <= nowMs;
+
     /// <param name="replies">The target's replies to <see cref="KeyReader.CreateReads"/> for this key.</param>
     private static bool MatchesTarget(TargetConnection target, RdbKey key, ReadOnlySpan<Reply> replies)
     {
@@ -64,8 +67,6 @@ internal static class KeyComparison
             && SerializeCanonically(copy.Value).AsSpan().SequenceEqual(SerializeCanonically(value));
     }
 
-    private static bool IsExpired(long expiresAtMs, long nowMs) => expiresAtMs > 0 && expiresAtMs <= nowMs;
-
     private static bool HasExpiry(RdbKey key, long expiresAtMs) =>
         Math.Abs(key.ExpiresAtMs - expiresAtMs) < ExpiryToleranceMs;
 
@@ -89,8 +90,14 @@ internal static class KeyComparison
 
         foreach (var group in value.Stream?.Groups ?? [])
         {
-            // Redis does not replicate the time at which a consumer was last seen.
-            group.Consumers.ForEach(consumer => consumer.State.SeenTimeMs = 0);
+            // Redis does not replicate the time at which a consumer was last seen, and a stream that is rebuilt with
+            // commands also loses the time at which it was last active.
+            foreach (var (_, consumer) in group.Consumers)
+            {
+                consumer.SeenTimeMs = 0;
+                consumer.ActiveTimeMs = 0;
+            }
+
             group.Consumers.Sort(static (a, b) => a.Name.Span.SequenceCompareTo(b.Name.Span));
         }
 

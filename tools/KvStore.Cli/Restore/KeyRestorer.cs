@@ -85,6 +85,11 @@ internal sealed class KeyRestorer(bool replaces, bool isDryRun)
             var parsed = keys.ConvertAll(
                 key => key.Payload is { } payload ? RdbKey.FromPayload(key.Name, payload, key.ExpiresAtMs) : key);
             names.ExceptWith(KeyComparison.FindDifferent(connection, parsed).Select(key => key.Name));
+
+            // The comparison accepts anything for a key that has expired, but what exists then is another client's.
+            var nowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+            var expired = keys.Where(key => KeyComparison.IsExpired(key.ExpiresAtMs, nowMs));
+            names.ExceptWith(expired.Select(key => key.Name));
         }
 
         return names;

@@ -30,10 +30,11 @@ internal sealed class SnapshotScheduler(
     /// The age of the last snapshot or, if the target has none, the time since this term began. It is null while
     /// neither the target nor another node has said which applies.
     /// </summary>
-    public TimeSpan? Age => (_latest?.TimeMs ?? context.KnownTimes.SnapshotTimeMs) switch
+    public TimeSpan? Age => context.KnownTimes.SnapshotTimeMs switch
     {
-        0 => _hasListed ? GetAge(_startedAtMs) : null,
-        var timeMs => GetAge(timeMs),
+        _ when _hasListed => GetAge(_latest?.TimeMs ?? _startedAtMs),
+        0 => null,
+        var inheritedMs => GetAge(inheritedMs),
     };
 
     /// <summary>What an operator should know; null if all is well.</summary>

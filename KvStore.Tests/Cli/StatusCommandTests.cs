@@ -92,6 +92,27 @@ public sealed class StatusCommandTests
     }
 
     [Fact]
+    public async Task Backups_whose_target_has_never_responded_show_an_unknown_snapshot_age()
+    {
+        using var folder = new TemporaryFolder();
+        Directory.CreateDirectory(folder.Path);
+        var link = Path.Combine(folder.Path, "link");
+        File.CreateSymbolicLink(link, link); // Even a listing fails.
+        await using var cluster = await TestCluster.StartAsync(
+            new TestCluster { Size = 2, Settings = { ["BACKUP_URL"] = Path.Combine(link, "backups") } });
+
+        await WaitForAsync(
+            ["status", "--node", cluster.Followers[0].Url],
+            environment: [],
+            result => result.Output.Contains("the age of the latest snapshot is unknown", StringComparison.Ordinal));
+
+        // Earlier releases of the tool cannot parse a null.
+        var replication = (await cluster.Client.FetchAsync("/replication")).Text;
+        Assert.Contains("archive_age_seconds", replication);
+        Assert.DoesNotContain("snapshot_age_seconds", replication);
+    }
+
+    [Fact]
     public async Task Stopped_nodes_degrade_the_cluster_until_it_has_no_leader()
     {
         await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 3 });

@@ -149,7 +149,7 @@ public sealed record AppendEntries(
     [JsonIgnore]
     public NodeHealth Health { get; init; }
 
-    /// <summary>The part of <see cref="Health"/> that the wire format has.</summary>
+    /// <summary>The part of <see cref="Health"/> that JSON has. The rest travels only in protobuf.</summary>
     public long ArchivedIndex
     {
         get => Health.ArchivedIndex;

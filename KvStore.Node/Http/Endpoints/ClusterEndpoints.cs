@@ -163,10 +163,11 @@ internal static class ClusterEndpoints
         });
     }
 
-    private static BackupAgeInfo? DescribeBackups(BackupAgent? agent) =>
-        agent is { SnapshotAge: { } snapshotAge, ArchiveLag: { } archiveAge }
-            ? new BackupAgeInfo(Math.Round(snapshotAge.TotalSeconds, 3), Math.Round(archiveAge.TotalSeconds, 3))
-            : null;
+    private static BackupAgeInfo? DescribeBackups(BackupAgent? agent) => agent?.ArchiveLag is { } archiveAge
+        ? new BackupAgeInfo(
+            agent.SnapshotAge is { } snapshotAge ? Math.Round(snapshotAge.TotalSeconds, 3) : null,
+            Math.Round(archiveAge.TotalSeconds, 3))
+        : null;
 
     private static FollowerInfo DescribeFollower(PeerStatus follower, TimeSpan lag, long term, PeerDirectory peers) =>
         new(

@@ -58,9 +58,10 @@ internal sealed class StatusCommand : LeafCommand
 
         if (status.Backup is { } backup)
         {
-            output.WriteLine(
-                $"Backups: the archive is {FormatAge(backup.ArchiveAgeSeconds)} behind, "
-                + $"and the latest snapshot is {FormatAge(backup.SnapshotAgeSeconds)} old.");
+            var snapshot = backup.SnapshotAgeSeconds is { } seconds
+                ? $"the latest snapshot is {FormatAge(seconds)} old"
+                : "the age of the latest snapshot is unknown";
+            output.WriteLine($"Backups: the archive is {FormatAge(backup.ArchiveAgeSeconds)} behind, and {snapshot}.");
         }
 
         var reportedByPeers = status.Nodes.Where(node => !node.Responded && node.Role is not null).ToList();

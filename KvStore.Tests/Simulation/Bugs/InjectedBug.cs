@@ -351,8 +351,8 @@ public enum InjectedBug
     [Mutation("[[if (!BUG) ]]Append(position, reply, isResp3); if (_replies.WrittenCount")]
     ReceiptOmitsReads,
 
-    /// <summary>A follower whose leader has disconnected waits for a minute before it campaigns.</summary>
-    [Mutation("state.LastLeaderContactAt = null; Reset([[BUG ? TimeSpan.FromMinutes(1) : ]]NoLeaderTimeout);")]
+    /// <summary>A follower whose leader has disconnected waits just longer than Availability allows.</summary>
+    [Mutation("state.LastLeaderContactAt = null; Reset([[BUG ? TimeSpan.FromSeconds(10.5) : ]]NoLeaderTimeout);")]
     ElectionStartsLate,
 
     /// <summary>A leader never counts a node that it has let rebuild as healthy, even with its new store.</summary>

@@ -9,17 +9,10 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
 {
     private const string ProbeKey = "probe";
 
-    // Availability does not cover the latency of a failover's messages, which can include a fetch and a split vote.
-    private const int MaxFailoverRoundTrips = 10;
-
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
-    // The guarantee is that writes resume within this time. One success could be luck, so they must keep succeeding.
-    private static readonly TimeSpan MaxOutage = TimeSpan.FromSeconds(10);
+    // One success could be luck, so writes must keep succeeding.
     private static readonly TimeSpan RequiredProgress = TimeSpan.FromSeconds(20);
-
-    // The guarantee does not cover the fsyncs in which a leader finds its disk too slow, and hands over (Rule 13).
-    private static readonly TimeSpan MaxSlowLeaderTime = TimeSpan.FromSeconds(20);
 
     // Bounds each step of the phase, including the time in which the core is paused or receives a snapshot.
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(120);
@@ -47,14 +40,13 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         world.Trace($"The liveness phase starts with the core {DescribeCore(outside)}");
         world.Count("liveness phase");
 
-        // Two faults would otherwise outlast their repair: the duplicates of a crashed leader's heartbeats keep its
-        // followers from replacing it for up to 15 s, and an fsync that is set to fail crashes a node of the core.
-        world.Network.DeliversDuplicates = false;
+        // Two faults would otherwise outlast their repair: duplicates hide the loss of a leader or a link for up to
+        // 15 s, and an fsync that is set to fail crashes a node of the core.
+        world.Network.DuplicateFilter = (sender, receiver, message) => !HidesLoss(sender, receiver, message);
         world.Members.Except(outside).ToList().ForEach(machine => machine.Disk.FailNextSync(SyncOutcome.Succeeds));
 
         // The connections stay open, so only the missing messages reveal a dead link.
-        world.Network.Filter = (from, to, _) =>
-            !_deadLinks.Contains((from, to)) && !_cutOff.Contains(from) && !_cutOff.Contains(to);
+        world.Network.Filter = (from, to, _) => IsLinkUp(from, to);
         foreach (var planned in plan.Schedule.Where(fault => fault.Kind == Fault.Permanent))
         {
             // The numbers are consecutive, so each node keeps its fault when others are removed.
@@ -67,6 +59,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         RequireProgress(outside);
         _isOver = true;
         world.Network.Filter = null;
+        world.Network.DuplicateFilter = null;
         outside.ForEach(machine => machine.SyncTime = null);
         if (world.HasChangedMembers && ClockFaults.AreTolerated(world, world.Members.Except(outside).Count()))
         {
@@ -80,40 +73,38 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     {
         var startedAt = world.Time.Now;
         var lastProgressAt = startedAt;
-        var outage = TimeSpan.Zero; // Since the last success.
-        var slowLeaderTime = TimeSpan.Zero; // Since the last success.
-        var maxOutage = MaxOutage + TimeSpan.FromMilliseconds(MaxFailoverRoundTrips * 2 * world.Network.MaxDelayMs);
+        TimeSpan? progressSince = null;
+        var gap = new WriteGap(world);
 
         // No repair ends a pause or an fsync that is in progress.
         var healthyAt = world.Members.Except(outside).Max(machine => machine.BusyUntil);
-        while (lastProgressAt - startedAt < RequiredProgress)
+        while (progressSince is null || lastProgressAt - progressSince < RequiredProgress)
         {
-            var hasProgress = Poll(outside);
+            var (hasSuccess, hasCommit) = Poll();
+            var awaitsSnapshot = GetAwaitedReceivers(outside).FindAll(gap.TryAllowSnapshot).Count > 0;
+            var hasProgress = awaitsSnapshot || MayWaitForSlowDisk(outside) ? hasCommit : hasSuccess;
             var isOverdue = world.Time.Now - startedAt >= Timeout;
 
             // A gap is reported when it ends, so that the failure states its length.
-            if (isOverdue || (hasProgress && outage >= maxOutage))
+            if (isOverdue || (hasProgress && gap.IsViolation))
             {
                 var leaders = world.Machines.Select(machine => machine.Replica?.Raft.LeaderId ?? "none");
-                world.Oracle.Fail(
-                    $"Availability: {DescribeCore(outside)} are a healthy quorum, but no write succeeded for "
-                    + $"{(world.Time.Now - lastProgressAt).TotalSeconds} s. "
+                var problem = isOverdue
+                    ? $"for {Timeout.TotalSeconds} s writes did not keep succeeding"
+                    : $"no write succeeded for {(world.Time.Now - lastProgressAt).TotalSeconds} s";
+                world.Oracle.Fail($"Availability: {DescribeCore(outside)} are a healthy quorum, but {problem}. "
                     + $"The nodes follow {string.Join(", ", leaders)}.");
             }
 
             if (hasProgress)
             {
                 lastProgressAt = world.Time.Now;
-                outage = TimeSpan.Zero;
-                slowLeaderTime = TimeSpan.Zero;
+                progressSince = progressSince is null || gap.IsLong ? lastProgressAt : progressSince;
+                gap = new WriteGap(world);
             }
-            else if (world.Leader?.SyncTime is not null && slowLeaderTime < MaxSlowLeaderTime)
+            else
             {
-                slowLeaderTime += PollInterval;
-            }
-            else if (world.Time.Now > healthyAt && !IsCoreWaitingForSnapshot(outside))
-            {
-                outage += PollInterval;
+                gap.Extend(PollInterval, isExcused: awaitsSnapshot || world.Time.Now <= healthyAt);
             }
         }
     }
@@ -244,29 +235,61 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         }
     }
 
+    private bool IsLinkUp(string from, string to) =>
+        !_deadLinks.Contains((from, to)) && !_cutOff.Contains(from) && !_cutOff.Contains(to);
+
+    // Whether a duplicate would make its receiver believe in a node, a link or a leader that is gone.
+    private bool HidesLoss(Machine sender, Machine receiver, Message message)
+    {
+        var isFromFormerLeader = !sender.IsLeader
+            && message is AppendEntries or KvStore.Raft.Probe or InstallSnapshot { RequesterPosition: null }
+            && message.Term >= receiver.Replica?.Raft.Term;
+        return isFromFormerLeader || !sender.IsRunning || !IsLinkUp(sender.Name, receiver.Name);
+    }
+
+    // Returns the voters of the core whose snapshots advance, if the rest of the core is too small for W or S.
     // Whenever a flapping node helps to commit, the log can move on by more than is retained for a follower that is
     // receiving a snapshot (Rule 12). That follower then needs another one, and cannot replace the flapping node.
-    private bool IsCoreWaitingForSnapshot(List<Machine> outside) =>
-        world.Leader is { } leader
-        && !outside.Contains(leader)
-        && _snapshots.GetReceivers(leader).Exists(peer => !outside.Exists(machine => machine.Name == peer.Id));
+    private List<Peer> GetAwaitedReceivers(List<Machine> outside)
+    {
+        if (world.Leader is not { Replica.Raft: { } raft } leader || outside.Contains(leader))
+        {
+            return [];
+        }
 
-    // Runs for one interval, and returns whether a write succeeded in it.
-    private bool Poll(List<Machine> outside)
+        var followers = raft.Peers.Where(peer => !outside.Exists(machine => machine.Name == peer.Id)).ToList();
+        var writeQuorum = Math.Max(raft.Settings?.WriteQuorum ?? 0, raft.LatestSettings!.WriteQuorum);
+        var shortHalves = Array.FindAll(new ExpectedConfig(raft.Members).Halves, half =>
+        {
+            var readyCount = followers.Count(peer => peer.SnapshotIndex == 0 && half.Contains(peer.Id));
+            var copyCount = readyCount + (half.Contains(leader.Name) ? 1 : 0);
+            return readyCount < writeQuorum || copyCount <= ExpectedConfig.GetTolerance(half.Length);
+        });
+        return _snapshots.GetReceivers(leader)
+            .FindAll(peer => followers.Contains(peer) && Array.Exists(shortHalves, half => half.Contains(peer.Id)));
+    }
+
+    // A leader that reaches only a part of the core may owe its majority to a follower with a slow disk. It is not
+    // replaced (Rule 4), and its writes are committed but can time out before that.
+    private bool MayWaitForSlowDisk(List<Machine> outside) =>
+        world.Leader is { } leader
+        && outside.Contains(leader)
+        && outside.Exists(machine => machine != leader && machine.SyncTime is not null)
+        && world.Members.Except(outside).Any(machine => !Reaches(leader, machine.Name));
+
+    private bool Reaches(Machine leader, string name) =>
+        leader.Replica!.Raft.FindPeer(name) is { IsConnected: true }
+        && IsLinkUp(leader.Name, name)
+        && IsLinkUp(name, leader.Name);
+
+    // Runs for one interval, and returns whether a write succeeded in it, and whether an entry was committed.
+    private (bool HasSuccess, bool HasCommit) Poll()
     {
         var successCount = world.Oracle.CommittedSuccessCount;
         var commitIndex = world.Oracle.CommitIndex;
         world.Machines.FindAll(machine => machine.IsLeader).ForEach(Probe);
         world.Time.RunUntil(world.Time.Now + PollInterval);
-
-        // A leader that reaches only a part of the core may owe its majority to a follower with a slow disk. It is not
-        // replaced (Rule 4), and its writes are committed but can time out before that.
-        var mayWaitForSlowDisk = world.Leader is { } leader
-            && outside.Contains(leader)
-            && outside.Exists(machine => machine != leader && machine.SyncTime is not null);
-        return mayWaitForSlowDisk || IsCoreWaitingForSnapshot(outside)
-            ? world.Oracle.CommitIndex > commitIndex
-            : world.Oracle.CommittedSuccessCount > successCount;
+        return (world.Oracle.CommittedSuccessCount > successCount, world.Oracle.CommitIndex > commitIndex);
     }
 
     // A stray row can have reached the core unnoticed, in a snapshot. Once that node is outvoted, the core is no

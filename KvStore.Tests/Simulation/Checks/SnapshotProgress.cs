@@ -18,7 +18,8 @@ internal sealed class SnapshotProgress(World world)
     private bool IsAdvancing(Machine sender, Peer peer)
     {
         // An attempt repeats the previous one unless there has been an election, or the receiver has installed it.
-        var purpose = (sender.Replica!.Raft.Term, world.GetMachine(peer.Id).Replica?.Raft.LastIndex);
+        var receiver = world.GetMachine(peer.Id);
+        var purpose = (sender.Replica!.Raft.Term, receiver.Replica?.Raft.LastIndex);
         if (!_transfers.TryGetValue((sender, peer.Id), out var transfer) || transfer.Purpose != purpose)
         {
             transfer = new Transfer { Purpose = purpose };
@@ -29,13 +30,13 @@ internal sealed class SnapshotProgress(World world)
         {
             transfer.StartedAt = peer.SnapshotStartedAt;
             transfer.AttemptCount++;
-            transfer.LastChunkNumber = -1;
+            transfer.AdvancedAt = world.Time.Now;
         }
 
-        // Only the receiver's responses make the sender request further chunks.
-        if (peer.LastChunkNumber > transfer.LastChunkNumber)
+        // The sender's chunk number would not do: it grows after a lost chunk, until the window is full.
+        if (receiver.NextChunkNumber != transfer.NextChunkNumber)
         {
-            transfer.LastChunkNumber = peer.LastChunkNumber;
+            transfer.NextChunkNumber = receiver.NextChunkNumber;
             transfer.AdvancedAt = world.Time.Now;
         }
 
@@ -50,7 +51,7 @@ internal sealed class SnapshotProgress(World world)
 
         public int AttemptCount { get; set; }
 
-        public int LastChunkNumber { get; set; }
+        public int NextChunkNumber { get; set; }
 
         public TimeSpan AdvancedAt { get; set; }
     }

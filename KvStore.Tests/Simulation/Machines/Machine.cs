@@ -115,6 +115,9 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     /// <summary>When the pause or the fsync that blocks the loop ends; in the past if there is none.</summary>
     public TimeSpan BusyUntil => _busyUntil;
 
+    /// <summary>The chunk that this node has asked for in its latest response to a snapshot.</summary>
+    public int NextChunkNumber { get; private set; }
+
     /// <summary>Called once, at the end of the next fsync of the loop, before its entries become visible.</summary>
     public Action? DuringNextSync { get; set; }
 
@@ -414,6 +417,11 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     {
         world.Oracle.OnMessageSent(this, to, message);
         world.Divergences.OnMessageSent(this, to, message);
+        if (message is SnapshotResponse { NextChunkNumber: var nextChunkNumber })
+        {
+            NextChunkNumber = nextChunkNumber;
+        }
+
         world.Network.Send(Name, to, message, ElapsedSyncTime);
     }
 

@@ -19,8 +19,8 @@ internal sealed class SimulatedNetwork(World world)
     /// <summary>The probability that a message is delivered a second time.</summary>
     public double DuplicationRate { get; set; }
 
-    /// <summary>Whether the duplicates that are on their way still arrive.</summary>
-    public bool DeliversDuplicates { get; set; } = true;
+    /// <summary>Called with the sender, the receiver and each arriving duplicate; returns false to drop it.</summary>
+    public Func<Machine, Machine, Message, bool>? DuplicateFilter { get; set; }
 
     /// <summary>The maximum latency of a message.</summary>
     public double MaxDelayMs { get; set; } = 1;
@@ -205,9 +205,10 @@ internal sealed class SimulatedNetwork(World world)
 
     private void Deliver(Delivery delivery)
     {
-        var (sender, receiver, _, isDuplicate) = delivery.Envelope;
+        var (sender, receiver, message, isDuplicate) = delivery.Envelope;
         var link = _links[sender.Index, receiver.Index];
-        if (!link.IsBlocked && (isDuplicate ? DeliversDuplicates : link.IsConnected))
+        var arrives = isDuplicate ? DuplicateFilter?.Invoke(sender, receiver, message) != false : link.IsConnected;
+        if (!link.IsBlocked && arrives)
         {
             world.Count(isDuplicate ? "late duplicate" : "message");
             receiver.Post(delivery.Receive);

@@ -24,7 +24,8 @@ internal static class LivenessScenarios
     public static void LoseSnapshotChunk(Scenario cluster) => LoseSnapshotChunks(cluster, lostCount: 1);
 
     /// <summary>Sends follower1 a snapshot, of which the first attempts lose the fifth chunk.</summary>
-    public static void LoseSnapshotChunks(Scenario cluster, int lostCount)
+    /// <returns>The virtual time in which the cluster has converged.</returns>
+    public static TimeSpan LoseSnapshotChunks(Scenario cluster, int lostCount)
     {
         cluster.Crash("follower1");
         for (var i = 0; i < 200; i++)
@@ -36,8 +37,10 @@ internal static class LivenessScenarios
         cluster.World.Network.Filter =
             (_, _, message) => message is not InstallSnapshot { ChunkNumber: 4 } || ++attemptCount > lostCount;
         cluster.Start("follower1");
+        var startedAt = cluster.World.Time.Now;
         Simulation.AssertConvergence(cluster.World);
         Assert.True(attemptCount > lostCount);
+        return cluster.World.Time.Now - startedAt;
     }
 
     private static LivenessPhase CreatePhase(Scenario cluster) => new(cluster.World, new FaultInjector(cluster.World));

@@ -100,7 +100,9 @@ public sealed class SnapshotScenarioTests
         var cluster = new Scenario();
         cluster.World.MaxBackgroundWorkMs = 1_200; // Reading the 200 chunks takes about 120 s.
 
-        LivenessScenarios.LoseSnapshotChunks(cluster, lostCount: 0);
+        var virtualTime = LivenessScenarios.LoseSnapshotChunks(cluster, lostCount: 0);
+
+        Assert.True(virtualTime > TimeSpan.FromSeconds(90), $"The ordinary limit would allow {virtualTime}.");
     }
 
     [Fact]

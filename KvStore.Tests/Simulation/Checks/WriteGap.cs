@@ -1,0 +1,61 @@
+namespace KvStore.Tests.Simulation;
+
+/// <summary>A time in which no write succeeds, and how much of it the Availability guarantee does not cover.</summary>
+internal sealed class WriteGap(World world)
+{
+    // The guarantee does not cover the latency of a failover's messages, which can include a fetch and a split vote.
+    private const int MaxFailoverRoundTrips = 10;
+
+    // Nor does it cover the fsyncs in which a leader finds its disk too slow, and hands over (Rule 13).
+    private const int MaxSlowLeaderSyncs = 4;
+
+    // Writes from before the gap may have outrun a follower's first snapshot (Rule 12).
+    private const int MaxSnapshotsPerNode = 2;
+
+    private static readonly TimeSpan MaxOutage = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan MaxSlowLeaderTime = TimeSpan.FromSeconds(20);
+
+    private readonly long? _firstTerm = world.Leader?.Replica!.Raft.Term;
+    private readonly HashSet<(string Receiver, long? LastIndex)> _snapshots = [];
+    private TimeSpan _length;
+    private TimeSpan _outage; // The part of the length that has no excuse.
+    private TimeSpan _slowLeaderTime;
+
+    /// <summary>Whether the gap would violate the guarantee if it had no excuse.</summary>
+    public bool IsLong => _length >= MaxOutage;
+
+    /// <summary>Whether the gap, which has just ended, violates the guarantee.</summary>
+    public bool IsViolation
+    {
+        get
+        {
+            var roundTrips = world.Leader?.Replica!.Raft.Term == _firstTerm ? 0 : MaxFailoverRoundTrips;
+            return _outage >= MaxOutage + TimeSpan.FromMilliseconds(roundTrips * 2 * world.Network.MaxDelayMs);
+        }
+    }
+
+    /// <summary>Notes that a node is receiving a snapshot, and returns whether it has not had too many.</summary>
+    public bool TryAllowSnapshot(Peer receiver)
+    {
+        // Each snapshot that is installed changes the last index.
+        _snapshots.Add((receiver.Id, world.GetMachine(receiver.Id).Replica?.Raft.LastIndex));
+        return _snapshots.Count(snapshot => snapshot.Receiver == receiver.Id) <= MaxSnapshotsPerNode;
+    }
+
+    /// <summary>Adds an interval in which no write has succeeded.</summary>
+    /// <param name="isExcused">Whether the quorum was paused, or had to wait for a snapshot.</param>
+    public void Extend(TimeSpan interval, bool isExcused)
+    {
+        _length += interval;
+        if (world.Leader?.SyncTime is { } syncTime
+            && _slowLeaderTime < MaxSlowLeaderSyncs * syncTime
+            && _slowLeaderTime < MaxSlowLeaderTime)
+        {
+            _slowLeaderTime += interval;
+        }
+        else if (!isExcused)
+        {
+            _outage += interval;
+        }
+    }
+}

@@ -348,7 +348,7 @@ public enum InjectedBug
     RecoveryIgnoresCompaction,
 
     /// <summary>A receipt has only the reply of its own write, and not those of the reads before it.</summary>
-    [Mutation("[[if (!BUG) ]]Append(position, reply, isResp3); if (_replies.WrittenCount")]
+    [Mutation("if (mayFit[[ && !BUG]]) { Append(position, reply, isResp3);")]
     ReceiptOmitsReads,
 
     /// <summary>A follower whose leader has disconnected waits just longer than Availability allows.</summary>

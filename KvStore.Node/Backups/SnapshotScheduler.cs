@@ -25,6 +25,7 @@ internal sealed class SnapshotScheduler(
     private volatile string? _damage;
     private volatile bool _hasGap;
     private volatile bool _hasListed;
+    private volatile bool _isTargetEmpty;
 
     /// <summary>
     /// The age of the last snapshot or, if the target has none, the time since this term began. It is null while
@@ -32,8 +33,9 @@ internal sealed class SnapshotScheduler(
     /// </summary>
     public TimeSpan? Age => context.KnownTimes.SnapshotTimeMs switch
     {
-        _ when _hasListed => GetAge(_latest?.TimeMs ?? _startedAtMs),
-        0 => null,
+        _ when _latest is { } latest => GetAge(latest.TimeMs),
+        _ when _isTargetEmpty => GetAge(_startedAtMs),
+        0 => _hasListed ? GetAge(_startedAtMs) : null,
         var inheritedMs => GetAge(inheritedMs),
     };
 
@@ -183,6 +185,7 @@ internal sealed class SnapshotScheduler(
         var isIntact = latest is not null
             && await CheckAsync(latest, () => latest.ReadPartNamesAsync(Target, cancellationToken));
         _latest = isIntact ? latest : null;
+        _isTargetEmpty = history.Snapshots.Count == 0;
         _hasListed = true;
         context.ShareTimes(snapshotTimeMs: _latest?.TimeMs ?? 0);
         _hasGap = (history.Ranges is [.., var range] && range.LastIndex < archivedIndex)

@@ -402,7 +402,7 @@ public sealed class RecoveryTests
         await client.GetStream().ReadExactlyAsync(received.AsMemory(1));
         Assert.True(received.AsSpan().SequenceEqual(expected));
         using var rest = new StreamReader(client.GetStream());
-        while (await rest.ReadLineAsync() is var line && line != ":0")
+        while (await rest.ReadLineAsync().WaitAsync(Eventually.Deadline) is var line && line != ":0")
         {
             Assert.NotNull(line); // A part of an invalidation.
         }

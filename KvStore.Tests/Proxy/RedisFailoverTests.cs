@@ -308,12 +308,17 @@ public sealed class RedisFailoverTests
         await client.SendPipelineAsync(half);
         await test.WaitForReplyAsync("GET n", "$1 1");
 
-        await test.TransferLeadershipAsync("follower1");
-        await Eventually.IsTrueAsync(
-            "the proxy to follow", () => Task.FromResult(test.Proxy.Tracker.Current?.NodeId == "follower1"));
+        var transfer = test.TransferLeadershipAsync("follower1");
+        var pingCount = 0;
+        for (; test.Proxy.Tracker.Current?.NodeId != "follower1" && pingCount < 2_000; pingCount++)
+        {
+            await client.SendPipelineAsync($"PING {new string('x', 10_000)}");
+        }
+
+        await transfer;
         await client.SendPipelineAsync(half);
 
-        Assert.Equal(":2", (await client.ReadRepliesAsync(2 * half.Length))[^1]);
+        Assert.Equal(":2", (await client.ReadRepliesAsync((2 * half.Length) + pingCount))[^1]);
     }
 
     [Fact]

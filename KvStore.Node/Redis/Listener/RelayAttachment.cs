@@ -49,15 +49,18 @@ internal sealed class RelayAttachment(
             return null;
         }
 
+        var server = connection.Server;
         var output = new RelayFrameWriter(connection.Replies.Output);
         var session = new RelayedSession(
-            output, handshake, connection.Ticket, connection.Server.Commands, () => connection.Multi is not null)
+            output, handshake, connection.Ticket, server.Commands, () => connection.Multi is not null)
         {
             Receipts = handshake.Attempt is { } attempt ? new ReceiptWriter(attempt, connection.Account) : null,
-            Delivery = handshake.Attempt is null ? null : new(stream, handshake.AnsweredPosition, connection.Server),
-            Fences = connection.Server.Fences,
+            Delivery = handshake.Attempt is null
+                ? null
+                : new(stream, handshake.AnsweredPosition, () => server.Status.IsWritableLeader, server.Time),
+            Fences = server.Fences,
         };
-        var isTrusted = connection.Server.Options.PeerToken is not null; // Then the tunnel has presented it.
+        var isTrusted = server.Options.PeerToken is not null; // Then the tunnel has presented it.
         connection.RelayThrough(session, handshake.ClientId, isTrusted ? handshake.ClientAddress : null);
         if (handshake.AnsweredPosition > 0)
         {

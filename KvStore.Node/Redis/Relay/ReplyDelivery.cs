@@ -8,7 +8,8 @@ namespace KvStore.Node.Redis;
 /// Thread-safe, for one waiting write at a time.
 /// </summary>
 /// <param name="startPosition">The answered position in the handshake.</param>
-internal sealed class ReplyDelivery(TunnelStream stream, long startPosition, RedisServer server)
+/// <param name="isLeader">Returns whether this node can still accept writes.</param>
+internal sealed class ReplyDelivery(TunnelStream stream, long startPosition, Func<bool> isLeader, TimeProvider time)
 {
     // A heartbeat is sent only after the echo of the previous one, so this many prove that the tunnel has worked in
     // both directions for a second.
@@ -63,13 +64,12 @@ internal sealed class ReplyDelivery(TunnelStream stream, long startPosition, Red
                 return true;
             }
 
-            if (_isAbandoned || stream.IsClosed || !server.Status.IsWritableLeader)
+            if (_isAbandoned || stream.IsClosed || !isLeader())
             {
                 return false;
             }
 
-            await changed.Task.WaitAsync(PollInterval, server.Time)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await changed.Task.WaitAsync(PollInterval, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 }

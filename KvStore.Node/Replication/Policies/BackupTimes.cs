@@ -32,7 +32,7 @@ internal sealed class BackupTimes
     public void LearnFromPeers(RaftStatus raft)
     {
         // A leader of an earlier release takes backups without sharing their times, so the known ones go stale.
-        if (raft.LeaderHealth is { ArchivedIndex: > 0, ArchivedUntilMs: 0 })
+        if (raft.LeaderHealth is { ArchivedIndex: > 0, ArchivedUntilMs: 0, BackupSnapshotTimeMs: 0 })
         {
             SnapshotTimeMs = 0;
             ArchivedUntilMs = 0;

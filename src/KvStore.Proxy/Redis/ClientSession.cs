@@ -15,6 +15,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         + "It may or may not have taken effect.";
 
     private static readonly TimeSpan SendTimeout = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan StuckClientTimeout = TimeSpan.FromMilliseconds(500);
 
     // How long a retired leader may stay silent. One that is reachable finishes its commands and says so sooner.
     private static readonly TimeSpan RetirementTimeout = TimeSpan.FromSeconds(1);
@@ -219,7 +220,6 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             connection.Stream.Abort();
             await finished.CancelAsync();
             await Task.WhenAll(sending, watching);
-            client.ReadAhead(isEnabled: false);
         }
     }
 
@@ -283,11 +283,6 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 connection.Stream.Abort();
             }
         }
-        finally
-        {
-            // The session cannot move until the client has read its replies, and it may first finish its pipeline.
-            client.ReadAhead(isEnabled: !_input.IsStopped);
-        }
     }
 
     private async Task<RelayFrame?> ReceiveRepliesAsync(LeaderConnection connection)
@@ -320,7 +315,9 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             }
 
             var sending = _output.FlushAsync();
-            var result = sending.IsCompletedSuccessfully ? sending.Result : await WaitForClientAsync(sending);
+            var result = sending.IsCompletedSuccessfully
+                ? sending.Result
+                : await WaitForClientAsync(sending, connection);
             if (result.IsCompleted)
             {
                 throw new IOException("The client has disconnected.");
@@ -356,11 +353,21 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         _loginWait?.TrySetResult();
     }
 
-    private async Task<FlushResult> WaitForClientAsync(ValueTask<FlushResult> sending)
+    private async Task<FlushResult> WaitForClientAsync(ValueTask<FlushResult> sending, LeaderConnection connection)
     {
         _isWaitingForClient = true;
         var result = sending.AsTask();
-        await client.GetAccount().WaitForClientAsync(result);
+        var waiting = client.GetAccount().WaitForClientAsync(result);
+        while (!waiting.IsCompleted)
+        {
+            await waiting.WaitAsync(StuckClientTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+            // The client may want to finish its pipeline before it reads, and a leader that has left takes no more.
+            var hasLeft = connection.Leader.Retired.IsCancellationRequested || connection.Stream.IsClosed;
+            client.ReadAhead(isEnabled: hasLeft && !waiting.IsCompleted);
+        }
+
+        client.ReadAhead(isEnabled: false);
         _isLeaderSilent = false;
         _isWaitingForClient = false;
         return await result;

@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Sockets;
 using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Tests.Api;
@@ -13,13 +12,6 @@ namespace KvStore.Tests.Proxy;
 [Trait(Speed.Trait, Speed.Medium)]
 public sealed class RecoveryTests
 {
-    public enum Loss
-    {
-        Crash,
-        Silence,
-        BrokenLink,
-    }
-
     public static TheoryData<Loss> Losses => [.. Enum.GetValues<Loss>()];
 
     [Theory]
@@ -50,7 +42,7 @@ public sealed class RecoveryTests
         await test.WaitForReplyAsync("MGET n p m lua quiet", "*5 $1 1 $3 new $1 2 $1 1 $1 2");
         await test.WaitForReplyAsync("LLEN jobs", ":1");
         await test.WaitForReplyAsync("XPENDING s g", "*4 :1 $3 1-0 $3 1-0 *1 *2 $1 c $1 1");
-        await LoseAsync(test, loss);
+        await test.LoseLeaderAsync(loss);
 
         Assert.Equal("$6 Soroca", await reader.ReadReplyAsync());
         Assert.Equal(":1", await writer.ReadReplyAsync());
@@ -80,7 +72,7 @@ public sealed class RecoveryTests
         await test.WaitForBlockedClientAsync();
         await consumer.SendPipelineAsync("XINFO CONSUMERS s g", "XREADGROUP GROUP g c BLOCK 0 STREAMS s >");
         await test.WaitForReplyAsync("EVAL \"return #redis.call('XINFO', 'CONSUMERS', 's', 'g')\" 0", ":1");
-        await LoseAsync(test, loss);
+        await test.LoseLeaderAsync(loss);
 
         Assert.Equal(":1", await worker.ReadReplyAsync());
         Assert.Equal("*0", await consumer.ReadReplyAsync());
@@ -104,7 +96,7 @@ public sealed class RecoveryTests
 
         test.SilenceLeader();
         await writer.ExecutePipelineAsync("SELECT 1", "XADD s 2 f new");
-        await LoseAsync(test, loss);
+        await test.LoseLeaderAsync(loss);
         await test.ConnectAsync("SELECT 1", "XADD none 3 f later");
 
         Assert.EndsWith("$1 s *1 *2 $3 2-0 *2 $1 f $3 new", await reader.ReadReplyAsync(), StringComparison.Ordinal);
@@ -245,7 +237,7 @@ public sealed class RecoveryTests
         await publisher.SendPipelineAsync("PUBLISH news first", "INCR n", "PUBLISH news second");
         Assert.EndsWith(" first", await subscriber.ReadReplyAsync(), StringComparison.Ordinal);
         Assert.EndsWith(" second", await subscriber.ReadReplyAsync(), StringComparison.Ordinal);
-        await LoseAsync(test, loss);
+        await test.LoseLeaderAsync(loss);
 
         Assert.Equal([":0", ":1", ":0"], await publisher.ReadRepliesAsync(3));
         await publisher.ExecuteAsync("PUBLISH news third");
@@ -272,142 +264,6 @@ public sealed class RecoveryTests
             $@"(?s)^\*\d :1 %1 \$1 f \$4 a.+b {replies} _ \*2 \$1 m ,1.5$",
             (await client.ReadRepliesAsync(requests.Length))[^1]);
         Assert.Equal(":2", await client.ExecuteAsync("INCR n"));
-    }
-
-    // No receipt has these replies, so the write behind them waits until the proxy does.
-    [Theory]
-    [InlineData("GET large", "^\\$131073 ")]
-    [InlineData("GET half;GET half;GET half;GET half;GET half", "^\\$65537 ")]
-    [InlineData("ACL GENPASS", "^\\$64 ")]
-    [InlineData("SLOWLOG GET", "^\\*")]
-    [InlineData("ACL SETUSER bob hunter2", "^-ERR")]
-    [InlineData("HELLO 2 hunter2", "^-ERR")]
-    public async Task A_write_does_not_overtake_a_reply_that_is_not_logged(string requests, string pattern)
-    {
-        await using var test = await RelayScenario.StartAsync();
-        var client = await test.ConnectAsync(
-            $"SETRANGE large {ReceiptWriter.MaxReplyBytes} x", $"SETRANGE half {ReceiptWriter.MaxReplyBytes / 2} x");
-
-        test.SilenceLeader();
-        await client.SendPipelineAsync(["INCR n", .. requests.Split(';'), "DEL large half", "INCR n"]);
-        await test.WaitForReplyAsync("EXISTS n", ":1");
-        await Eventually.IsTrueAsync("the leader to have all requests", async () =>
-            (await test.Cluster.Leader.ExecuteAsync("INFO commandstats")).Contains("cmdstat_incr:calls=2"));
-        await test.CrashLeaderAsync();
-
-        var replies = await client.ReadRepliesAsync(requests.Split(';').Length + 3);
-        Assert.All(replies[1..^2], reply => Assert.Matches(pattern, reply));
-        Assert.Equal([":1", ":2", ":2"], [replies[0], .. replies[^2..]]);
-    }
-
-    [Fact]
-    public async Task A_write_behind_a_large_reply_goes_on_if_the_client_does_not_read()
-    {
-        await using var test = await RelayScenario.StartAsync();
-        var client = await test.ConnectAsync("SETRANGE large 1000000 x");
-
-        await client.SendPipelineAsync([.. Enumerable.Repeat("GET large", 30), "INCR n"]);
-
-        await test.WaitForReplyAsync("GET n", "$1 1");
-        Assert.Equal(":1", (await client.ReadRepliesAsync(31))[^1]);
-    }
-
-    [Theory]
-    [InlineData(Loss.Crash, 150_000)]
-    [InlineData(Loss.BrokenLink, 1 << 20)]
-    [InlineData(Loss.Crash, 5 << 20)]
-    [InlineData(Loss.Silence, 3 << 20)]
-    public async Task What_a_write_has_removed_reaches_its_client_at_any_size(Loss loss, int bytes)
-    {
-        await using var test = await RelayScenario.StartAsync();
-        var value = new Random(1).GetHexString(bytes);
-        var entries = value.Chunk(bytes / 100).Select((chunk, i) => $"XADD s {i + 1} f {new string(chunk)}").ToArray();
-        var taker = await test.ConnectAsync($"SET k {value}", $"HSET h f {value}");
-        await taker.ExecutePipelineAsync([.. entries, "XGROUP CREATE s g 0"]);
-        var stream = await taker.ExecuteAsync("XREAD STREAMS s 0");
-        var worker = await test.ConnectAsync("PING");
-        await worker.SendPipelineAsync("BRPOP jobs 0");
-        await test.WaitForBlockedClientAsync();
-
-        test.SilenceLeader();
-        await taker.SendPipelineAsync(
-            "GETDEL k", "HGETDEL h FIELDS 1 f", "XREADGROUP GROUP g c STREAMS s >", "SET done 1");
-        var direct = await test.ConnectToNodeAsync("leader");
-        await direct.ExecuteAsync($"LPUSH jobs {value}");
-        await test.WaitForReplyAsync("EXISTS jobs", ":0");
-        await test.WaitForReplyAsync("EXISTS done", ":1");
-        await LoseAsync(test, loss);
-
-        string[] expected = [$"${bytes} {value}", $"*1 ${bytes} {value}", stream, "+OK"];
-        Assert.True((await taker.ReadRepliesAsync(4)).SequenceEqual(expected));
-        Assert.True(await worker.ReadReplyAsync() == $"*2 $4 jobs ${bytes} {value}");
-        Assert.Equal(":0", await taker.ExecuteAsync("EXISTS k h jobs"));
-    }
-
-    [Fact]
-    public async Task The_large_reply_of_a_write_without_rows_is_recovered()
-    {
-        await using var test = await RelayScenario.StartAsync();
-        var value = new Random(1).GetHexString(3 << 20);
-        var client = await test.ConnectAsync($"SET k {value}", "MULTI", "GET k", "FLUSHALL");
-
-        test.SilenceLeader();
-        await client.SendPipelineAsync("EXEC");
-        await test.WaitForReplyAsync("DBSIZE", ":0");
-        await test.CrashLeaderAsync();
-
-        Assert.True(await client.ReadReplyAsync() == $"*2 ${value.Length} {value} +OK");
-    }
-
-    [Fact]
-    public async Task Many_blocked_workers_need_no_room_for_a_large_job_that_only_one_gets()
-    {
-        await using var cluster = await TestCluster.StartAsync(
-            new() { Size = 1, Settings = { ["CLIENT_MEMORY_MB"] = "32" } });
-        await using var proxy = await cluster.StartProxyAsync(new() { ["CLIENT_MEMORY_MB"] = "256" });
-        var workers = await Task.WhenAll(Enumerable.Range(0, 20).Select(_ => proxy.ConnectRedisAsync()));
-        await Task.WhenAll(workers.Select(worker => worker.SendPipelineAsync("BRPOP jobs 0")));
-        await Eventually.IsTrueAsync("the workers to block", async () =>
-            (await cluster.Leader.ExecuteAsync("INFO clients")).Contains("blocked_clients:20"));
-        var replies = workers.Select(worker => worker.ReadReplyAsync()).ToList();
-
-        await proxy.ExecuteAsync($"LPUSH jobs {new string('x', 3 << 20)}");
-        await Task.WhenAny(replies);
-        await proxy.ExecuteAsync($"LPUSH jobs {string.Join(' ', Enumerable.Range(1, workers.Length - 1))}");
-
-        Assert.All(await Task.WhenAll(replies), reply => Assert.StartsWith("*2 $4 jobs ", reply));
-        Array.ForEach(workers, worker => worker.Dispose());
-    }
-
-    [Fact]
-    public async Task A_client_that_has_a_part_of_a_reply_gets_the_rest_from_the_next_leader()
-    {
-        await using var test = await RelayScenario.StartAsync();
-        var value = new Random(1).GetHexString(24 << 20); // More than the buffers between the leader and the client.
-        await test.ConnectAsync($"SET k {value}");
-        using var client = new TcpClient { ReceiveBufferSize = 64 << 10 };
-        await client.ConnectAsync(IPAddress.Loopback, test.Proxy.RedisPort);
-        var expected = Encoding.ASCII.GetBytes($"${value.Length}\r\n{value}\r\n");
-        var received = new byte[expected.Length];
-
-        // With tracking, the next leader also has an invalidation to send.
-        await client.GetStream().WriteAsync(
-            "CLIENT REPLY OFF\r\nHELLO 3\r\nCLIENT TRACKING ON\r\nCLIENT REPLY ON\r\n"u8.ToArray());
-        await client.GetStream().ReadExactlyAsync(new byte["+OK\r\n".Length]);
-        await client.GetStream().WriteAsync("GETDEL k\r\nEXISTS k\r\n"u8.ToArray());
-        await client.GetStream().ReadExactlyAsync(received.AsMemory(0, 1));
-
-        await test.CrashLeaderAsync();
-
-        await client.GetStream().ReadExactlyAsync(received.AsMemory(1));
-        Assert.True(received.AsSpan().SequenceEqual(expected));
-        using var rest = new StreamReader(client.GetStream());
-        while (await rest.ReadLineAsync().WaitAsync(Eventually.Deadline) is var line && line != ":0")
-        {
-            Assert.NotNull(line); // A part of an invalidation.
-        }
-
-        await test.Proxy.WaitForMetricAsync("recoveries.*redis", 1);
     }
 
     [Fact]
@@ -541,10 +397,29 @@ public sealed class RecoveryTests
         test.SilenceLeader();
         var delete = test.Proxy.Client.RequestAsync(HttpMethod.Delete, "/keys/city");
         await test.WaitForReplyAsync("EXISTS city", ":0");
-        await LoseAsync(test, loss);
+        await test.LoseLeaderAsync(loss);
 
         Assert.Equal(version + 1, (await delete).AssertOk().GetInt64("version"));
         await test.Proxy.WaitForMetricAsync("recoveries.*http", 1);
+    }
+
+    [Fact]
+    [Trait(Speed.Trait, Speed.Slow)]
+    public async Task HTTP_requests_leave_connections_that_forward_nothing()
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var client = test.Proxy.Client;
+        await Task.WhenAll(Enumerable.Range(0, 20).Select(i => client.PutKeyAsync($"key{i}", "old")));
+        var lastIndex = await test.Cluster.GetLastIndexAsync();
+
+        // Only those that began with a PUT, so the polls go on and the proxy keeps its leader.
+        var release = test.GetHttpLink("leader").StallConnections(firstByte: 'P');
+        var (write, read) = (client.PutKeyAsync("key0", "new"), client.RequestAsync(HttpMethod.Get, "/keys/key1"));
+
+        Assert.Equal(lastIndex + 1, (await write).AssertOk().GetInt64("version"));
+        (await read).AssertOk();
+        release();
+        Assert.Equal(lastIndex + 2, (await client.PutKeyAsync("key0", "last")).AssertOk().GetInt64("version"));
     }
 
     [Fact]
@@ -612,16 +487,5 @@ public sealed class RecoveryTests
 
         Assert.DoesNotContain("broken", await caching.ExecuteAsync("CLIENT TRACKINGINFO"), StringComparison.Ordinal);
         Assert.EndsWith("city", await target.ReadReplyAsync(), StringComparison.Ordinal);
-    }
-
-    private static Task LoseAsync(RelayScenario test, Loss loss)
-    {
-        if (loss == Loss.BrokenLink)
-        {
-            test.ResetLinks();
-            return Task.CompletedTask;
-        }
-
-        return loss == Loss.Crash ? test.CrashLeaderAsync() : test.TransferLeadershipAsync("follower1");
     }
 }

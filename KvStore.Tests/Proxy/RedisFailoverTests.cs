@@ -308,17 +308,15 @@ public sealed class RedisFailoverTests
         await client.SendPipelineAsync(half);
         await test.WaitForReplyAsync("GET n", "$1 1");
 
-        var transfer = test.TransferLeadershipAsync("follower1");
-        var pingCount = 0;
-        for (; test.Proxy.Tracker.Current?.NodeId != "follower1" && pingCount < 2_000; pingCount++)
-        {
-            await client.SendPipelineAsync($"PING {new string('x', 10_000)}");
-        }
+        // The proxy hears of the new leader only when it is stuck sending to the old one, which reads no more.
+        test.GetHttpLink("follower1").Break(LinkFault.HeldResponses);
+        await test.TransferLeadershipAsync("follower1");
+        var sending = client.SendPipelineAsync(half);
+        await Eventually.IsTrueAsync("no leader", () => Task.FromResult(test.Proxy.Tracker.Current is null));
+        test.GetHttpLink("follower1").Heal();
+        await sending.WaitAsync(Eventually.Deadline);
 
-        await transfer;
-        await client.SendPipelineAsync(half);
-
-        Assert.Equal(":2", (await client.ReadRepliesAsync((2 * half.Length) + pingCount))[^1]);
+        Assert.Equal(":2", (await client.ReadRepliesAsync(2 * half.Length))[^1]);
     }
 
     [Fact]

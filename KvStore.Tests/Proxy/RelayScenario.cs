@@ -53,6 +53,9 @@ internal sealed class RelayScenario : IAsyncDisposable
 
     public Task<RedisClient> ConnectToNodeAsync(string id) => ConnectAsync(Cluster[id], []);
 
+    /// <summary>Returns the link that carries the polls and the HTTP requests to a node.</summary>
+    public TcpLink GetHttpLink(string id) => _httpLinks[id];
+
     /// <summary>Transfers leadership gracefully, as a failback does.</summary>
     public Task TransferLeadershipAsync(string to) => Cluster.TransferLeadershipAsync(Cluster[to]);
 
@@ -82,6 +85,17 @@ internal sealed class RelayScenario : IAsyncDisposable
     {
         await DisconnectLeaderAsync();
         await TransferLeadershipAsync("follower1");
+    }
+
+    public Task LoseLeaderAsync(Loss loss)
+    {
+        if (loss == Loss.BrokenLink)
+        {
+            ResetLinks();
+            return Task.CompletedTask;
+        }
+
+        return loss == Loss.Crash ? CrashLeaderAsync() : TransferLeadershipAsync("follower1");
     }
 
     /// <summary>Waits until a node, by default the first leader, has a client that is blocked.</summary>

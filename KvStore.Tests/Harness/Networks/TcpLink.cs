@@ -59,12 +59,13 @@ internal sealed class TcpLink : IAsyncDisposable
     }
 
     /// <summary>Holds back all bytes of the existing connections, like a middlebox that has lost them.</summary>
+    /// <param name="firstByte">Selects the connections on which the client began with it; null for all.</param>
     /// <returns>An action that delivers them, and lets those connections work again.</returns>
-    public Action StallConnections()
+    public Action StallConnections(char? firstByte = null)
     {
         lock (_lock)
         {
-            List<TcpLinkConnection> stalled = [.. _connections.Keys];
+            var stalled = _connections.Keys.Where(each => firstByte is null || each.FirstByte == firstByte).ToList();
             stalled.ForEach(connection => connection.Flow.Close());
             return () => stalled.ForEach(connection => connection.Flow.Open());
         }

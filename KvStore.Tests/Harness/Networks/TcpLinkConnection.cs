@@ -15,6 +15,9 @@ internal sealed class TcpLinkConnection(
     /// <summary>Holds back both directions of this connection alone.</summary>
     public AsyncGate Flow { get; } = new();
 
+    /// <summary>The first byte that the client has sent; null before that.</summary>
+    public char? FirstByte { get; private set; }
+
     /// <summary>Connects to the server and forwards bytes until both sides have closed.</summary>
     public async Task RunAsync(Uri server, CancellationToken cancellationToken)
     {
@@ -96,6 +99,7 @@ internal sealed class TcpLinkConnection(
                 return;
             }
 
+            FirstByte ??= source == client ? (char)buffer[0] : null;
             var bytes = rewrite is null
                 ? buffer.AsMemory(0, count.Value)
                 : Encoding.Latin1.GetBytes(rewrite(Encoding.Latin1.GetString(buffer, 0, count.Value)));

@@ -38,6 +38,10 @@ internal sealed class HttpRelay(
     private const int MaxSmallBodyBytes = 32 << 10;
     private static readonly TimeSpan UploadSilenceTimeout = MemoryBudget.ReserveTimeout + TcpKeepAlive.SilenceTimeout;
 
+    // HTTP/1.1 has no heartbeat, so only the time shows that a middlebox forwards nothing. A node can also be that slow,
+    // as under CLIENT PAUSE, and a request is therefore repeated for this reason only once.
+    private static readonly TimeSpan StallTimeout = TimeSpan.FromSeconds(10);
+
     private readonly Lock _gate = new();
     private volatile ConnectionPool? _pool;
 
@@ -46,6 +50,7 @@ internal sealed class HttpRelay(
         Answered,
         NotExecuted,
         Lost, // The request was sent, and no response came.
+        Stalled, // The same, but the connection stayed open and the leader seems well.
         InDoubt, // The node has logged the write, but cannot commit it.
         LogCompacted,
         Refused, // The node has failed the request before it looked for the receipt.
@@ -81,6 +86,7 @@ internal sealed class HttpRelay(
         var afterIndex = 0L;
         long? lostTerm = null;
         long? attemptedAt = null;
+        var hasStalled = false;
         while (remaining > TimeSpan.Zero
             && await WaitForLeaderAsync(remaining, attemptedAt, context.RequestAborted) is { } leader)
         {
@@ -93,7 +99,8 @@ internal sealed class HttpRelay(
             afterIndex = history.IsInDoubt ? afterIndex : leader.CommitIndex;
             var relayed = request.IsRecoverable ? history.StartAttempt(leader, afterIndex) : null;
             attemptedAt = time.GetTimestamp();
-            var attempt = await TryRelayAsync(context, request, leader, relayed);
+            var attempt = await TryRelayAsync(
+                context, request, leader, relayed, hasDeadline: !hasStalled && (request.IsRead || relayed is not null));
             if (attempt == Attempt.Answered)
             {
                 return;
@@ -107,7 +114,12 @@ internal sealed class HttpRelay(
                 return;
             }
 
-            tracker.ReportFailure(leader);
+            hasStalled |= attempt == Attempt.Stalled;
+            if (attempt != Attempt.Stalled)
+            {
+                tracker.ReportFailure(leader);
+            }
+
             if (attempt != Attempt.NotExecuted && !request.IsRead)
             {
                 history.OnInDoubt(leader);
@@ -128,7 +140,7 @@ internal sealed class HttpRelay(
             }
 
             // The time that a leader has had the request was not spent waiting for one.
-            if (attempt != Attempt.NotExecuted && !isProbe && lostTerm != leader.Term)
+            if (attempt != Attempt.NotExecuted && !isProbe && (lostTerm != leader.Term || attempt == Attempt.Stalled))
             {
                 lostTerm = leader.Term;
                 startedAt = time.GetTimestamp();
@@ -169,6 +181,9 @@ internal sealed class HttpRelay(
         };
         return new HttpMessageInvoker(handler);
     }
+
+    private static bool IsUpload(HttpRequestMessage message) =>
+        message.Content?.Headers.ContentLength > MaxSmallBodyBytes;
 
     // HttpClient throws a bare SocketException if a connection is reset just after it was accepted.
     private static bool IsConnectionFailure(Exception e) =>
@@ -269,6 +284,19 @@ internal sealed class HttpRelay(
         }
     }
 
+    // The middlebox has probably lost the idle connections too.
+    private void DiscardPool(ConnectionPool? pool)
+    {
+        lock (_gate)
+        {
+            if (_pool == pool)
+            {
+                _pool?.Dispose();
+                _pool = null;
+            }
+        }
+    }
+
     // Only the leader can check credentials. Until it has, a connection competes with those of anonymous clients.
     private async Task<bool> TryLogInAsync(HttpContext context)
     {
@@ -322,7 +350,7 @@ internal sealed class HttpRelay(
     {
         message.Headers.TryAddWithoutValidation(ApiHeaders.Proxy, options.PeerToken ?? "");
         var pool = GetPool(leader);
-        var client = message.Content?.Headers.ContentLength > MaxSmallBodyBytes ? pool.UploadClient : pool.Client;
+        var client = IsUpload(message) ? pool.UploadClient : pool.Client;
         var response = await client.SendAsync(message, abandoned);
         if (response.Headers.NonValidated.Contains(ApiHeaders.GuessFailed))
         {
@@ -333,13 +361,19 @@ internal sealed class HttpRelay(
     }
 
     private async Task<Attempt> TryRelayAsync(
-        HttpContext context, RelayedRequest request, Leader leader, RelayAttempt? relayed)
+        HttpContext context, RelayedRequest request, Leader leader, RelayAttempt? relayed, bool hasDeadline)
     {
         using var message = request.CreateMessage(leader.Address, relayed);
+        using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
+        var pool = _pool;
         HttpResponseMessage response;
         try
         {
-            using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
+            if (hasDeadline)
+            {
+                abandon.CancelAfter(IsUpload(message) ? UploadSilenceTimeout + StallTimeout : StallTimeout);
+            }
+
             await using var retirement = leader.Retired.Register(() => abandon.CancelAfter(
                 RelayedRequest.IsSent(message) && !leader.HasVanished ? RetirementTimeout : default));
             response = await SendAsync(context, message, leader, abandon.Token);
@@ -347,8 +381,21 @@ internal sealed class HttpRelay(
         }
         catch (Exception e) when (IsConnectionFailure(e) && !context.RequestAborted.IsCancellationRequested)
         {
-            return RelayedRequest.IsSent(message) ? Attempt.Lost : Attempt.NotExecuted;
+            if (!RelayedRequest.IsSent(message))
+            {
+                return Attempt.NotExecuted;
+            }
+
+            if (!abandon.IsCancellationRequested || leader.Retired.IsCancellationRequested)
+            {
+                return Attempt.Lost;
+            }
+
+            DiscardPool(pool);
+            return Attempt.Stalled;
         }
+
+        abandon.CancelAfter(Timeout.InfiniteTimeSpan);
 
         using (response)
         {

@@ -44,6 +44,9 @@ internal sealed class World
     /// <summary>The machines for which <see cref="IsMember"/> holds.</summary>
     public List<Machine> Members => Machines.FindAll(IsMember);
 
+    /// <summary>Whether a fault has nearly filled a disk at any time.</summary>
+    public bool HasLackedSpace { get; set; }
+
     /// <summary>Whether a leader has accepted a membership change, so that <c>NODES</c> may be outdated.</summary>
     public bool HasChangedMembers { get; private set; }
 

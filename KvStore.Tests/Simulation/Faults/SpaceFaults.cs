@@ -9,6 +9,7 @@ internal static class SpaceFaults
         var world = fault.World;
         var share = fault.Random.Pick(0, 0.5, 1);
         var victims = world.Machines.FindAll(machine => machine == fault.Victim || fault.Random.NextDouble() < share);
+        world.HasLackedSpace = true;
         foreach (var disk in victims.Select(machine => machine.Disk))
         {
             disk.Volume = SimulatedVolume.Large.Fill(spareBytes: fault.Random.Next(40_000));

@@ -217,6 +217,23 @@ public sealed class BackupScenarioTests
     }
 
     [Fact]
+    public void A_damaged_snapshot_does_not_look_new_to_the_next_leader()
+    {
+        StartBackups();
+        _cluster.Write("leader");
+        var manifest = TakeSnapshot().Manifest!;
+        _cluster.Wait(100);
+        Target.Damage(manifest);
+        Backups.Storage.Unreliable.Add(manifest);
+        Backups.Storage.PartDelay = TimeSpan.FromHours(1); // Its replacement takes long.
+
+        _cluster.Crash("leader");
+        _cluster.Wait(10);
+
+        Assert.InRange(Backups.GetAgent(_cluster.Leader).SnapshotAge!.Value.TotalSeconds, 110, 114);
+    }
+
+    [Fact]
     public void The_age_of_the_snapshot_is_forgotten_under_a_leader_whose_release_does_not_share_it()
     {
         StartBackups();

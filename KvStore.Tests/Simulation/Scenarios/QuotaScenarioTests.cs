@@ -2,6 +2,7 @@ using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Tests.Simulation;
 
@@ -27,6 +28,27 @@ public sealed class QuotaScenarioTests
         SetVolumes(_cluster, SimulatedVolume.Large);
         Assert.IsType<WriteResult.Success>(Run(KeyOperation.Put));
         Assert.All(_cluster.World.Machines, machine => Assert.False(HasAlarm(machine)));
+    }
+
+    [Theory]
+    [InlineData(0, false)] // Only the reserve is left.
+    [InlineData(-250_000, true)] // So is the part of it that workers may use.
+    public void A_deletion_logs_its_large_reply_within_the_overdraft_and_succeeds_beyond(int spareBytes, bool isLost)
+    {
+        var cluster = new Scenario(limits: new RaftLimits { MaxEntryBytes = 400, FragmentBytes = 100 });
+        cluster.Write("leader");
+        SetVolumes(cluster, SimulatedVolume.Large.Fill(spareBytes));
+        var command = CreateCommand(KeyOperation.Delete);
+        using var receipts = new ReceiptWriter(new RelayAttempt(7, Number: 1, cluster.GetRaft("leader").Term));
+        var knowledge = cluster.World.Oracle.CaptureClientKnowledge(command.Keys);
+        var execution = new RelayedExecution(command, knowledge, 1, receipts) { PaddedBytes = 500 };
+
+        WriteResult? result = null;
+        cluster.Submit("leader", command, completed => result = completed, execution);
+        cluster.Wait(1);
+
+        Assert.IsType<WriteResult.Success>(result);
+        Assert.Equal(isLost, execution.HasLostReply);
     }
 
     [Fact]

@@ -161,7 +161,9 @@ internal sealed class SimulatedProxySession(World world, long sessionId)
             var position = _answers.Count + 1;
             var reply = recovered.Replies.GetValueOrDefault(position);
             var execution = _requests[position - 1].Executions.Find(run => run.SerializedReply.SequenceEqual(reply));
-            if (reply is null && _requests[position - 1].Executions.Exists(run => run.HasLostReply))
+            if (reply is null
+                && world.HasLackedSpace
+                && _requests[position - 1].Executions.Exists(run => run.HasLostReply))
             {
                 IsClosed = true;
                 Disconnect();

@@ -19,7 +19,8 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
 
     private readonly SnapshotProgress _snapshots = new(world);
     private readonly HashSet<(string From, string To)> _deadLinks = [];
-    private readonly HashSet<string> _cutOff = []; // The nodes whose flapping network is down at the moment.
+    private readonly Dictionary<string, TimeSpan> _cutOffSince = []; // For the nodes whose flapping network is down.
+    private WriteGap _gap = new(world);
     private ulong _probeCount;
     private bool _isOver;
 
@@ -44,6 +45,12 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         // 15 s, and an fsync that is set to fail crashes a node of the core.
         world.Network.DuplicateFilter = (sender, receiver, message) => !HidesLoss(sender, receiver, message);
         world.Members.Except(outside).ToList().ForEach(machine => machine.Disk.FailNextSync(SyncOutcome.Succeeds));
+
+        foreach (var paused in outside.Where(machine => machine.IsPaused))
+        {
+            var absence = paused.BusyUntil - world.Time.Now;
+            world.Time.Schedule(absence, () => _gap.OnReturn(paused, absence));
+        }
 
         // The connections stay open, so only the missing messages reveal a dead link.
         world.Network.Filter = (from, to, _) => IsLinkUp(from, to);
@@ -74,19 +81,19 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         var startedAt = world.Time.Now;
         var lastProgressAt = startedAt;
         TimeSpan? progressSince = null;
-        var gap = new WriteGap(world);
+        _gap = new WriteGap(world);
 
         // No repair ends a pause or an fsync that is in progress.
         var healthyAt = world.Members.Except(outside).Max(machine => machine.BusyUntil);
         while (progressSince is null || lastProgressAt - progressSince < RequiredProgress)
         {
             var (hasSuccess, hasCommit) = Poll();
-            var awaitsSnapshot = GetAwaitedReceivers(outside).FindAll(gap.TryAllowSnapshot).Count > 0;
+            var awaitsSnapshot = GetAwaitedReceivers(outside).FindAll(_gap.TryAllowSnapshot).Count > 0;
             var hasProgress = awaitsSnapshot || MayWaitForSlowDisk(outside) ? hasCommit : hasSuccess;
             var isOverdue = world.Time.Now - startedAt >= Timeout;
 
             // A gap is reported when it ends, so that the failure states its length.
-            if (isOverdue || (hasProgress && gap.IsViolation))
+            if (isOverdue || (hasProgress && _gap.IsViolation))
             {
                 var leaders = world.Machines.Select(machine => machine.Replica?.Raft.LeaderId ?? "none");
                 var problem = isOverdue
@@ -99,12 +106,12 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             if (hasProgress)
             {
                 lastProgressAt = world.Time.Now;
-                progressSince = progressSince is null || gap.IsLong ? lastProgressAt : progressSince;
-                gap = new WriteGap(world);
+                progressSince = progressSince is null || _gap.IsLong ? lastProgressAt : progressSince;
+                _gap = new WriteGap(world);
             }
             else
             {
-                gap.Extend(PollInterval, isExcused: awaitsSnapshot || world.Time.Now <= healthyAt);
+                _gap.Extend(PollInterval, isExcused: awaitsSnapshot || world.Time.Now <= healthyAt);
             }
         }
     }
@@ -209,7 +216,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
                 unreachable.ForEach(other => world.Network.BlockLink(name, other, isSilent: false));
                 return $"{name} stays disconnected from [{string.Join(", ", unreachable)}]";
             case 5:
-                Flap(fault, () => _cutOff.Add(name), () => _cutOff.Remove(name));
+                Flap(fault, () => _cutOffSince.Add(name, world.Time.Now), () => EndCutOff(machine));
                 return $"the network of {name} keeps failing and returning";
             case 6:
                 Flap(fault, machine.Crash, machine.Start);
@@ -235,8 +242,14 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         }
     }
 
+    private void EndCutOff(Machine machine)
+    {
+        _cutOffSince.Remove(machine.Name, out var since);
+        _gap.OnReturn(machine, absence: world.Time.Now - since);
+    }
+
     private bool IsLinkUp(string from, string to) =>
-        !_deadLinks.Contains((from, to)) && !_cutOff.Contains(from) && !_cutOff.Contains(to);
+        !_deadLinks.Contains((from, to)) && !_cutOffSince.ContainsKey(from) && !_cutOffSince.ContainsKey(to);
 
     // Whether a duplicate would make its receiver believe in a node, a link or a leader that is gone.
     private bool HidesLoss(Machine sender, Machine receiver, Message message)
@@ -244,7 +257,8 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         var isFromFormerLeader = !sender.IsLeader
             && message is AppendEntries or KvStore.Raft.Probe or InstallSnapshot { RequesterPosition: null }
             && message.Term >= receiver.Replica?.Raft.Term;
-        return isFromFormerLeader || !sender.IsRunning || !IsLinkUp(sender.Name, receiver.Name);
+        var isLinkUp = IsLinkUp(sender.Name, receiver.Name) && IsLinkUp(receiver.Name, sender.Name);
+        return isFromFormerLeader || !sender.IsRunning || sender.IsPaused || !isLinkUp;
     }
 
     // Returns the voters of the core whose snapshots advance, if the rest of the core is too small for W or S.

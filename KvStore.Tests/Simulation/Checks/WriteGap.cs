@@ -15,10 +15,15 @@ internal sealed class WriteGap(World world)
     private static readonly TimeSpan MaxOutage = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan MaxSlowLeaderTime = TimeSpan.FromSeconds(20);
 
+    // How long a leader with a lossy link may lead on before it makes way (Rule 13): two late samples and a transfer,
+    // each of which ends at a heartbeat.
+    private readonly TimeSpan _maxFlappingTime = (2 * world.Options.WriteTimeout) + TimeSpan.FromSeconds(4);
+
     private readonly long? _firstTerm = world.Leader?.Replica!.Raft.Term;
     private readonly HashSet<(string Receiver, long? LastIndex)> _snapshots = [];
     private TimeSpan _length;
     private TimeSpan _outage; // The part of the length that has no excuse.
+    private TimeSpan _flappingTime; // The part of the outage before the leader's last return.
     private TimeSpan _slowLeaderTime;
 
     /// <summary>Whether the gap would violate the guarantee if it had no excuse.</summary>
@@ -30,7 +35,8 @@ internal sealed class WriteGap(World world)
         get
         {
             var roundTrips = world.Leader?.Replica!.Raft.Term == _firstTerm ? 0 : MaxFailoverRoundTrips;
-            return _outage >= MaxOutage + TimeSpan.FromMilliseconds(roundTrips * 2 * world.Network.MaxDelayMs);
+            var latency = TimeSpan.FromMilliseconds(roundTrips * 2 * world.Network.MaxDelayMs);
+            return _outage - _flappingTime >= MaxOutage + latency;
         }
     }
 
@@ -40,6 +46,16 @@ internal sealed class WriteGap(World world)
         // Each snapshot that is installed changes the last index.
         _snapshots.Add((receiver.Id, world.GetMachine(receiver.Id).Replica?.Raft.LastIndex));
         return _snapshots.Count(snapshot => snapshot.Receiver == receiver.Id) <= MaxSnapshotsPerNode;
+    }
+
+    /// <summary>Notes that a node is back after a pause or a failure of its network.</summary>
+    /// <remarks>A leader that returns before an election restarts the timeouts of its followers.</remarks>
+    public void OnReturn(Machine machine, TimeSpan absence)
+    {
+        if (machine == world.Leader && absence < world.Options.Timeouts.Election + world.Options.Timeouts.Heartbeat)
+        {
+            _flappingTime = TimeSpans.Min(_outage, _maxFlappingTime);
+        }
     }
 
     /// <summary>Adds an interval in which no write has succeeded.</summary>

@@ -115,6 +115,9 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     /// <summary>When the pause or the fsync that blocks the loop ends; in the past if there is none.</summary>
     public TimeSpan BusyUntil => _busyUntil;
 
+    /// <summary>Whether a <see cref="Pause"/> blocks the loop.</summary>
+    public bool IsPaused => _busyUntil > world.Time.Now && _busyUntil > _syncEndsAt;
+
     /// <summary>The chunk that this node has asked for in its latest response to a snapshot.</summary>
     public int NextChunkNumber { get; private set; }
 

@@ -94,7 +94,13 @@ internal sealed class Applier(
 
     private void EndApply()
     {
-        state.EndApply();
+        var startedAt = clock.Elapsed;
+        var isIngested = state.EndApply();
+        if (isIngested)
+        {
+            disk.RecordIngestion(clock.Elapsed - startedAt, raft.Status.Now);
+        }
+
         raft.AppliedTo(state.AppliedIndex);
         _isApplyingOnWorker = false;
         hasher.HashIfDue();

@@ -20,14 +20,10 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
     private TimeSpan _avoidLeadershipUntil;
     private (long Index, TimeSpan Deadline)? _sample;
     private int _lateCount;
-    private int _detectionCount; // Since a sample was last committed in time.
     private bool _hasMissedVoter; // At the last detection.
 
     /// <summary>Whether this node has recently led with late commits, and their cause may remain.</summary>
     public bool ShouldAvoidLeadership => raft.Now < _avoidLeadershipUntil;
-
-    /// <summary>Whether <see cref="AreCommitsLate"/> has returned true again, with no timely commit between.</summary>
-    public bool IsRepeated => _detectionCount > 1;
 
     /// <summary>Ends <see cref="ShouldAvoidLeadership"/> if its cause has gone. Call it in each step.</summary>
     /// <remarks>Among followers, only the preferred leader hears from the others, and so can find that out.</remarks>
@@ -44,7 +40,6 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
     {
         _sample = null;
         _lateCount = 0;
-        _detectionCount = 0;
     }
 
     /// <summary>Call it at each heartbeat. After it has returned true, it starts over.</summary>
@@ -59,7 +54,6 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
             }
 
             _lateCount = isCommitted ? 0 : _lateCount + 1;
-            _detectionCount = isCommitted ? 0 : _detectionCount;
         }
 
         _sample = raft.LastIndex > raft.CommitIndex ? (raft.LastIndex, raft.Now + _timeout) : null;
@@ -80,7 +74,6 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
 
         _hasMissedVoter = MissesVoter();
         _avoidLeadershipUntil = raft.Now + (_hasMissedVoter ? AvoidancePeriod : LossyLinkAvoidancePeriod);
-        _detectionCount++;
         return true;
     }
 

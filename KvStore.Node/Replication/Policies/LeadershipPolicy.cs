@@ -20,6 +20,7 @@ internal sealed class LeadershipPolicy(
     private readonly FailbackBackoff _backoff = new();
     private (Progress Follower, TimeSpan Since)? _readyToLead; // The preferred leader, while it could take over.
     private List<string>? _failedShutdownTargets; // Null unless this leader is shutting down.
+    private TimeSpan? _inviteElectionAt; // Null unless this leader has just found its commits late.
     private bool _isRetryDue;
 
     /// <summary>Whether a thread that serves clients makes no progress. Any thread may set it.</summary>
@@ -51,14 +52,10 @@ internal sealed class LeadershipPolicy(
         }
 
         MaybeFailBack();
+        InviteElectionIfDue();
         if (commits.AreCommitsLate())
         {
-            // A link that is too poor for commits can be too poor for the target to catch up.
-            if (commits.IsRepeated && _raft.Followers.Any(IsEligible))
-            {
-                raftNode.InviteElection();
-            }
-
+            _inviteElectionAt = _raft.Now + CatchUpTimeout;
             TransferToBestFollower(mustKeepUp: false);
         }
         else if (IsUnfitToLead)
@@ -92,6 +89,7 @@ internal sealed class LeadershipPolicy(
                 break;
             case RaftEvent.BecameLeader:
                 _failedShutdownTargets = null;
+                _inviteElectionAt = null;
                 commits.Reset();
                 OnLeadershipClaimed(nodeId);
                 _backoff.OnLeaderElected();
@@ -118,6 +116,20 @@ internal sealed class LeadershipPolicy(
         if (claimantId == _raft.LatestSettings?.PreferredLeader)
         {
             _backoff.RecordCampaign(claimantId, _raft.Now);
+        }
+    }
+
+    // What makes commits late can also keep the target of the transfer from catching up.
+    private void InviteElectionIfDue()
+    {
+        if (_raft.Now >= _inviteElectionAt && _raft.Followers.Any(IsEligible))
+        {
+            _inviteElectionAt = null;
+            raftNode.InviteElection();
+        }
+        else if (_raft.CommitIndex == _raft.LastIndex)
+        {
+            _inviteElectionAt = null;
         }
     }
 

@@ -120,7 +120,8 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
     // Keeps the entries of peers that are behind, so that they do not need one snapshot after another.
     private long GetCatchUpLimit()
     {
-        var limit = long.MaxValue;
+        // Writes are rejected before too many entries are pending, so these are bounded like uncommitted ones.
+        var limit = raft.Status.PendingAfterIndex;
         foreach (var peer in raft.Status.KnownNodes)
         {
             if (peer.SnapshotIndex > 0 && CanKeepEntriesAfter(peer.SnapshotIndex, peer))

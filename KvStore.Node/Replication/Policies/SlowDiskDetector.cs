@@ -26,4 +26,12 @@ internal sealed class SlowDiskDetector
             _averageSyncTime = TimeSpan.Zero;
         }
     }
+
+    /// <summary>Records the ingestion of a bulk write, which blocks the loop for two fsyncs.</summary>
+    /// <remarks>A busy leader can spend more of its time in those than in the fsyncs of its log.</remarks>
+    public void RecordIngestion(TimeSpan duration, TimeSpan now)
+    {
+        Record(duration / 2, now);
+        Record(duration / 2, now);
+    }
 }

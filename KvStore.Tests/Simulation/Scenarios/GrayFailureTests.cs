@@ -67,8 +67,10 @@ public sealed class GrayFailureTests
 
         cluster.Write("leader");
 
-        cluster.WaitUntil(() => cluster.World.Leader is { Name: not "leader" });
+        // The transfer fails, because its target gets no entries either.
+        cluster.WaitUntil(() => cluster.World.Counts.Get(nameof(RaftEvent.LeadershipTransferFailed)) > 0);
         cluster.AssertWritesResume();
+        Assert.NotEqual("leader", cluster.Leader);
         var term = cluster.GetRaft(cluster.Leader).Term;
         cluster.Wait(20);
         Assert.Equal(term, cluster.GetRaft(cluster.Leader).Term);
@@ -97,6 +99,25 @@ public sealed class GrayFailureTests
         cluster.AssertWritesResume();
 
         Assert.NotEqual("leader", cluster.Leader);
+    }
+
+    [Fact]
+    public void A_node_that_starts_during_an_election_does_not_depose_the_winner()
+    {
+        var cluster = new Scenario(nodeCount: 5);
+        cluster.Wait(10);
+
+        // The voters do not hear from the winner yet, as if they were far away.
+        cluster.World.Network.Filter = (_, _, message) => message is not Probe;
+        cluster.Crash("leader");
+        cluster.WaitUntil(() => cluster.World.Leader is not null);
+        var winner = cluster.GetRaft(cluster.Leader);
+        var term = winner.Term;
+
+        cluster.Start("leader");
+        cluster.Wait(1);
+
+        Assert.Equal((Role.Leader, term), (winner.Role, winner.Term));
     }
 
     [Fact]
@@ -192,6 +213,25 @@ public sealed class GrayFailureTests
 
         Assert.NotEqual("leader", cluster.Leader);
         Assert.Equal(0, cluster.World.Counts.Get(nameof(RaftEvent.LeadershipTransferFailed)));
+    }
+
+    [Fact]
+    public void The_fsyncs_of_applying_bulk_writes_also_reveal_a_slow_disk()
+    {
+        var cluster = new Scenario();
+        var leader = cluster.World.GetMachine("leader");
+        var syncCount = leader.Disk.SyncCount;
+        leader.SyncTime = TimeSpan.FromSeconds(2);
+
+        for (var i = 1UL; !leader.Replica!.Policies.Disk.IsSlow && i <= 600; i++)
+        {
+            cluster.Submit("leader", new SimulatedCommand(
+                3 * i, [("a", KeyOperation.Put), ("b", KeyOperation.Put), ("c", KeyOperation.Put)]));
+            cluster.Wait(0.1);
+        }
+
+        // The average passes 1.5 s with the fifth fsync, and one step can have three.
+        Assert.InRange(leader.Disk.SyncCount - syncCount, 5, 7);
     }
 
     [Fact]

@@ -55,6 +55,19 @@ public sealed class SmallClusterTests
     }
 
     [Fact]
+    public void A_leader_of_two_keeps_the_entries_that_wait_for_its_follower_however_short_its_log()
+    {
+        var cluster = new Scenario(writeQuorum: 1, retainedLogBytes: 100, nodeCount: 2);
+        cluster.DropEntriesAbove(cluster.LastIndexOf("leader"));
+        cluster.Write("leader", count: 50);
+
+        cluster.Heal();
+        cluster.AssertWritesResume();
+
+        Assert.Equal(0, cluster.World.Counts.Get(nameof(RaftEvent.SnapshotSendStarted)));
+    }
+
+    [Fact]
     public void A_leader_of_two_accepts_new_settings_while_its_follower_holds_writes_back()
     {
         var cluster = new Scenario(writeQuorum: 1, limits: new RaftLimits { MaxPendingEntries = 5 }, nodeCount: 2);

@@ -11,6 +11,7 @@ internal sealed class Election(
     private readonly Dictionary<Peer, VoteResponse> _votes = [];
     private readonly List<GrantedLease> _previousLeases = []; // Of this node and its voters, when they voted.
     private TimeSpan _campaignDeadline;
+    private TimeSpan _awaitsOutcomeUntil = TimeSpan.MinValue; // Of the campaign that has this node's vote.
     private TimeSpan? _activeSince; // A peer that has been silent since then is not expected to vote.
     private long _highestPreVoteTerm; // Pre-vote responses report terms but do not change this node's term.
 
@@ -22,6 +23,15 @@ internal sealed class Election(
     /// entries of a term that it forgets in a crash.
     /// </summary>
     public bool HasWonAlone => state is { IsCandidate: true, Quorum.IsSoleVoter: true, IsHardStateDirty: false };
+
+    /// <summary>Whether this node has just voted, and its candidate may be about to lead (Rule 2).</summary>
+    /// <remarks>
+    /// It takes a round trip for a voter to hear from the winner. Until then it has no leader, and if it supported
+    /// another node's pre-vote, that node would depose the winner with a later term before its first commit.
+    /// </remarks>
+    public bool IsAwaitingOutcome => state.Now < _awaitsOutcomeUntil
+        && state.Follower is null
+        && (state.IsCandidate || state.Roster.Find(state.VotedFor) is { IsConnected: true });
 
     /// <summary>Moves to a higher term, as a follower that knows no leader yet (Rule 1).</summary>
     public void BecomeFollower(long term)
@@ -55,6 +65,15 @@ internal sealed class Election(
         }
     }
 
+    /// <summary>Notes that a peer is not campaigning, because it has sent a pre-vote.</summary>
+    public void ObservePreVote(Peer peer)
+    {
+        if (peer.Id == state.VotedFor)
+        {
+            _awaitsOutcomeUntil = TimeSpan.MinValue;
+        }
+    }
+
     /// <summary>Notes a peer's term, which the next campaign must exceed.</summary>
     public void ObservePreVoteTerm(long term) => _highestPreVoteTerm = Math.Max(_highestPreVoteTerm, term);
 
@@ -75,7 +94,7 @@ internal sealed class Election(
             && IsUpToDate(request.LastPosition);
         if (isGranted && !hasVoted)
         {
-            state.VoteFor(peer.Id);
+            VoteFor(peer.Id);
         }
 
         // Rule 17: having moved to the candidate's term, this node grants nothing more to earlier leaders.
@@ -142,7 +161,7 @@ internal sealed class Election(
         _activeSince = followsPreVote ? state.Now - state.Timeouts.Inactivity : null;
         var nextTerm = Math.Max(state.Term, _highestPreVoteTerm) + 1;
         BecomeFollower(Math.Max(nextTerm, minTerm));
-        state.VoteFor(state.Options.NodeId);
+        VoteFor(state.Options.NodeId);
         state.IsCandidate = true;
         _campaignDeadline = state.Now + RaftState.ResponseTimeout;
         _votes.Clear();
@@ -162,6 +181,12 @@ internal sealed class Election(
     /// <summary>Whether the latest configuration, committed or not, lists the sender's store (Rule 11).</summary>
     public bool IsFromVoter(Peer peer, Message response) => peer.Role != MemberRole.Learner
         && state.Log.ConfigAt(state.LastIndex)?.GetStoreId(peer.Id) == response.StoreId;
+
+    private void VoteFor(string nodeId)
+    {
+        state.VoteFor(nodeId);
+        _awaitsOutcomeUntil = state.Now + ElectionTimer.NoLeaderTimeout;
+    }
 
     private void AbandonCampaign()
     {

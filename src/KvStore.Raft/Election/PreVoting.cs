@@ -98,12 +98,14 @@ internal sealed class PreVoting(
     }
 
     /// <summary>
-    /// Grants a pre-vote if this node is a voter, has no active leader, and the sender's log is at least as up-to-date
-    /// as its own (Rule 2).
+    /// Grants a pre-vote if this node is a voter, neither has an active leader nor is about to get one, and the
+    /// sender's log is at least as up-to-date as its own (Rule 2).
     /// </summary>
     public void HandlePreVote(Peer peer, PreVote request)
     {
+        election.ObservePreVote(peer);
         var couldVote = !state.HasActiveLeader
+            && !election.IsAwaitingOutcome
             && state.IsVoter
             && !crashLoops.IsCrashLooping(peer, state.Now)
             && !membership.IsFormerMember(peer, request.LastPosition);
@@ -159,7 +161,7 @@ internal sealed class PreVoting(
 
     private void OnPreVotesChanged()
     {
-        if (!timer.IsPreCandidate || state.IsCandidate)
+        if (!timer.IsPreCandidate || state.IsCandidate || election.IsAwaitingOutcome)
         {
             return;
         }

@@ -42,6 +42,9 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
     /// <summary>Whether a snapshot was installed while the rows were being written.</summary>
     public bool IsObsolete { get; set; }
 
+    /// <summary>Whether <see cref="WriteRows"/> has written an SST file, which <see cref="Commit"/> ingests.</summary>
+    public bool IsIngested => _sortedBatch is not null;
+
     /// <summary>Writes the rows into the batch, without committing it. Any thread may call it.</summary>
     public void WriteRows()
     {

@@ -307,7 +307,8 @@ public sealed class StateMachine
     }
 
     /// <summary>Commits the batch that <see cref="BeginApply"/> started and advances the applied index.</summary>
-    public void EndApply()
+    /// <returns>Whether the rows were ingested as a file, which takes two fsyncs. Any other batch takes none.</returns>
+    public bool EndApply()
     {
         var batch = _applying!;
         if (!batch.IsObsolete)
@@ -320,6 +321,7 @@ public sealed class StateMachine
 
         batch.Dispose();
         _applying = null;
+        return batch is { IsIngested: true, IsObsolete: false };
     }
 
     /// <summary>

@@ -46,11 +46,11 @@ public sealed class ExactlyOnceTests(ITestOutputHelper output)
     public async Task Every_command_takes_effect_once_when_only_the_link_to_the_leader_fails()
     {
         await using var test = await RelayScenario.StartAsync();
-        Action deliverLate = () => { };
+        Func<Task> deliverLate = () => Task.CompletedTask;
 
         await RunClientsAsync(test.Proxy, Rounds / 4, async round =>
         {
-            deliverLate();
+            _ = deliverLate();
             if (round % 2 == 0)
             {
                 test.ResetLinks();

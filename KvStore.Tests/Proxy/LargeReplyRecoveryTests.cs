@@ -113,8 +113,10 @@ public sealed class LargeReplyRecoveryTests
         Array.ForEach(workers, worker => worker.Dispose());
     }
 
-    [Fact]
-    public async Task A_client_that_has_a_part_of_a_reply_gets_the_rest_from_the_next_leader()
+    [Theory]
+    [InlineData("PING", "+PONG\r\n")]
+    [InlineData("SUBSCRIBE news", ">3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n")]
+    public async Task A_client_that_has_a_part_of_a_reply_gets_the_rest_from_the_next_leader(string setup, string reply)
     {
         await using var test = await RelayScenario.StartAsync();
         var value = new Random(1).GetHexString(24 << 20); // More than the buffers between the leader and the client.
@@ -125,9 +127,9 @@ public sealed class LargeReplyRecoveryTests
         var received = new byte[expected.Length];
 
         // With tracking, the next leader also has an invalidation to send.
-        await client.GetStream().WriteAsync(
-            "CLIENT REPLY OFF\r\nHELLO 3\r\nCLIENT TRACKING ON\r\nCLIENT REPLY ON\r\n"u8.ToArray());
-        await client.GetStream().ReadExactlyAsync(new byte["+OK\r\n".Length]);
+        await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes(
+            $"CLIENT REPLY OFF\r\nHELLO 3\r\nCLIENT TRACKING ON\r\nCLIENT REPLY ON\r\n{setup}\r\n"));
+        await client.GetStream().ReadExactlyAsync(new byte["+OK\r\n".Length + reply.Length]);
         await client.GetStream().WriteAsync("GETDEL k\r\nEXISTS k\r\n"u8.ToArray());
         await client.GetStream().ReadExactlyAsync(received.AsMemory(0, 1));
 
@@ -142,5 +144,26 @@ public sealed class LargeReplyRecoveryTests
         }
 
         await test.Proxy.WaitForMetricAsync("recoveries.*redis", 1);
+    }
+
+    [Fact]
+    public async Task A_subscriber_that_has_a_part_of_a_message_gets_nothing_else_in_place_of_the_rest()
+    {
+        await using var test = await RelayScenario.StartAsync();
+        using var client = new TcpClient { ReceiveBufferSize = 64 << 10 };
+        await client.ConnectAsync(IPAddress.Loopback, test.Proxy.RedisPort);
+        var stream = client.GetStream();
+        await stream.WriteAsync("CLIENT REPLY OFF\r\nHELLO 3\r\nCLIENT REPLY ON\r\nSUBSCRIBE news\r\n"u8.ToArray());
+        await stream.ReadExactlyAsync(new byte["+OK\r\n>3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n".Length]);
+        await test.ConnectAsync($"PUBLISH news {new string('x', 24 << 20)}");
+        await stream.ReadExactlyAsync(new byte[100]);
+        await stream.WriteAsync("PING\r\n"u8.ToArray());
+
+        await test.CrashLeaderAsync();
+
+        using var rest = new MemoryStream();
+        await stream.CopyToAsync(rest).WaitAsync(Eventually.Deadline);
+        Assert.False(rest.ToArray().AsSpan().ContainsAnyExcept((byte)'x'));
+        await test.Proxy.WaitForMetricAsync("unknown_outcomes.*redis.*partial_reply", 1);
     }
 }

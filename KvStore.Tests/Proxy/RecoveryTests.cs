@@ -278,7 +278,7 @@ public sealed class RecoveryTests
 
         Assert.Equal([":0", ":2"], await client.ExecutePipelineAsync("PUBLISH news late", "INCR n"));
         await client.ExecuteAsync("PUBLISH news first");
-        release();
+        _ = release();
         Assert.Equal(":3", await client.ExecuteAsync("INCR n"));
         await client.ExecuteAsync("PUBLISH news second");
         Assert.Matches(" first,.* second$", string.Join(',', await subscriber.ReadRepliesAsync(2)));
@@ -418,7 +418,8 @@ public sealed class RecoveryTests
 
         Assert.Equal(lastIndex + 1, (await write).AssertOk().GetInt64("version"));
         (await read).AssertOk();
-        release();
+        await test.Proxy.WaitForMetricAsync("recoveries.*http", 1);
+        await release().WaitAsync(Eventually.Deadline); // The leader gets the first attempt only now.
         Assert.Equal(lastIndex + 2, (await client.PutKeyAsync("key0", "last")).AssertOk().GetInt64("version"));
     }
 

@@ -52,6 +52,7 @@ internal static class ClusterEndpoints
         }
 
         response.Headers[NodeInfo.ReceiptsHeaderName] = "1";
+        response.Headers[NodeInfo.WriteTimeoutHeaderName] = $"{(long)options.WriteTimeout.TotalMilliseconds}";
         var status = await nodeStatus.RefreshAsync();
         return JsonResponse.Create(new NodeInfo(
             GetRoleName(status),

@@ -20,7 +20,7 @@ internal sealed class LeadershipPolicy(
     private readonly FailbackBackoff _backoff = new();
     private (Progress Follower, TimeSpan Since)? _readyToLead; // The preferred leader, while it could take over.
     private List<string>? _failedShutdownTargets; // Null unless this leader is shutting down.
-    private TimeSpan? _inviteElectionAt; // Null unless this leader has just found its commits late.
+    private (TimeSpan At, long LastIndex)? _lateCommits; // Null unless this leader has just found its commits late.
     private bool _isRetryDue;
 
     /// <summary>Whether a thread that serves clients makes no progress. Any thread may set it.</summary>
@@ -55,7 +55,7 @@ internal sealed class LeadershipPolicy(
         InviteElectionIfDue();
         if (commits.AreCommitsLate())
         {
-            _inviteElectionAt = _raft.Now + CatchUpTimeout;
+            _lateCommits = (_raft.Now, _raft.LastIndex);
             TransferToBestFollower(mustKeepUp: false);
         }
         else if (IsUnfitToLead)
@@ -89,7 +89,7 @@ internal sealed class LeadershipPolicy(
                 break;
             case RaftEvent.BecameLeader:
                 _failedShutdownTargets = null;
-                _inviteElectionAt = null;
+                _lateCommits = null;
                 commits.Reset();
                 OnLeadershipClaimed(nodeId);
                 _backoff.OnLeaderElected();
@@ -122,14 +122,15 @@ internal sealed class LeadershipPolicy(
     // What makes commits late can also keep the target of the transfer from catching up.
     private void InviteElectionIfDue()
     {
-        if (_raft.Now >= _inviteElectionAt && _raft.Followers.Any(IsEligible))
+        if (_lateCommits is not var (foundAt, lastIndex) || _raft.Now - foundAt < CatchUpTimeout)
         {
-            _inviteElectionAt = null;
-            raftNode.InviteElection();
+            return;
         }
-        else if (_raft.CommitIndex == _raft.LastIndex)
+
+        _lateCommits = null;
+        if (_raft.CommitIndex < lastIndex && _raft.Followers.Any(IsEligible))
         {
-            _inviteElectionAt = null;
+            raftNode.InviteElection();
         }
     }
 

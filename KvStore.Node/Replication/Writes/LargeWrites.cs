@@ -120,26 +120,28 @@ internal sealed class LargeWrites(
         }
     }
 
-    /// <summary>Makes room in the current run, if there is one, for a write that is about to be appended.</summary>
-    public void Interleave(Entry entry)
+    /// <summary>Appends an ordinary write, between the fragments of the current run if there is one.</summary>
+    /// <returns>The size of the entry's data, in bytes.</returns>
+    public int Interleave(PendingCommand command)
     {
-        if (_run is not { } run)
-        {
-            return;
-        }
-
-        // Nothing is applied during a run, so the other writes stay in memory.
-        run.InterleavedBytes += entry.DataBytes + UnappliedEntryOverheadBytes;
-        if (run.InterleavedBytes >= options.Limits.MaxPendingBytes)
-        {
-            scheduler.Pause();
-        }
-
-        if (entry.DeletesAll)
+        if (_run is not null && command.Transaction!.Entry!.DeletesAll)
         {
             appender.ProposeBatch();
             RestartLargeWrite();
         }
+
+        var bytes = appender.AppendWrite(command);
+        if (_run is { } run)
+        {
+            // Nothing is applied during a run, so the other writes stay in memory, with their receipts.
+            run.InterleavedBytes += bytes + UnappliedEntryOverheadBytes;
+            if (run.InterleavedBytes >= options.Limits.MaxPendingBytes)
+            {
+                scheduler.Pause();
+            }
+        }
+
+        return bytes;
     }
 
     /// <summary>Gives the turn to the next large write, if the command that had it has been sequenced.</summary>

@@ -161,8 +161,7 @@ internal sealed class Proposer(
                     _largeWrites.StartRunOrWait(command);
                     continue;
                 case Verdict.Append:
-                    _largeWrites.Interleave(command.Transaction!.Entry!);
-                    batchBytes += appender.AppendWrite(command);
+                    batchBytes += _largeWrites.Interleave(command);
                     break;
                 case Verdict.Duplicate duplicate:
                     appender.TrackDuplicate(command, duplicate.Index);

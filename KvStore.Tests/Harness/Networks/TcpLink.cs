@@ -60,14 +60,18 @@ internal sealed class TcpLink : IAsyncDisposable
 
     /// <summary>Holds back all bytes of the existing connections, like a middlebox that has lost them.</summary>
     /// <param name="firstByte">Selects the connections on which the client began with it; null for all.</param>
-    /// <returns>An action that delivers them, and lets those connections work again.</returns>
-    public Action StallConnections(char? firstByte = null)
+    /// <returns>A function that lets those connections work again, and completes when they have closed.</returns>
+    public Func<Task> StallConnections(char? firstByte = null)
     {
         lock (_lock)
         {
-            var stalled = _connections.Keys.Where(each => firstByte is null || each.FirstByte == firstByte).ToList();
-            stalled.ForEach(connection => connection.Flow.Close());
-            return () => stalled.ForEach(connection => connection.Flow.Open());
+            var stalled = _connections.Where(each => firstByte is null || each.Key.FirstByte == firstByte).ToList();
+            stalled.ForEach(each => each.Key.Flow.Close());
+            return () =>
+            {
+                stalled.ForEach(each => each.Key.Flow.Open());
+                return Task.WhenAll(stalled.Select(each => each.Value));
+            };
         }
     }
 

@@ -9,6 +9,9 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
 {
     private const string ProbeKey = "probe";
 
+    // Writes from before the last success may have outrun a follower's first snapshot (Rule 12).
+    private const int MaxSnapshotsPerNode = 2;
+
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
     // One success could be luck, so writes must keep succeeding.
@@ -18,6 +21,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(120);
 
     private readonly SnapshotProgress _snapshots = new(world);
+    private readonly HashSet<(string Receiver, long? LastIndex)> _snapshotsSinceSuccess = [];
     private readonly HashSet<(string From, string To)> _deadLinks = [];
     private readonly Dictionary<string, TimeSpan> _cutOffSince = []; // For the nodes whose flapping network is down.
     private WriteGap _gap = new(world);
@@ -88,7 +92,12 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         while (progressSince is null || lastProgressAt - progressSince < RequiredProgress)
         {
             var (hasSuccess, hasCommit) = Poll();
-            var awaitsSnapshot = GetAwaitedReceivers(outside).FindAll(_gap.TryAllowSnapshot).Count > 0;
+            if (hasSuccess)
+            {
+                _snapshotsSinceSuccess.Clear();
+            }
+
+            var awaitsSnapshot = GetAwaitedReceivers(outside).FindAll(TryAllowSnapshot).Count > 0;
             var hasProgress = awaitsSnapshot || MayWaitForSlowDisk(outside) ? hasCommit : hasSuccess;
             var isOverdue = world.Time.Now - startedAt >= Timeout;
 
@@ -281,6 +290,13 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         });
         return _snapshots.GetReceivers(leader)
             .FindAll(peer => followers.Contains(peer) && Array.Exists(shortHalves, half => half.Contains(peer.Id)));
+    }
+
+    // Each snapshot that is installed changes the last index.
+    private bool TryAllowSnapshot(Peer receiver)
+    {
+        _snapshotsSinceSuccess.Add((receiver.Id, world.GetMachine(receiver.Id).Replica?.Raft.LastIndex));
+        return _snapshotsSinceSuccess.Count(snapshot => snapshot.Receiver == receiver.Id) <= MaxSnapshotsPerNode;
     }
 
     // A leader that reaches only a part of the core may owe its majority to a follower with a slow disk. It is not

@@ -9,9 +9,6 @@ internal sealed class WriteGap(World world)
     // Nor does it cover the fsyncs in which a leader finds its disk too slow, and hands over (Rule 13).
     private const int MaxSlowLeaderSyncs = 4;
 
-    // Writes from before the gap may have outrun a follower's first snapshot (Rule 12).
-    private const int MaxSnapshotsPerNode = 2;
-
     private static readonly TimeSpan MaxOutage = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan MaxSlowLeaderTime = TimeSpan.FromSeconds(20);
 
@@ -20,7 +17,6 @@ internal sealed class WriteGap(World world)
     private readonly TimeSpan _maxFlappingTime = (2 * world.Options.WriteTimeout) + TimeSpan.FromSeconds(4);
 
     private readonly long? _firstTerm = world.Leader?.Replica!.Raft.Term;
-    private readonly HashSet<(string Receiver, long? LastIndex)> _snapshots = [];
     private TimeSpan _length;
     private TimeSpan _outage; // The part of the length that has no excuse.
     private TimeSpan _flappingTime; // The part of the outage before the leader's last return.
@@ -38,14 +34,6 @@ internal sealed class WriteGap(World world)
             var latency = TimeSpan.FromMilliseconds(roundTrips * 2 * world.Network.MaxDelayMs);
             return _outage - _flappingTime >= MaxOutage + latency;
         }
-    }
-
-    /// <summary>Notes that a node is receiving a snapshot, and returns whether it has not had too many.</summary>
-    public bool TryAllowSnapshot(Peer receiver)
-    {
-        // Each snapshot that is installed changes the last index.
-        _snapshots.Add((receiver.Id, world.GetMachine(receiver.Id).Replica?.Raft.LastIndex));
-        return _snapshots.Count(snapshot => snapshot.Receiver == receiver.Id) <= MaxSnapshotsPerNode;
     }
 
     /// <summary>Notes that a node is back after a pause or a failure of its network.</summary>

@@ -80,6 +80,24 @@ public sealed class GrayFailureTests
     }
 
     [Fact]
+    public void A_leader_whose_commits_were_late_only_while_its_followers_were_down_leads_on()
+    {
+        var cluster = new Scenario(
+            writeQuorum: 1,
+            configure: options => options with { WriteTimeout = TimeSpan.FromSeconds(5) },
+            nodeCount: 3);
+        cluster.Crash("follower1", "follower2");
+        cluster.Write("leader");
+        cluster.Wait(15);
+
+        cluster.Start("follower1");
+        cluster.Start("follower2");
+        cluster.Write("leader", count: 100);
+
+        Assert.Equal(1, cluster.GetRaft("leader").Term);
+    }
+
+    [Fact]
     public void A_preferred_leader_in_a_fast_crash_loop_lets_another_node_lead()
     {
         var cluster = new Scenario();

@@ -1,6 +1,7 @@
 using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Tests.Simulation;
 
@@ -44,6 +45,28 @@ public sealed class LargeWriteTests
         Assert.IsType<WriteResult.Success>(_results[large]);
         Assert.All(_cluster.World.Machines, machine => Assert.Equal(term, machine.Replica!.Raft.Term));
         Simulation.AssertConvergence(_cluster.World);
+    }
+
+    [Fact]
+    public void Small_writes_wait_for_a_large_one_once_their_logged_replies_take_too_much_memory()
+    {
+        var cluster = new Scenario(limits: _cluster.World.Options.Limits with { MaxPendingBytes = 8_000 });
+        cluster.World.Network.UplinkBytesPerSecond = 10_000;
+        cluster.Submit("leader", new SimulatedCommand(1, [("large", KeyOperation.ChangeScores)], MemberBytes: 10_000));
+        var successCount = 0;
+        for (var session = 1; session <= 10; session++)
+        {
+            var command = new SimulatedCommand(++_lastId, [("small", KeyOperation.Put)]);
+            var receipts = new ReceiptWriter(new RelayAttempt(session, Number: 1, cluster.GetRaft("leader").Term));
+            var knowledge = cluster.World.Oracle.CaptureClientKnowledge(command.Keys);
+            var relayed = new RelayedExecution(command, knowledge, 1, receipts) { PaddedBytes = 1_500 };
+            cluster.Submit("leader", command, _ => successCount++, relayed);
+            cluster.Wait(2);
+        }
+
+        Assert.InRange(successCount, 1, 8_000 / 1_500);
+        cluster.Wait(TransferSeconds);
+        Assert.Equal(10, successCount);
     }
 
     [Fact]

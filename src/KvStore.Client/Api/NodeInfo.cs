@@ -36,6 +36,13 @@ public sealed record NodeInfo(
     /// <summary>The response header whose presence means <see cref="LogsReceipts"/>.</summary>
     public const string ReceiptsHeaderName = "KvStore-Receipts";
 
+    /// <summary>The response header that has <see cref="WriteTimeout"/>, in milliseconds.</summary>
+    public const string WriteTimeoutHeaderName = "KvStore-Write-Timeout";
+
+    /// <summary>How long the node lets a request wait for its quorum; null if its release does not say.</summary>
+    [JsonIgnore]
+    public TimeSpan? WriteTimeout { get; internal set; }
+
     /// <summary>Whether the node's release can recover a proxy's requests after a failover.</summary>
     [JsonIgnore]
     public bool LogsReceipts { get; internal set; }

@@ -38,9 +38,9 @@ internal sealed class HttpRelay(
     private const int MaxSmallBodyBytes = 32 << 10;
     private static readonly TimeSpan UploadSilenceTimeout = MemoryBudget.ReserveTimeout + TcpKeepAlive.SilenceTimeout;
 
-    // HTTP/1.1 has no heartbeat, so only the time shows that a middlebox forwards nothing. A node can also be that slow,
-    // as under CLIENT PAUSE, and a request is therefore repeated for this reason only once.
-    private static readonly TimeSpan StallTimeout = TimeSpan.FromSeconds(10);
+    // HTTP/1.1 has no heartbeat, so a middlebox that forwards nothing shows only in a response that takes this much
+    // longer than the leader's write timeout. CLIENT PAUSE looks the same, so a request is repeated for it only once.
+    private static readonly TimeSpan StallMargin = TimeSpan.FromSeconds(5);
 
     private readonly Lock _gate = new();
     private volatile ConnectionPool? _pool;
@@ -87,6 +87,7 @@ internal sealed class HttpRelay(
         long? lostTerm = null;
         long? attemptedAt = null;
         var hasStalled = false;
+        Attempt? previous = null;
         while (remaining > TimeSpan.Zero
             && await WaitForLeaderAsync(remaining, attemptedAt, context.RequestAborted) is { } leader)
         {
@@ -100,7 +101,7 @@ internal sealed class HttpRelay(
             var relayed = request.IsRecoverable ? history.StartAttempt(leader, afterIndex) : null;
             attemptedAt = time.GetTimestamp();
             var attempt = await TryRelayAsync(
-                context, request, leader, relayed, hasDeadline: !hasStalled && (request.IsRead || relayed is not null));
+                context, request, leader, relayed, hasDeadline: request.IsForKeys && !hasStalled);
             if (attempt == Attempt.Answered)
             {
                 return;
@@ -140,12 +141,14 @@ internal sealed class HttpRelay(
             }
 
             // The time that a leader has had the request was not spent waiting for one.
-            if (attempt != Attempt.NotExecuted && !isProbe && (lostTerm != leader.Term || attempt == Attempt.Stalled))
+            var isNewLoss = attempt is Attempt.Lost or Attempt.InDoubt && !isProbe && lostTerm != leader.Term;
+            if (isNewLoss || attempt == Attempt.Stalled || previous == Attempt.Stalled)
             {
-                lostTerm = leader.Term;
                 startedAt = time.GetTimestamp();
             }
 
+            lostTerm = isNewLoss ? leader.Term : lostTerm;
+            previous = attempt;
             remaining = timeout - time.GetElapsedTime(startedAt);
         }
 
@@ -184,6 +187,10 @@ internal sealed class HttpRelay(
 
     private static bool IsUpload(HttpRequestMessage message) =>
         message.Content?.Headers.ContentLength > MaxSmallBodyBytes;
+
+    private static TimeSpan GetStallTimeout(HttpRequestMessage message, Leader leader) =>
+        leader.WriteTimeout + StallMargin + (IsUpload(message) ? UploadSilenceTimeout : TimeSpan.Zero)
+        ?? Timeout.InfiniteTimeSpan;
 
     // HttpClient throws a bare SocketException if a connection is reset just after it was accepted.
     private static bool IsConnectionFailure(Exception e) =>
@@ -284,14 +291,14 @@ internal sealed class HttpRelay(
         }
     }
 
-    // The middlebox has probably lost the idle connections too.
-    private void DiscardPool(ConnectionPool? pool)
+    // A middlebox that has lost one connection has probably lost the idle ones too.
+    private void DiscardPool(ConnectionPool pool)
     {
         lock (_gate)
         {
             if (_pool == pool)
             {
-                _pool?.Dispose();
+                pool.Dispose();
                 _pool = null;
             }
         }
@@ -337,6 +344,7 @@ internal sealed class HttpRelay(
         try
         {
             using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, leader.Retired);
+            abandon.CancelAfter(GetStallTimeout(message, leader));
             return await SendAsync(context, message, leader, abandon.Token);
         }
         catch (Exception e) when (IsConnectionFailure(e) && !context.RequestAborted.IsCancellationRequested)
@@ -351,13 +359,21 @@ internal sealed class HttpRelay(
         message.Headers.TryAddWithoutValidation(ApiHeaders.Proxy, options.PeerToken ?? "");
         var pool = GetPool(leader);
         var client = IsUpload(message) ? pool.UploadClient : pool.Client;
-        var response = await client.SendAsync(message, abandoned);
-        if (response.Headers.NonValidated.Contains(ApiHeaders.GuessFailed))
+        try
         {
-            context.OnGuessFailed();
-        }
+            var response = await client.SendAsync(message, abandoned);
+            if (response.Headers.NonValidated.Contains(ApiHeaders.GuessFailed))
+            {
+                context.OnGuessFailed();
+            }
 
-        return response;
+            return response;
+        }
+        catch (OperationCanceledException) when (!context.RequestAborted.IsCancellationRequested)
+        {
+            DiscardPool(pool);
+            throw;
+        }
     }
 
     private async Task<Attempt> TryRelayAsync(
@@ -365,15 +381,10 @@ internal sealed class HttpRelay(
     {
         using var message = request.CreateMessage(leader.Address, relayed);
         using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
-        var pool = _pool;
         HttpResponseMessage response;
         try
         {
-            if (hasDeadline)
-            {
-                abandon.CancelAfter(IsUpload(message) ? UploadSilenceTimeout + StallTimeout : StallTimeout);
-            }
-
+            abandon.CancelAfter(hasDeadline ? GetStallTimeout(message, leader) : Timeout.InfiniteTimeSpan);
             await using var retirement = leader.Retired.Register(() => abandon.CancelAfter(
                 RelayedRequest.IsSent(message) && !leader.HasVanished ? RetirementTimeout : default));
             response = await SendAsync(context, message, leader, abandon.Token);
@@ -381,21 +392,9 @@ internal sealed class HttpRelay(
         }
         catch (Exception e) when (IsConnectionFailure(e) && !context.RequestAborted.IsCancellationRequested)
         {
-            if (!RelayedRequest.IsSent(message))
-            {
-                return Attempt.NotExecuted;
-            }
-
-            if (!abandon.IsCancellationRequested || leader.Retired.IsCancellationRequested)
-            {
-                return Attempt.Lost;
-            }
-
-            DiscardPool(pool);
-            return Attempt.Stalled;
+            var isStalled = abandon.IsCancellationRequested && !leader.Retired.IsCancellationRequested;
+            return !RelayedRequest.IsSent(message) ? Attempt.NotExecuted : isStalled ? Attempt.Stalled : Attempt.Lost;
         }
-
-        abandon.CancelAfter(Timeout.InfiniteTimeSpan);
 
         using (response)
         {

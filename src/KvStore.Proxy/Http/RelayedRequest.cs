@@ -23,11 +23,13 @@ internal sealed class RelayedRequest
 
     public bool IsRead => HttpMethods.IsGet(_context.Request.Method) || HttpMethods.IsHead(_context.Request.Method);
 
+    /// <summary>Whether the request reads or writes keys.</summary>
+    public bool IsForKeys => Target.StartsWith(RequestTarget.KeyPathPrefix, StringComparison.Ordinal)
+        || _context.Request.Path == "/keys"
+        || _context.Request.Path == "/batch";
+
     /// <summary>Whether the request writes keys, for which a leader logs a receipt.</summary>
-    public bool IsRecoverable => !IsRead
-        && (Target.StartsWith(RequestTarget.KeyPathPrefix, StringComparison.Ordinal)
-            || _context.Request.Path == "/keys"
-            || _context.Request.Path == "/batch");
+    public bool IsRecoverable => !IsRead && IsForKeys;
 
     /// <summary>Receives the whole request.</summary>
     /// <param name="tryLogIn">See <see cref="HttpMemory.ReadBodyAsync"/>.</param>

@@ -147,7 +147,8 @@ internal sealed class LeaderTracker(
             var report = NodeReport.From(info);
             var redis = info.RedisListener is { } listener ? new DnsEndPoint(resolved.IdnHost, listener.Port) : null;
             var usesTls = info.RedisListener is { UsesTls: true };
-            var claim = new LeaderClaim(report.Id, report.Term, resolved, redis, usesTls, info.LogsReceipts);
+            var claim = new LeaderClaim(
+                report.Id, report.Term, resolved, redis, usesTls, info.LogsReceipts, info.WriteTimeout);
             Record(address, report, report.IsLeader ? (claim, info.CommitIndex) : null);
             return null;
         }

@@ -66,10 +66,9 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
     public bool HasPartialReply => _partialReply is not null;
 
     /// <summary>Why the session cannot continue on another connection; null if it can.</summary>
-    /// <remarks>A subscriber may have a part of a message, which no leader sends again.</remarks>
+    /// <remarks>A part of a message passes for one of a reply here, but no leader then repeats its bytes.</remarks>
     public UnknownOutcomeReason? MoveObstacle =>
-        _partialReply is { } reply
-        && (!reply.CanRestart || _hasUncommittedState || HasSubscriptions || !Requests.HasUnanswered)
+        _partialReply is { } reply && (!reply.CanRestart || _hasUncommittedState || !Requests.HasUnanswered)
             ? UnknownOutcomeReason.PartialReply
             : Requests.IsComplete ? null : UnknownOutcomeReason.RequestNotKept;
 

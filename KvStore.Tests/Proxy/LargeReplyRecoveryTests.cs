@@ -120,7 +120,7 @@ public sealed class LargeReplyRecoveryTests
     {
         await using var test = await RelayScenario.StartAsync();
         var value = new Random(1).GetHexString(24 << 20); // More than the buffers between the leader and the client.
-        await test.ConnectAsync($"SET k {value}");
+        await (await test.ConnectToNodeAsync("leader")).ExecuteAsync($"SET k {value}");
         using var client = new TcpClient { ReceiveBufferSize = 64 << 10 };
         await client.ConnectAsync(IPAddress.Loopback, test.Proxy.RedisPort);
         var expected = Encoding.ASCII.GetBytes($"${value.Length}\r\n{value}\r\n");
@@ -146,8 +146,10 @@ public sealed class LargeReplyRecoveryTests
         await test.Proxy.WaitForMetricAsync("recoveries.*redis", 1);
     }
 
-    [Fact]
-    public async Task A_subscriber_that_has_a_part_of_a_message_gets_nothing_else_in_place_of_the_rest()
+    [Theory]
+    [InlineData("PING\r\n")]
+    [InlineData("\r\n\r\n")]
+    public async Task A_subscriber_that_has_a_part_of_a_message_gets_nothing_else_in_place_of_the_rest(string sent)
     {
         await using var test = await RelayScenario.StartAsync();
         using var client = new TcpClient { ReceiveBufferSize = 64 << 10 };
@@ -155,9 +157,9 @@ public sealed class LargeReplyRecoveryTests
         var stream = client.GetStream();
         await stream.WriteAsync("CLIENT REPLY OFF\r\nHELLO 3\r\nCLIENT REPLY ON\r\nSUBSCRIBE news\r\n"u8.ToArray());
         await stream.ReadExactlyAsync(new byte["+OK\r\n>3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n".Length]);
-        await test.ConnectAsync($"PUBLISH news {new string('x', 24 << 20)}");
+        await (await test.ConnectToNodeAsync("leader")).ExecuteAsync($"PUBLISH news {new string('x', 24 << 20)}");
         await stream.ReadExactlyAsync(new byte[100]);
-        await stream.WriteAsync("PING\r\n"u8.ToArray());
+        await stream.WriteAsync(Encoding.ASCII.GetBytes(sent));
 
         await test.CrashLeaderAsync();
 

@@ -412,8 +412,8 @@ public sealed class RecoveryTests
         await Task.WhenAll(Enumerable.Range(0, 20).Select(i => client.PutKeyAsync($"key{i}", "old")));
         var lastIndex = await test.Cluster.GetLastIndexAsync();
 
-        // Only those that began with a PUT, so the polls go on and the proxy keeps its leader.
-        var release = test.GetHttpLink("leader").StallConnections(firstByte: 'P');
+        // Those that began with a GET carry the polls, so the proxy keeps its leader.
+        var release = test.GetHttpLink("leader").StallConnections(exceptFirstByte: 'G');
         var (write, read) = (client.PutKeyAsync("key0", "new"), client.RequestAsync(HttpMethod.Get, "/keys/key1"));
 
         Assert.Equal(lastIndex + 1, (await write).AssertOk().GetInt64("version"));

@@ -59,13 +59,13 @@ internal sealed class TcpLink : IAsyncDisposable
     }
 
     /// <summary>Holds back all bytes of the existing connections, like a middlebox that has lost them.</summary>
-    /// <param name="firstByte">Selects the connections on which the client began with it; null for all.</param>
+    /// <param name="exceptFirstByte">Spares the connections on which the client began with it.</param>
     /// <returns>A function that lets those connections work again, and completes when they have closed.</returns>
-    public Func<Task> StallConnections(char? firstByte = null)
+    public Func<Task> StallConnections(char exceptFirstByte = char.MaxValue)
     {
         lock (_lock)
         {
-            var stalled = _connections.Where(each => firstByte is null || each.Key.FirstByte == firstByte).ToList();
+            var stalled = _connections.Where(each => each.Key.FirstByte != exceptFirstByte).ToList();
             stalled.ForEach(each => each.Key.Flow.Close());
             return () =>
             {

@@ -292,13 +292,13 @@ internal sealed class HttpRelay(
     }
 
     // A middlebox that has lost one connection has probably lost the idle ones too.
-    private void DiscardPool(ConnectionPool pool)
+    private void DiscardPool(ConnectionPool? pool)
     {
         lock (_gate)
         {
             if (_pool == pool)
             {
-                pool.Dispose();
+                pool?.Dispose();
                 _pool = null;
             }
         }
@@ -341,39 +341,32 @@ internal sealed class HttpRelay(
     {
         using var message = new HttpRequestMessage(HttpMethod.Get, new Uri(leader.Address, ApiHeaders.LoginPath));
         RelayedHeaders.CopyRequest(context, message);
+        using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, leader.Retired);
+        abandon.CancelAfter(StallMargin); // A login waits for no quorum.
+        ConnectionPool? pool = null;
         try
         {
-            using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, leader.Retired);
-            abandon.CancelAfter(GetStallTimeout(message, leader));
-            return await SendAsync(context, message, leader, abandon.Token);
+            pool = GetPool(leader);
+            return await SendAsync(context, message, pool, abandon.Token);
         }
         catch (Exception e) when (IsConnectionFailure(e) && !context.RequestAborted.IsCancellationRequested)
         {
+            DiscardPool(abandon.IsCancellationRequested ? pool : null);
             return null;
         }
     }
 
     private async Task<HttpResponseMessage> SendAsync(
-        HttpContext context, HttpRequestMessage message, Leader leader, CancellationToken abandoned)
+        HttpContext context, HttpRequestMessage message, ConnectionPool pool, CancellationToken abandoned)
     {
         message.Headers.TryAddWithoutValidation(ApiHeaders.Proxy, options.PeerToken ?? "");
-        var pool = GetPool(leader);
-        var client = IsUpload(message) ? pool.UploadClient : pool.Client;
-        try
+        var response = await (IsUpload(message) ? pool.UploadClient : pool.Client).SendAsync(message, abandoned);
+        if (response.Headers.NonValidated.Contains(ApiHeaders.GuessFailed))
         {
-            var response = await client.SendAsync(message, abandoned);
-            if (response.Headers.NonValidated.Contains(ApiHeaders.GuessFailed))
-            {
-                context.OnGuessFailed();
-            }
+            context.OnGuessFailed();
+        }
 
-            return response;
-        }
-        catch (OperationCanceledException) when (!context.RequestAborted.IsCancellationRequested)
-        {
-            DiscardPool(pool);
-            throw;
-        }
+        return response;
     }
 
     private async Task<Attempt> TryRelayAsync(
@@ -381,18 +374,21 @@ internal sealed class HttpRelay(
     {
         using var message = request.CreateMessage(leader.Address, relayed);
         using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
+        abandon.CancelAfter(hasDeadline ? GetStallTimeout(message, leader) : Timeout.InfiniteTimeSpan);
+        ConnectionPool? pool = null;
         HttpResponseMessage response;
         try
         {
-            abandon.CancelAfter(hasDeadline ? GetStallTimeout(message, leader) : Timeout.InfiniteTimeSpan);
             await using var retirement = leader.Retired.Register(() => abandon.CancelAfter(
                 RelayedRequest.IsSent(message) && !leader.HasVanished ? RetirementTimeout : default));
-            response = await SendAsync(context, message, leader, abandon.Token);
+            pool = GetPool(leader);
+            response = await SendAsync(context, message, pool, abandon.Token);
             await (relayed is null ? ValueTask.CompletedTask : BufferAsync(context, response, abandon.Token));
         }
         catch (Exception e) when (IsConnectionFailure(e) && !context.RequestAborted.IsCancellationRequested)
         {
             var isStalled = abandon.IsCancellationRequested && !leader.Retired.IsCancellationRequested;
+            DiscardPool(isStalled ? pool : null);
             return !RelayedRequest.IsSent(message) ? Attempt.NotExecuted : isStalled ? Attempt.Stalled : Attempt.Lost;
         }
 

@@ -45,6 +45,9 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
     /// <summary>Whether any byte follows <see cref="AnsweredPosition"/>, even one that has been dropped.</summary>
     public bool HasUnanswered => _endPosition > AnsweredPosition;
 
+    /// <summary>Whether the unanswered bytes are more than empty lines, which are never answered.</summary>
+    public bool AwaitsReply => IsComplete ? Unanswered.Span.ContainsAnyExcept("\r\n"u8) : HasUnanswered;
+
     /// <summary>The requests to replay. Valid only if <see cref="IsComplete"/>, and until the log changes.</summary>
     public ReadOnlyMemory<byte> Answered => _buffer.AsMemory(_offset, (int)(AnsweredPosition - ReplayPosition));
 

@@ -68,7 +68,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
     /// <summary>Why the session cannot continue on another connection; null if it can.</summary>
     /// <remarks>A part of a message passes for one of a reply here, but no leader then repeats its bytes.</remarks>
     public UnknownOutcomeReason? MoveObstacle =>
-        _partialReply is { } reply && (!reply.CanRestart || _hasUncommittedState || !Requests.HasUnanswered)
+        _partialReply is { } reply && (!reply.CanRestart || _hasUncommittedState || !Requests.AwaitsReply)
             ? UnknownOutcomeReason.PartialReply
             : Requests.IsComplete ? null : UnknownOutcomeReason.RequestNotKept;
 
@@ -86,8 +86,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
     /// <returns>False if there are none.</returns>
     public bool OnLeftInDoubt(Leader leader, bool mayHavePublished)
     {
-        // An empty line is never answered.
-        if (!Requests.Unanswered.Span.ContainsAnyExcept("\r\n"u8))
+        if (!Requests.AwaitsReply)
         {
             return false;
         }

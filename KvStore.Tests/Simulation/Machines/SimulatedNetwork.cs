@@ -174,8 +174,8 @@ internal sealed class SimulatedNetwork(World world)
     {
         if (GetLink(a, b).IsConnected)
         {
-            GetLink(a, b).IsConnected = false;
-            GetLink(b, a).IsConnected = false;
+            GetLink(a, b).Close();
+            GetLink(b, a).Close();
             world.GetMachine(a).Post(replica => replica.SetConnected(b, false));
             world.GetMachine(b).Post(replica => replica.SetConnected(a, false));
         }
@@ -200,6 +200,7 @@ internal sealed class SimulatedNetwork(World world)
     {
         var delivery = _idleDeliveries.TryPop(out var idle) ? idle : new Delivery(this);
         delivery.Envelope = new Envelope(sender, receiver, message, isDuplicate);
+        delivery.CloseCount = _links[sender.Index, receiver.Index].CloseCount;
         return delivery.Arrive;
     }
 
@@ -207,7 +208,9 @@ internal sealed class SimulatedNetwork(World world)
     {
         var (sender, receiver, message, isDuplicate) = delivery.Envelope;
         var link = _links[sender.Index, receiver.Index];
-        var arrives = isDuplicate ? DuplicateFilter?.Invoke(sender, receiver, message) != false : link.IsConnected;
+        var arrives = isDuplicate
+            ? DuplicateFilter?.Invoke(sender, receiver, message) != false
+            : link.CloseCount == delivery.CloseCount;
         if (!link.IsBlocked && arrives)
         {
             world.Count(isDuplicate ? "late duplicate" : "message");
@@ -227,7 +230,11 @@ internal sealed class SimulatedNetwork(World world)
     }
 
     /// <summary>One direction between two machines.</summary>
-    private record struct Link(bool IsBlocked, bool IsConnected, TimeSpan LastArrivalAt);
+    private record struct Link(bool IsBlocked, bool IsConnected, TimeSpan LastArrivalAt, int CloseCount)
+    {
+        /// <summary>Loses the messages in transit, so that they do not hold up those of the next connection.</summary>
+        public void Close() => this = new Link(IsBlocked, IsConnected: false, TimeSpan.Zero, CloseCount + 1);
+    }
 
     private readonly record struct Envelope(Machine Sender, Machine Receiver, Message Message, bool IsDuplicate);
 
@@ -235,6 +242,9 @@ internal sealed class SimulatedNetwork(World world)
     private sealed class Delivery(SimulatedNetwork network)
     {
         public Envelope Envelope { get; set; }
+
+        /// <summary>How often the link had been closed when the message was sent.</summary>
+        public int CloseCount { get; set; }
 
         public Action Arrive => field ??= () => network.Deliver(this);
 

@@ -139,6 +139,30 @@ public sealed class GrayFailureTests
     }
 
     [Fact]
+    public void After_a_split_vote_no_candidate_waits_for_a_leader_that_sends_but_does_not_receive()
+    {
+        var campaignCount = 0L;
+        const int ClusterCount = 20;
+        for (var seed = 1; seed <= ClusterCount; seed++)
+        {
+            // With this latency and little jitter, many votes are split.
+            var timeouts = new RaftTimeouts(RaftTimeouts.Min);
+            var cluster = new Scenario(
+                writeQuorum: 1, seed: seed, configure: options => options with { Timeouts = timeouts }, nodeCount: 3);
+            cluster.World.Network.MaxDelayMs = 100;
+            cluster.World.Network.Filter = (_, to, _) => to != "leader";
+
+            cluster.WaitUntil(() => cluster.GetRaft("follower1").Term > 1);
+            cluster.Wait(2.5);
+
+            Assert.NotEqual("leader", cluster.Leader);
+            campaignCount += cluster.World.Counts.Get(nameof(RaftEvent.CampaignStarted)) - 1;
+        }
+
+        Assert.True(campaignCount > ClusterCount, "No vote was split.");
+    }
+
+    [Fact]
     public void The_failed_campaigns_of_one_outage_delay_the_failback_only_once()
     {
         var cluster = new Scenario();

@@ -12,7 +12,7 @@ internal sealed class Election(
     private readonly List<GrantedLease> _previousLeases = []; // Of this node and its voters, when they voted.
     private TimeSpan _campaignDeadline;
     private TimeSpan _awaitsOutcomeUntil = TimeSpan.MinValue; // Of the campaign that has this node's vote.
-    private TimeSpan? _activeSince; // A peer that has been silent since then is not expected to vote.
+    private TimeSpan? _activeSince; // A peer that has answered no pre-vote since then is not expected to vote.
     private long _highestPreVoteTerm; // Pre-vote responses report terms but do not change this node's term.
 
     /// <summary>When the campaign of this candidate is decided or times out.</summary>
@@ -74,8 +74,12 @@ internal sealed class Election(
         }
     }
 
-    /// <summary>Notes a peer's term, which the next campaign must exceed.</summary>
-    public void ObservePreVoteTerm(long term) => _highestPreVoteTerm = Math.Max(_highestPreVoteTerm, term);
+    /// <summary>Notes that a peer responds, and its term, which the next campaign must exceed.</summary>
+    public void ObservePreVoteResponse(Peer peer, long term)
+    {
+        peer.LastPreVoteResponseAt = state.Now;
+        _highestPreVoteTerm = Math.Max(_highestPreVoteTerm, term);
+    }
 
     /// <summary>
     /// Grants at most one vote per term, and only to a candidate whose log is at least as up-to-date as this node's.
@@ -131,9 +135,10 @@ internal sealed class Election(
             return true;
         }
 
-        // After a split vote, waiting for the failed leader's would prolong the failover.
+        // After a split vote, waiting for the failed leader's would prolong the failover. Its other messages prove
+        // nothing, because it may be able to send but not to receive.
         var outstanding = state.Peers.Where(other => !_votes.ContainsKey(other)
-            && (_activeSince is null || (other.IsConnected && other.LastContactAt > _activeSince)));
+            && (_activeSince is null || (other.IsConnected && other.LastPreVoteResponseAt > _activeSince)));
         if (!state.Quorum.CanElect(granted.Concat(outstanding)))
         {
             AbandonCampaign();

@@ -130,7 +130,7 @@ internal sealed class PreVoting(
         }
 
         _preVotes[peer] = new PreVoteResult(response, sentAt, ReceivedAt: state.Now);
-        election.ObservePreVoteTerm(response.Term);
+        election.ObservePreVoteResponse(peer, response.Term);
         OnPreVotesChanged();
     }
 

@@ -28,6 +28,9 @@ public sealed class Peer
     /// </summary>
     public TimeSpan? LastContactAt { get; internal set; }
 
+    /// <summary>The monotonic time of its last response to a pre-vote of this node; null if there is none.</summary>
+    internal TimeSpan? LastPreVoteResponseAt { get; set; }
+
     /// <summary>The store ID in the peer's last message.</summary>
     public string StoreId { get; internal set; } = "";
 

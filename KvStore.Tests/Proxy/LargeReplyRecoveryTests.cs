@@ -147,7 +147,7 @@ public sealed class LargeReplyRecoveryTests
     }
 
     [Theory]
-    [InlineData("PING\r\n")]
+    [InlineData("PING\r\n\r\n\r\n")]
     [InlineData("\r\n\r\n")]
     public async Task A_subscriber_that_has_a_part_of_a_message_gets_nothing_else_in_place_of_the_rest(string sent)
     {

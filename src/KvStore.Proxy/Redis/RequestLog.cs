@@ -45,8 +45,14 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
     /// <summary>Whether any byte follows <see cref="AnsweredPosition"/>, even one that has been dropped.</summary>
     public bool HasUnanswered => _endPosition > AnsweredPosition;
 
-    /// <summary>Whether the unanswered bytes are more than empty lines, which are never answered.</summary>
-    public bool AwaitsReply => IsComplete ? Unanswered.Span.ContainsAnyExcept("\r\n"u8) : HasUnanswered;
+    /// <summary>
+    /// The position that replies will reach or pass. It excludes empty lines at the end, which are never answered. Do
+    /// not read it while requests are being appended.
+    /// </summary>
+    public long AwaitedPosition =>
+        IsComplete ? AnsweredPosition + Unanswered.Span.TrimEnd("\r\n"u8).Length : _endPosition;
+
+    public bool AwaitsReply => AwaitedPosition > AnsweredPosition;
 
     /// <summary>The requests to replay. Valid only if <see cref="IsComplete"/>, and until the log changes.</summary>
     public ReadOnlyMemory<byte> Answered => _buffer.AsMemory(_offset, (int)(AnsweredPosition - ReplayPosition));

@@ -78,7 +78,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
         _remainingDataBytes = 0;
         _isAtCheckpoint = true;
         _partialReply?.Restart();
-        _movedPosition = Requests.EndPosition;
+        _movedPosition = Requests.AwaitedPosition;
     }
 
     /// <summary>Notes that a leader may have executed the unanswered requests.</summary>
@@ -92,7 +92,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
         }
 
         Attempts.OnInDoubt(leader);
-        _inDoubtPosition = Requests.EndPosition;
+        _inDoubtPosition = Requests.AwaitedPosition;
         _publishedPosition = mayHavePublished ? Requests.EndPosition : _publishedPosition;
         return true;
     }
@@ -217,7 +217,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
 
         // The part can span several replies, which this leader may send one by one.
         _partialReply.CanRestart &= Requests.AnsweredPosition == previousPosition;
-        return Requests.AnsweredPosition + "\r\n".Length < _movedPosition;
+        return Requests.AnsweredPosition < _movedPosition;
     }
 
     private void OnCheckpoint(long answeredPosition, long replayPosition)
@@ -230,7 +230,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
         }
 
         Requests.Advance(answeredPosition, replayPosition);
-        if (answeredPosition + "\r\n".Length >= _inDoubtPosition) // An empty line is never answered.
+        if (answeredPosition >= _inDoubtPosition)
         {
             Attempts.OnResolved();
         }

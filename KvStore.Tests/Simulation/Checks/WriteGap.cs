@@ -43,6 +43,7 @@ internal sealed class WriteGap(World world)
         if (machine == world.Leader && absence < world.Options.Timeouts.Election + world.Options.Timeouts.Heartbeat)
         {
             _flappingTime = TimeSpans.Min(_outage, _maxFlappingTime);
+            _slowLeaderTime = TimeSpan.Zero; // A slow leader has done none of its fsyncs while it was paused.
         }
     }
 

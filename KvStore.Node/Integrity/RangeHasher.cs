@@ -10,7 +10,6 @@ namespace KvStore.Node.Integrity;
 internal sealed partial class RangeHasher(
     NodeStore store,
     RaftStatus raft,
-    ComparisonProgressStore progress,
     ScrubSender sender,
     Action<Action, Action> runOnWorker,
     StoreHealth health,
@@ -41,6 +40,7 @@ internal sealed partial class RangeHasher(
     {
         var majority = verdict.Majority;
         if (verdict.Round != _request?.Round
+            || verdict.WitnessCount == 0
             || _hash is not { } own
             || own.Index != majority.Index
             || own.Hash == majority.Hash)
@@ -49,18 +49,8 @@ internal sealed partial class RangeHasher(
         }
 
         _hash = null;
-        if (verdict.WitnessCount > 0)
-        {
-            LogDiverged(log, own.Index, own.Hash, majority.Hash);
-            health.ReportDamage(
-                $"The state machine at index {own.Index} differs from that of a majority of the nodes.");
-        }
-        else
-        {
-            LogUnprovenVerdict(log, own.Index, own.Hash, majority.Hash);
-            var known = progress.Current;
-            sender.Broadcast(new ProgressReport(known with { DisputedPassMs = known.StartedPassMs }));
-        }
+        LogDiverged(log, own.Index, own.Hash, majority.Hash);
+        health.ReportDamage($"The state machine at index {own.Index} differs from that of a majority of the nodes.");
     }
 
     /// <summary>Starts hashing if the requested index is applied. Call it after each apply.</summary>
@@ -136,12 +126,4 @@ internal sealed partial class RangeHasher(
         "This node's state hash at index {Index} is {Hash}, but a majority has {MajorityHash}",
         EventName = "StateDiverged")]
     private static partial void LogDiverged(ILogger logger, long index, string hash, string majorityHash);
-
-    [LoggerMessage(
-        4303,
-        LogLevel.Error,
-        "This node's state hash at index {Index} is {Hash}, but a majority has {MajorityHash}. The node keeps its "
-            + "data, because the leader's release cannot tell whether that majority consists of copies",
-        EventName = "VerdictUnproven")]
-    private static partial void LogUnprovenVerdict(ILogger logger, long index, string hash, string majorityHash);
 }

@@ -14,15 +14,12 @@ internal abstract record ScrubMessage : Message;
 internal sealed record HashRequest(long Round, long Index, byte[] StartKey, long RangeBytes) : ScrubMessage;
 
 /// <summary>The response to <see cref="HashRequest"/>.</summary>
-/// <param name="Lineage">The <see cref="LogStore.Lineage"/> of the hashed data; null from an older release.</param>
+/// <param name="Lineage">The <see cref="LogStore.Lineage"/> of the hashed data; null if the sender has none.</param>
 internal sealed record HashResponse(long Round, StateHash Hash, IReadOnlyList<Baseline>? Lineage) : ScrubMessage;
 
 /// <summary>Tells a node that its <see cref="HashResponse"/> has been outvoted.</summary>
 /// <param name="Majority">The hash that a majority of all voters has returned.</param>
-/// <param name="WitnessCount">
-/// The number of independent stores behind that hash. An older release sends 0: it counts nodes, copies included, and
-/// sends its verdict to all of them.
-/// </param>
+/// <param name="WitnessCount">The number of independent stores behind that hash. Without any, it proves nothing.</param>
 internal sealed record HashVerdict(long Round, StateHash Majority, int WitnessCount) : ScrubMessage;
 
 /// <summary>The sender's progress. The leader sends it after each round, and a follower to each new leader.</summary>

@@ -32,7 +32,7 @@ internal sealed class StateComparison(
     /// <summary>Raised on the loop when an operator has requested a scrub, from this node or another.</summary>
     public event Action? ScrubRequested;
 
-    public RangeHasher Hasher => field ??= new(store, raft, _progress, Sender, runOnWorker, health, log);
+    public RangeHasher Hasher => field ??= new(store, raft, Sender, runOnWorker, health, log);
 
     /// <inheritdoc cref="ComparisonProgressStore.Current"/>
     public ComparisonProgress Progress => _progress.Current;

@@ -63,7 +63,7 @@ internal sealed class Handshaker(
         if (peer.Format < FormatVersions.Oldest || wouldJoinOlderCluster)
         {
             return $"{peerId} has format {peer.WrittenFormat}, and {options.NodeId} needs format "
-                + $"{FormatVersions.Oldest}: run {FormatVersions.UpgradeBuild} on all nodes first.";
+                + $"{FormatVersions.Oldest}: see docs/how-to/upgrade.md#older-builds.";
         }
 
         if (peer.Format < store.State.Visible.Format)
@@ -77,7 +77,7 @@ internal sealed class Handshaker(
     /// <summary>Returns the error for a peer of another cluster; null if the two nodes can belong to one.</summary>
     /// <remarks>
     /// Raft ignores the messages of another cluster, but pub/sub does not. A node that has committed nothing can have
-    /// the ID of an abandoned bootstrap, which Raft replaces. Both ends check, because an older release does not.
+    /// the ID of an abandoned bootstrap, which Raft replaces.
     /// </remarks>
     public string? ValidateCluster(Handshake peer, string peerId)
     {

@@ -110,7 +110,7 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
     {
         await Cluster.StartAsync();
 
-        // The proxies are upgraded first, and rolled back last.
+        // This build's proxy serves the nodes of both.
         await using var proxy = await Cluster.StartProxyAsync(ThisBuild);
         await using var writer = new ProxyWriter(proxy, output);
         var history = new LinearizabilityWorkload(Cluster, "upgrade-", seed: 1);

@@ -15,9 +15,7 @@ public sealed class BackupVerifierTests
         await snapshot.WriteManifestAsync(location, [await snapshot.WritePartAsync(location, chunk, default)], default);
         var history = await BackupHistory.LoadAsync(target, location.ClusterId, default);
 
-        var exception = await Assert.ThrowsAsync<StorageException>(
+        await Assert.ThrowsAsync<DataTooOldException>(
             () => BackupVerifier.VerifyAsync(target, history, progress: null, default));
-
-        Assert.Contains("Restore it with commit 9efc48df", exception.Message, StringComparison.Ordinal);
     }
 }

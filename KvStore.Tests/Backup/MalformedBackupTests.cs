@@ -3,6 +3,7 @@ using Google.Protobuf;
 using KvStore.Backup;
 using KvStore.Storage;
 using KvStore.Tests.Simulation;
+using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Backup;
 
@@ -23,9 +24,9 @@ public sealed class MalformedBackupTests
         ["a chunk of another index"] = Change(backup => backup.Chunks[^1].Index++),
         ["a term without its index"] = Change(backup => backup.Chunks[0].Terms.Add(2)),
         ["a truncated row"] = Change(backup => backup.Chunks[^1].RawBlocks.Add(ByteString.CopyFrom(9, 0, 0, 0))),
-        ["a row with a negative index"] = Change(backup => backup.Chunks[0].Rows.Add(CreateFirstRow(index: -1))),
-        ["a row from a later entry"] = Change(backup => backup.Chunks[0].Rows.Add(CreateFirstRow(index: 1_000))),
-        ["a deleted row"] = Change(backup => backup.Chunks[0].Rows.Add(CreateFirstRow(1, expiresAtMs: long.MinValue))),
+        ["a row with a negative index"] = AddFirstRow(index: -1),
+        ["a row from a later entry"] = AddFirstRow(index: 1_000),
+        ["a deleted row"] = AddFirstRow(index: 1, expiresAtMs: long.MinValue),
         ["repeated rows"] = Change(backup => backup.Chunks[^1].RawBlocks.Add(backup.Chunks[^1].RawBlocks[^1])),
         ["an entry of an unknown type"] = Change(backup => backup.Log.Entries[0].Type = (DataType)99),
         ["an entry beyond the calendar"] = Change(backup => backup.Log.Entries[0].TimeMs = long.MaxValue),
@@ -71,8 +72,8 @@ public sealed class MalformedBackupTests
         return backup.Write();
     };
 
-    private static SnapshotRow CreateFirstRow(long index, long expiresAtMs = 0) =>
-        new() { Key = ByteString.CopyFrom(1), Index = index, ExpiresAtMs = expiresAtMs };
+    private static Func<SampleBackup, MemoryBackupTarget> AddFirstRow(long index, long expiresAtMs = 0) =>
+        Change(backup => backup.Chunks[0].RawBlocks.Insert(0, Handmade.Block("\u0001", [], index, expiresAtMs)));
 
     private static byte[] WithLength(byte[] stored, int length)
     {

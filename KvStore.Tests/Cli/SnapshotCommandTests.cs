@@ -3,6 +3,7 @@ using System.Net;
 using Google.Protobuf;
 using KvStore.Backup;
 using KvStore.Storage;
+using KvStore.Tests.Storage;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Logging;
 
@@ -87,15 +88,15 @@ public sealed class SnapshotCommandTests : IDisposable
     }
 
     [Fact]
-    public async Task A_file_of_the_previous_release_is_restored()
+    public async Task A_file_of_a_development_build_is_refused_with_a_way_out()
     {
         await File.WriteAllBytesAsync(SnapshotPath, Convert.FromHexString(
             "21000000881B26EF5A9B906C08021A0E0A046369747910021A044F736C6F200132020101389687F7A0AB344005"));
 
-        (await KvStoreCli.RunAsync("snapshot", "restore", SnapshotPath, "--data", DataDirectory)).AssertSuccess();
+        var result = await KvStoreCli.RunAsync("snapshot", "restore", SnapshotPath, "--data", DataDirectory);
 
-        using var store = NodeStore.Open(DataDirectory, nodeId: null);
-        Assert.Equal("Oslo"u8, store.State.Visible.Read("city"u8).Value!.Value.Span);
+        result.AssertError(1, "upgrade.md#older-builds");
+        Assert.False(Directory.Exists(DataDirectory));
     }
 
     [Fact]
@@ -141,7 +142,7 @@ public sealed class SnapshotCommandTests : IDisposable
         for (var length = 0; length < intact.Length - (2 * TarBlockBytes); length += TarBlockBytes)
         {
             await File.WriteAllBytesAsync(SnapshotPath, intact[..length]);
-            Assert.Throws<BackupException>(() => BackupFile.Open(SnapshotPath, default));
+            Assert.Throws<BackupException>(() => BackupFile.Open(SnapshotPath));
         }
     }
 
@@ -155,7 +156,7 @@ public sealed class SnapshotCommandTests : IDisposable
         {
             byte[] damaged = [.. intact[..offset], 0x80, .. intact[(offset + 1)..]];
             await File.WriteAllBytesAsync(SnapshotPath, damaged);
-            var exception = Record.Exception(() => BackupFile.Open(SnapshotPath, default).Dispose());
+            var exception = Record.Exception(() => BackupFile.Open(SnapshotPath).Dispose());
             Assert.True(exception is null or BackupException, $"Offset {offset}: {exception}");
         }
     }
@@ -173,7 +174,7 @@ public sealed class SnapshotCommandTests : IDisposable
             }
         }
 
-        Assert.Throws<BackupException>(() => BackupFile.Open(SnapshotPath, default));
+        Assert.Throws<BackupException>(() => BackupFile.Open(SnapshotPath));
     }
 
     [Fact]
@@ -284,7 +285,7 @@ public sealed class SnapshotCommandTests : IDisposable
         {
             var entry = Entry.FromRow(new StateRow("k"u8.ToArray(), Index: 1, value));
             entry.SetPosition(term: 1, index: 1);
-            store.State.Add(entry);
+            store.State.Add(entry.WithReplaced(store));
             store.Log.Append(new LogSlice(1, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
             store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
         }

@@ -71,7 +71,7 @@ internal sealed class HandshakeTarget : FuzzTarget
         var positioned = RelayFrameTarget.Handshake with
         {
             AnsweredPosition = random.Pick([0, 0, 23, 60]),
-            Attempt = random.Next(3) == 0 ? null : new(random.Next(), Number: 1, Term: 1, LostTerm: random.Next(2)),
+            Attempt = new(random.Next(), Number: 1, Term: 1, LostTerm: random.Next(2)),
         };
         positioned.WriteTo(handshake);
         return [handshake.WrittenSpan.ToArray(), .. random.GetItems(Commands, 3).Select(RedisClient.Encode)];

@@ -21,7 +21,8 @@ internal sealed class RelayFrameTarget : FuzzTarget
     private static readonly byte[][] Frames = CreateFrames();
 
     /// <summary>The relay handshake of a new client, for every fuzz target.</summary>
-    public static RelayHandshake Handshake => new("", ClientId: 1L << 32, new IPEndPoint(IPAddress.Loopback, 1), 0, 0);
+    public static RelayHandshake Handshake =>
+        new(ClientId: 1L << 32, new IPEndPoint(IPAddress.Loopback, 1), new RelayAttempt(1, Number: 1, Term: 1));
 
     protected override Task<bool> RunAsync(Random random)
     {
@@ -42,7 +43,13 @@ internal sealed class RelayFrameTarget : FuzzTarget
         using var ticket = admission.Enter(new DefaultConnectionContext());
         var commands = Redis.UnrestrictedCaller.Instance.Commands;
         var session = new RelayedSession(
-            new RelayFrameWriter(pipe.Writer), Handshake, ticket, commands, isInMulti: () => false);
+            new RelayFrameWriter(pipe.Writer), Handshake, ticket, commands, isInMulti: () => false)
+        {
+            // The session executes no commands, so it neither waits for its stream nor publishes.
+            Receipts = new(Handshake.Attempt),
+            Delivery = new(stream: null!, startPosition: 0, isLeader: () => true, TimeProvider.System),
+            Fences = null!,
+        };
         session.OnRequest(bytes: 0, queuedTotal: 0, needsReplay: false, newSettings: null);
         Flush(); // The session reads the frames that follow Attached.
         var frames = new List<byte[]>();

@@ -32,17 +32,6 @@ public sealed class AttemptHistoryTests
         Assert.Equal(isSentAgain, canContinue);
     }
 
-    [Theory]
-    [InlineData(true, true, true)]
-    [InlineData(false, true, false)]
-    [InlineData(true, false, false)]
-    public void A_recovery_needs_receipts_from_both_releases(bool lostLogs, bool nextLogs, bool canContinue)
-    {
-        _history.OnInDoubt(CreateLeader(term: 1, lostLogs));
-
-        Assert.Equal(canContinue, _history.CanContinueOn(CreateLeader(term: 2, nextLogs)));
-    }
-
-    private static Leader CreateLeader(long term, bool logsReceipts = true) =>
-        new(new LeaderClaim("node", term, new Uri("http://node"), null, false, logsReceipts), CancellationToken.None);
+    private static Leader CreateLeader(long term) =>
+        new(new LeaderClaim("node", term, new Uri("http://node"), null, false, null), CancellationToken.None);
 }

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using KvStore.Client;
 using KvStore.Node.Http;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Builder;
@@ -10,7 +11,6 @@ using Microsoft.Extensions.Logging;
 namespace KvStore.Tests.Proxy;
 
 /// <summary>Tests what the HTTP primary endpoint repeats, in front of a stub that fails at an exact moment.</summary>
-/// <remarks>The stub logs no receipts, like a node of the last release.</remarks>
 public sealed class HttpRelayFailureTests : IAsyncLifetime
 {
     private readonly string _url = $"http://127.0.0.1:{FreePort.Next()}";
@@ -20,6 +20,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
     private volatile string _status = """{"id":"leader","role":"leader","term":1,"members":[]}""";
     private RequestDelegate _handleLater = context => context.Request.Body.CopyToAsync(context.Response.Body);
     private int _requestCount;
+    private volatile bool _hasReceipts = true;
 
     public async Task InitializeAsync()
     {
@@ -36,7 +37,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
     [Theory]
     [InlineData("POST")]
     [InlineData("DELETE")]
-    public async Task A_write_whose_connection_closes_has_an_unknown_outcome_and_is_not_repeated(string method)
+    public async Task An_administrative_request_whose_connection_closes_is_not_repeated(string method)
     {
         // A graceful close, unlike a reset, tempts HttpClient to resend the request.
         _handleFirst = context =>
@@ -45,13 +46,12 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
             return Task.CompletedTask;
         };
 
-        var response = await _proxy.Client.RequestAsync(HttpMethod.Parse(method), "/keys/city");
+        var response = await _proxy.Client.RequestAsync(HttpMethod.Parse(method), "/admin/members");
 
         AssertUnknownOutcome(response);
         await _proxy.WaitForMetricAsync("unknown_outcomes.*http.*unsupported", 1);
     }
 
-    // A leader of the last release answers the login with 404.
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
@@ -76,11 +76,23 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_write_to_a_silent_leader_has_an_unknown_outcome_once_there_is_a_new_term()
+    public async Task A_change_of_settings_on_a_silent_leader_has_an_unknown_outcome_once_there_is_a_new_term()
     {
         _handleFirst = HangUntilReplacedAsync;
 
-        AssertUnknownOutcome(await _proxy.Client.PutKeyAsync("city", "Soroca"));
+        AssertUnknownOutcome(await _proxy.Client.PostRawAsync("/config/quorum", "{}"));
+    }
+
+    [Fact]
+    public async Task A_leader_whose_build_logs_no_receipts_gets_no_request()
+    {
+        _hasReceipts = false;
+        await using var proxy = await StartProxyAsync(leaderTimeoutMs: 500);
+
+        var write = await proxy.Client.PutKeyAsync("city", "Soroca");
+
+        Assert.Equal("rejected", write.AssertProblem(HttpStatusCode.ServiceUnavailable).GetString("outcome"));
+        Assert.Equal(0, _requestCount);
     }
 
     [Fact]
@@ -219,7 +231,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
             await hasStarted.Task;
             context.Abort();
         };
-        using var request = new HttpRequestMessage(HttpMethod.Delete, "/keys/city");
+        using var request = new HttpRequestMessage(HttpMethod.Delete, "/config/quorum/override");
 
         using var response = await _proxy.Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
         hasStarted.SetResult();
@@ -290,6 +302,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
         {
             if (context.Request.Path == "/")
             {
+                context.Response.Headers[NodeInfo.ReceiptsHeaderName] = _hasReceipts ? "1" : null;
                 return context.Response.WriteAsync(_status);
             }
 

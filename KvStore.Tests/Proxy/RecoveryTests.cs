@@ -295,8 +295,7 @@ public sealed class RecoveryTests
         await loop.RecoverAsync(new RelayAttempt(SessionId: 7, Number: 2, term, LostTerm: term), answeredPosition: 0);
         var stream = (await test.OpenTunnelAsync()).Tunnel.Open();
 
-        new RelayHandshake("", ClientId: 1, new(IPAddress.Loopback, 1), 0, 0) { Attempt = new(7, Number: 1, term) }
-            .WriteTo(stream.Output);
+        new RelayHandshake(ClientId: 1, new(IPAddress.Loopback, 1), new(7, Number: 1, term)).WriteTo(stream.Output);
         await stream.Output.WriteAsync("PUBLISH news late\r\n"u8.ToArray());
         await stream.ShutdownSendAsync();
         await stream.Input.CopyToAsync(Stream.Null);

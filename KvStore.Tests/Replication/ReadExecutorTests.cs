@@ -1,4 +1,3 @@
-using Google.Protobuf;
 using KvStore.Client;
 using KvStore.Node;
 using KvStore.Node.Configuration;
@@ -29,13 +28,9 @@ public sealed class ReadExecutorTests : IDisposable
         {
             // RocksDB reads the first and last block of an ingested file. Large neighbors keep the key out of both.
             string[] keys = ["a", "key", "y", "z"];
-            var rows = keys.Select(key => new SnapshotRow
-            {
-                Key = ByteString.CopyFromUtf8(key),
-                Value = ByteString.CopyFromUtf8(key == "key" ? "value" : new string('v', 10_000)),
-                Index = 1,
-            });
-            var chunk = new SnapshotChunk { Index = 1, Terms = { 1, 1 }, Rows = { rows }, IsLast = true };
+            var rows = keys.Select(key => Handmade.Block(
+                key, Encoding.UTF8.GetBytes(key == "key" ? "value" : new string('v', 10_000)), index: 1));
+            var chunk = new SnapshotChunk { Index = 1, Terms = { 1, 1 }, RawBlocks = { rows }, IsLast = true };
             chunk.Format = FormatVersions.Latest;
             store.Restore(chunk);
         }

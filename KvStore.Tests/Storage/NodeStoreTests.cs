@@ -177,12 +177,8 @@ public sealed class NodeStoreTests : IDisposable
             // The aborted snapshot is large enough that some of its rows are ingested and others are still buffered.
             for (var number = 0; number < 40; number++)
             {
-                var row = new SnapshotRow
-                {
-                    Key = ByteString.CopyFromUtf8($"aborted{number:00}"),
-                    Value = ByteString.CopyFrom(new byte[1 << 20]),
-                };
-                store.Snapshots.AddChunk(new SnapshotChunk { Index = 1, Number = number, Rows = { row } });
+                var row = Handmade.Block($"aborted{number:00}", new byte[1 << 20]);
+                store.Snapshots.AddChunk(new SnapshotChunk { Index = 1, Number = number, RawBlocks = { row } });
             }
 
             using var snapshot = leader.OpenSnapshot(chunkBytes: 1_000);
@@ -210,14 +206,10 @@ public sealed class NodeStoreTests : IDisposable
             {
                 for (var number = 0; number < KeyCount; number++)
                 {
-                    var row = new SnapshotRow
-                    {
-                        Key = ByteString.CopyFromUtf8($"{prefix}{number:00}"),
-                        Value = ByteString.CopyFrom(new byte[1 << 20]),
-                        ExpiresAtMs = KeyCount - number,
-                    };
+                    var row = Handmade.Block($"{prefix}{number:00}", new byte[1 << 20], expiresAtMs: KeyCount - number);
                     var isLast = prefix == "k" && number == KeyCount - 1;
-                    store.Snapshots.AddChunk(new() { Index = 1, Number = number, Rows = { row }, IsLast = isLast });
+                    store.Snapshots.AddChunk(
+                        new() { Index = 1, Number = number, RawBlocks = { row }, IsLast = isLast });
                 }
             }
 
@@ -238,9 +230,8 @@ public sealed class NodeStoreTests : IDisposable
         using var store = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1));
 
         // The row is large enough to be ingested at once.
-        var value = ByteString.CopyFrom(new byte[32 << 20]);
-        var row = new SnapshotRow { Key = ByteString.CopyFromUtf8("abandoned"), Value = value };
-        store.Snapshots.AddChunk(new SnapshotChunk { Index = 2, Rows = { row } });
+        var row = Handmade.Block("abandoned", new byte[32 << 20]);
+        store.Snapshots.AddChunk(new SnapshotChunk { Index = 2, RawBlocks = { row } });
         Append(store, 1, 3);
         store.State.Apply(1, maxEntries: 100);
         store.Commit(null);
@@ -323,10 +314,9 @@ public sealed class NodeStoreTests : IDisposable
         var disk = new MemoryDisk();
         using (var store = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1)))
         {
-            // Like an entry from before format 2, the logged entry does not say what its writes replace.
             var rows = RowBlock.Pack([CreateWrite(1, "a").GetRow(0), CreateWrite(1, "b").GetRow(0)]);
-            var entry = new Entry { Index = 1, Term = 1, PackedRows = rows };
-            store.State.Add(entry.Clone());
+            var entry = new Entry { Index = 1, Term = 1, PackedRows = rows }.WithReplaced(store);
+            store.State.Add(entry);
             store.Log.Append(new LogSlice(1, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
             store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
             store.State.MakeVisible(1);
@@ -523,8 +513,8 @@ public sealed class NodeStoreTests : IDisposable
     {
         using var store = Open();
         Append(store, 1, 2);
-        var mutations = CreateWrite(3, "k1").GetMutations().Concat(CreateWrite(3, "k2").GetMutations());
-        var entry = new Entry { Index = 3, Term = 1, ListedMutations = { mutations } };
+        var rows = RowBlock.Pack([CreateWrite(3, "k1").GetRow(0), CreateWrite(3, "k2").GetRow(0)]);
+        var entry = new Entry { Index = 3, Term = 1, PackedRows = rows }.WithReplaced(store);
         store.State.Add(entry);
         store.Log.Append(new LogSlice(3, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
         Assert.Equal(["k1=v1@1", "k2=v2@2"], DescribeState(store));
@@ -615,7 +605,7 @@ public sealed class NodeStoreTests : IDisposable
         using var store = Open();
         Append(store, 1, Entries);
         var hidden = CreateWrite(Entries + 1, "k0");
-        store.State.Add(hidden);
+        store.State.Add(hidden.WithReplaced(store));
         store.Log.Append(new LogSlice(hidden.Index, 1, new EntryBatch { Entries = { hidden } }.ToByteString()));
         store.Commit(null);
 
@@ -653,7 +643,7 @@ public sealed class NodeStoreTests : IDisposable
 
     private static void Append(NodeStore store, params Entry[] entries)
     {
-        Array.ForEach(entries, entry => store.State.Add(entry));
+        Array.ForEach(entries, entry => store.State.Add(entry.WithReplaced(store)));
         store.Log.Append(
             new LogSlice(entries[0].Index, entries.Length, new EntryBatch { Entries = { entries } }.ToByteString()));
         store.Commit(null);

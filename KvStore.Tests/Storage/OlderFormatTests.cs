@@ -6,10 +6,7 @@ using KvStore.Tests.Simulation;
 
 namespace KvStore.Tests.Storage;
 
-/// <summary>
-/// Stores and backups of the formats before 5 are refused. What those formats have left in the data of an upgraded
-/// cluster is read.
-/// </summary>
+/// <summary>What a build before commit e7e60940 has written is refused unchanged, or read correctly.</summary>
 public sealed class OlderFormatTests
 {
     // Each line has a command and the log entry that it became in format 0. The entries do not say what they replace,
@@ -20,7 +17,7 @@ public sealed class OlderFormatTests
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void The_entries_and_rows_of_format_0_are_read_and_modified(int seed)
+    public void The_rows_of_format_0_are_read_and_modified_except_for_a_HyperLogLog(int seed)
     {
         const string Table = """
             DBSIZE → :7
@@ -36,19 +33,21 @@ public sealed class OlderFormatTests
             LPUSH list x → :3
             LRANGE list 0 -1 → *3 $1 x $1 a $1 b
             ZRANGE scores 0 -1 WITHSCORES → *4 $1 b $1 1 $1 a $1 2
-            PFADD estimate a b c → :0
-            PFADD estimate d → :1
-            PFADD estimate a b c d → :0
-            PFCOUNT estimate → :4
+            PFADD estimate d → -WRONGTYPE Key is not a valid HyperLogLog string value.
+            PFCOUNT estimate → -WRONGTYPE Key is not a valid HyperLogLog string value.
             XPENDING stream g → *4 :1 $3 1-1 $3 1-1 *1 *2 $1 c $1 1
             XACK stream g 1-1 → :1
             XRANGE stream - + → *1 *2 $3 1-1 *2 $1 f $1 v
             DEL text hash set list scores estimate stream deleted → :7
             """;
         using var store = new CommandHarness(seed);
-        foreach (var line in File.ReadLines(EntriesPath))
+        foreach (var entry in ReadEntries())
         {
-            store.Append(Entry.Parser.ParseFrom(Convert.FromHexString(line.Split(" | ")[1])));
+            // Only the rows stay as they were, as they do in a snapshot.
+            var rows = entry.OldMutations.Select(encoded => Mutation.Parser.ParseFrom(encoded).ToRow()).ToList();
+            entry.PackedRows = rows.Count > 0 ? RowBlock.Pack(rows) : entry.PackedRows;
+            entry.OldMutations.Clear();
+            store.Append(entry.WithReplaced(store.Store));
         }
 
         store.Reopen();
@@ -62,17 +61,61 @@ public sealed class OlderFormatTests
     }
 
     [Theory]
-    [InlineData("""{"Term":2,"ClusterId":"c","Format":4}""", "format 4")]
-    [InlineData("""{"Terms":[{"Term":1,"FirstIndex":1}],"Term":1,"ClusterId":"c"}""", "format 0")]
-    public void An_older_store_is_refused_and_left_untouched(string hardState, string format)
+    [InlineData("""{"Term":2,"ClusterId":"c","Format":4}""")]
+    [InlineData("""{"Terms":[{"Term":1,"FirstIndex":1}],"Term":1,"ClusterId":"c"}""")]
+    public void A_store_of_an_older_format_is_refused(string hardState) => AssertIsRefused(CreateDisk(hardState));
+
+    [Fact]
+    public void A_store_without_key_counts_is_refused()
     {
-        var disk = CreateDisk(hardState);
+        var disk = CreateDiskWithOneWrite(isApplied: true);
+        disk.ApplyAndSync([new DiskChange(DiskChangeKind.Delete, ColumnFamily.Meta, "counts"u8.ToArray(), [])]);
 
-        var exception = Assert.Throws<StorageException>(() => Open(disk));
+        AssertIsRefused(disk);
+    }
 
-        Assert.Contains($"has {format}", exception.Message, StringComparison.Ordinal);
-        Assert.Contains("Run commit 9efc48df", exception.Message, StringComparison.Ordinal);
-        Assert.Equal(1, disk[ColumnFamily.Meta].Count);
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_store_whose_log_has_an_older_entry_is_refused(bool isApplied)
+    {
+        Assert.Contains(ReadEntries(), entry => entry.OldMutations.Count > 0);
+        Assert.All(ReadEntries(), entry =>
+        {
+            // Later builds said what an entry replaces, but still listed its mutations.
+            entry.Replaced = entry.OldMutations.Count > 0 ? KeySummary.Missing.Encode() : ByteString.Empty;
+            entry.SetPosition(term: 1, index: 1);
+            var disk = CreateDiskWithOneWrite(isApplied);
+            var (logKey, _) = disk[ColumnFamily.Log][0];
+            var batch = new EntryBatch { Entries = { entry } }.ToByteArray();
+            disk.ApplyAndSync([new DiskChange(DiskChangeKind.Put, ColumnFamily.Log, logKey, batch)]);
+
+            AssertIsRefused(disk);
+        });
+    }
+
+    [Fact]
+    public void An_older_entry_from_a_leader_or_a_backup_is_refused()
+    {
+        using var store = Open(new MemoryDisk());
+        Assert.All(ReadEntries(), entry =>
+        {
+            entry.SetPosition(term: 1, index: 1);
+            var batch = new EntryBatch { Entries = { entry } }.ToByteString();
+
+            Assert.Throws<DataTooOldException>(() => store.State.Add(new LogSlice(1, 1, batch)));
+            Assert.Throws<DataTooOldException>(
+                () => BackupValidator.ReadEntries(batch.ToByteArray(), FormatVersions.Oldest));
+        });
+    }
+
+    [Fact]
+    public void A_snapshot_with_rows_in_the_old_layout_is_not_taken_for_an_empty_one()
+    {
+        using var store = Open(new MemoryDisk());
+        var chunk = new SnapshotChunk { Index = 1, OldRows = { ByteString.CopyFromUtf8("row") }, IsLast = true };
+
+        Assert.Throws<DataTooOldException>(() => store.Snapshots.AddChunk(chunk));
     }
 
     [Fact]
@@ -92,33 +135,36 @@ public sealed class OlderFormatTests
         Assert.Equal(FormatVersions.Oldest, TestNodes.CreateFollower("b", config).Status.Format);
     }
 
-    [Fact]
-    public void An_older_backup_is_refused_unless_its_log_leads_to_a_supported_format()
+    private static IEnumerable<Entry> ReadEntries() =>
+        File.ReadLines(EntriesPath).Select(line => Entry.Parser.ParseFrom(Convert.FromHexString(line.Split(" | ")[1])));
+
+    private static void AssertIsRefused(MemoryDisk disk)
     {
-        using var store = Open(new MemoryDisk());
-        var restorer = new StoreRestorer(store);
-        restorer.AddChunk(new SnapshotChunk { Index = 1, Terms = { 1, 1 }, Format = 4, IsLast = true });
+        var before = Describe();
 
-        var exception = Assert.Throws<StorageException>(restorer.Finish);
-        Assert.Contains("Restore it with commit 9efc48df", exception.Message, StringComparison.Ordinal);
+        Assert.Throws<DataTooOldException>(() => Open(disk));
 
-        restorer.AddEntry(new Entry { Index = 2, Term = 1, IsConfig = true }, FormatVersions.Oldest);
-        restorer.Finish();
-        Assert.Equal(2, store.State.AppliedIndex);
+        Assert.Equal(before, Describe());
+
+        List<string> Describe() =>
+        [
+            .. from family in Enum.GetValues<ColumnFamily>()
+               from i in Enumerable.Range(0, disk[family].Count)
+               select $"{family} {Convert.ToHexString([.. disk[family][i].Key, .. disk[family][i].Value])}",
+        ];
     }
 
-    [Fact]
-    public void The_expiry_index_in_an_older_snapshot_is_skipped()
+    private static MemoryDisk CreateDiskWithOneWrite(bool isApplied)
     {
-        using var store = Open(new MemoryDisk());
-        var restorer = new StoreRestorer(store);
-        var indexKey = ExpiryIndexRow.CreateKey(expiresAtMs: 5, "key"u8);
-        var block = ByteString.CopyFrom([(byte)indexKey.Length, 0, 0, 0, .. indexKey, 0, 0, 0, 0]);
-
-        restorer.AddChunk(new SnapshotChunk { Index = 1, Terms = { 1, 1 }, RawBlocks = { block }, IsLast = true });
-
-        using var rows = store.State.OpenRows();
-        Assert.Empty(rows.Rows());
+        var disk = new MemoryDisk();
+        using var store = Open(disk);
+        var entry = new Entry { Index = 1, Term = 1, Key = ByteString.CopyFromUtf8("key") }.WithReplaced(store);
+        store.State.Add(entry);
+        store.Log.Append(new LogSlice(1, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
+        store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
+        store.State.MakeVisible(1);
+        store.State.Apply(isApplied ? 1 : 0, maxEntries: 1);
+        return disk;
     }
 
     private static NodeStore Open(MemoryDisk disk) => NodeStore.Open(new MemoryEngine(disk), "node", new Random(1));

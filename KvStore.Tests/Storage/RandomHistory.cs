@@ -15,7 +15,6 @@ internal sealed class RandomHistory : IDisposable
     private readonly MemoryDisk _disk = new();
     private readonly Random _random;
     private readonly long _cacheBytes;
-    private readonly bool _hasOldData;
     private readonly List<LoggedEntry> _log = [new(new Entry { IsConfig = true }, StoreModel.Empty)]; // By index.
     private readonly HashSet<long> _hiddenIndexes = [];
     private readonly List<OpenRead> _openReads = [];
@@ -26,12 +25,10 @@ internal sealed class RandomHistory : IDisposable
     private long _applyTarget;
     private long _nowMs = 1;
 
-    /// <param name="hasOldData">Whether some entries have older layouts, and the counts get lost.</param>
-    public RandomHistory(int seed, long cacheBytes, bool hasOldData)
+    public RandomHistory(int seed, long cacheBytes)
     {
         _random = new Random(seed);
         _cacheBytes = cacheBytes;
-        _hasOldData = hasOldData;
         _store = Open(_disk);
         _store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
     }
@@ -53,7 +50,7 @@ internal sealed class RandomHistory : IDisposable
             1 => InstallSnapshot,
             2 => Truncate,
             < 6 => DeleteExpired,
-            < 9 when !_hasOldData => FollowWithoutReaders,
+            < 9 => FollowWithoutReaders,
             < 45 => Write,
             < 95 => MakeVisible,
             < 125 => ContinueApply,
@@ -155,17 +152,6 @@ internal sealed class RandomHistory : IDisposable
             return;
         }
 
-        if (_hasOldData && _random.Next(2) == 0)
-        {
-            entry.Replaced = ByteString.Empty;
-        }
-
-        if (_hasOldData && entry.KeyCount > 1 && _random.Next(2) == 0)
-        {
-            entry = new Entry(entry) { ListedMutations = { entry.GetMutations() } };
-            entry.PackedRows = entry.KeyOrder = ByteString.Empty;
-        }
-
         entry.SetPosition(term: 1, _store.State.LastIndex + 1);
         var encoded = new EntryBatch { Entries = { entry } }.ToByteString();
         var slice = new LogSlice(entry.Index, 1, encoded);
@@ -259,15 +245,6 @@ internal sealed class RandomHistory : IDisposable
     private void Reopen()
     {
         _store.Dispose();
-        if (_hasOldData && _store.State.AppliedIndex > 0)
-        {
-            // The store must derive the counts again, and drop stale rows from the expiry index.
-            var staleRow = ExpiryIndexRow.CreateKey(expiresAtMs: 1, "k0"u8);
-            _disk.Apply([
-                new DiskChange(DiskChangeKind.Delete, ColumnFamily.Meta, "counts"u8.ToArray(), []),
-                new DiskChange(DiskChangeKind.Put, _store.State.Family, staleRow, [])]);
-        }
-
         _store = Open(_disk);
         _hiddenIndexes.Clear();
         _openReads.Clear();
@@ -413,7 +390,7 @@ internal sealed class RandomHistory : IDisposable
             expected.Values.Sum(value => 1 + (value.Elements?.Count ?? 0)),
             rows.Count - indexRowCount - catalogRowCount);
 
-        var counts = StoredCounts.Load(new MemoryEngine(_disk), _store.State.AppliedIndex)!.Value;
+        var counts = StoredCounts.Load(new MemoryEngine(_disk), _store.State.AppliedIndex);
         Assert.Equal(
             expected.GroupBy(key => StoreModel.GetNamespace(key.Key), key => key.Value.ExpiresAtMs)
                 .Select(ns => (ns.Key, ns.LongCount(), ns.LongCount(expiresAtMs => expiresAtMs > 0))),

@@ -141,7 +141,7 @@ public sealed class RowBlockTests
 
     private static void Append(NodeStore store, Entry entry)
     {
-        store.State.Add(entry);
+        store.State.Add(entry.WithReplaced(store));
         store.Log.Append(new LogSlice(entry.Index, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
         store.Commit(null);
     }

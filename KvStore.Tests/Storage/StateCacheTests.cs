@@ -11,17 +11,16 @@ public sealed class StateCacheTests
     private const int SeedCount = 4;
 
     [Theory]
-    [InlineData(1_000, false)]
-    [InlineData(10_000, false)]
-    [InlineData(40_000, false)]
-    [InlineData(NodeStore.DefaultCacheBytes, false)]
-    [InlineData(10_000, true)]
+    [InlineData(1_000)]
+    [InlineData(10_000)]
+    [InlineData(40_000)]
+    [InlineData(NodeStore.DefaultCacheBytes)]
     [Trait(Speed.Trait, Speed.Slow)]
-    public void Both_views_agree_with_a_naive_model_throughout_a_random_history(long cacheBytes, bool hasOldData)
+    public void Both_views_agree_with_a_naive_model_throughout_a_random_history(long cacheBytes)
     {
         for (var seed = 0; seed < SeedCount; seed++)
         {
-            using var history = new RandomHistory(seed, cacheBytes, hasOldData);
+            using var history = new RandomHistory(seed, cacheBytes);
             for (var step = 0; step < 2_000; step++)
             {
                 try
@@ -34,7 +33,7 @@ public sealed class StateCacheTests
                 }
             }
 
-            Assert.Equal(!hasOldData, history.UnindexedApplyCount > 0);
+            Assert.True(history.UnindexedApplyCount > 0);
         }
     }
 

@@ -14,7 +14,7 @@ public sealed class BackupFile : IBackupTarget
     public const int PartBytes = 1 << 20;
 
     // A file can hold uncommitted entries, so its snapshot must never be combined with its cluster's archived log.
-    internal const string ClusterId = "file";
+    private const string ClusterId = "file";
 
     private const int TarBlockBytes = 512;
 
@@ -77,15 +77,13 @@ public sealed class BackupFile : IBackupTarget
     /// <summary>Opens a snapshot file and lists its objects. Their hashes are checked when they are read.</summary>
     /// <exception cref="BackupException">The file is not a snapshot file, or is incomplete.</exception>
     /// <exception cref="IOException">The file cannot be read.</exception>
-    public static BackupFile Open(string path, CancellationToken cancellationToken)
+    public static BackupFile Open(string path)
     {
         var file = File.OpenRead(path);
         try
         {
-            var objects = Read(file, offset: 0, Magic.Length).AsSpan().SequenceEqual(Magic)
-                ? ListMembers(file)
-                : LegacySnapshotFile.ListObjects(file, cancellationToken);
-            var backup = new BackupFile(path, file, objects);
+            var isArchive = Read(file, offset: 0, Magic.Length).AsSpan().SequenceEqual(Magic);
+            var backup = new BackupFile(path, file, isArchive ? ListMembers(file) : []);
             return backup.History is { Snapshots: [_], IncompleteSnapshots: [], Segments: [] }
                 ? backup
                 : throw new InvalidDataException();
@@ -95,9 +93,11 @@ public sealed class BackupFile : IBackupTarget
             file.Dispose();
 
             // TarReader does not check a header's checksum, and throws whatever the parser of a damaged field does.
-            if (e is EndOfStreamException or not (IOException or OperationCanceledException or OutOfMemoryException))
+            if (e is EndOfStreamException or not (IOException or OutOfMemoryException))
             {
-                throw new BackupException($"{path} is not a snapshot, or is truncated or corrupt. Use another one.");
+                throw new BackupException(
+                    $"{path} is not a snapshot, or is truncated or corrupt. Use another one. If a build before commit "
+                    + "e7e60940 has saved it, see docs/how-to/upgrade.md#older-builds.");
             }
 
             throw;
@@ -123,7 +123,7 @@ public sealed class BackupFile : IBackupTarget
 
     /// <summary>Reads a range of a file. Thread-safe.</summary>
     /// <exception cref="EndOfStreamException">The range is not within the file.</exception>
-    internal static byte[] Read(FileStream file, long offset, long length)
+    private static byte[] Read(FileStream file, long offset, long length)
     {
         lock (file)
         {

@@ -29,7 +29,6 @@ public static class BackupVerifier
         var damaged = new List<(string Owner, DamagedObjectException Error)>(); // The owner is a manifest or a segment.
         var doneBytes = 0L;
         var objectCount = 0;
-        var formats = history.Segments.Select(segment => segment.Format).ToList();
         foreach (var snapshot in snapshots)
         {
             var snapshotBytes = snapshot.SizeBytes;
@@ -50,7 +49,6 @@ public static class BackupVerifier
             doneBytes += snapshotBytes;
         }
 
-        StoreRestorer.ThrowIfTooOld(formats.DefaultIfEmpty(int.MaxValue).Max());
         foreach (var segment in history.Segments)
         {
             await CheckSegmentAsync(segment);
@@ -88,10 +86,9 @@ public static class BackupVerifier
         async Task ReadPartAsync(string name, BackupValidator? validator)
         {
             var content = await target.ReadVerifiedAsync(name, cancellationToken);
-            if (validator is not null
-                && VerifiedObjects.Decode(name, () => validator.ReadChunk(content)) is { Number: 0 } first)
+            if (validator is not null)
             {
-                formats.Add(first.Format);
+                VerifiedObjects.Decode(name, () => validator.ReadChunk(content));
             }
         }
 

@@ -42,7 +42,7 @@ public sealed record LogSegment(BackupObject Source, long FirstIndex, long LastI
 
     /// <summary>Decodes the segment's content.</summary>
     /// <exception cref="DamagedObjectException">The content is not the entries that the name announces.</exception>
-    /// <exception cref="StorageException">A newer release wrote the segment.</exception>
+    /// <exception cref="StorageException">A newer release or too old a build wrote the segment.</exception>
     public IReadOnlyList<Entry> Decode(byte[] content)
     {
         var entries = VerifiedObjects.Decode(Name, () => BackupValidator.ReadEntries(content, Format));

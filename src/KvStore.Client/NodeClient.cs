@@ -66,7 +66,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
         {
             var info = await ClientJsonContext.ReadAsync(response, Json.NodeInfo, token);
             info?.RedisListener = RedisListenerInfo.Parse(response.Headers);
-            info?.LogsReceipts = response.Headers.Contains(NodeInfo.ReceiptsHeaderName);
+            info?.HasReceipts = response.Headers.Contains(NodeInfo.ReceiptsHeaderName);
             info?.WriteTimeout = response.Headers.NonValidated.TryGetValues(NodeInfo.WriteTimeoutHeaderName, out var ms)
                 && uint.TryParse(ms.ToString(), CultureInfo.InvariantCulture, out var timeoutMs)
                     ? TimeSpan.FromMilliseconds(timeoutMs)

@@ -78,7 +78,7 @@ public static partial class KvStoreDataExtensions
         }
     }
 
-    // Earlier releases took a path. One such as "data" is also a valid name, which would silently start a new cluster.
+    // A path such as "data" is also a valid name, which would silently start a new cluster.
     private static void ThrowIfPath(string name, string appHostDirectory)
     {
         var replacement = $"WithDataBindMount(\"{name}\")";

@@ -5,8 +5,8 @@ namespace KvStore.Raft;
 /// version, and uses the new features only after all nodes are upgraded and the cluster's format is raised (Rule 16).
 /// </summary>
 /// <remarks>
-/// Data of format 5 can still contain rows and log entries in the layouts of earlier formats, because an upgrade
-/// rewrites nothing. The code that reads them says so.
+/// Development builds before commit e7e60940 also called their data format 5, but had other layouts of some entries and
+/// rows. Those are recognized where they would be read, and refused.
 /// </remarks>
 public static class FormatVersions
 {
@@ -15,7 +15,4 @@ public static class FormatVersions
 
     /// <summary>The latest format that this release can read.</summary>
     public const int Latest = 5;
-
-    /// <summary>The build that reads all formats up to <see cref="Oldest"/>, and upgrades data to it.</summary>
-    public const string UpgradeBuild = "commit 9efc48df";
 }

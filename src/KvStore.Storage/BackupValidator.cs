@@ -25,10 +25,11 @@ public sealed class BackupValidator(long index, int chunkCount)
     /// <summary>Decodes consecutive log entries, and checks each one by itself.</summary>
     /// <param name="format">The cluster's format when the entries were archived.</param>
     /// <exception cref="InvalidDataException">The content is malformed. The message is a lower-case clause.</exception>
-    /// <exception cref="StorageException">A newer release wrote the content.</exception>
+    /// <exception cref="StorageException">A newer release or too old a build wrote the content.</exception>
     public static IReadOnlyList<Entry> ReadEntries(byte[] content, int format)
     {
         StoredFormat.ThrowIfTooNew(format, "The archived log");
+        StoredFormat.ThrowIfTooOld(format, "The archived log");
         var entries = Decode(() => EntryBatch.Parser.ParseFrom(content).Entries);
         foreach (var entry in entries)
         {
@@ -44,6 +45,11 @@ public sealed class BackupValidator(long index, int chunkCount)
     {
         var chunk = Decode(() => SnapshotChunk.Parser.ParseFrom(content));
         StoredFormat.ThrowIfTooNew(chunk.Format, "The snapshot");
+        if (chunk.Number == 0)
+        {
+            StoredFormat.ThrowIfTooOld(chunk.Format, "The snapshot");
+        }
+
         Require(
             chunk.Index == index && chunk.Number == _nextNumber++ && chunk.IsLast == (_nextNumber == chunkCount),
             "a chunk is missing, or belongs to another snapshot");
@@ -56,6 +62,11 @@ public sealed class BackupValidator(long index, int chunkCount)
     /// <exception cref="InvalidDataException">The entry is malformed.</exception>
     internal static void Validate(Entry entry)
     {
+        if (Decode(() => entry.HasOldLayout))
+        {
+            throw new DataTooOldException($"Entry {entry.Index} of the archived log");
+        }
+
         Require(IsTime(entry.TimeMs), "an entry's time is out of range");
         Require(entry.Fragment is null or { TotalBytes: >= 0 and <= MaxBufferBytes }, "a write is too large");
         Require(
@@ -89,7 +100,7 @@ public sealed class BackupValidator(long index, int chunkCount)
             var row = entry.GetRow(position);
             ValidateRow(row, previousKey);
             previousKey = row.Key.Span;
-            if (position < entry.KeyCount && !entry.Replaced.IsEmpty)
+            if (position < entry.KeyCount)
             {
                 replaced = replaced[KeySummary.Decode(replaced).EncodedBytes..];
             }
@@ -143,11 +154,6 @@ public sealed class BackupValidator(long index, int chunkCount)
 
     private SnapshotChunk ValidateRows(SnapshotChunk chunk)
     {
-        foreach (var row in chunk.Rows)
-        {
-            ValidateNextRow(new StateRow(row.Key.Memory, row.Index, row.Value.Memory, row.ExpiresAtMs, row.Type));
-        }
-
         foreach (var block in chunk.RawBlocks)
         {
             ValidateBlock(block.Memory);
@@ -183,13 +189,7 @@ public sealed class BackupValidator(long index, int chunkCount)
         while (!block.IsEmpty)
         {
             var key = ReadNext();
-            var row = ReadNext();
-
-            // The installer skips the expiry index of an older format.
-            if (key.Span[0] != ExpiryIndexRow.Marker)
-            {
-                ValidateNextRow(StateRow.Decode(key, row));
-            }
+            ValidateNextRow(StateRow.Decode(key, ReadNext()));
         }
 
         ReadOnlyMemory<byte> ReadNext()

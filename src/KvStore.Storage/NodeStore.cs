@@ -75,7 +75,7 @@ public sealed class NodeStore : IDisposable
         var databasePath = Path.Combine(directory, DataDirectory.DatabaseName);
         var archivePath = Path.Combine(directory, "cut");
 
-        // Earlier releases left these readable. The directory itself can be a mount point, or shared with other data.
+        // A copy can have made these readable. The directory itself can be a mount point, or shared with other data.
         PrivateFiles.RestrictTree(databasePath);
         PrivateFiles.RestrictTree(archivePath);
         PrivateFiles.RestrictTree(Path.Combine(directory, DataDirectory.SetAsideName));

@@ -22,27 +22,12 @@ public sealed class StoreRestorer(NodeStore store)
     /// <summary>The latest cluster time so far, in Unix milliseconds.</summary>
     public long TimeMs { get; private set; }
 
-    /// <summary>Refuses a backup that this release cannot restore.</summary>
-    /// <param name="format">The backup's latest format: its log can lead from an older snapshot to a newer one.</param>
-    /// <exception cref="StorageException">The format is too old. The message says what to do.</exception>
-    public static void ThrowIfTooOld(int format)
-    {
-        if (format < FormatVersions.Oldest)
-        {
-            throw new StorageException(
-                $"The backup has format {format}, and this release needs format {FormatVersions.Oldest}. Restore it "
-                + $"with {FormatVersions.UpgradeBuild}, and start the new cluster once with that build.");
-        }
-    }
-
     /// <summary>Adds the next chunk of the snapshot. Chunk 0 discards an unfinished snapshot.</summary>
     /// <param name="chunk">A chunk from <see cref="BackupValidator.ReadChunk"/>.</param>
-    /// <exception cref="StorageException">A newer release wrote the snapshot.</exception>
     public void AddChunk(SnapshotChunk chunk)
     {
         if (chunk.Number == 0)
         {
-            StoredFormat.ThrowIfTooNew(chunk.Format, "The snapshot");
             var starts = chunk.Terms.Chunk(2).Select(pair => new TermStart(pair[0], pair[1]));
             _terms = LogTerms.From(starts).Truncate(chunk.Index);
             _format = chunk.Format;
@@ -84,10 +69,8 @@ public sealed class StoreRestorer(NodeStore store)
     }
 
     /// <summary>Makes the store durable. Until then, it cannot be opened again.</summary>
-    /// <exception cref="StorageException">The backup ends before its cluster reached a supported format.</exception>
     public void Finish()
     {
-        ThrowIfTooOld(_format);
         ApplyAll();
         store.SetRestoring(false);
         store.Commit(new HardState(_terms.LastTerm, ClusterTimeMs: TimeMs, Format: _format) { Terms = _terms.Starts });

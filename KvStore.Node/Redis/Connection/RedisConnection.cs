@@ -520,7 +520,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
             Relay is null && !Replies.HasPending, $"Client {Id} was in use before it was relayed.");
         Id = clientId;
         Invalidations.ClientId = clientId;
-        Invalidations.AttemptNumber = relay.Receipts?.Attempt.Number ?? 0;
+        Invalidations.AttemptNumber = relay.Receipts.Attempt.Number;
         _relayedAddress = clientAddress;
         Ticket.SetClientAddress(RemoteEndPoint as IPEndPoint);
         Relay = relay;
@@ -537,7 +537,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
             await Task.Yield();
         }
 
-        Relay?.Receipts?.Dispose();
+        Relay?.Receipts.Dispose();
         Invalidations.Close();
         Subscriber?.Changed = null;
         UnsubscribeAll();

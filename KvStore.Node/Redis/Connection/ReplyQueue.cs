@@ -169,7 +169,7 @@ internal sealed class ReplyQueue(
         catch (LeadershipLostException) when (_relay is { HasUnansweredWrite: false })
         {
             // The next leader must not execute the command after a later one that has already taken effect.
-            _relay.Delivery?.Abandon();
+            _relay.Delivery.Abandon();
             var later = _pending.Select(pending => pending.Command).OfType<SubmittedCommand>().ToList();
             await Task.WhenAll(later.Select(laterCommand => laterCommand.Completion));
 

@@ -66,7 +66,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
             IsExpensive = isExpensive || request.ByteCount > Limits.LargeBytes,
             RequestBytes = bytes,
             Pipeline = connection.Replies.Pipeline,
-            Relayed = connection.Relay?.Receipts is null ? null : this,
+            Relayed = connection.Relay is null ? null : this,
             Trace = _span?.Context ?? default,
             RequiresCommit = true, // A Redis reply cannot express that a write is not yet committed.
             AllowsLeaseRead = true,
@@ -112,7 +112,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     /// <summary>Whether the command is waiting for its keys. The answer can be out of date on another thread.</summary>
     public bool IsBlocked => _pending.State == CommandState.Blocked;
 
-    ReceiptWriter IRelayedCommand.Receipts => _connection.Relay!.Receipts!;
+    ReceiptWriter IRelayedCommand.Receipts => _connection.Relay!.Receipts;
 
     public (long Term, Reply Reply)? Unconfirmed =>
         _pending.Result is WriteResult.NotLeader { UnchangedInTerm: { } term } ? (term, _reply) : null;
@@ -205,8 +205,8 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     bool IRelayedCommand.StartWaitingForProxy()
     {
         var relay = _connection.Relay!;
-        var position = relay.Receipts!.FindOmittedBefore(_relayedRequest.Start);
-        if (position == 0 || !relay.Delivery!.MustWaitFor(position))
+        var position = relay.Receipts.FindOmittedBefore(_relayedRequest.Start);
+        if (position == 0 || !relay.Delivery.MustWaitFor(position))
         {
             return false;
         }
@@ -222,7 +222,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
 
     ByteString IRelayedCommand.CreateReceipt()
     {
-        var receipts = _connection.Relay!.Receipts!;
+        var receipts = _connection.Relay!.Receipts;
 
         // A blocking command can write, and still have to wait. It is then executed again after a failover.
         var blocksAgain = _pending is { HasEmptyResult: true, BlockingKeys: not null };
@@ -233,7 +233,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
 
     void IRelayedCommand.OnAnswered(WriteResult result)
     {
-        var receipts = _connection.Relay!.Receipts!;
+        var receipts = _connection.Relay!.Receipts;
         if (_connection.Aborts.IsHandedOver(_reply))
         {
             receipts.IsFenced = true; // The next leader executes it, and must do so before the session's later writes.

@@ -30,7 +30,7 @@ internal sealed class RelayAttachment(
     public bool MustDetach => session.HasRestoreFailed
         || connection.IsCloseRequested
         || connection.Server.Status is not { IsWritableLeader: true, Term: var term }
-        || term != (handshake.Attempt?.Term ?? term)
+        || term != handshake.Attempt.Term
         || connection.Server.Node.CatchUp.IsCatchingUp;
 
     /// <summary>Handles a <see cref="RelayHandshake"/> on a stream of a tunnel.</summary>
@@ -54,10 +54,8 @@ internal sealed class RelayAttachment(
         var session = new RelayedSession(
             output, handshake, connection.Ticket, server.Commands, () => connection.Multi is not null)
         {
-            Receipts = handshake.Attempt is { } attempt ? new ReceiptWriter(attempt, connection.Account) : null,
-            Delivery = handshake.Attempt is null
-                ? null
-                : new(stream, handshake.AnsweredPosition, () => server.Status.IsWritableLeader, server.Time),
+            Receipts = new ReceiptWriter(handshake.Attempt, connection.Account),
+            Delivery = new(stream, handshake.AnsweredPosition, () => server.Status.IsWritableLeader, server.Time),
             Fences = server.Fences,
         };
         var isTrusted = server.Options.PeerToken is not null; // Then the tunnel has presented it.
@@ -79,12 +77,12 @@ internal sealed class RelayAttachment(
             throw new LeadershipLostException();
         }
 
-        if (handshake.Attempt is not { NeedsRecovery: true } attempt)
+        if (!handshake.Attempt.NeedsRecovery)
         {
             return;
         }
 
-        var result = await connection.Server.Loop.RecoverAsync(attempt, handshake.AnsweredPosition);
+        var result = await connection.Server.Loop.RecoverAsync(handshake.Attempt, handshake.AnsweredPosition);
         if (result is not RecoveryResult.Recovered recovered)
         {
             session.RecoveryFailure = result is RecoveryResult.LogCompacted ? RelayFrame.LogCompacted : null;
@@ -98,7 +96,7 @@ internal sealed class RelayAttachment(
     }
 
     /// <summary>Forgets the replies that the proxy has received.</summary>
-    public void ForgetReceivedReplies() => session.Receipts?.Acknowledge(session.Delivery!.ReceivedPosition);
+    public void ForgetReceivedReplies() => session.Receipts.Acknowledge(session.Delivery.ReceivedPosition);
 
     /// <summary>Answers the current request from its receipt, if an earlier attempt has executed it.</summary>
     /// <returns>Null if the request must be executed; otherwise a task that completes when it is answered.</returns>

@@ -40,14 +40,14 @@ internal sealed class RelayedSession(
     /// <summary>Frames what is written for the client.</summary>
     public RelayFrameWriter Output => output;
 
-    /// <summary>Collects the replies for the log; null if the proxy's release recovers none.</summary>
-    public ReceiptWriter? Receipts { get; init; }
+    /// <summary>Collects the replies for the log.</summary>
+    public required ReceiptWriter Receipts { get; init; }
 
-    /// <summary>Follows the replies on their way to the proxy; null if there are no <see cref="Receipts"/>.</summary>
-    public ReplyDelivery? Delivery { get; init; }
+    /// <summary>Follows the replies on their way to the proxy.</summary>
+    public required ReplyDelivery Delivery { get; init; }
 
     /// <summary>Tells whether the proxy has made a later attempt on this node.</summary>
-    public AttemptFences? Fences { private get; init; }
+    public required AttemptFences Fences { private get; init; }
 
     /// <summary>The positions of the request that is executing.</summary>
     public (long Start, long End) CurrentRequest => (_position, _requestEnd);
@@ -99,7 +99,7 @@ internal sealed class RelayedSession(
     /// </remarks>
     public bool CanPublish(long position) =>
         (position > handshake.PublishedPosition || position == LoggedPosition)
-        && !(handshake.Attempt is { } attempt && Fences?.IsSuperseded(attempt) == true);
+        && !Fences.IsSuperseded(handshake.Attempt);
 
     /// <summary>Notes that a request is about to execute. <see cref="OnRequest"/> must follow.</summary>
     /// <param name="bytes">The input that was consumed since the previous request.</param>
@@ -141,11 +141,11 @@ internal sealed class RelayedSession(
             : reply;
         if (loggable is { } logged)
         {
-            Receipts?.Add(_requestEnd, logged, isResp3);
+            Receipts.Add(_requestEnd, logged, isResp3);
         }
         else
         {
-            Receipts?.Omit(_requestEnd);
+            Receipts.Omit(_requestEnd);
         }
     }
 
@@ -196,7 +196,7 @@ internal sealed class RelayedSession(
     /// <param name="commitIndex">An index that was committed while it was blocked.</param>
     public void OnBlocked(long commitIndex)
     {
-        if (Receipts is not null && commitIndex != _blockedIndex)
+        if (commitIndex != _blockedIndex)
         {
             _blockedIndex = commitIndex;
             Span<byte> payload = stackalloc byte[sizeof(long)];
@@ -307,7 +307,7 @@ internal sealed class RelayedSession(
             BinaryPrimitives.WriteInt64LittleEndian(payload, _answered.Position);
             BinaryPrimitives.WriteInt64LittleEndian(payload[sizeof(long)..], _answered.ReplayPosition);
             output.WriteFrame(RelayFrame.Checkpoint, payload);
-            Delivery?.OnWritten(_answered.Position);
+            Delivery.OnWritten(_answered.Position);
         }
     }
 

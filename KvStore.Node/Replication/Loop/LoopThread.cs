@@ -76,6 +76,10 @@ internal sealed class LoopThread(
                 watched.EndWork();
             }
         }
+        catch (DataTooOldException e)
+        {
+            FailFast($"it cannot read what another node has sent. {e.Message}");
+        }
         catch (StorageException e)
         {
             FailFast(e);

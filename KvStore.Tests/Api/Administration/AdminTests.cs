@@ -48,7 +48,7 @@ public sealed class AdminTests(SecuredCluster fixture) : IAsyncLifetime
         (await _cluster.PostAdminAsync("/replicate")).AssertProblem(HttpStatusCode.UpgradeRequired);
 
     [Theory]
-    [InlineData("4", "follower1 has format 4, and leader needs format 5: run commit 9efc48df")]
+    [InlineData("4", "follower1 has format 4, and leader needs format 5: see docs")]
     [InlineData("9", "leader runs an older version than the others")]
     public async Task A_peer_with_an_incompatible_data_format_is_rejected_and_the_older_node_is_named(
         string peerFormat, string expectedMessage)

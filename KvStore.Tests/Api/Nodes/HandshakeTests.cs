@@ -16,7 +16,7 @@ public sealed class HandshakeTests : IAsyncLifetime
 
     [Theory]
     [InlineData("guess", 5, HttpStatusCode.Unauthorized, "have different secrets")]
-    [InlineData(Password, 4, HttpStatusCode.Conflict, "follower1 needs format 5: run commit 9efc48df")]
+    [InlineData(Password, 4, HttpStatusCode.Conflict, "follower1 needs format 5: see docs")]
     public async Task A_peer_needs_the_password_and_a_cluster_of_a_supported_format(
         string password, int writtenFormat, HttpStatusCode status, string reason)
     {

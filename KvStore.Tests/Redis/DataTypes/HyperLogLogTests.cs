@@ -121,14 +121,12 @@ public sealed class HyperLogLogTests
     [Fact]
     public void A_truncated_value_is_rejected()
     {
-        // A prefix of this length is a valid empty value in format 0.
-        const int EmptyLegacyLength = 5;
         var sketch = new HyperLogLog();
         sketch.Add("a"u8);
         var stored = sketch.ToBytes();
 
         Assert.All(
-            Enumerable.Range(0, stored.Length).Except([EmptyLegacyLength]),
+            Enumerable.Range(0, stored.Length),
             length => Assert.False(new HyperLogLog().TryMerge(stored.AsSpan(0, length))));
     }
 
@@ -141,35 +139,12 @@ public sealed class HyperLogLogTests
     }
 
     [Fact]
-    public void A_dense_value_stored_in_format_0_still_recognizes_its_elements()
+    public void A_value_that_a_development_build_has_marked_as_having_another_hash_is_rejected()
     {
-        var registers = new byte[HyperLogLog.RegisterCount];
-        for (var i = 0; i < 100_000; i++)
-        {
-            var (register, rank) = LegacyHyperLogLog.HashElement(BitConverter.GetBytes(i));
-            registers[register] = Math.Max(registers[register], rank);
-        }
+        var stored = new HyperLogLog().ToBytes();
+        stored[5] = 1;
 
-        var sketch = new HyperLogLog();
-        Assert.True(sketch.TryMerge([.. "HYLL\u0001"u8, .. registers]));
-        Assert.InRange(sketch.Estimate(), 97_000, 103_000);
-        Assert.False(sketch.Add(BitConverter.GetBytes(7)));
-    }
-
-    [Fact]
-    public void A_value_stored_in_format_0_still_recognizes_its_elements()
-    {
-        // The elements "0" to "9", stored as register numbers, each followed by the register's value.
-        var stored = Convert.FromHexString("48594C4C0101BB010660010A0D021973021993011CC9032D590337B60138A2023EE502");
-        var sketch = new HyperLogLog();
-
-        Assert.True(sketch.TryMerge(stored));
-        Assert.Equal(10, sketch.Estimate());
-        Assert.False(sketch.Add("7"u8));
-        Assert.True(sketch.TryMerge(sketch.ToBytes()));
-        Assert.False(sketch.Add("7"u8));
-        Assert.True(sketch.Add("x"u8));
-        Assert.Equal(11, sketch.Estimate());
+        Assert.False(new HyperLogLog().TryMerge(stored));
     }
 
     [Fact]

@@ -223,7 +223,7 @@ public sealed class ComparisonTests
     }
 
     [Fact]
-    public void The_verdict_of_an_older_leader_only_raises_the_alarm()
+    public void A_verdict_without_witnesses_discards_no_data()
     {
         var cluster = new Scenario();
         Alter(cluster, "follower1");
@@ -240,7 +240,7 @@ public sealed class ComparisonTests
 
         Scrub(cluster);
 
-        AssertOnlyAlarmed(cluster);
+        Assert.Equal(0, cluster.World.Counts.Get("StateDiverged"));
     }
 
     /// <summary>follower1 gets the request only after it has applied a later entry.</summary>

@@ -31,7 +31,7 @@ internal sealed partial class DirectoryTarget(string path) : IBackupTarget
         var file = GetPath(name);
         return RunAsync($"write {name}", WritePrivately, cancellationToken);
 
-        // An earlier release has left the cluster's folder readable. Restricting it protects the older objects too.
+        // A copy can have made the cluster's folder readable. Restricting it protects the older objects too.
         void WritePrivately()
         {
             Write(file, content.Span);

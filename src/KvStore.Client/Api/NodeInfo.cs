@@ -33,7 +33,7 @@ public sealed record NodeInfo(
     string? Problem,
     IReadOnlyList<MemberInfo> Members)
 {
-    /// <summary>The response header whose presence means <see cref="LogsReceipts"/>.</summary>
+    /// <summary>The response header whose presence means <see cref="HasReceipts"/>.</summary>
     public const string ReceiptsHeaderName = "KvStore-Receipts";
 
     /// <summary>The response header that has <see cref="WriteTimeout"/>, in milliseconds.</summary>
@@ -45,7 +45,7 @@ public sealed record NodeInfo(
 
     /// <summary>Whether the node's release can recover a proxy's requests after a failover.</summary>
     [JsonIgnore]
-    public bool LogsReceipts { get; internal set; }
+    public bool HasReceipts { get; internal set; }
 
     /// <summary>The node's Redis listener, from a response header; null if it has none.</summary>
     [JsonIgnore]

@@ -28,9 +28,6 @@ internal sealed record ProxyOptions
     /// <summary><c>CLIENT_MEMORY_MB</c>, in bytes: the limit of the <see cref="MemoryBudget"/>.</summary>
     public long ClientMemoryBytes { get; init; }
 
-    /// <summary><c>CLUSTER_SECRET</c>, or the content of <c>CLUSTER_SECRET_FILE</c>; null if neither is set.</summary>
-    public string? ClusterSecret { get; init; }
-
     /// <summary>What the proxy presents to the nodes, from the secret or else <c>REDIS_PASSWORD</c>; or null.</summary>
     public string? PeerToken { get; init; }
 
@@ -75,7 +72,6 @@ internal sealed record ProxyOptions
                 DefaultLeaderTimeoutMs,
                 "how long a request waits for a leader")),
             ClientMemoryBytes = settings.GetClientMemoryBytes(HeapShare),
-            ClusterSecret = secret,
             PeerToken = ServerSettings.CreatePeerToken(secret, settings.GetString("REDIS_PASSWORD")),
             LoginTimeout = settings.GetLoginTimeout(),
             KeepAliveSeconds = settings.GetKeepAliveSeconds(),

@@ -91,12 +91,6 @@ internal sealed class HttpRelay(
         while (remaining > TimeSpan.Zero
             && await WaitForLeaderAsync(remaining, attemptedAt, context.RequestAborted) is { } leader)
         {
-            if (!history.CanContinueOn(leader))
-            {
-                await ReportUnknownOutcomeAsync(context, UnknownOutcomeReason.Unsupported);
-                return;
-            }
-
             afterIndex = history.IsInDoubt ? afterIndex : leader.CommitIndex;
             var relayed = request.IsRecoverable ? history.StartAttempt(leader, afterIndex) : null;
             attemptedAt = time.GetTimestamp();

@@ -21,7 +21,6 @@ internal sealed class AttemptHistory
     private long? _sessionId;
     private long _number;
     private long _inDoubtTerm;
-    private bool _hasReceipts = true; // Whether every leader that has left requests in doubt logs receipts.
     private long _lastLostTerm;
     private int _lostLeaderCount;
     private int _lostConnectionCount;
@@ -33,21 +32,13 @@ internal sealed class AttemptHistory
     /// <summary>For how long one leader has been handing the same request back; zero if none has.</summary>
     public TimeSpan RefusedFor => _firstRefusal is { } first ? Stopwatch.GetElapsedTime(first.Timestamp) : default;
 
-    /// <summary>Returns whether a leader can be sent the unanswered requests without executing one twice.</summary>
-    public bool CanContinueOn(Leader leader) => !IsInDoubt || (_hasReceipts && leader.LogsReceipts);
-
-    /// <summary>Starts an attempt. Returns null if the leader's release has no use for one.</summary>
+    /// <summary>Starts an attempt.</summary>
     /// <param name="afterIndex">See <see cref="RelayAttempt.AfterIndex"/>.</param>
-    public RelayAttempt? StartAttempt(Leader leader, long afterIndex) => leader.LogsReceipts
-        ? new RelayAttempt(_sessionId ??= CreateSessionId(), ++_number, leader.Term, _inDoubtTerm, afterIndex)
-        : null;
+    public RelayAttempt StartAttempt(Leader leader, long afterIndex) =>
+        new(_sessionId ??= CreateSessionId(), ++_number, leader.Term, _inDoubtTerm, afterIndex);
 
     /// <summary>Notes that a leader may have logged an unanswered request.</summary>
-    public void OnInDoubt(Leader leader)
-    {
-        _inDoubtTerm = Math.Max(_inDoubtTerm, leader.Term);
-        _hasReceipts &= leader.LogsReceipts;
-    }
+    public void OnInDoubt(Leader leader) => _inDoubtTerm = Math.Max(_inDoubtTerm, leader.Term);
 
     /// <summary>Notes that a session has left a leader.</summary>
     /// <param name="isRefused">Whether that leader has handed a request back without executing it.</param>

@@ -20,8 +20,6 @@ internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
 
     public bool RedisUsesTls => claim.RedisUsesTls;
 
-    public bool LogsReceipts => claim.LogsReceipts;
-
     public TimeSpan? WriteTimeout => claim.WriteTimeout;
 
     /// <summary>The commit index at the latest poll. What is sent from now on is logged after it.</summary>
@@ -52,13 +50,6 @@ internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
 /// <param name="Address">The node's HTTP address, as resolved by service discovery.</param>
 /// <param name="RedisEndPoint">Null if the node has no Redis listener.</param>
 /// <param name="RedisUsesTls">Whether the Redis listener requires TLS.</param>
-/// <param name="LogsReceipts">Whether the node's release can recover requests after a failover.</param>
 /// <param name="WriteTimeout">How long it lets a request wait for its quorum; null if its release does not say.</param>
 internal sealed record LeaderClaim(
-    string NodeId,
-    long Term,
-    Uri Address,
-    DnsEndPoint? RedisEndPoint,
-    bool RedisUsesTls,
-    bool LogsReceipts,
-    TimeSpan? WriteTimeout = null);
+    string NodeId, long Term, Uri Address, DnsEndPoint? RedisEndPoint, bool RedisUsesTls, TimeSpan? WriteTimeout);

@@ -333,9 +333,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     // A write may be waiting for this. With nothing in flight, it can go with the next request and cost no packet.
     private void Acknowledge(LeaderConnection connection)
     {
-        if (connection.Leader.LogsReceipts
-            && _state.Requests.HasUnanswered
-            && _state.Requests.TakeAnsweredBytes() is > 0 and var bytes)
+        if (_state.Requests.HasUnanswered && _state.Requests.TakeAnsweredBytes() is > 0 and var bytes)
         {
             connection.Stream.Acknowledge(bytes);
         }

@@ -127,12 +127,6 @@ internal sealed class SessionAttacher(
     private async Task<LeaderConnection?> TryAttachAsync(
         Leader leader, CancellationToken urgent, CancellationToken cancellationToken)
     {
-        if (!state.Attempts.CanContinueOn(leader))
-        {
-            GiveUp(UnknownOutcomeReason.Unsupported);
-            return null;
-        }
-
         using var attempt = CancellationTokenSource.CreateLinkedTokenSource(leader.Retired, cancellationToken);
         try
         {
@@ -189,11 +183,8 @@ internal sealed class SessionAttacher(
         {
             await using (timeout.Token.Register(connection.Stream.Abort))
             {
-                var secret = endpoint.Options.ClusterSecret ?? "";
-                var handshake = new RelayHandshake(secret, id, (IPEndPoint)client.RemoteEndPoint!, 0, 0)
-                {
-                    Attempt = state.Attempts.StartAttempt(leader, state.Requests.AfterIndex),
-                };
+                var attempt = state.Attempts.StartAttempt(leader, state.Requests.AfterIndex);
+                var handshake = new RelayHandshake(id, (IPEndPoint)client.RemoteEndPoint!, attempt);
                 var isFull = !_ticket.IsAdmitted && !endpoint.Admission.HasRoom;
                 state.WriteRestoration(connection.Stream.Output, handshake, isFull);
                 await connection.Stream.Output.FlushAsync(CancellationToken.None);

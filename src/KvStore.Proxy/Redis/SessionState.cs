@@ -134,8 +134,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
     public void WriteRestoration(IBufferWriter<byte> output, RelayHandshake handshake, bool isFull)
     {
         var fullCommand = isFull ? FullCommand : [];
-        var streamIds = handshake.Attempt is null ? [] : _streamIds;
-        var commandBytes = fullCommand.Length + _settings.Length + streamIds.Length
+        var commandBytes = fullCommand.Length + _settings.Length + _streamIds.Length
             + _subscriptions.Sum(command => (long)command.Length);
         var positioned = handshake with
         {
@@ -146,7 +145,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
         positioned.WriteTo(output);
         output.Write(fullCommand);
         output.Write(_settings);
-        output.Write(streamIds);
+        output.Write(_streamIds);
         foreach (var command in _subscriptions)
         {
             output.Write(command);

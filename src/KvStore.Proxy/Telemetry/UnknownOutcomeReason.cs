@@ -21,7 +21,7 @@ internal enum UnknownOutcomeReason
     /// <summary>Too many leaders were lost with the request in flight.</summary>
     RepeatedLoss,
 
-    /// <summary>The request is an administrative one, or a leader's release has no receipts.</summary>
+    /// <summary>The request is an administrative one, for which a leader logs no receipt.</summary>
     Unsupported,
 
     /// <summary>The next leader has refused the client, for example because its password has changed.</summary>

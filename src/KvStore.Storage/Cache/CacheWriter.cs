@@ -14,14 +14,12 @@ internal sealed class CacheWriter(StateCache cache)
     public StateCache Cache { get; } = cache;
 
     /// <summary>Appends an entry, which stays hidden until <see cref="MakeVisible"/> is called for it.</summary>
-    /// <exception cref="StorageException">
-    /// The entry predates <see cref="Entry.Replaced"/>, and reading its keys failed.
-    /// </exception>
+    /// <exception cref="DataTooOldException">The entry <see cref="Entry.HasOldLayout"/>.</exception>
     public void Add(Entry entry)
     {
-        if (entry.Replaced.IsEmpty && entry.KeyCount > 0)
+        if (entry.HasOldLayout)
         {
-            entry.Replaced = ReadReplaced(entry);
+            throw new DataTooOldException($"Log entry {entry.Index}");
         }
 
         var tail = _entries.Tail;
@@ -145,23 +143,6 @@ internal sealed class CacheWriter(StateCache cache)
         }
 
         _table.Trim();
-    }
-
-    // Computes Entry.Replaced for an entry from before format 2, which a log can still hold. This may read the disk.
-    private ByteString ReadReplaced(Entry entry)
-    {
-        var replaced = new ArrayBufferWriter<byte>();
-        for (var i = 0; i < entry.KeyCount; i++)
-        {
-            var key = entry.GetRow(i).Key.Span;
-            var hash = KeyComparer.HashKey(key);
-            var summary = entry.DeletesAll
-                ? KeySummary.Missing
-                : KeySummary.Of(Cache.Read(key, hash, includeHidden: true, cacheOnly: false, fillCache: false));
-            replaced.Advance(summary.WriteTo(replaced.GetSpan(summary.EncodedBytes)));
-        }
-
-        return ByteString.CopyFrom(replaced.WrittenSpan);
     }
 
     private void AddKeys(UnappliedEntry added)

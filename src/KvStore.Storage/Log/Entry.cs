@@ -30,9 +30,7 @@ public sealed partial class Entry
     public int KeyCount => Block?.KeyCount ?? (HasInlineMutation ? 1 : 0);
 
     /// <summary>The approximate size of the entry's keys, values, events and receipt.</summary>
-    public int DataBytes => ListedMutations.Count == 0
-        ? Key.Length + Value.Length + PackedRows.Length + Events.Length + Receipt.Length
-        : CalculateSize();
+    public int DataBytes => Key.Length + Value.Length + PackedRows.Length + Events.Length + Receipt.Length;
 
     /// <summary>Whether the entry can change keys that it does not name, by flushing or swapping databases.</summary>
     public bool AffectsUnlistedKeys => DeletesAll || FindCatalog() is { HasNewAssignments: true };
@@ -40,8 +38,10 @@ public sealed partial class Entry
     /// <summary>Whether the entry stands for a client's write, unlike a configuration or a piece of a write.</summary>
     public bool IsWrite => !IsConfig && Fragment is null or { Type: Fragment.Types.Kind.Last };
 
-    private bool HasInlineMutation =>
-        Fragment is null && !IsConfig && !DeletesAll && ListedMutations.Count == 0 && PackedRows.IsEmpty;
+    /// <summary>Whether a development build has written the entry, in a layout that is no longer read.</summary>
+    internal bool HasOldLayout => OldMutations.Count > 0 || (Replaced.IsEmpty && KeyCount > 0);
+
+    private bool HasInlineMutation => Fragment is null && !IsConfig && !DeletesAll && PackedRows.IsEmpty;
 
     /// <summary>Creates an entry whose only mutation writes a row or a tombstone, without a log position.</summary>
     internal static Entry FromRow(StateRow row) => new()
@@ -80,16 +80,13 @@ public sealed partial class Entry
     /// Returns the entry's mutations, however they are encoded. This can allocate an object per row, so hot paths use
     /// <see cref="GetRow"/> instead.
     /// </summary>
-    internal IEnumerable<Mutation> GetMutations() =>
-        ListedMutations.Count > 0 ? ListedMutations : GetMutations(RowCount);
+    internal IEnumerable<Mutation> GetMutations() => GetMutations(RowCount);
 
     /// <summary>
     /// Returns the mutations of top-level keys. These include every modified collection, because a change to an element
     /// always rewrites the collection's metadata.
     /// </summary>
-    public IEnumerable<Mutation> GetKeyMutations() => ListedMutations.Count > 0
-        ? ListedMutations.Where(mutation => !ElementRow.IsElementKey(mutation.Key.Span))
-        : GetMutations(KeyCount);
+    public IEnumerable<Mutation> GetKeyMutations() => GetMutations(KeyCount);
 
     /// <summary>
     /// Returns the mutations, with each chunked string that the entry holds in full as one mutation of a plain string.
@@ -155,11 +152,6 @@ public sealed partial class Entry
         if (!PackedRows.IsEmpty)
         {
             return new RowBlock(PackedRows.Memory);
-        }
-
-        if (ListedMutations.Count > 0)
-        {
-            return new RowBlock(RowBlock.Pack(ListedMutations.Select(mutation => mutation.ToRow())).Memory);
         }
 
         return ElementRow.IsElementKey(Key.Span) ? new RowBlock(RowBlock.Pack([GetInlineRow()]).Memory) : null;

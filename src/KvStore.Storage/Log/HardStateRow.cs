@@ -4,10 +4,6 @@ using System.Text.Json.Nodes;
 namespace KvStore.Storage;
 
 /// <summary>The stored hard state: its JSON, with the state machine's lineage as one more property.</summary>
-/// <remarks>
-/// An older release rewrites this row when it installs a snapshot, and so drops the lineage. A row of its own would
-/// survive a rollback, and then pass a copy off as an independent store.
-/// </remarks>
 internal static class HardStateRow
 {
     private const string LineageName = "Lineage";

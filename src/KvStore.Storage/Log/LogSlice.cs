@@ -32,6 +32,20 @@ public readonly record struct LogSlice(long FirstIndex, int Count, ByteString Ba
 
     internal IList<Entry> Decode() => EntryBatch.Parser.ParseFrom(Batch.Span).Entries;
 
+    /// <summary>Returns whether any entry <see cref="Entry.HasOldLayout"/>. Ordinary ones are not decoded.</summary>
+    internal bool HasOldEntries()
+    {
+        for (var rest = Batch.Memory; !rest.IsEmpty;)
+        {
+            if (!EncodedEntry.TryRead(ref rest, out _))
+            {
+                return Decode().Any(static entry => entry.HasOldLayout);
+            }
+        }
+
+        return false;
+    }
+
     /// <summary>Decodes only the last entry.</summary>
     internal Entry DecodeLast() => Slice(LastIndex, LastIndex).Decode()[0];
 

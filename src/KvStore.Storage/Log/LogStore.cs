@@ -49,7 +49,7 @@ public sealed class LogStore
 
     /// <summary>
     /// The known earlier states of the state machine, oldest first, which are saved with the hard state. A snapshot
-    /// replaces them with those of its sender. Empty after a restore, and for data that an older release has handled.
+    /// replaces them with those of its sender. Empty after a restore.
     /// </summary>
     public IReadOnlyList<Baseline> Lineage { get; private set; }
 
@@ -161,6 +161,7 @@ public sealed class LogStore
         LastIndex = appliedIndex;
         DurableAppliedIndex = appliedIndex;
         LogSlice? lastRow = null;
+        var hasOldEntries = false;
         var firstIndex = appliedIndex + 1;
         var nextIndex = 0L; // Zero until the first row is read.
         var batches = new List<(long LastIndex, int Bytes)>();
@@ -173,6 +174,7 @@ public sealed class LogStore
             {
                 firstIndex = row.FirstIndex;
                 nextIndex = row.FirstIndex;
+                hasOldEntries = false;
                 batches.Clear();
             }
 
@@ -182,6 +184,7 @@ public sealed class LogStore
             }
 
             lastRow = row;
+            hasOldEntries = hasOldEntries || row.HasOldEntries();
             nextIndex = row.LastIndex + 1;
             batches.Add((row.LastIndex, row.Batch.Length));
             if (row.LastIndex > appliedIndex)
@@ -195,6 +198,12 @@ public sealed class LogStore
 
         // If the rows end before the applied index, the whole log was compacted and all of them are stale.
         var isFullyCompacted = nextIndex > 0 && nextIndex <= appliedIndex;
+        if (hasOldEntries && !isFullyCompacted)
+        {
+            // Even applied entries are read again, by followers, watchers and backups.
+            throw new DataTooOldException("A part of the store's log");
+        }
+
         return isFullyCompacted
             ? new LogBounds(appliedIndex + 1, LastIndex, appliedIndex, timeMs, [])
             : new LogBounds(firstIndex, LastIndex, appliedIndex, timeMs, batches);
@@ -284,12 +293,9 @@ public sealed class LogStore
 
         // A store that has neither data nor a cluster has no format yet, whatever it says.
         var isUsed = state.ClusterId.Length > 0 || MetaRow.ReadIndex(_engine, MetaRow.AppliedIndexKey) > 0;
-        if (state.Format < FormatVersions.Oldest && isUsed)
+        if (isUsed)
         {
-            throw new StorageException(
-                $"The store has format {state.Format}, and this release needs format {FormatVersions.Oldest}. Run "
-                + $"{FormatVersions.UpgradeBuild} on all nodes first, until the cluster has format "
-                + $"{FormatVersions.Oldest} and every node is healthy.");
+            StoredFormat.ThrowIfTooOld(state.Format, "The store");
         }
 
         var terms = MetaRow.ReadAll(_engine, MetaRow.TermKeyPrefix).ConvertAll(row => DecodeTermStart(row));

@@ -13,4 +13,13 @@ internal static class StoredFormat
                 + $"up to {FormatVersions.Latest}. Use the newer release.");
         }
     }
+
+    /// <summary>Refuses data of a format before <see cref="FormatVersions.Oldest"/>.</summary>
+    public static void ThrowIfTooOld(int format, string subject)
+    {
+        if (format < FormatVersions.Oldest)
+        {
+            throw new DataTooOldException(subject);
+        }
+    }
 }

@@ -30,11 +30,17 @@ public sealed class SnapshotInstaller
     /// Stores the next chunk of a snapshot. Chunk 0 discards any partial snapshot. After the last chunk, the next
     /// commit atomically replaces the log and the state machine.
     /// </summary>
+    /// <exception cref="DataTooOldException">The chunk has its rows in an old layout.</exception>
     public void AddChunk(SnapshotChunk chunk)
     {
         Invariant.Check(
             !_state.HasPendingSnapshot,
             $"Convergence: the snapshot at {chunk.Index} arrived before the previous one was durable.");
+        if (chunk.OldRows.Count > 0)
+        {
+            throw new DataTooOldException("The snapshot");
+        }
+
         if (chunk.Number == 0)
         {
             DiscardPartialSnapshot();
@@ -99,14 +105,6 @@ public sealed class SnapshotInstaller
 
     private void InstallRows(SnapshotChunk chunk)
     {
-        var buffer = new ArrayBufferWriter<byte>();
-        foreach (var row in chunk.Rows)
-        {
-            buffer.ResetWrittenCount();
-            new StateRow(row.Key.Memory, row.Index, row.Value.Memory, row.ExpiresAtMs, row.Type).Encode(buffer);
-            InstallRow(row.Key.Span, buffer.WrittenSpan);
-        }
-
         foreach (var block in chunk.RawBlocks)
         {
             InstallBlock(block.Span);
@@ -129,13 +127,7 @@ public sealed class SnapshotInstaller
         for (var rest = block; !rest.IsEmpty;)
         {
             var key = SnapshotReader.ReadLengthPrefixed(ref rest);
-            var row = SnapshotReader.ReadLengthPrefixed(ref rest);
-
-            // A restore can start from a snapshot of an older format, which includes the expiry index.
-            if (key[0] != ExpiryIndexRow.Marker)
-            {
-                InstallRow(key, row);
-            }
+            InstallRow(key, row: SnapshotReader.ReadLengthPrefixed(ref rest));
         }
     }
 

@@ -23,9 +23,6 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
     /// <summary>The number or the size of the rows from which they are ingested as SST files. Both positive.</summary>
     public required (int Rows, long Bytes) MinIngested { get; init; }
 
-    /// <summary>Whether the counts before the entries are known to be right.</summary>
-    public bool StoresCounts { get; init; } = true;
-
     public long LastIndex => Entries is [.., var last] ? last.Index : Slices[^1].LastIndex;
 
     /// <summary>The trees that <see cref="WriteRows"/> has prepared for the commit, if any.</summary>
@@ -80,10 +77,7 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
         }
 
         batch.Put(ColumnFamily.Meta, MetaRow.AppliedIndexKey, BigEndian.Encode(LastIndex));
-        if (StoresCounts)
-        {
-            StoredCounts.Put(batch, LastIndex, Counts);
-        }
+        StoredCounts.Put(batch, LastIndex, Counts);
     }
 
     /// <summary>Commits the rows and the applied index. They become durable with the next fsync.</summary>

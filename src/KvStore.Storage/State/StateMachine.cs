@@ -34,7 +34,6 @@ public sealed class StateMachine
     private readonly CacheBudget _cacheBudget;
     private readonly CacheCounters _cacheCounters = new();
     private readonly NetWrites _netWrites = new();
-    private readonly bool _hasStoredCounts;
     private readonly long _intendedIndex; // The last index of the latest ingestion before the store was opened.
 
     // While there are unindexed entries, the cache is empty, and this guards them and the cache against a reader.
@@ -62,10 +61,8 @@ public sealed class StateMachine
         var appliedIndex = MetaRow.ReadIndex(engine, MetaRow.AppliedIndexKey);
         var isFamilyB = engine.Get(ColumnFamily.Meta, MetaRow.ActiveFamilyKey) is [1];
         var family = isFamilyB ? ColumnFamily.StateB : ColumnFamily.StateA;
-        var counts = StoredCounts.Load(engine, appliedIndex);
-        _hasStoredCounts = counts is not null;
         _intendedIndex = MetaRow.ReadIndex(engine, MetaRow.ApplyIntentKey);
-        _writer = CreateWriter(family, appliedIndex, counts ?? default);
+        _writer = CreateWriter(family, appliedIndex, StoredCounts.Load(engine, appliedIndex));
         _cache = _writer.Cache;
         Idempotency.Load(engine);
     }
@@ -302,7 +299,7 @@ public sealed class StateMachine
             Invariant.Check(
                 target <= _log.LastIndex && target <= visibleIndex,
                 $"Durability: entry {target} is beyond the log ({_log.LastIndex}) or hidden ({visibleIndex}).");
-            return CreateApplyBatch(target, maxEntries, storesCounts: true, out isBulk).WriteRows;
+            return CreateApplyBatch(target, maxEntries, out isBulk).WriteRows;
         }
     }
 
@@ -395,21 +392,14 @@ public sealed class StateMachine
     /// </summary>
     internal LogBounds Recover()
     {
-        var knowsCounts = _hasStoredCounts;
         var bounds = _log.Load(AppliedIndex, entry =>
         {
-            // For an entry from before format 2, what it replaces is read from the disk, which may have it already.
-            knowsCounts &= entry is not { Replaced.IsEmpty: true, KeyCount: > 0 } || entry.Index > _intendedIndex;
             Add(entry);
             MakeVisible(entry.Index); // Simulated lag does not survive a restart.
         });
 
         // After a crash during ingestion, the state machine may contain rows past the applied index. Finish that apply.
-        Apply(_intendedIndex, int.MaxValue, storesCounts: knowsCounts);
-        if (!knowsCounts)
-        {
-            RebuildCache(LastIndex, StoredCounts.Recompute(_engine, Family, AppliedIndex));
-        }
+        Apply(_intendedIndex, int.MaxValue);
 
         // The inactive family may hold a partial snapshot, or the state machine that a snapshot replaced.
         ClearInactiveFamily();
@@ -417,12 +407,12 @@ public sealed class StateMachine
     }
 
     /// <summary>Applies the entries up to a target synchronously, whether or not they are in the log.</summary>
-    internal void Apply(long target, int maxEntries, bool storesCounts = true)
+    internal void Apply(long target, int maxEntries)
     {
         target = GetApplyTarget(Math.Min(target, AppliedIndex + maxEntries));
         while (AppliedIndex < target)
         {
-            CreateApplyBatch(target, maxEntries, storesCounts, out _).WriteRows();
+            CreateApplyBatch(target, maxEntries, out _).WriteRows();
             EndApply();
         }
     }
@@ -480,7 +470,7 @@ public sealed class StateMachine
     /// <summary>Discards an apply that is in progress, because the store is closing.</summary>
     internal void Close() => _applying?.Dispose();
 
-    private ApplyBatch CreateApplyBatch(long target, int maxEntries, bool storesCounts, out bool isBulk)
+    private ApplyBatch CreateApplyBatch(long target, int maxEntries, out bool isBulk)
     {
         Invariant.Check(
             _batch.IsEmpty && _applying is null,
@@ -539,7 +529,6 @@ public sealed class StateMachine
         {
             Entries = candidates[..count].ToArray(),
             MinIngested = (isIngested ? 1 : int.MaxValue, long.MaxValue),
-            StoresCounts = storesCounts,
         };
         return _applying;
     }

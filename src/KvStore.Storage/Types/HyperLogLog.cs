@@ -9,13 +9,12 @@ namespace KvStore.Storage;
 /// </summary>
 /// <remarks>
 /// The hash function and the dense and sparse encodings are those of Redis, so a value can move between the two systems
-/// and keep growing in either. Values created in format 0 keep their own hash; see <see cref="LegacyHyperLogLog"/>.
+/// and keep growing in either.
 /// </remarks>
 public sealed class HyperLogLog
 {
-    internal const int IndexBits = HyperLogLogSummary.IndexBits;
-    internal const int RegisterCount = 1 << IndexBits;
-
+    private const int IndexBits = HyperLogLogSummary.IndexBits;
+    private const int RegisterCount = 1 << IndexBits;
     private const int RegisterBits = 6;
     private const int RegisterMask = (1 << RegisterBits) - 1;
     private const int DenseBytes = RegisterCount * RegisterBits / 8;
@@ -28,17 +27,12 @@ public sealed class HyperLogLog
     // The header is the magic, the encoding, three bytes that Redis does not use, and a cached cardinality.
     private const int HeaderBytes = 16;
     private const int EncodingOffset = 4;
-    private const int HashKindOffset = 5;
     private const int CardinalityOffset = 8;
     private const byte DenseEncoding = 0;
     private const byte SparseEncoding = 1;
-    private const byte LegacyHashKind = 1;
     private const byte CacheInvalidFlag = 0x80;
 
     private readonly byte[] _registers = new byte[RegisterCount];
-
-    // Null until a merged value determines the hash function. Redis's function is the default.
-    private bool? _usesLegacyHash;
 
     /// <summary>The serialized value to which nothing has been added.</summary>
     public static ReadOnlyMemory<byte> Empty { get; } = new HyperLogLog().ToBytes();
@@ -54,7 +48,7 @@ public sealed class HyperLogLog
     /// <returns>True if a register changed.</returns>
     public static bool AddInPlace(StoredString dense, HyperLogLogSummary summary, ReadOnlySpan<byte> element)
     {
-        var (register, rank) = HashElement(element, summary.UsesLegacyHash);
+        var (register, rank) = HashElement(element);
         var (offset, shift) = Math.DivRem(register * RegisterBits, 8);
         Span<byte> window = stackalloc byte[sizeof(ushort)];
         dense.CopyTo(HeaderBytes + offset, window);
@@ -79,14 +73,13 @@ public sealed class HyperLogLog
     /// <returns>False if the value has to be decoded instead.</returns>
     public static bool TryAddToSparse(ref ReadOnlyMemory<byte> stored, ReadOnlySpan<byte> element)
     {
-        // The unused bytes must be zero too, because only they tell a value of format 0 from this one.
         if (stored.Length < HeaderBytes || !stored.Span.StartsWith(SparseHeader[..CardinalityOffset]))
         {
             return false;
         }
 
         var body = stored.Span[HeaderBytes..];
-        var (register, rank) = HashElement(element, usesLegacyHash: false);
+        var (register, rank) = HashElement(element);
         if (FindRun(body, register) is not var (offset, first))
         {
             return false;
@@ -116,7 +109,7 @@ public sealed class HyperLogLog
     /// <returns>True if a register changed.</returns>
     public bool Add(ReadOnlySpan<byte> element)
     {
-        var (register, rank) = HashElement(element, _usesLegacyHash == true);
+        var (register, rank) = HashElement(element);
         return UpdateRegister(register, rank);
     }
 
@@ -125,18 +118,12 @@ public sealed class HyperLogLog
     /// <returns>False if the bytes are not a valid HyperLogLog.</returns>
     public bool TryMerge(ReadOnlySpan<byte> stored)
     {
-        var isLegacyFormat = LegacyHyperLogLog.Matches(stored);
-        if (!stored.StartsWith(Magic) || (stored.Length < HeaderBytes && !isLegacyFormat))
+        // Development builds used the unused bytes for values with another layout and hash.
+        if (!stored.StartsWith(Magic)
+            || stored.Length < HeaderBytes
+            || stored[(EncodingOffset + 1)..CardinalityOffset].ContainsAnyExcept((byte)0))
         {
             return false;
-        }
-
-        // The legacy hash stays in use only while every merged value uses it.
-        var storedUsesLegacyHash = isLegacyFormat || stored[HashKindOffset] == LegacyHashKind;
-        _usesLegacyHash = storedUsesLegacyHash && _usesLegacyHash != false;
-        if (isLegacyFormat)
-        {
-            return LegacyHyperLogLog.TryMerge(stored, _registers);
         }
 
         return stored[EncodingOffset] switch
@@ -151,7 +138,6 @@ public sealed class HyperLogLog
     internal byte[] ToBytes()
     {
         Span<byte> header = [.. SparseHeader];
-        header[HashKindOffset] = _usesLegacyHash == true ? LegacyHashKind : (byte)0;
         if (EncodeSparse() is { } sparse)
         {
             return [.. header, .. sparse];
@@ -196,13 +182,8 @@ public sealed class HyperLogLog
     /// <summary>Estimates the number of distinct elements.</summary>
     public long Estimate() => Summarize().Estimate();
 
-    private static (int Register, byte Rank) HashElement(ReadOnlySpan<byte> element, bool usesLegacyHash)
+    private static (int Register, byte Rank) HashElement(ReadOnlySpan<byte> element)
     {
-        if (usesLegacyHash)
-        {
-            return LegacyHyperLogLog.HashElement(element);
-        }
-
         var hash = MurmurHash64A(element);
         var zeros = BitOperations.TrailingZeroCount((hash >> IndexBits) | (1UL << (64 - IndexBits)));
         return ((int)(hash % RegisterCount), (byte)(zeros + 1));
@@ -277,7 +258,7 @@ public sealed class HyperLogLog
 
     private HyperLogLogSummary Summarize()
     {
-        var summary = new HyperLogLogSummary { UsesLegacyHash = _usesLegacyHash == true };
+        var summary = new HyperLogLogSummary();
 
         // Reading eight registers at a time skips quickly over the empty ones, which are most of a sparse value.
         foreach (var word in MemoryMarshal.Cast<byte, ulong>(_registers.AsSpan()))

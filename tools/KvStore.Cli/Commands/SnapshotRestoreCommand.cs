@@ -40,7 +40,7 @@ internal sealed class SnapshotRestoreCommand : LeafCommand
 
         var index = await RestoreDirectory.CreateAsync(directory, async store =>
         {
-            using var file = BackupFile.Open(path, cancellationToken);
+            using var file = BackupFile.Open(path);
             var latest = new RestorePoint();
             return (await BackupRestorer.RestoreAsync(file, latest, store, progress: null, cancellationToken)).Index;
         });

@@ -133,7 +133,7 @@ internal sealed class SnapshotSaveCommand : LeafCommand
     /// <summary>Reads the file back, which checks the hash of every object, and returns the snapshot's index.</summary>
     private static async Task<long> VerifyAsync(string path, CancellationToken cancellationToken)
     {
-        using var file = BackupFile.Open(path, cancellationToken);
+        using var file = BackupFile.Open(path);
         var result = await BackupVerifier.VerifyAsync(file, file.History, progress: null, cancellationToken);
         return result.Damaged is [var damaged, ..]
             ? throw new CliException($"The snapshot is corrupt: {damaged.Name} {damaged.Problem}. Try again.")

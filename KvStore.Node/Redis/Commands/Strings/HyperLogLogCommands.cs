@@ -41,7 +41,7 @@ internal static class HyperLogLogCommands
     {
         var stored = StoredString.Open(txn, request[1]);
         var isChanged = !stored.Exists;
-        if (stored.HyperLogLogSummary is { } summary)
+        if (stored.HyperLogLogSummary is { HasOldHash: false } summary)
         {
             for (var i = 2; i < request.Count; i++)
             {

@@ -1,0 +1,28 @@
+using System.Buffers;
+using Google.Protobuf;
+using KvStore.Storage;
+
+namespace KvStore.Tests.Storage;
+
+/// <summary>Encodes entries and snapshots for tests that need other ones than a transaction would write.</summary>
+internal static class Handmade
+{
+    /// <summary>Fills in <see cref="Entry.Replaced"/> from the end of a store's log, as a transaction does.</summary>
+    public static Entry WithReplaced(this Entry entry, NodeStore store)
+    {
+        var summaries = Enumerable.Range(0, entry.KeyCount)
+            .Select(i => store.State.LogTail.Read(entry.GetRow(i).Key.Span))
+            .Select(read => entry.DeletesAll ? KeySummary.Missing : KeySummary.Of(read));
+        entry.Replaced = ByteString.CopyFrom([.. summaries.SelectMany(summary => summary.Encode())]);
+        return entry;
+    }
+
+    /// <summary>Returns one of <see cref="SnapshotChunk.RawBlocks"/>, which holds a string.</summary>
+    public static ByteString Block(string key, byte[] value, long index = 0, long expiresAtMs = 0)
+    {
+        var (keyBytes, row) = (Encoding.UTF8.GetBytes(key), new ArrayBufferWriter<byte>());
+        new StateRow(keyBytes, index, value, expiresAtMs).Encode(row);
+        var (keyLength, rowLength) = (BitConverter.GetBytes(keyBytes.Length), BitConverter.GetBytes(row.WrittenCount));
+        return ByteString.CopyFrom([.. keyLength, .. keyBytes, .. rowLength, .. row.WrittenSpan]);
+    }
+}

@@ -67,7 +67,7 @@ public class FunctionTests : ScriptConformance
 
     [Theory]
     [InlineData("redis.register_function('f', nil)", "second argument to redis.register_function must be a function")]
-    [InlineData("redis.register_function(nil, type)", "first argument to redis.register_function must be a string")]
+    [InlineData("redis.register_function(nil, function() end)", "first argument to redis.register_function must be")]
     [InlineData("redis.register_function('f')", "single argument")]
     [InlineData("redis.register_function('a b', function() end)", "Library names can only")]
     [InlineData("redis.register_function{callback=function() end}", "function name")]

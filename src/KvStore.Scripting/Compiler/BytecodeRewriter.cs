@@ -16,7 +16,7 @@ namespace KvStore.Scripting;
 /// call an iterator with fewer arguments than it declares. One that never uses <c>...</c> becomes an ordinary function.
 /// </item>
 /// <item><c>a:b()</c> copies and indexes <c>a</c>. The built-in instruction loses both if the stack grows.</item>
-/// <item>A <c>for</c> loop whose step can be 0 has its limit adjusted.</item>
+/// <item>A <c>for</c> loop has its operands converted, unless they are numbers and its step is not 0.</item>
 /// </list>
 /// </remarks>
 internal sealed class BytecodeRewriter
@@ -27,7 +27,7 @@ internal sealed class BytecodeRewriter
     private const int ScratchRegisters = 4;
 
     // The start of a loop becomes the most instructions, apart from a concatenation, which moves each operand.
-    private const int MaxReplacementSize = 8;
+    private const int MaxReplacementSize = 10;
 
     private readonly Prototype _function;
     private readonly CodeLayout _layout;
@@ -35,6 +35,8 @@ internal sealed class BytecodeRewriter
     private readonly Prototype[] _children;
     private readonly bool[] _isOwnUpValue; // Whether the value seems to be a function or table of the script's own.
     private readonly bool[] _isOwnRegister;
+    private readonly bool[] _isNumberRegister; // Only where that is certain.
+    private readonly HashSet<int> _jumpTargets = [];
     private readonly int _scratch;
     private readonly bool _usesVarArgs;
     private readonly int _parameterCount;
@@ -47,6 +49,7 @@ internal sealed class BytecodeRewriter
         _isOwnUpValue = isOwnUpValue;
         _scratch = function.MaxStackSize;
         _isOwnRegister = new bool[_scratch + ScratchRegisters];
+        _isNumberRegister = new bool[_scratch + ScratchRegisters];
         foreach (var instruction in function.Code)
         {
             _usesVarArgs |= instruction.OpCode == OpCode.VarArg;
@@ -76,8 +79,19 @@ internal sealed class BytecodeRewriter
         {
             var instruction = original[pc];
             _layout.MoveTo(pc);
+            if (_jumpTargets.Remove(pc))
+            {
+                Array.Clear(_isNumberRegister); // As after "a or 1", a register can have one of several values.
+            }
+
             Replace(instruction, pc);
+            if (instruction.IsJump)
+            {
+                _jumpTargets.Add(pc + 1 + instruction.SBx);
+            }
+
             var (first, count) = instruction.WrittenRegisters;
+            _isNumberRegister.AsSpan(first, count).Fill(ProducesNumber(instruction));
             _isOwnRegister.AsSpan(first, count).Fill(ProducesOwnValue(instruction));
             if (instruction is { OpCode: OpCode.SetTable, C: <= Instruction.MaxIndexRK })
             {
@@ -163,8 +177,8 @@ internal sealed class BytecodeRewriter
             case OpCode.TailCall when !_isOwnRegister[a] || _function.LineDefined == 0: // A chunk does not recurse.
                 Add(OpCode.Call, a, instruction.B, 0);
                 break;
-            case OpCode.ForPrep when !HasNonZeroStep(pc):
-                CallOperator(LuaOperators.LoopLimitOperator, target: a + 1, a, a + 1, a + 2);
+            case OpCode.ForPrep when _isNumberRegister.AsSpan(a, 3).Contains(false) || !HasNonZeroStep(pc):
+                CallLoopOperator(a);
                 _layout.Add(instruction);
                 break;
             default:
@@ -198,6 +212,22 @@ internal sealed class BytecodeRewriter
         AddCall(_scratch, operands.Length, resultCount: 1, target);
     }
 
+    private void CallLoopOperator(int first)
+    {
+        const int Count = 3;
+        LoadConstant(_scratch, LuaOperators.LoopOperator);
+        for (var i = 0; i < Count; i++)
+        {
+            Add(OpCode.Move, _scratch + 1 + i, first + i);
+        }
+
+        AddCall(_scratch, Count, Count, target: _scratch);
+        for (var i = 0; i < Count; i++)
+        {
+            Add(OpCode.Move, first + i, _scratch + i);
+        }
+    }
+
     private void CallVarArgOperator(int target, int resultCount)
     {
         // A call overwrites the registers above its own. Only a single value can have a target below one in use.
@@ -207,9 +237,11 @@ internal sealed class BytecodeRewriter
         AddCall(register, argumentCount: 1, resultCount, target);
     }
 
-    // The step is loaded last. A constant that follows a jump is only one of several values, as in "a or 1".
-    private bool HasNonZeroStep(int loopPc) =>
-        _function.Code[..loopPc] is [.., { OpCode: not OpCode.Jmp }, { OpCode: OpCode.LoadK } load]
+    private bool ProducesNumber(Instruction instruction) => instruction.OpCode == OpCode.Len
+        || (instruction.OpCode == OpCode.LoadK && _function.Constants[instruction.Bx].Type == LuaValueType.Number);
+
+    // The step is loaded last.
+    private bool HasNonZeroStep(int loopPc) => _function.Code[loopPc - 1] is { OpCode: OpCode.LoadK } load
         && LuaConvert.IsNumber(_function.Constants[load.Bx], out var step)
         && step != 0;
 

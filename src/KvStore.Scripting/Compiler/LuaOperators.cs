@@ -21,10 +21,11 @@ internal static class LuaOperators
     public static readonly LuaFunction VarArgOperator = new OperatorFunction("vararg", ReadVarArgs);
 
     /// <summary>
-    /// Returns the limit for a <c>for</c> loop, given its start, limit and step. With a step of 0, Lua 5.1 loops while
-    /// the variable is at least the limit, and the instruction while it is at most that.
+    /// Converts the start, limit and step of a <c>for</c> loop to numbers as Lua 5.1 does, and to nil where it cannot.
+    /// It also adjusts the limit for a step of 0, with which Lua 5.1 loops while the variable is at least the limit,
+    /// and the instruction while it is at most that.
     /// </summary>
-    public static readonly LuaFunction LoopLimitOperator = new OperatorFunction("limit", GetLoopLimit);
+    public static readonly LuaFunction LoopOperator = new OperatorFunction("for", PrepareLoop);
 
     /// <summary>
     /// Returns a table's length in O(log n). As in Lua, that is an index whose item is followed by nil; a table with
@@ -136,10 +137,16 @@ internal static class LuaOperators
             : throw call.TypeError("get length of", value, operand: 0);
     }
 
-    private static int GetLoopLimit(LuaCall call) =>
-        call.AsNumber(2) == 0 && call.AsNumber(0) is { } start && call.AsNumber(1) is { } limit
-            ? call.Return(limit <= start ? double.PositiveInfinity : double.NaN)
-            : call.Return(call[1]);
+    private static int PrepareLoop(LuaCall call)
+    {
+        var (start, limit, step) = (call.AsNumber(0), call.AsNumber(1), call.AsNumber(2));
+        if (step == 0 && limit is not null)
+        {
+            limit = limit <= start ? double.PositiveInfinity : double.NaN;
+        }
+
+        return call.Return(start ?? LuaValue.Nil, limit ?? LuaValue.Nil, step ?? LuaValue.Nil);
+    }
 
     private static int Modulo(LuaCall call) => call.Return(
         call.Arguments is [{ Type: LuaValueType.Number } dividend, { Type: LuaValueType.Number } divisor]

@@ -9,6 +9,18 @@ namespace KvStore.Tests.Proxy;
 public sealed class RequestLogTests
 {
     [Fact]
+    public void Empty_lines_do_not_make_the_next_request_look_old()
+    {
+        using var log = new RequestLog();
+        log.Append("PING\r\n\r\n\r\n"u8, commitIndex: 1);
+        log.Advance(answeredPosition: 6, replayPosition: 6);
+
+        log.Append("INCR n\r\n"u8, commitIndex: 9);
+
+        Assert.Equal(9, log.AfterIndex);
+    }
+
+    [Fact]
     public void The_errors_for_a_long_pipeline_are_limited()
     {
         var requests = Encoding.ASCII.GetBytes(string.Concat(Enumerable.Repeat("PING\r\n", 20_000)));

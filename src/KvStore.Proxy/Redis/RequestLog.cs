@@ -45,12 +45,8 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
     /// <summary>Whether any byte follows <see cref="AnsweredPosition"/>, even one that has been dropped.</summary>
     public bool HasUnanswered => _endPosition > AnsweredPosition;
 
-    /// <summary>
-    /// The position that replies will reach or pass. It excludes empty lines at the end, which are never answered. Do
-    /// not read it while requests are being appended.
-    /// </summary>
-    public long AwaitedPosition =>
-        IsComplete ? AnsweredPosition + Unanswered.Span.TrimEnd("\r\n"u8).Length : _endPosition;
+    /// <summary>The position that replies will reach or pass. Empty lines at the end are never answered.</summary>
+    public long AwaitedPosition { get; private set; }
 
     public bool AwaitsReply => AwaitedPosition > AnsweredPosition;
 
@@ -65,8 +61,7 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
     {
         lock (_gate)
         {
-            // An empty line is never answered, and has no receipt.
-            if (_endPosition - AnsweredPosition > "\r\n".Length)
+            if (AwaitsReply)
             {
                 _next ??= (_endPosition, commitIndex);
             }
@@ -74,6 +69,11 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
             {
                 AfterIndex = commitIndex;
                 _next = null;
+            }
+
+            if (bytes.TrimEnd("\r\n"u8).Length is > 0 and var awaitedBytes)
+            {
+                AwaitedPosition = _endPosition + awaitedBytes;
             }
 
             _endPosition += bytes.Length;

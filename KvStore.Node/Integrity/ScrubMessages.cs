@@ -19,7 +19,7 @@ internal sealed record HashResponse(long Round, StateHash Hash, IReadOnlyList<Ba
 
 /// <summary>Tells a node that its <see cref="HashResponse"/> has been outvoted.</summary>
 /// <param name="Majority">The hash that a majority of all voters has returned.</param>
-/// <param name="WitnessCount">The number of independent stores behind that hash. Without any, it proves nothing.</param>
+/// <param name="WitnessCount">The number of independent stores behind that hash; 0 proves nothing.</param>
 internal sealed record HashVerdict(long Round, StateHash Majority, int WitnessCount) : ScrubMessage;
 
 /// <summary>The sender's progress. The leader sends it after each round, and a follower to each new leader.</summary>

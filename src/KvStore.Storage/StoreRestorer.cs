@@ -24,10 +24,12 @@ public sealed class StoreRestorer(NodeStore store)
 
     /// <summary>Adds the next chunk of the snapshot. Chunk 0 discards an unfinished snapshot.</summary>
     /// <param name="chunk">A chunk from <see cref="BackupValidator.ReadChunk"/>.</param>
+    /// <exception cref="StorageException">A newer release wrote the snapshot.</exception>
     public void AddChunk(SnapshotChunk chunk)
     {
         if (chunk.Number == 0)
         {
+            StoredFormat.ThrowIfTooNew(chunk.Format, "The snapshot");
             var starts = chunk.Terms.Chunk(2).Select(pair => new TermStart(pair[0], pair[1]));
             _terms = LogTerms.From(starts).Truncate(chunk.Index);
             _format = chunk.Format;

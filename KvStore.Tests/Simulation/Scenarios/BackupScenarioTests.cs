@@ -415,7 +415,8 @@ public sealed class BackupScenarioTests
         var entry = new Entry { Index = LastIndex + 1, Term = 1, TimeMs = _cluster.World.Time.NowMs, IsConfig = true };
         var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
         var slice = new LogSlice(entry.Index, 1, new EntryBatch { Entries = { entry } }.ToByteString());
-        Backups.Storage.Unreliable.Add(Complete(LogSegment.WriteAsync(location, slice, entry.TimeMs, 0, default)).Name);
+        var segment = Complete(LogSegment.WriteAsync(location, slice, entry.TimeMs, FormatVersions.Latest, default));
+        Backups.Storage.Unreliable.Add(segment.Name);
         var objectCount = Target.Objects.Count;
 
         _cluster.Crash("leader");

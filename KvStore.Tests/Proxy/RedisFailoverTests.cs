@@ -260,6 +260,8 @@ public sealed class RedisFailoverTests
     {
         await using var test = await RelayScenario.StartAsync(proxySettings: new() { ["LEADER_TIMEOUT_MS"] = "300" });
         var idle = await test.ConnectAsync("SELECT 1", "SET kept 1");
+        await idle.SendAsync("PING\r\n\r\n"u8.ToArray()); // An empty line is not a request that waits.
+        Assert.Equal("+PONG", await idle.ReadReplyAsync());
         await test.DisconnectLeaderAsync();
 
         var client = await test.ConnectAsync();

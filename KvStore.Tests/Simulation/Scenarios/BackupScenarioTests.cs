@@ -407,6 +407,28 @@ public sealed class BackupScenarioTests
     }
 
     [Fact]
+    public void A_new_leader_goes_on_after_a_last_segment_that_is_too_old_to_read()
+    {
+        StartBackups();
+        _cluster.Write("leader");
+        _cluster.Wait(2);
+        var last = Backups.History.Segments[^1];
+        var batch = UnsafeByteOperations.UnsafeWrap(Target.Objects[last.Name]);
+        var entries = new LogSlice(last.FirstIndex, (int)(last.LastIndex - last.FirstIndex + 1), batch);
+        var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
+        var old = Complete(LogSegment.WriteAsync(location, entries, last.TimeMs, FormatVersions.Oldest - 1, default));
+        Target.Objects.Remove(last.Name);
+
+        _cluster.Crash("leader");
+        _cluster.Wait(15);
+        _cluster.Write(_cluster.Leader);
+        _cluster.Wait(2);
+
+        Assert.Equal(LastIndex, Backups.History.Segments.Max(segment => segment.LastIndex));
+        Assert.Contains(old.Name, Target.Objects.Keys);
+    }
+
+    [Fact]
     public void Archiving_stops_if_the_target_has_entries_that_the_cluster_has_lost()
     {
         StartBackups();

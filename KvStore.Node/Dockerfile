@@ -4,7 +4,7 @@ FROM mcr.microsoft.com/dotnet/sdk:10.0 AS build
 WORKDIR /source
 
 # Packages change less often than source files, so they are restored in a separate, cached layer.
-COPY global.json Directory.Build.props Directory.Packages.props ./
+COPY global.json Directory.Build.props Directory.Build.targets Directory.Packages.props ./
 COPY KvStore.ServiceDefaults/KvStore.ServiceDefaults.csproj KvStore.ServiceDefaults/
 COPY src/KvStore.Client/KvStore.Client.csproj src/KvStore.Client/
 COPY src/KvStore.Raft/KvStore.Raft.csproj src/KvStore.Raft/

@@ -3,7 +3,7 @@ FROM mcr.microsoft.com/dotnet/sdk:10.0 AS build
 WORKDIR /source
 
 # Restore in a separate layer, because dependencies change less often than the sources.
-COPY global.json Directory.Build.props Directory.Packages.props ./
+COPY global.json Directory.Build.props Directory.Build.targets Directory.Packages.props ./
 COPY KvStore.ServiceDefaults/KvStore.ServiceDefaults.csproj KvStore.ServiceDefaults/
 COPY src/KvStore.Client/KvStore.Client.csproj src/KvStore.Client/
 COPY src/KvStore.Web/KvStore.Web.csproj src/KvStore.Web/

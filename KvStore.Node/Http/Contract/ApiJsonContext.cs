@@ -5,10 +5,7 @@ using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 
-/// <summary>
-/// Source-generated JSON metadata for every request and response body. Avoiding reflection shortens startup and allows
-/// Native AOT publishing.
-/// </summary>
+/// <summary>Source-generated JSON metadata for every request and response body, which shortens startup.</summary>
 [JsonSerializable(typeof(NodeInfo))]
 [JsonSerializable(typeof(HealthInfo))]
 [JsonSerializable(typeof(KeyInfo))]

@@ -18,11 +18,19 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
     // Written and immediately deleted.
     private const string ProbeKey = "aspire/ready";
 
+    private static readonly TimeSpan StartupWait = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan StartupPollInterval = TimeSpan.FromMilliseconds(200);
+
     private bool _hasProbeSucceeded;
 
     public async Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context, CancellationToken cancellationToken = default)
     {
+        if (!_hasProbeSucceeded)
+        {
+            await WaitForPrimaryAsync(cancellationToken);
+        }
+
         var status = await cluster.PollAsync(cancellationToken);
         if (status.Leader is not { Problem: null })
         {
@@ -59,6 +67,25 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
         catch (NodeException e) when (e.StatusCode == HttpStatusCode.InsufficientStorage)
         {
             // The write has reached the leader, which still accepts the deletions that free space.
+        }
+    }
+
+    // Aspire waits up to 5 s before it repeats a check that has failed, and the application would start that much later.
+    private async Task WaitForPrimaryAsync(CancellationToken cancellationToken)
+    {
+        var client = (await cluster.CreateClientAsync(cancellationToken)).Nodes;
+        var primary = await cluster.HttpEndpoint.GetUrlAsync(cancellationToken);
+        for (var waited = Stopwatch.StartNew(); waited.Elapsed < StartupWait;)
+        {
+            try
+            {
+                await client.CheckPrimaryAsync(primary, cancellationToken);
+                return;
+            }
+            catch (NodeException)
+            {
+                await Task.Delay(StartupPollInterval, cancellationToken);
+            }
         }
     }
 

@@ -1,12 +1,14 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// A <see cref="KeySource"/> as it was at one moment: a snapshot of the storage engine, and the entries that had not
-/// been applied. A transaction that reads it cannot conflict with any write. One thread at a time may use it.
+/// A <see cref="KeySource"/> as it was at one moment: a snapshot of the storage engine under an
+/// <see cref="EntryOverlay"/>. A transaction that reads it cannot conflict with any write. One thread at a time may use
+/// it.
 /// </summary>
 /// <remarks>
 /// The transaction still reads the cache for whatever is unchanged, and turns to this class for the rest. Pinning
-/// therefore takes only a copy of the list of entries, and a read of cached data stays as fast as any other.
+/// therefore takes only a copy of the list of entries, and a read of cached data stays as fast as any other. A pass
+/// over all data uses a <see cref="StateView"/> instead, which leaves the caches alone.
 /// </remarks>
 public sealed class PinnedState : IDisposable
 {
@@ -14,9 +16,7 @@ public sealed class PinnedState : IDisposable
     private readonly IStorageReader _disk;
     private readonly long _appliedIndex;
     private readonly List<Entry> _unapplied;
-    private readonly List<Entry> _included; // Those of _unapplied that the view includes.
-    private Dictionary<ReadOnlyMemory<byte>, ReadResult>? _writtenKeys;
-    private Entry? _flush; // The last included entry that deletes all keys. It is found with _writtenKeys.
+    private readonly EntryOverlay _overlay; // Those of _unapplied that the view includes.
 
     /// <summary>Pins a view. Call it on the replication loop.</summary>
     internal PinnedState(KeySource source, IStorageReader disk)
@@ -25,7 +25,7 @@ public sealed class PinnedState : IDisposable
         _disk = disk;
         _appliedIndex = _cache.Entries.AppliedIndex;
         _unapplied = _cache.Entries.Copy(static _ => true);
-        _included = source.IncludesHidden ? _unapplied : _cache.Entries.Copy(static entry => entry.IsVisible);
+        _overlay = new(source.IncludesHidden ? _unapplied : _cache.Entries.Copy(static entry => entry.IsVisible));
         Source = source;
         Sequence = source.Changes.Sequence;
         Catalog = source.Catalog;
@@ -64,24 +64,15 @@ public sealed class PinnedState : IDisposable
             }
         }
 
-        _writtenKeys ??= IndexKeys();
-        if (_writtenKeys.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out var written))
-        {
-            return written;
-        }
-
-        return _flush is null
-            ? _cache.Decode(_disk.Get(_cache.Family, key), _appliedIndex)
-            : new ReadResult(null, GetPosition(_flush));
+        return _overlay.Read(key) ?? _cache.Decode(_disk.Get(_cache.Family, key), _appliedIndex);
     }
 
     /// <inheritdoc cref="StateCache.GetLatestChange"/>
     internal LogPosition GetLatestChange(TreeId id)
     {
         var writes = new List<Row>();
-        return _included.FindLast(entry => id.CollectWrites(entry, writes) || writes.Count > 0) is { } latest
-            ? GetPosition(latest)
-            : _cache.Entries.GetPosition(_appliedIndex);
+        return _overlay.FindLast(entry => id.CollectWrites(entry, writes) || writes.Count > 0)
+            ?? _cache.Entries.GetPosition(_appliedIndex);
     }
 
     /// <summary>Returns a tree as of a log index. Its incomplete leaves must be filled by <see cref="Load"/>.</summary>
@@ -109,24 +100,6 @@ public sealed class PinnedState : IDisposable
     /// <summary>Frees the rows that <see cref="Load"/> can bring back, unless they have just been used.</summary>
     internal RowTree Evict(in RowTree tree) => new EvictEdit(from: [], long.MaxValue, _appliedIndex).Run(tree);
 
-    private static LogPosition GetPosition(Entry entry) => new(entry.Term, entry.Index);
-
     private bool IsUnchanged(int hash) =>
         Source.Changes.IsUnchanged(hash, Sequence) && !Source.Changes.HasFlushed(Sequence);
-
-    private Dictionary<ReadOnlyMemory<byte>, ReadResult> IndexKeys()
-    {
-        var keys = new Dictionary<ReadOnlyMemory<byte>, ReadResult>(KeyComparer.Instance);
-        _flush = _included.FindLast(static entry => entry.DeletesAll);
-        foreach (var entry in _included.SkipWhile(entry => entry.Index < _flush?.Index))
-        {
-            for (var i = 0; i < entry.KeyCount; i++)
-            {
-                var row = entry.GetRow(i);
-                keys[row.Key] = ReadResult.FromRow(row, GetPosition(entry));
-            }
-        }
-
-        return keys;
-    }
 }

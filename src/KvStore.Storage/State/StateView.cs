@@ -1,28 +1,25 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// A point-in-time view of the whole keyspace: the state machine overlaid with unapplied entries. Any thread may read
-/// the view, but only one at a time.
+/// The whole keyspace at one point in time, for reading it in key order: an iterator of the storage engine under an
+/// <see cref="EntryOverlay"/>. Any thread may read the view, but only one at a time.
 /// </summary>
+/// <remarks>
+/// Listings, snapshots and backups read everything once. Unlike a <see cref="PinnedState"/>, the view therefore
+/// bypasses the state cache and the engine's block cache, and so does not evict what clients are using.
+/// </remarks>
 public sealed class StateView : IDisposable
 {
     private const int BatchBytes = 32 << 10;
 
-    private static readonly Comparer<StateRow> KeyOrder =
-        Comparer<StateRow>.Create(static (a, b) => a.Key.Span.SequenceCompareTo(b.Key.Span));
-
     private readonly IStorageView _state;
-    private readonly IEnumerable<Entry> _unapplied;
-    private long? _flushIndex;
+    private readonly EntryOverlay _overlay;
 
-    /// <param name="unapplied">
-    /// The overlay in log order. It is sorted on first use, so that the reader pays for that and not the replication
-    /// loop.
-    /// </param>
-    internal StateView(IStorageView state, IEnumerable<Entry> unapplied)
+    /// <param name="unapplied">The entries that the view includes and the state machine lacks, in log order.</param>
+    internal StateView(IStorageView state, List<Entry> unapplied)
     {
         _state = state;
-        _unapplied = unapplied;
+        _overlay = new EntryOverlay(unapplied);
     }
 
     /// <summary>The index up to which the view contains every entry. It may also contain some later ones.</summary>
@@ -32,8 +29,7 @@ public sealed class StateView : IDisposable
     internal LogTerms Terms { get; init; } = LogTerms.Empty;
 
     /// <summary>The session token for a client that has read the view: the position of its last entry.</summary>
-    public LogPosition Token =>
-        Terms.PositionAt(UnappliedRows.Select(row => row.Index).Append(Index).Append(FlushIndex).Max());
+    public LogPosition Token => Terms.PositionAt(Math.Max(Index, _overlay.LastWriteIndex));
 
     /// <summary>
     /// The cluster time against which TTLs are evaluated. With 0, expired rows remain until the log deletes them, so
@@ -45,16 +41,6 @@ public sealed class StateView : IDisposable
     public DatabaseCatalog Catalog => field ??= Scan(KeyRange.WithPrefix(DatabaseCatalog.RowKey))
         .Select(row => DatabaseCatalog.Decode(row))
         .FirstOrDefault(DatabaseCatalog.Initial);
-
-    private List<StateRow> UnappliedRows => field ??= WriteSorter.Sort<StateRow>(
-        [.. _unapplied.SelectMany(entry => Enumerable.Range(0, entry.RowCount).Select(entry.GetRow))]);
-
-    // The index of the latest unapplied entry that deletes all keys, or 0 if there is none.
-    private long FlushIndex => _flushIndex ??= _unapplied.LastOrDefault(entry => entry.DeletesAll)?.Index ?? 0;
-
-    // Collections that unapplied entries have dropped, but whose elements are still in the state machine.
-    private HashSet<ByteString> DroppedCollectionIds =>
-        field ??= _unapplied.SelectMany(entry => entry.DroppedCollectionIds).ToHashSet(KeyComparer.Instance);
 
     /// <summary>Returns the length that <see cref="WithWholeString"/> gives the row of a chunked string.</summary>
     public static long GetChunkedStringBytes(StateRow row) =>
@@ -87,12 +73,9 @@ public sealed class StateView : IDisposable
 
     private IEnumerable<StateRow> Scan(KeyRange range, bool withStrings = true)
     {
-        var seekKey = StateRow.GetSeekKey(range.Start);
-        var start = UnappliedRows.BinarySearch(new StateRow(seekKey, Index: 0, Value: default), KeyOrder);
-        var overlay = UnappliedRows
-            .Skip(start < 0 ? ~start : start)
-            .TakeWhile(row => KeyRange.IsBefore(row.Key.Span, range.End));
-        return StateRow.Merge(overlay, ScanApplied(range with { Start = seekKey }, withStrings)).Where(IsLive);
+        range = range with { Start = StateRow.GetSeekKey(range.Start) };
+        return _overlay.Scan(range, ScanApplied(range, withStrings))
+            .Where(row => row.ExpiresAtMs == 0 || row.ExpiresAtMs > NowMs);
     }
 
     // The engine's view has a single iterator. Each batch seeks again, so that enumerations can be nested.
@@ -146,23 +129,5 @@ public sealed class StateView : IDisposable
         var expired = FieldExpiryRow.GetExpiredRange(nextExpiryMs, NowMs);
         var (start, end) = TreeId.OfCollection(metadata.ExpiryIndexId).ToStoredRange(expired);
         return Scan(new KeyRange(start, end)).LongCount() >= metadata.Count;
-    }
-
-    private bool IsLive(StateRow row)
-    {
-        // This also excludes tombstones, whose expiry is negative.
-        if (row.ExpiresAtMs != 0 && row.ExpiresAtMs <= NowMs)
-        {
-            return false;
-        }
-
-        if (row.Index < FlushIndex && !ElementRow.IsReservedKey(row.Key.Span))
-        {
-            return false;
-        }
-
-        return DroppedCollectionIds.Count == 0
-            || !ElementRow.IsElementKey(row.Key.Span)
-            || !DroppedCollectionIds.Contains(ElementRow.GetCollectionId(row.Key));
     }
 }

@@ -65,19 +65,12 @@ internal sealed class CommandExecutor(
     /// <exception cref="StorageException">A disk read failed on the loop; the process must exit.</exception>
     public void Execute(PendingCommand command) => Record(command, Run(command, command.Mode, clock.NowUs));
 
-    /// <summary>Reserves a worker thread for a command. <see cref="StartAsync"/> or a release must follow.</summary>
+    /// <summary>Reserves a worker thread for a command. <see cref="StartAsync"/> must follow.</summary>
     /// <inheritdoc cref="CommandRunner.Reserve"/>
     public void Reserve(PendingCommand command, Action onReserved)
     {
         Interlocked.Increment(ref _offloadedCount);
         runner.Reserve(command.Mode, onReserved);
-    }
-
-    /// <summary>Gives a reserved thread back unused.</summary>
-    public void Release(PendingCommand command)
-    {
-        runner.Release(command.Mode);
-        Interlocked.Decrement(ref _offloadedCount);
     }
 
     /// <summary>Starts a run on the reserved thread. If its mode is pinned, call this on the loop.</summary>

@@ -21,10 +21,16 @@ namespace KvStore.Node.Execution;
 /// </remarks>
 /// <param name="exclusiveTimeout">The longest time for which one exclusive execution holds other commands back.</param>
 internal sealed class CommandScheduler(
-    CommandQueue commands, CommandExecutor executor, ClusterTime clock, INodeThreads threads, TimeSpan exclusiveTimeout)
+    CommandQueue commands,
+    CommandExecutor executor,
+    CommandRunner runner,
+    ClusterTime clock,
+    INodeThreads threads,
+    TimeSpan exclusiveTimeout)
 {
-    // Filled by other threads: the commands that have got their worker thread, and those whose run has ended.
-    private readonly ConcurrentQueue<(PendingCommand Command, RunResult? Result)> _fromWorkers = new();
+    // Filled by other threads: what to do with each worker thread that has been reserved, and the runs that have ended.
+    private readonly ConcurrentQueue<Action> _reserved = new();
+    private readonly ConcurrentQueue<(PendingCommand Command, RunResult Result)> _finished = new();
     private readonly Queue<PendingCommand> _resumed = new(); // These are older than the commands in the queue.
     private readonly Queue<PendingCommand> _nextExclusive = new(); // Each has its thread.
     private readonly Queue<Action> _afterBackdated = new();
@@ -63,7 +69,8 @@ internal sealed class CommandScheduler(
             || (allowBlocked && commands.Blocked.HasReadyKeys);
         return (hasWaiting && Exclusive is null && !IsPaused)
             || (_afterBackdated.Count > 0 && !IsBackdating)
-            || !_fromWorkers.IsEmpty;
+            || !_reserved.IsEmpty
+            || !_finished.IsEmpty;
     }
 
     /// <summary>
@@ -136,7 +143,7 @@ internal sealed class CommandScheduler(
     {
         Suspend(command);
         command.OnOffloaded(term);
-        Reserve(command);
+        executor.Reserve(command, () => SendToLoop(_reserved, () => OnThreadReserved(command)));
     }
 
     /// <summary>Tries to ensure that the log tail has every write that takes effect before a cluster time.</summary>
@@ -157,16 +164,40 @@ internal sealed class CommandScheduler(
         return true;
     }
 
-    /// <summary>Runs an action now if <see cref="TrySettle"/> allows, or else after the backdated command.</summary>
-    public void RunWhenSettled(Action action)
+    /// <summary>Starts a read that has reserved its thread: now if it can, or after the backdated command.</summary>
+    /// <remarks>
+    /// There are few dedicated threads, so a read that has to wait gives its thread to other reads meanwhile. It does
+    /// that only once. Otherwise it could starve: each time that it had a thread again, the next exclusive run might
+    /// have begun. A read that keeps its thread starts before the next exclusive run does.
+    /// </remarks>
+    /// <param name="canStart">Whether the read can start now. It must be true unless a command is backdated.</param>
+    /// <param name="start">Called on the loop, with the thread reserved.</param>
+    /// <param name="hasWaited">Whether the read has already given a thread back.</param>
+    public void StartRead(ExecutionMode mode, Func<bool> canStart, Action start, bool hasWaited = false)
     {
-        if (TrySettle(clock.NowMs))
+        if (canStart())
         {
-            action();
+            start();
+        }
+        else if (hasWaited || !mode.IsOnDedicatedThread)
+        {
+            _afterBackdated.Enqueue(start);
         }
         else
         {
-            _afterBackdated.Enqueue(action);
+            runner.Release(mode);
+            _afterBackdated.Enqueue(ReserveAgain);
+        }
+
+        void ReserveAgain()
+        {
+            if (runner.TryReserve(mode))
+            {
+                start();
+                return;
+            }
+
+            runner.Reserve(mode, () => SendToLoop(_reserved, () => StartRead(mode, canStart, start, hasWaited: true)));
         }
     }
 
@@ -226,15 +257,14 @@ internal sealed class CommandScheduler(
     // Returns the exclusive command if its run has ended. It must be sequenced before any other.
     private PendingCommand? ReceiveFromWorkers()
     {
-        while (_fromWorkers.TryDequeue(out var item))
+        while (_reserved.TryDequeue(out var onReserved))
         {
-            var command = item.Command;
-            if (item.Result is not { } result)
-            {
-                OnThreadReserved(command);
-                continue;
-            }
+            onReserved();
+        }
 
+        while (_finished.TryDequeue(out var item))
+        {
+            var (command, result) = item;
             command.OnQueued();
             executor.Record(command, result);
             if (command == Exclusive)
@@ -255,16 +285,10 @@ internal sealed class CommandScheduler(
         {
             _nextExclusive.Enqueue(command);
         }
-        else if (command.Mode.IsPinned && IsBackdating && !command.HasReleasedThread)
+        else if (command.Mode.IsPinned)
         {
-            // Other reads can have the thread meanwhile. A second wait keeps it, so that the command cannot starve.
-            command.HasReleasedThread = true;
-            executor.Release(command);
-            _afterBackdated.Enqueue(() => Reserve(command));
-        }
-        else if (command.Mode.IsPinned && IsBackdating)
-        {
-            _afterBackdated.Enqueue(() => Start(command));
+            // The read is sequenced when it pins the log tail, and nothing checks later which expiries it has met.
+            StartRead(command.Mode, canStart: () => !IsBackdating, () => Start(command));
         }
         else
         {
@@ -272,14 +296,12 @@ internal sealed class CommandScheduler(
         }
     }
 
-    private void Reserve(PendingCommand command) => executor.Reserve(command, () => SendToLoop(command, result: null));
-
     private void Start(PendingCommand command) =>
-        _ = executor.StartAsync(command, result => SendToLoop(command, result));
+        _ = executor.StartAsync(command, result => SendToLoop(_finished, (command, result)));
 
-    private void SendToLoop(PendingCommand command, RunResult? result)
+    private void SendToLoop<T>(ConcurrentQueue<T> queue, T item)
     {
-        _fromWorkers.Enqueue((command, result));
+        queue.Enqueue(item);
         threads.Wake();
     }
 

@@ -120,9 +120,6 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// </summary>
     public EncodedReply? LargeReply { get; set; }
 
-    /// <summary>Whether the command has given a reserved thread back once, to wait for a backdated command.</summary>
-    public bool HasReleasedThread { get; set; }
-
     /// <summary>Set by <see cref="ContendedKeys"/>: the stripe in which it counts the command, if it does.</summary>
     public int? Stripe { get; set; }
 

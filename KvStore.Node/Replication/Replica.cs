@@ -63,7 +63,7 @@ internal sealed class Replica
         Expiration = new ExpirationSweeper(store, Executor, Clock);
         _writes = new PendingWrites(Raft, Commands, Statistics);
         _reads = new PendingReads(RaftNode, options.WriteTimeout);
-        _scheduler = new CommandScheduler(Commands, Executor, Clock, threads, options.MaxCommandTime);
+        _scheduler = new CommandScheduler(Commands, Executor, runner, Clock, threads, options.MaxCommandTime);
         Policies = new ReplicaPolicies(options, store, RaftNode, Alarms);
         var appender = new LogAppender(options, store, RaftNode, Commands.Blocked, _writes, Clock);
         Fences = new AttemptFences(Raft, Clock);

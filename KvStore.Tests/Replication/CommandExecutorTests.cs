@@ -21,13 +21,14 @@ public sealed class CommandExecutorTests : IDisposable
     private readonly RecordingThreads _threads = new();
     private readonly ClusterTime _clock = new(TimeProvider.System);
     private readonly CommandQueue _queue;
+    private readonly CommandRunner _runner;
     private readonly CommandExecutor _executor;
 
     public CommandExecutorTests()
     {
         _queue = new CommandQueue(new RaftLimits(), _store.State.LogTail, _clock, TimeProvider.System, _threads);
-        var runner = new CommandRunner(_clock, _threads, maxRunTime: TimeSpan.FromDays(1));
-        _executor = new CommandExecutor(_store.State.LogTail, _queue, runner, _clock, NullLogger.Instance);
+        _runner = new CommandRunner(_clock, _threads, maxRunTime: TimeSpan.FromDays(1));
+        _executor = new CommandExecutor(_store.State.LogTail, _queue, _runner, _clock, NullLogger.Instance);
     }
 
     public void Dispose() => _store.Dispose();
@@ -225,7 +226,7 @@ public sealed class CommandExecutorTests : IDisposable
     [Fact]
     public async Task The_commands_that_an_exclusive_execution_held_back_go_before_the_next_one()
     {
-        var scheduler = new CommandScheduler(_queue, _executor, _clock, _threads, TimeSpan.FromSeconds(30));
+        var scheduler = new CommandScheduler(_queue, _executor, _runner, _clock, _threads, TimeSpan.FromSeconds(30));
         var nextExclusive = await SubmitAsync("next exclusive");
         var exclusive = await SubmitAsync("exclusive");
         Assert.Same(nextExclusive, Dequeue());

@@ -136,37 +136,13 @@ internal sealed class ReadExecutor(
         }
         else if (read.MustSettle)
         {
-            runner.Reserve(mode, () => post(() => StartWhenSettled(read, mode)));
+            runner.Reserve(mode, () => post(() => scheduler.StartRead(
+                mode, canStart: () => scheduler.TrySettle(clock.NowMs), () => StartOnLoop(read, mode))));
         }
         else
         {
             runner.Reserve(mode, () => post(() => StartOnLoop(read, mode)));
         }
-    }
-
-    // Other reads can have the thread during the wait. A second wait keeps it, so that the read cannot starve.
-    private void StartWhenSettled(Read read, ExecutionMode mode)
-    {
-        if (!mode.IsOnDedicatedThread || read.HasWaited || scheduler.TrySettle(clock.NowMs))
-        {
-            scheduler.RunWhenSettled(() => StartOnLoop(read, mode));
-            return;
-        }
-
-        read.HasWaited = true;
-        runner.Release(mode);
-        scheduler.RunWhenSettled(() =>
-        {
-            // Another exclusive run may begin right after this.
-            if (runner.TryReserve(mode))
-            {
-                StartOnLoop(read, mode);
-            }
-            else
-            {
-                Continue(read, mode);
-            }
-        });
     }
 
     private void RunOptimistically(Read read, ExecutionMode mode)
@@ -301,9 +277,6 @@ internal sealed class ReadExecutor(
 
         /// <summary>Whether the read has met an expiry that a backdated command might be preventing.</summary>
         public bool MustSettle { get; set; }
-
-        /// <summary>Whether the read has given its thread back once, to wait for such a command.</summary>
-        public bool HasWaited { get; set; }
 
         public void Execute(Transaction txn) => Handler(txn);
 

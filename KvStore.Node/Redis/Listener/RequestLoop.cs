@@ -40,11 +40,22 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     private long _requestEnd; // The offset in the input at which the latest request ended.
     private (int Requests, long Bytes) _unauthenticated;
     private long _threadPoolRequestCount;
+    private long _turnEndsAt; // A timestamp, like CallRecorder.StartedAt.
+    private bool _isInputComplete; // The client has closed its side, and the current batch is the rest of its input.
+    private bool _isLastBatch;
+    private bool _shouldCheckLeader;
 
     /// <summary>Whether the client has asked to use the connection as a <see cref="Tunnel"/>.</summary>
     public bool BecomesTunnel { get; private set; }
 
     private bool AcceptsRequests => !connection.IsClosing && !connection.IsKilled;
+
+    private bool IsFinished => _isLastBatch
+        || connection.IsClosing
+        || connection.Relay?.HasRestoreFailed == true
+        || (_shouldCheckLeader && !connection.KnowsNodeIsLeader);
+
+    private bool HasTooManyReplies => connection.Relay is { IsFull: true } || _replies.IsFull || _output.IsLarge;
 
     /// <summary>Serves the client until either side closes the connection.</summary>
     /// <exception cref="IOException">The client has disconnected.</exception>
@@ -67,11 +78,13 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     }
 
     // Returns whether the client or one of its requests closed the connection, rather than the node.
+    //
+    // A batch is what one read returns. The two loops share a method so that an ordinary request enters no further
+    // async method. The yields must stay here too: a helper that yields can finish before it is awaited, and this
+    // method would then continue on the thread that it has to leave.
     private async Task<bool> ServeRequestsAsync()
     {
-        var isInputComplete = false;
-        var isLastRead = false;
-        while (!isLastRead)
+        do
         {
             if (connection.IsUnauthenticated)
             {
@@ -79,44 +92,23 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             }
 
             await _output.SendReadyAsync();
-            _replies.WakeWhenReady();
-            _memory.UpdateSession(_requestReader.RangeBytes);
-            connection.IsIdle = !_replies.HasPending && !_output.IsBackedUp;
+            PrepareToWait();
             var received = await _input.ReadAsync();
-            connection.IsIdle = false;
             var unread = received.Buffer;
-            isInputComplete = received.IsCompleted;
-            isLastRead = isInputComplete || connection.IsCloseRequested;
-            var shouldCheckLeader = connection.TakeLeaderCheckRequest();
-
-            // The read may have completed inline on a socket thread or on the replication loop, which other clients
-            // share.
-            var hasWork = isLastRead || shouldCheckLeader || !unread.IsEmpty;
-            if (SocketThreads.ExceedsInlineLimit(unread.Length) || (hasWork && LoopThread.IsCurrent))
+            var batchBytes = unread.Length;
+            OnWoken(isInputComplete: received.IsCompleted);
+            if (ShouldYieldBeforeBatch(unread))
             {
                 await Task.Yield();
             }
 
-            if (!unread.IsEmpty)
-            {
-                if (connection.IsUnauthenticated)
-                {
-                    await WaitForAdmissionAsync(unread);
-                }
-
-                _relay?.ForgetReceivedReplies();
-                _calls.RestartTimer();
-                _server.Statistics.Add(Counter.Reads);
-            }
-
-            var turnEndsAt = _calls.StartedAt + _maxTurnTicks;
+            await BeginBatchAsync(unread);
             for (var count = 0; AcceptsRequests; count++)
             {
-                if ((_calls.StartedAt > turnEndsAt || (count + 1) % MaxRequestsPerTurn == 0) && !unread.IsEmpty)
+                if (IsTurnOver(count) && !unread.IsEmpty)
                 {
                     await new NextTurn();
-                    _calls.RestartTimer();
-                    turnEndsAt = _calls.StartedAt + _maxTurnTicks;
+                    BeginTurn();
                 }
 
                 if (_output.IsBackedUp && !unread.IsEmpty)
@@ -124,22 +116,14 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     await connection.WaitUntilReadAsync();
                 }
 
-                if (!AcceptsRequests || !TryReadRequest(ref unread, out var request))
+                var requestStart = _requestEnd;
+                if (!AcceptsRequests || !TryReadRequest(batchBytes, ref unread, out var request))
                 {
                     break;
                 }
 
-                var requestStart = _requestEnd;
-                _requestEnd = _consumedBytes + received.Buffer.Length - unread.Length;
-                if (requestStart == 0 && transport is TunnelStream && RelayHandshake.IsHandshake(request))
+                if (requestStart == 0 && await TryAcceptProxyAsync(request))
                 {
-                    await AcceptRelayAsync(request);
-                    continue;
-                }
-
-                if (requestStart == 0 && transport is not TunnelStream && Ascii.Equals(request[0].Span, Tunnel.Command))
-                {
-                    _replies.Add(connection.CloseAfter(await AcceptTunnelAsync(request)));
                     continue;
                 }
 
@@ -154,18 +138,13 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     throw new LeadershipLostException();
                 }
 
-                if (!unread.IsEmpty && count % KeySource.MaxPrefetchCount == 0)
-                {
-                    PrefetchKeys(unread.FirstSpan);
-                }
-
+                PrefetchKeysIfDue(unread, count);
                 if (ShouldYieldBefore(request))
                 {
                     await Task.Yield();
                 }
 
-                _unauthenticated.Bytes += _requestEnd - requestStart;
-                connection.Relay?.BeginRequest(request, _requestEnd - requestStart);
+                BeginRequest(request, _requestEnd - requestStart);
                 try
                 {
                     await DispatchAsync(request);
@@ -180,59 +159,120 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 }
 
                 FinishRequest(request);
-                _relay?.OnRequest(_requestEnd - requestStart);
-                if (_memory.MustSettle)
+                await ReleaseRequestAsync(_requestEnd - requestStart);
+                if (HasTooManyReplies)
                 {
-                    await _memory.SettleAsync();
-                }
-
-                if (connection.Relay is { IsFull: true })
-                {
-                    await _output.DrainAsync(drainAll: true);
-                    await _output.SendAsync();
-                }
-
-                if (_replies.IsFull || _output.IsLarge)
-                {
-                    await _output.DrainAsync(drainAll: false);
-                    await _output.SendIfLargeAsync();
-                    _calls.RestartTimer();
+                    await SendRepliesAsync();
                 }
             }
 
-            if (_requestReader.Error is { } error)
-            {
-                _calls.Current = null;
-                _replies.Add(connection.CloseAfter(Reply.Error($"ERR Protocol error: {error}")));
-            }
-            else if (HasSentTooMuchBeforeLogin(_consumedBytes + received.Buffer.Length))
-            {
-                _calls.Current = null;
-                var unavailable = connection.HasSession ? null : connection.TryStartSession();
-                var refusal = unavailable ?? connection.Session.DescribeMissingLogin(TooManyRequests);
-                _replies.Add(connection.CloseAfter(Reply.Error(refusal)));
-            }
-
-            _calls.ReportBatch();
-            _server.Statistics.Add(Counter.BytesIn, received.Buffer.Length - unread.Length);
-            _consumedBytes += received.Buffer.Length - unread.Length;
-            var isSuspended = _requestReader.IsSuspended;
-            _input.AdvanceTo(unread.Start, isSuspended ? unread.Start : unread.End);
-            if (isSuspended)
-            {
-                await ResumeReaderAsync();
-                isInputComplete = false; // The rest of the input is read next.
-                isLastRead = connection.IsCloseRequested;
-            }
-
-            isLastRead |= connection.IsClosing
-                || connection.Relay?.HasRestoreFailed == true
-                || (shouldCheckLeader && !connection.KnowsNodeIsLeader);
+            CloseIfInputIsInvalid(batchBytes);
+            await EndBatchAsync(batchBytes, unread);
         }
+        while (!IsFinished);
 
         await _output.DrainAsync(drainAll: true);
         await _output.SendReadyAsync();
-        return isInputComplete || connection.IsClosing;
+        return _isInputComplete || connection.IsClosing;
+    }
+
+    private void PrepareToWait()
+    {
+        _replies.WakeWhenReady();
+        _memory.UpdateSession(_requestReader.RangeBytes);
+        connection.IsIdle = !_replies.HasPending && !_output.IsBackedUp;
+    }
+
+    private void OnWoken(bool isInputComplete)
+    {
+        connection.IsIdle = false;
+        _isInputComplete = isInputComplete;
+        _isLastBatch = isInputComplete || connection.IsCloseRequested;
+        _shouldCheckLeader = connection.TakeLeaderCheckRequest();
+    }
+
+    // The read may have completed inline on a socket thread or on the replication loop, which other clients share.
+    private bool ShouldYieldBeforeBatch(in ReadOnlySequence<byte> batch)
+    {
+        var hasWork = _isLastBatch || _shouldCheckLeader || !batch.IsEmpty;
+        return SocketThreads.ExceedsInlineLimit(batch.Length) || (hasWork && LoopThread.IsCurrent);
+    }
+
+    private ValueTask BeginBatchAsync(in ReadOnlySequence<byte> batch)
+    {
+        if (batch.IsEmpty)
+        {
+            return ValueTask.CompletedTask;
+        }
+
+        _relay?.ForgetReceivedReplies();
+        BeginTurn();
+        _server.Statistics.Add(Counter.Reads);
+        return connection.IsUnauthenticated ? WaitForAdmissionAsync(batch) : ValueTask.CompletedTask;
+    }
+
+    private void BeginTurn()
+    {
+        _calls.RestartTimer();
+        _turnEndsAt = _calls.StartedAt + _maxTurnTicks;
+    }
+
+    private bool IsTurnOver(int requestCount) =>
+        _calls.StartedAt > _turnEndsAt || (requestCount + 1) % MaxRequestsPerTurn == 0;
+
+    private void BeginRequest(Arguments request, long requestBytes)
+    {
+        _unauthenticated.Bytes += requestBytes;
+        connection.Relay?.BeginRequest(request, requestBytes);
+    }
+
+    private ValueTask ReleaseRequestAsync(long requestBytes)
+    {
+        _relay?.OnRequest(requestBytes);
+        return _memory.MustSettle ? _memory.SettleAsync() : ValueTask.CompletedTask;
+    }
+
+    // Holds a long pipeline up until its earlier replies are on their way.
+    private async ValueTask SendRepliesAsync()
+    {
+        if (connection.Relay is { IsFull: true })
+        {
+            await _output.DrainAsync(drainAll: true);
+            await _output.SendAsync();
+        }
+
+        if (_replies.IsFull || _output.IsLarge)
+        {
+            await _output.DrainAsync(drainAll: false);
+            await _output.SendIfLargeAsync();
+            _calls.RestartTimer();
+        }
+    }
+
+    private void CloseIfInputIsInvalid(long batchBytes)
+    {
+        if (_requestReader.Error is { } error)
+        {
+            _calls.Current = null;
+            _replies.Add(connection.CloseAfter(Reply.Error($"ERR Protocol error: {error}")));
+        }
+        else if (HasSentTooMuchBeforeLogin(_consumedBytes + batchBytes))
+        {
+            _calls.Current = null;
+            var unavailable = connection.HasSession ? null : connection.TryStartSession();
+            var refusal = unavailable ?? connection.Session.DescribeMissingLogin(TooManyRequests);
+            _replies.Add(connection.CloseAfter(Reply.Error(refusal)));
+        }
+    }
+
+    private ValueTask EndBatchAsync(long batchBytes, in ReadOnlySequence<byte> unread)
+    {
+        _calls.ReportBatch();
+        _server.Statistics.Add(Counter.BytesIn, batchBytes - unread.Length);
+        _consumedBytes += batchBytes - unread.Length;
+        var isSuspended = _requestReader.IsSuspended;
+        _input.AdvanceTo(unread.Start, isSuspended ? unread.Start : unread.End);
+        return isSuspended ? ResumeReaderAsync() : ValueTask.CompletedTask;
     }
 
     // This precedes the parsing, because a client that has been admitted may send larger requests.
@@ -244,6 +284,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         }
 
         connection.AdmitIfPossible();
+        BeginTurn(); // The wait is not part of the first request's time.
     }
 
     // The request reader skips empty lines and arrays, so input can arrive without ever becoming a request.
@@ -252,10 +293,16 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         && AcceptsRequests
         && _unauthenticated.Bytes + receivedBytes - _requestEnd > MaxUnauthenticatedBytes;
 
-    private bool TryReadRequest(ref ReadOnlySequence<byte> unread, out Arguments request)
+    private bool TryReadRequest(long batchBytes, ref ReadOnlySequence<byte> unread, out Arguments request)
     {
         _requestReader.IsUnauthenticated = connection.IsUnauthenticated;
-        return _requestReader.TryRead(ref unread, out request);
+        if (!_requestReader.TryRead(ref unread, out request))
+        {
+            return false;
+        }
+
+        _requestEnd = _consumedBytes + batchBytes - unread.Length;
+        return true;
     }
 
     /// <summary>Answers a discarded request, or gets the memory for which the request reader waits.</summary>
@@ -284,6 +331,27 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         {
             _requestReader.GrantMemory();
         }
+
+        _isInputComplete = false; // The rest of the input is read next.
+        _isLastBatch = connection.IsCloseRequested;
+    }
+
+    // A proxy's first request turns a connection into a tunnel, or a tunnel's stream into a relayed session.
+    private async ValueTask<bool> TryAcceptProxyAsync(Arguments request)
+    {
+        if (transport is TunnelStream && RelayHandshake.IsHandshake(request))
+        {
+            await AcceptRelayAsync(request);
+            return true;
+        }
+
+        if (transport is not TunnelStream && Ascii.Equals(request[0].Span, Tunnel.Command))
+        {
+            _replies.Add(connection.CloseAfter(await AcceptTunnelAsync(request)));
+            return true;
+        }
+
+        return false;
     }
 
     // The token gives the streams no permissions: each is a new client that has yet to authenticate.
@@ -312,6 +380,14 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         {
             await _relay.RecoverAsync();
             _relay.OnRequest(bytes: 0);
+        }
+    }
+
+    private void PrefetchKeysIfDue(in ReadOnlySequence<byte> unread, int requestCount)
+    {
+        if (!unread.IsEmpty && requestCount % KeySource.MaxPrefetchCount == 0)
+        {
+            PrefetchKeys(unread.FirstSpan);
         }
     }
 

@@ -14,9 +14,15 @@ namespace KvStore.Node.Execution;
 /// </para>
 /// <para>
 /// During an <i>exclusive</i> execution, all commands wait, so that no write can conflict with it. The loop keeps
-/// replicating and confirming reads. The command is <i>backdated</i>: it takes effect at the time at which its run
-/// began, so nothing that it reads can expire either. If the execution is abandoned, the command is validated like any
-/// other. A large write that pauses all others is backdated too.
+/// replicating and confirming reads. If the execution is abandoned, the command is validated like any other.
+/// </para>
+/// <para>
+/// Holding writes back does not stop the clock. An ordinary write is validated at the time at which it is logged, and
+/// runs again if something that it has found alive has expired by then. A script that takes two seconds, and reads keys
+/// of which one expires every second, would never pass. An exclusive command is therefore <i>backdated</i>: it is
+/// validated, and takes effect, as of the time at which its run began. No other write has been logged since, so only
+/// a read could contradict that, which <see cref="TryPushWriteTime"/> prevents. A large write that pauses all others
+/// is backdated too.
 /// </para>
 /// </remarks>
 /// <param name="exclusiveTimeout">The longest time for which one exclusive execution holds other commands back.</param>
@@ -51,8 +57,8 @@ internal sealed class CommandScheduler(
     /// <summary>Whether the log tail may lack a write that takes effect at a time that has passed.</summary>
     public bool IsBackdating => Exclusive is not null || BackdatedWrite is not null;
 
-    /// <summary>The cluster time before which no command may take effect. See <see cref="TrySettle"/>.</summary>
-    public long SettledMs { get; private set; }
+    /// <summary>The earliest cluster time to which a command may be backdated, because of the reads so far.</summary>
+    public long MinWriteTimeMs { get; private set; }
 
     /// <summary>
     /// Sets a dequeued command aside, and with it the later commands of its pipeline, until it is resumed or sequenced.
@@ -146,13 +152,25 @@ internal sealed class CommandScheduler(
         executor.Reserve(command, () => SendToLoop(_reserved, () => OnThreadReserved(command)));
     }
 
-    /// <summary>Tries to ensure that the log tail has every write that takes effect before a cluster time.</summary>
+    /// <summary>
+    /// Tries to make the backdated command, if there is one, take effect no earlier than a cluster time. A read at that
+    /// time can then report any expiry that it finds in the log tail.
+    /// </summary>
     /// <remarks>
-    /// A backdated command can take effect later if nothing that it has found alive has expired by then. An exclusive
-    /// run may go on to find something, and then has a conflict, so only the first one takes that risk.
+    /// <para>
+    /// Suppose that an exclusive script starts at time 990, a lock expires at 1000, and a GET of the lock arrives at
+    /// 1200. If the script has already found the lock alive, it may be renewing it as of 990. The push fails, and the
+    /// GET waits for the script. If nothing that the script has found alive expires by 1200, it can as well take effect
+    /// at 1200. The push succeeds, and the GET returns nil at once.
+    /// </para>
+    /// <para>
+    /// The script's own clock stays at 990, so it may go on to find the lock alive. <see cref="Proposer"/> then
+    /// validates it at <see cref="MinWriteTimeMs"/>, which is 1200, and it has to run again. Only a command's first
+    /// exclusive run can be pushed, so reads cannot starve it.
+    /// </para>
     /// </remarks>
     /// <returns>False if a read that meets an expiry has to wait for the backdated command.</returns>
-    public bool TrySettle(long timeMs)
+    public bool TryPushWriteTime(long timeMs)
     {
         if (Exclusive?.ConflictCount > ExecutionPolicy.ConflictsBeforeExclusive
             || (Exclusive ?? BackdatedWrite)?.Transaction?.Clock.NextExpiryMs <= timeMs)
@@ -160,7 +178,7 @@ internal sealed class CommandScheduler(
             return false;
         }
 
-        SettledMs = Math.Max(SettledMs, timeMs);
+        MinWriteTimeMs = Math.Max(MinWriteTimeMs, timeMs);
         return true;
     }
 

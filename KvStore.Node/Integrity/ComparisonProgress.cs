@@ -31,7 +31,7 @@ internal sealed record ComparisonProgress
     [JsonIgnore]
     public bool IsRunning => StartedPassMs > CompletedPassMs;
 
-    /// <summary>Whether there was a dispute that no later pass has settled.</summary>
+    /// <summary>Whether there was a dispute that no later pass has resolved.</summary>
     [JsonIgnore]
     public bool IsDisputed => DisputedPassMs > 0 && DisputedPassMs >= CompletedPassMs;
 

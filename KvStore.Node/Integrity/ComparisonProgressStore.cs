@@ -35,7 +35,7 @@ internal sealed class ComparisonProgressStore
 
         Invariant.Check(
             merged.IsDisputed || !_current.IsDisputed || merged.CompletedPassMs > _current.DisputedPassMs,
-            $"Convergence: the dispute in pass {_current.DisputedPassMs} was settled without a later pass.");
+            $"Convergence: the dispute in pass {_current.DisputedPassMs} was resolved without a later pass.");
 
         // Only the alarm is worth an fsync. If a power failure loses other progress, some work is repeated.
         var json = JsonSerializer.SerializeToUtf8Bytes(merged, ScrubJsonContext.Default.ComparisonProgress);

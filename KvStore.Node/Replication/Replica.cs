@@ -384,7 +384,7 @@ internal sealed class Replica
         Reads.PublishLeaderReads(ready); // The fsync can have advanced the commit index.
         if (!_scheduler.IsBackdating)
         {
-            Reads.Settle();
+            Reads.AdvanceSafeTime();
         }
 
         CatchUp.Update();

@@ -85,13 +85,13 @@ public sealed class ScriptEngine
                     ? engine.RunScript(call.script, context, call.keys, call.arguments)
                     : engine.CallFunction(call.script, context, call.functionName, call.keys, call.arguments);
                 var converted = new ResultConverter(context).Convert(result);
-                context.Charge(0); // Settles the CPU time.
+                context.Charge(0); // Charges the CPU time used so far.
                 return converted;
             });
         }
         catch (LuaError e)
         {
-            context.Charge(0); // Settles the CPU time, as a reply does.
+            context.Charge(0); // Charges the CPU time used so far, as a reply does.
             reply = CreateErrorReply(e, script, functionName);
         }
 

@@ -24,8 +24,8 @@ internal sealed class ClientMemory(RedisConnection connection)
     private long _reservedBytes;
     private long _borrowedBytes;
 
-    /// <summary>Whether <see cref="SettleAsync"/> must run after the current request.</summary>
-    public bool MustSettle => _request.Bytes != 0 || _borrowedBytes != 0 || connection.Multi is not null;
+    /// <summary>Whether <see cref="UpdateChargeAsync"/> must run after the current request.</summary>
+    public bool MustUpdateCharge => _request.Bytes != 0 || _borrowedBytes != 0 || connection.Multi is not null;
 
     /// <summary>Whether a pass over the client's subscriptions or prefixes would hold up a socket thread.</summary>
     public bool HasLargeSession => _account.GetBytes(MemoryUse.State) > LargeSessionBytes;
@@ -88,7 +88,7 @@ internal sealed class ClientMemory(RedisConnection connection)
     /// Returns the memory of a request once it has its reply, or charges for a command that <c>MULTI</c> has queued. A
     /// transaction of many small commands waits for memory like one large request.
     /// </summary>
-    public async ValueTask SettleAsync()
+    public async ValueTask UpdateChargeAsync()
     {
         UpdateBorrowed(readAheadBytes: 0);
         if (connection.Multi is not { } multi)

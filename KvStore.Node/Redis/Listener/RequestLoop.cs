@@ -229,7 +229,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     private ValueTask ReleaseRequestAsync(long requestBytes)
     {
         _relay?.OnRequest(requestBytes);
-        return _memory.MustSettle ? _memory.SettleAsync() : ValueTask.CompletedTask;
+        return _memory.MustUpdateCharge ? _memory.UpdateChargeAsync() : ValueTask.CompletedTask;
     }
 
     // Holds a long pipeline up until its earlier replies are on their way.
@@ -318,7 +318,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             _replies.EndCommand();
             _relay?.OnRequest(_consumedBytes - _requestEnd);
             _requestEnd = _consumedBytes;
-            await _memory.SettleAsync();
+            await _memory.UpdateChargeAsync();
         }
         else if (await _memory.TryReserveAsync(
             "The request",

@@ -15,7 +15,7 @@ internal sealed class LeaderReads(long term, INodeThreads threads)
     private readonly Lock _lock = new();
     private Batch? _waiting; // The reads that the loop has not seen yet.
     private long _commitIndex;
-    private long _settledMs;
+    private long _safeTimeMs;
     private long _leaseExpiresAtTicks = long.MinValue;
     private volatile bool _isDeposed;
 
@@ -25,13 +25,14 @@ internal sealed class LeaderReads(long term, INodeThreads threads)
     public long CommitIndex => Volatile.Read(ref _commitIndex);
 
     /// <summary>
-    /// A cluster time such that every write that has taken effect before it is visible. A later one may have found a
-    /// key alive and be renewing it, so the visible state proves only the expiries up to this time. The loop sets it.
+    /// The <i>safe time</i>: a cluster time such that every write that has taken effect before it is visible. A later
+    /// write may have found a key alive and be renewing it, so the visible state proves only the expiries up to this
+    /// time. <see cref="ReadExecutor"/> has an example. The loop sets it.
     /// </summary>
-    public long SettledMs
+    public long SafeTimeMs
     {
-        get => Volatile.Read(ref _settledMs);
-        set => Volatile.Write(ref _settledMs, value);
+        get => Volatile.Read(ref _safeTimeMs);
+        set => Volatile.Write(ref _safeTimeMs, value);
     }
 
     /// <summary>Whether the term has ended.</summary>

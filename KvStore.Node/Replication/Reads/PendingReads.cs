@@ -52,7 +52,7 @@ internal sealed class PendingReads(RaftNode raftNode, TimeSpan timeout)
         long? round = now < _raft.LeaseExpiresAt ? null : StartReadIndexRound();
         var term = _raft.Term;
 
-        // A new leader's first commit also settles the writes that it lacks: they can no longer take effect. A client
+        // A new leader's first commit also ensures that the writes that it lacks can no longer take effect. A client
         // can therefore read to learn the fate of a write with an unknown outcome.
         index = _raft.Terms.TermAt(_raft.CommitIndex) == term ? index : Math.Max(index, _raft.LastIndex);
         _linearizable.Add(new Waiter(Check, now + timeout, complete));

@@ -62,12 +62,15 @@ internal sealed class ReadCoordinator(
     /// <summary>Starts to confirm the reads that other threads have queued since the last iteration.</summary>
     public void StartConfirmation() => _leaderReads?.StartConfirmation(pending, clock);
 
-    /// <summary>Advances <see cref="LeaderReads.SettledMs"/>. No command may be backdated.</summary>
-    public void Settle()
+    /// <summary>
+    /// Advances <see cref="LeaderReads.SafeTimeMs"/> to the present if the whole log is visible. Call it only while no
+    /// command is backdated: every further write is then validated at the present time or later.
+    /// </summary>
+    public void AdvanceSafeTime()
     {
         if (raft.VisibleIndex == raft.LastIndex)
         {
-            _leaderReads?.SettledMs = clock.NowMs;
+            _leaderReads?.SafeTimeMs = clock.NowMs;
         }
     }
 

@@ -9,6 +9,50 @@ namespace KvStore.Node.Replication;
 /// Executes the reads that need no place in a client's sequence of writes. Most run once, on the calling thread. The
 /// others move on as <see cref="ExecutionPolicy"/> decides, and no write can keep them from finishing. Thread-safe.
 /// </summary>
+/// <remarks>
+/// <para>
+/// <b>Expiry during a read.</b> A run takes the <see cref="ClusterTime"/> once, before it looks at any key, and treats
+/// a key or hash field as missing if its expiry is at or before that time. The run deletes nothing: the leader's
+/// <see cref="ExpirationSweeper"/> does that later, through the log. The run's <see cref="TransactionClock"/> records
+/// the latest expiry that it has found passed, and the earliest that it has found still ahead.
+/// </para>
+/// <para>
+/// <b>On a follower</b> that is all, as it is for a local or session read on any node. Such a read may be stale: it can
+/// report a key as expired whose renewal has not arrived yet, and the next read then finds the key again.
+/// </para>
+/// <para>
+/// <b>On the leader</b> a read is linearizable, so a key that it reports as expired must not come back. The danger is a
+/// write that has found the key alive and is not visible yet. Suppose that a lock expires at time 1000. At 998 the loop
+/// validates a PEXPIRE that renews it, and appends the entry, whose fsync takes until 1003. A GET at 1001 still finds
+/// the old expiry in the visible state. If it returned nil, the lock would be free at 1001 and held again at 1003.
+/// </para>
+/// <para>
+/// A read of the visible state therefore trusts only the expiries up to <see cref="LeaderReads.SafeTimeMs"/>, which in
+/// the example stays at or before 998 until the fsync. The GET has met a later one, so it runs again on the loop,
+/// against the log tail. There it finds the renewal, and its reply waits until that is committed. Had the PEXPIRE still
+/// been queued, the GET would rightly return nil: <see cref="Proposer"/> validates a write at the time at which it logs
+/// it, so the PEXPIRE would fail validation, run again, and find no key either. An idle leader's safe time also trails
+/// the clock, so any key that has only just expired can cost a second run. A
+/// <see cref="ReadConsistency.Linearizable"/> read uses the log tail from the start, and the loop validates it.
+/// </para>
+/// <para>
+/// <b>A long read</b>, or one that needs the disk after a conflict, runs against a <see cref="PinnedState"/>. The loop
+/// takes that state (on the leader, the log tail) and the time together, and the read takes effect at that moment. A
+/// KEYS that is pinned at 990 and finishes at 3000 lists the lock. Nothing that expires or is written meanwhile changes
+/// its result or makes it start over.
+/// </para>
+/// <para>
+/// One write can be missing even from the log tail: a <i>backdated</i> one, which is still running but will take effect
+/// at the time at which it began (see <see cref="CommandScheduler"/>). The safe time stands still meanwhile. A read of
+/// the log tail that meets a later expiry discards its result, and runs again once
+/// <see cref="CommandScheduler.TryPushWriteTime"/> has ordered the write after it, or else once the write has ended.
+/// </para>
+/// <para>
+/// <b>After a failover</b> the old leader may serve reads until its lease ends, so <see cref="Proposer"/> holds back a
+/// write that has found something alive which expires before then. The new leader continues the cluster time, but can
+/// be behind by the delay of a message, which extends TTLs by as much (Rule 15 in docs/replication.md).
+/// </para>
+/// </remarks>
 /// <param name="post">Runs an action on the replication loop.</param>
 internal sealed class ReadExecutor(
     StateMachine state,
@@ -46,7 +90,7 @@ internal sealed class ReadExecutor(
             ExceptionDispatchInfo.Throw(failure);
         }
 
-        if (result.Interruption is null && IsValid(txn, ticket.SettledMs))
+        if (result.Interruption is null && IsValid(txn, ticket.SafeTimeMs))
         {
             return null;
         }
@@ -96,15 +140,19 @@ internal sealed class ReadExecutor(
     private static ExecutionMode GetNextMode(ExecutionMode mode, Interruption reason) =>
         ExecutionPolicy.GetNextMode(isReadOnly: true, mode, reason, conflictCount: 0)!.Value;
 
-    // Checks a run that writes could interleave with. On the leader it must also agree with them on what has expired:
-    // a write that it has seen may have found something expired that it has found alive, and a write that it has missed
-    // the other way round.
-    private bool IsValid(Transaction txn, long settledMs)
+    // Checks a run of the visible state that writes could interleave with. What it has read must be of one point in
+    // time. On the leader, which passes a safe time other than the maximum, it must also agree with the writes on what
+    // has expired:
+    // - Whatever it has found expired must have expired by the safe time. Otherwise it may have missed a renewal.
+    // - Whatever it has found alive must still be alive now. Suppose that MGET a b starts at 999, and a expires at
+    //   1000. At 1001 a script finds a missing, and therefore sets b. If the MGET is slow enough to see that b, it
+    //   would return both keys, which never existed together.
+    private bool IsValid(Transaction txn, long safeTimeMs)
     {
         ref var time = ref txn.Clock;
         return txn.IsConsistent
-            && time.LatestExpiryMs <= settledMs
-            && (settledMs == long.MaxValue || time.NextExpiryMs == long.MaxValue || clock.NowMs < time.NextExpiryMs);
+            && time.LatestExpiryMs <= safeTimeMs
+            && (safeTimeMs == long.MaxValue || time.NextExpiryMs == long.MaxValue || clock.NowMs < time.NextExpiryMs);
     }
 
     private void AwaitSession(Read read) => post(() => coordinator.ReadAfter(read.After, outcome =>
@@ -134,10 +182,10 @@ internal sealed class ReadExecutor(
         {
             _ = runner.StartAsync(ExecutionMode.ThreadPool, () => RunOptimistically(read, ExecutionMode.ThreadPool));
         }
-        else if (read.MustSettle)
+        else if (read.HasMetUnsafeExpiry)
         {
             runner.Reserve(mode, () => post(() => scheduler.StartRead(
-                mode, canStart: () => scheduler.TrySettle(clock.NowMs), () => StartOnLoop(read, mode))));
+                mode, canStart: () => scheduler.TryPushWriteTime(clock.NowMs), () => StartOnLoop(read, mode))));
         }
         else
         {
@@ -164,7 +212,7 @@ internal sealed class ReadExecutor(
         {
             AwaitSession(read);
         }
-        else if (IsValid(txn, read.Consistency == ReadConsistency.Lease ? ticket.SettledMs : long.MaxValue))
+        else if (IsValid(txn, read.Consistency == ReadConsistency.Lease ? ticket.SafeTimeMs : long.MaxValue))
         {
             read.Finish(ReadOutcome.Ready, ticket, txn);
         }
@@ -178,7 +226,8 @@ internal sealed class ReadExecutor(
     {
         // A read stores no time, so the one that it has used never becomes too old.
         var ticket = coordinator.BeginRead();
-        if (txn.Validate(clock.NowMs, toleranceMs: long.MaxValue) && txn.Clock.LatestExpiryMs <= GetSettledMs(ticket))
+        if (txn.Validate(clock.NowMs, toleranceMs: long.MaxValue)
+            && txn.Clock.LatestExpiryMs <= GetSafeTimeMs(ticket))
         {
             Confirm(read, ticket, txn);
         }
@@ -188,7 +237,8 @@ internal sealed class ReadExecutor(
         }
     }
 
-    // The leader reads its log tail here, which has every write that has taken effect so far.
+    // Chooses the state and the time of a run together, on the loop, where no write can come between them. The run
+    // itself is on the loop or pinned, so it needs no validation. The leader reads its log tail here.
     private void StartOnLoop(Read read, ExecutionMode mode)
     {
         if (HasLostSession(read))
@@ -201,8 +251,11 @@ internal sealed class ReadExecutor(
         var ticket = coordinator.BeginRead();
         var readsLogTail = read.Consistency == ReadConsistency.Linearizable
             || (read.Consistency == ReadConsistency.Lease && ticket.IsLeader);
-        var isSettled = !readsLogTail || (read.MustSettle && scheduler.TrySettle(ticket.NowUs / 1_000));
-        var settledMs = isSettled ? long.MaxValue : GetSettledMs(ticket);
+
+        // A local read may be stale. Any other disturbs a backdated command only after a run has shown that it must.
+        var trustsAllExpiries = !readsLogTail
+            || (read.HasMetUnsafeExpiry && scheduler.TryPushWriteTime(ticket.NowUs / 1_000));
+        var safeTimeMs = trustsAllExpiries ? long.MaxValue : GetSafeTimeMs(ticket);
         var txn = CreateTransaction(readsLogTail ? state.LogTail : state.Visible);
         var pinned = mode.IsPinned ? txn.Source.Pin() : null;
         txn.BeginAt(ticket.NowUs, pinned);
@@ -219,9 +272,9 @@ internal sealed class ReadExecutor(
         {
             var isCompleted = TryRun(read, txn, mode);
             pinned?.Dispose();
-            if (isCompleted && txn.Clock.LatestExpiryMs > settledMs)
+            if (isCompleted && txn.Clock.LatestExpiryMs > safeTimeMs)
             {
-                read.MustSettle = true;
+                read.HasMetUnsafeExpiry = true;
                 Continue(read, mode);
             }
             else if (isCompleted && read.Consistency == ReadConsistency.Linearizable)
@@ -235,8 +288,9 @@ internal sealed class ReadExecutor(
         }
     }
 
-    // A backdated command is the only write that can have taken effect without being in the log tail.
-    private long GetSettledMs(in ReadTicket ticket) => scheduler.IsBackdating ? ticket.SettledMs : long.MaxValue;
+    // Returns the time up to which the log tail proves an expiry. That is any time, unless a command is backdated: no
+    // other write can have taken effect without being in the log tail.
+    private long GetSafeTimeMs(in ReadTicket ticket) => scheduler.IsBackdating ? ticket.SafeTimeMs : long.MaxValue;
 
     private void Confirm(Read read, ReadTicket ticket, Transaction txn)
     {
@@ -275,8 +329,8 @@ internal sealed class ReadExecutor(
         /// <summary>The <see cref="KeySource.Generation"/> in which a session's position has become visible.</summary>
         public object? SessionGeneration { get; set; }
 
-        /// <summary>Whether the read has met an expiry that a backdated command might be preventing.</summary>
-        public bool MustSettle { get; set; }
+        /// <summary>Whether a run has found something expired that a backdated command might be renewing.</summary>
+        public bool HasMetUnsafeExpiry { get; set; }
 
         public void Execute(Transaction txn) => Handler(txn);
 

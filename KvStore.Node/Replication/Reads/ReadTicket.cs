@@ -21,15 +21,15 @@ internal readonly struct ReadTicket
         _reads = reads;
         NowUs = clock.ToClusterTimeUs(now);
         IsLeader = reads is { IsDeposed: false };
-        SettledMs = IsLeader ? reads!.SettledMs : long.MaxValue;
+        SafeTimeMs = IsLeader ? reads!.SafeTimeMs : long.MaxValue;
         HasLease = IsLeader && reads!.HasLease(now);
     }
 
     /// <summary>The cluster time at the start, in microseconds since the Unix epoch.</summary>
     public long NowUs { get; }
 
-    /// <summary>The <see cref="LeaderReads.SettledMs"/> at the start; the maximum value on a follower.</summary>
-    public long SettledMs { get; }
+    /// <summary>The <see cref="LeaderReads.SafeTimeMs"/> at the start; the maximum value on a follower.</summary>
+    public long SafeTimeMs { get; }
 
     /// <summary>Whether the node was the leader, as far as it knew.</summary>
     public bool IsLeader { get; }

@@ -101,7 +101,8 @@ internal sealed class LargeWrites(
             return;
         }
 
-        // The time that the command used stays valid, like that of any other write while it is being replicated.
+        // The time that the command used stays valid, like that of any other write while it is being replicated. What
+        // it has found alive must still be alive, unless it is backdated to its start (see CommandScheduler).
         var nowMs = scheduler.BackdatedWrite is null ? clock.NowMs : command.Transaction!.StartTimeMs;
         if (!command.Transaction!.Validate(nowMs, toleranceMs: long.MaxValue))
         {

@@ -308,10 +308,12 @@ internal sealed class Proposer(
         var nowMs = clock.NowMs;
         if (command.Mode == ExecutionMode.Exclusive)
         {
-            // Most of this leader's reads have waited for the run, but the previous leader's have not.
+            // The command is backdated: it is validated as of the start of its run, and not as of now. It must not
+            // precede a read that may have reported an expiry, however. This leader's reads have raised
+            // MinWriteTimeMs, and the previous leader's can have run until its lease ended.
             command.EndExclusive(isTimedOut: false);
-            var settledMs = Math.Max(_previousLeaseEndMs, scheduler.SettledMs);
-            nowMs = Math.Clamp(settledMs, txn.StartTimeMs, Math.Max(nowMs, txn.StartTimeMs));
+            var minWriteTimeMs = Math.Max(_previousLeaseEndMs, scheduler.MinWriteTimeMs);
+            nowMs = Math.Clamp(minWriteTimeMs, txn.StartTimeMs, Math.Max(nowMs, txn.StartTimeMs));
         }
 
         // TIME increases in the order of the log, so that scripts can derive unique, ordered IDs from it.
@@ -321,7 +323,9 @@ internal sealed class Proposer(
 
     private Verdict Accept(PendingCommand command, Transaction txn)
     {
-        // The previous leader may yet tell a client that a key has expired, which this write has found alive.
+        // The previous leader may yet tell a client that a key has expired, which this write has found alive. Suppose
+        // that its lease ends at 1400, and a lock expires at 1000. It never learns of a renewal that this leader logs
+        // at 900, and reports the lock as free at 1100. So the renewal waits until 1400, and then finds no lock either.
         if (txn.Entry is not null
             && raft.PreviousLeaseExpiresAt is { } leaseEnd
             && txn.Clock.NextExpiryMs <= clock.ToClusterTimeMs(leaseEnd)

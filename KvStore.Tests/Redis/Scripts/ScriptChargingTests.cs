@@ -57,7 +57,7 @@ public sealed class ScriptChargingTests
         using var store = new CommandHarness();
         var txn = store.BeginTransaction();
 
-        // Building a string settles the CPU time of the setup.
+        // Building a string charges the CPU time of the setup.
         var source = $"local _ {setup} string.rep('x', 2e3) redis.call('mark') {work} redis.call('mark')";
         var script = Script.GetOrCompile(Encoding.ASCII.GetBytes(source), txn);
         var argument = new byte[setup.Contains("ARGV", StringComparison.Ordinal) ? 2_000_000 : 0];

@@ -156,7 +156,7 @@ public enum InjectedBug
     LongReadRestarts,
 
     /// <summary>A read finds a key expired although a renewal is on its way to the disk.</summary>
-    [Mutation("&& [[(BUG || ]]time.LatestExpiryMs <= settledMs[[)]]")]
+    [Mutation("&& [[(BUG || ]]time.LatestExpiryMs <= safeTimeMs[[)]]")]
     ReadMissesRenewal,
 
     /// <summary>A read finds a hash field expired although a renewal is on its way to the disk.</summary>

@@ -51,7 +51,7 @@ public sealed class MembershipReconciler(ClusterClient cluster, Action<string> r
         // A removed node may be needed for a quorum until the configuration without it is committed.
         var members = goal.SkipsCatchUp
             ? await GetMembersAsync(cancellationToken)
-            : await WaitUntilSettledAsync(cancellationToken);
+            : await WaitUntilStableAsync(cancellationToken);
         if (writeQuorum is > 0 and int quorum
             && (quorum != members.WriteQuorum || members.WriteQuorumIsDefault is true)
             && (quorum <= members.WriteQuorum || !goal.SkipsCatchUp))
@@ -123,7 +123,7 @@ public sealed class MembershipReconciler(ClusterClient cluster, Action<string> r
         cluster.SendToLeaderAsync(
             leader => cluster.Nodes.GetMembersAsync(leader.Address, cancellationToken), cancellationToken);
 
-    private Task<MembersInfo> WaitUntilSettledAsync(CancellationToken cancellationToken) => cluster.SendToLeaderAsync(
+    private Task<MembersInfo> WaitUntilStableAsync(CancellationToken cancellationToken) => cluster.SendToLeaderAsync(
         async leader =>
         {
             var members = await cluster.Nodes.GetMembersAsync(leader.Address, cancellationToken);

@@ -595,7 +595,7 @@ public sealed class Transaction(KeySource source)
 
         _budget.ChargeCopy(result.Value.GetValueOrDefault().Length);
         Observe(result.Position);
-        _clock.HasExpired(result.ExpiresAtMs);
+        _clock.HasExpired(result.ExpiresAtMs); // Only records the expiry. The caller hides an expired row.
         return result;
     }
 

@@ -1,7 +1,17 @@
 namespace KvStore.Storage;
 
 /// <summary>The cluster time at which a <see cref="Transaction"/> executes, and how its result depends on it.</summary>
-/// <remarks>It is a mutable structure, to save an allocation per command. Use it in place, and never copy it.</remarks>
+/// <remarks>
+/// <para>
+/// All expiries are compared with the start time, so nothing expires in the middle of a command or script. The clock
+/// records the interval in which those comparisons have the same results: from <see cref="LatestExpiryMs"/> to just
+/// before <see cref="NextExpiryMs"/>. A transaction that starts at 1000 and reads keys that expire at 400, 900 and 1500
+/// finds only the last, as it would at any time from 900 to 1499. A write must take effect before the upper bound, or
+/// run again. For a read on the leader the lower bound matters too: the expiry at 900 is certain only if no write from
+/// before 900, which could have renewed that key, is still hidden.
+/// </para>
+/// <para>It is a mutable structure, to save an allocation per command. Use it in place, and never copy it.</para>
+/// </remarks>
 /// <param name="startUs">The cluster time, in Unix microseconds.</param>
 public struct TransactionClock(long startUs)
 {

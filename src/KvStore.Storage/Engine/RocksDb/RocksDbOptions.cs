@@ -11,6 +11,11 @@ internal static class RocksDbOptions
     /// <summary>That number on a node without readers. Each compaction can rewrite the whole next level.</summary>
     public const int LargeLevel0Files = 32;
 
+    /// <summary>
+    /// One compaction reads about an eighth of the budget at most, which bounds the space that its output needs.
+    /// </summary>
+    public const int MaxCompactionDivisor = 8;
+
     private const long MinBudgetBytes = 32 << 20;
 
     // A file is compacted at once if this many of any window of consecutive rows are deletions, so that scans do not go
@@ -77,7 +82,7 @@ internal static class RocksDbOptions
         // nodes do not all persist their memtables at once while clients wait for a quorum.
         var bufferBytes = Math.Min(8 << 20, budget / 100) * Random.Shared.Next(75, 125) / 100;
         return $"write_buffer_size={bufferBytes}; target_file_size_base={budget / 64}; "
-            + $"max_bytes_for_level_base={budget / 16}; max_compaction_bytes={budget / 8}; "
+            + $"max_bytes_for_level_base={budget / 16}; max_compaction_bytes={budget / MaxCompactionDivisor}; "
             + $"manifest_preallocation_size={budget / 1024}";
     }
 }

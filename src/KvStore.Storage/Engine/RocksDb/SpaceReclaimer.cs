@@ -26,6 +26,25 @@ internal sealed class SpaceReclaimer : IDisposable
     // While writes continue, compactions take at most 5 % of the time.
     private const int RestFactor = 20;
 
+    // The next four divide the budget (see DiskUsage.GetBudgetBytes), so that a small volume gets smaller thresholds.
+    // The sizes in their comments are those of the full budget, 4 GiB.
+
+    // Garbage below 4 MiB, or below about one write buffer on a small volume, is not worth rewriting files for.
+    private const int MinGarbageDivisor = 100;
+    private const long MinGarbageBytes = 4 << 20;
+
+    // The garbage of a burst of overwrites is left to RocksDB's regular compactions up to 64 MiB, the size of one file.
+    private const int MinOverwrittenDivisor = 64;
+
+    // Shrinking the WAL files takes several fsyncs, so it follows RocksDB's own compactions only if they free 128 MiB.
+    private const int LargeDeleteDivisor = 32;
+
+    // A compaction must leave 20 MiB free, because its size is an estimate and the log is written meanwhile.
+    private const int FreeMarginDivisor = 200;
+
+    // A delete is large only if it also frees three times what remains, which is three quarters of the data.
+    private const int LargeDeleteFactor = 3;
+
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
 
     private readonly RocksDbDatabase _database;
@@ -127,7 +146,8 @@ internal sealed class SpaceReclaimer : IDisposable
         var fileBytes = _database.GetFileBytes(family);
 
         // RocksDB's own compactions can get to the garbage of a large delete first.
-        _hasLargeWalFiles |= garbage.FileBytes - fileBytes >= Math.Max(3 * fileBytes, _budgetBytes / 32);
+        var largeDeleteBytes = Math.Max(LargeDeleteFactor * fileBytes, _budgetBytes / LargeDeleteDivisor);
+        _hasLargeWalFiles |= garbage.FileBytes - fileBytes >= largeDeleteBytes;
         garbage.FileBytes = fileBytes;
         if (hasChanged || garbage.TombstoneBytes is null)
         {
@@ -144,7 +164,8 @@ internal sealed class SpaceReclaimer : IDisposable
         }
     }
 
-    // The quota counts a memtable at its full size, and persisting it compresses it and drops its garbage.
+    // The quota counts a memtable at its full size, and persisting it compresses it and drops its garbage. As for
+    // a compaction when space is short, a hundredth of the files' size is worth the work.
     private void PersistMemtablesIfWorthwhile(ColumnFamily family, bool hasChanged)
     {
         if (hasChanged && _database.GetMemtableBytes(family) >= _database.GetFileBytes(family) / 100)
@@ -154,8 +175,11 @@ internal sealed class SpaceReclaimer : IDisposable
     }
 
     // A compaction that fills the disk would stop the node. RocksDB splits a large one into steps of limited size.
-    private bool HasSpaceToRewrite(long liveBytes) =>
-        _volume.Measure().AvailableBytes > Math.Clamp(liveBytes, 0, _budgetBytes / 8) + (_budgetBytes / 200);
+    private bool HasSpaceToRewrite(long liveBytes)
+    {
+        var stepBytes = Math.Clamp(liveBytes, 0, _budgetBytes / RocksDbOptions.MaxCompactionDivisor);
+        return _volume.Measure().AvailableBytes > stepBytes + (_budgetBytes / FreeMarginDivisor);
+    }
 
     private bool MeasureRanges(Garbage garbage)
     {
@@ -241,7 +265,8 @@ internal sealed class SpaceReclaimer : IDisposable
 
         public ColumnFamily Family => family;
 
-        public CompactionPolicy Policy { get; } = new(Math.Min(4 << 20, budgetBytes / 100), budgetBytes / 64);
+        public CompactionPolicy Policy { get; } =
+            new(Math.Min(MinGarbageBytes, budgetBytes / MinGarbageDivisor), budgetBytes / MinOverwrittenDivisor);
 
         /// <summary>The size of the family's files at the previous check.</summary>
         public long FileBytes { get; set; }

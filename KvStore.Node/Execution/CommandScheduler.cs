@@ -14,17 +14,29 @@ namespace KvStore.Node.Execution;
 /// </para>
 /// <para>
 /// During an <i>exclusive</i> execution, all commands wait, so that no write can conflict with it. The loop keeps
-/// replicating and confirming reads. The command is <i>backdated</i>: it takes effect at the time at which its run
-/// began, so nothing that it reads can expire either. If the execution is abandoned, the command is validated like any
-/// other. A large write that pauses all others is backdated too.
+/// replicating and confirming reads. If the execution is abandoned, the command is validated like any other.
+/// </para>
+/// <para>
+/// Holding writes back does not stop the clock. An ordinary write is validated at the time at which it is logged, and
+/// runs again if something that it has found alive has expired by then. A script that takes two seconds, and reads keys
+/// of which one expires every second, would never pass. An exclusive command is therefore <i>backdated</i>: it is
+/// validated, and takes effect, as of the time at which its run began. No other write has been logged since, so only
+/// a read could contradict that, which <see cref="TryPushWriteTime"/> prevents. A large write that pauses all others
+/// is backdated too.
 /// </para>
 /// </remarks>
 /// <param name="exclusiveTimeout">The longest time for which one exclusive execution holds other commands back.</param>
 internal sealed class CommandScheduler(
-    CommandQueue commands, CommandExecutor executor, ClusterTime clock, INodeThreads threads, TimeSpan exclusiveTimeout)
+    CommandQueue commands,
+    CommandExecutor executor,
+    CommandRunner runner,
+    ClusterTime clock,
+    INodeThreads threads,
+    TimeSpan exclusiveTimeout)
 {
-    // Filled by other threads: the commands that have got their worker thread, and those whose run has ended.
-    private readonly ConcurrentQueue<(PendingCommand Command, RunResult? Result)> _fromWorkers = new();
+    // Filled by other threads: what to do with each worker thread that has been reserved, and the runs that have ended.
+    private readonly ConcurrentQueue<Action> _reserved = new();
+    private readonly ConcurrentQueue<(PendingCommand Command, RunResult Result)> _finished = new();
     private readonly Queue<PendingCommand> _resumed = new(); // These are older than the commands in the queue.
     private readonly Queue<PendingCommand> _nextExclusive = new(); // Each has its thread.
     private readonly Queue<Action> _afterBackdated = new();
@@ -45,8 +57,8 @@ internal sealed class CommandScheduler(
     /// <summary>Whether the log tail may lack a write that takes effect at a time that has passed.</summary>
     public bool IsBackdating => Exclusive is not null || BackdatedWrite is not null;
 
-    /// <summary>The cluster time before which no command may take effect. See <see cref="TrySettle"/>.</summary>
-    public long SettledMs { get; private set; }
+    /// <summary>The earliest cluster time to which a command may be backdated, because of the reads so far.</summary>
+    public long MinWriteTimeMs { get; private set; }
 
     /// <summary>
     /// Sets a dequeued command aside, and with it the later commands of its pipeline, until it is resumed or sequenced.
@@ -63,7 +75,8 @@ internal sealed class CommandScheduler(
             || (allowBlocked && commands.Blocked.HasReadyKeys);
         return (hasWaiting && Exclusive is null && !IsPaused)
             || (_afterBackdated.Count > 0 && !IsBackdating)
-            || !_fromWorkers.IsEmpty;
+            || !_reserved.IsEmpty
+            || !_finished.IsEmpty;
     }
 
     /// <summary>
@@ -136,16 +149,28 @@ internal sealed class CommandScheduler(
     {
         Suspend(command);
         command.OnOffloaded(term);
-        Reserve(command);
+        executor.Reserve(command, () => SendToLoop(_reserved, () => OnThreadReserved(command)));
     }
 
-    /// <summary>Tries to ensure that the log tail has every write that takes effect before a cluster time.</summary>
+    /// <summary>
+    /// Tries to make the backdated command, if there is one, take effect no earlier than a cluster time. A read at that
+    /// time can then report any expiry that it finds in the log tail.
+    /// </summary>
     /// <remarks>
-    /// A backdated command can take effect later if nothing that it has found alive has expired by then. An exclusive
-    /// run may go on to find something, and then has a conflict, so only the first one takes that risk.
+    /// <para>
+    /// Suppose that an exclusive script starts at time 990, a lock expires at 1000, and a GET of the lock arrives at
+    /// 1200. If the script has already found the lock alive, it may be renewing it as of 990. The push fails, and the
+    /// GET waits for the script. If nothing that the script has found alive expires by 1200, it can as well take effect
+    /// at 1200. The push succeeds, and the GET returns nil at once.
+    /// </para>
+    /// <para>
+    /// The script's own clock stays at 990, so it may go on to find the lock alive. <see cref="Proposer"/> then
+    /// validates it at <see cref="MinWriteTimeMs"/>, which is 1200, and it has to run again. Only a command's first
+    /// exclusive run can be pushed, so reads cannot starve it.
+    /// </para>
     /// </remarks>
     /// <returns>False if a read that meets an expiry has to wait for the backdated command.</returns>
-    public bool TrySettle(long timeMs)
+    public bool TryPushWriteTime(long timeMs)
     {
         if (Exclusive?.ConflictCount > ExecutionPolicy.ConflictsBeforeExclusive
             || (Exclusive ?? BackdatedWrite)?.Transaction?.Clock.NextExpiryMs <= timeMs)
@@ -153,20 +178,44 @@ internal sealed class CommandScheduler(
             return false;
         }
 
-        SettledMs = Math.Max(SettledMs, timeMs);
+        MinWriteTimeMs = Math.Max(MinWriteTimeMs, timeMs);
         return true;
     }
 
-    /// <summary>Runs an action now if <see cref="TrySettle"/> allows, or else after the backdated command.</summary>
-    public void RunWhenSettled(Action action)
+    /// <summary>Starts a read that has reserved its thread: now if it can, or after the backdated command.</summary>
+    /// <remarks>
+    /// There are few dedicated threads, so a read that has to wait gives its thread to other reads meanwhile. It does
+    /// that only once. Otherwise it could starve: each time that it had a thread again, the next exclusive run might
+    /// have begun. A read that keeps its thread starts before the next exclusive run does.
+    /// </remarks>
+    /// <param name="canStart">Whether the read can start now. It must be true unless a command is backdated.</param>
+    /// <param name="start">Called on the loop, with the thread reserved.</param>
+    /// <param name="hasWaited">Whether the read has already given a thread back.</param>
+    public void StartRead(ExecutionMode mode, Func<bool> canStart, Action start, bool hasWaited = false)
     {
-        if (TrySettle(clock.NowMs))
+        if (canStart())
         {
-            action();
+            start();
+        }
+        else if (hasWaited || !mode.IsOnDedicatedThread)
+        {
+            _afterBackdated.Enqueue(start);
         }
         else
         {
-            _afterBackdated.Enqueue(action);
+            runner.Release(mode);
+            _afterBackdated.Enqueue(ReserveAgain);
+        }
+
+        void ReserveAgain()
+        {
+            if (runner.TryReserve(mode))
+            {
+                start();
+                return;
+            }
+
+            runner.Reserve(mode, () => SendToLoop(_reserved, () => StartRead(mode, canStart, start, hasWaited: true)));
         }
     }
 
@@ -226,15 +275,14 @@ internal sealed class CommandScheduler(
     // Returns the exclusive command if its run has ended. It must be sequenced before any other.
     private PendingCommand? ReceiveFromWorkers()
     {
-        while (_fromWorkers.TryDequeue(out var item))
+        while (_reserved.TryDequeue(out var onReserved))
         {
-            var command = item.Command;
-            if (item.Result is not { } result)
-            {
-                OnThreadReserved(command);
-                continue;
-            }
+            onReserved();
+        }
 
+        while (_finished.TryDequeue(out var item))
+        {
+            var (command, result) = item;
             command.OnQueued();
             executor.Record(command, result);
             if (command == Exclusive)
@@ -255,16 +303,10 @@ internal sealed class CommandScheduler(
         {
             _nextExclusive.Enqueue(command);
         }
-        else if (command.Mode.IsPinned && IsBackdating && !command.HasReleasedThread)
+        else if (command.Mode.IsPinned)
         {
-            // Other reads can have the thread meanwhile. A second wait keeps it, so that the command cannot starve.
-            command.HasReleasedThread = true;
-            executor.Release(command);
-            _afterBackdated.Enqueue(() => Reserve(command));
-        }
-        else if (command.Mode.IsPinned && IsBackdating)
-        {
-            _afterBackdated.Enqueue(() => Start(command));
+            // The read is sequenced when it pins the log tail, and nothing checks later which expiries it has met.
+            StartRead(command.Mode, canStart: () => !IsBackdating, () => Start(command));
         }
         else
         {
@@ -272,14 +314,12 @@ internal sealed class CommandScheduler(
         }
     }
 
-    private void Reserve(PendingCommand command) => executor.Reserve(command, () => SendToLoop(command, result: null));
-
     private void Start(PendingCommand command) =>
-        _ = executor.StartAsync(command, result => SendToLoop(command, result));
+        _ = executor.StartAsync(command, result => SendToLoop(_finished, (command, result)));
 
-    private void SendToLoop(PendingCommand command, RunResult? result)
+    private void SendToLoop<T>(ConcurrentQueue<T> queue, T item)
     {
-        _fromWorkers.Enqueue((command, result));
+        queue.Enqueue(item);
         threads.Wake();
     }
 

@@ -30,7 +30,7 @@ public sealed class ClusterMonitorTests : IAsyncLifetime
         await monitor.IsolateAsync(monitor.Current.Nodes[0], seconds: 20, default);
 
         var view = await _web.WaitForViewAsync("a new leader alongside the stale one", view =>
-            view.Leader is { Name: not "leader" } leader
+            view.Leader is { Id: not "leader" } leader
             && view.GetFollowers(leader).Count() == 4
             && view.Nodes[0] is { Error: null, IsLeader: true });
         Assert.Empty(view.GetFollowers(view.Nodes[0]));
@@ -39,7 +39,7 @@ public sealed class ClusterMonitorTests : IAsyncLifetime
         Assert.True(probe.WriteResponse is { Term: > 1 }, probe.WriteError);
 
         await _web.WaitForViewAsync(
-            "the preferred leader to return", view => view.Leader?.Name == "leader" && !monitor.Failover.IsInProgress);
+            "the preferred leader to return", view => view.Leader?.Id == "leader" && !monitor.Failover.IsInProgress);
 
         // These states are so brief that polling can miss them.
         FailoverEventKind[] transientKinds = [FailoverEventKind.LeaderLost, FailoverEventKind.ElectionStarted];

@@ -50,7 +50,7 @@ public sealed partial class DependencyTests
         ["src/KvStore.Transport"] = "Listeners Tunnels Relay Http Sockets Memory",
         ["src/KvStore.Proxy"] = ". Http Redis Leaders Telemetry Configuration",
         ["src/KvStore.Hosting"] = ". Operations Resources",
-        ["tools/KvStore.Cli"] = ". Commands Restore Import Cluster Infrastructure",
+        ["tools/KvStore.Cli"] = ". Commands Restore Import Infrastructure",
         ["tools/KvStore.Analysis"] = ". Bench Quorum Common",
     };
 

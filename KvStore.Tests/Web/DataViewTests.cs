@@ -1,5 +1,4 @@
 using KvStore.Client;
-using KvStore.Web.Cluster;
 using KvStore.Web.Keys;
 
 namespace KvStore.Tests.Web;
@@ -24,12 +23,12 @@ public sealed class DataViewTests
     public async Task Learners_are_listed_with_the_voters()
     {
         using var nodes = new StubNodes((_, request) => Respond(request));
-        var learner = StubNodes.View.Nodes[1] with { MemberRole = MemberInfo.Learner };
-        var cluster = new ClusterView([StubNodes.View.Nodes[0], learner]);
+        var learner = StubNodes.View.Nodes[1] with { Member = new("follower1", Url: null, MemberInfo.Learner) };
+        var cluster = new ClusterStatus([StubNodes.View.Nodes[0], learner]);
 
         var view = await DataView.LoadAsync(nodes.Client, cluster, Query, default);
 
-        Assert.Equal(["leader", "follower1"], view.Replicas.Select(replica => replica.Node.Name));
+        Assert.Equal(["leader", "follower1"], view.Replicas.Select(replica => replica.Node.Id));
     }
 
     private static object Respond(string request) => request.Contains("/value", StringComparison.Ordinal)

@@ -87,14 +87,14 @@ public sealed class FailoverTimelineTests
     public void A_failover_completes_when_the_preferred_leader_has_been_removed()
     {
         Observe(Leader(1, 7), Follower("a", 1, 7), Follower("a", 1, 7));
-        NodeView[] remaining =
+        PolledNode[] remaining =
         [
-            new(1, "b", new Uri("http://b"), Leader(2, 8) with { PreferredLeader = "" }),
-            new(2, "c", new Uri("http://c"), Follower("b", 2, 8)),
+            StubNodes.CreateNode("b", Leader(2, 8) with { PreferredLeader = "" }),
+            StubNodes.CreateNode("c", Follower("b", 2, 8)),
         ];
 
-        _timeline.Update(new ClusterView(remaining), Start);
-        _timeline.Update(new ClusterView(remaining), Start);
+        _timeline.Update(new ClusterStatus(remaining), Start);
+        _timeline.Update(new ClusterStatus(remaining), Start);
 
         Assert.Equal(["b becomes leader in term 2"], Titles);
         Assert.False(_timeline.IsInProgress);
@@ -130,9 +130,8 @@ public sealed class FailoverTimelineTests
     // Reports the statuses of a, b and c, one second after the previous call. Null means that the node is unreachable.
     private void Observe(params ReplicationInfo?[] statuses)
     {
-        var nodes = statuses.Select(
-            (status, index) => new NodeView(index, $"{"abc"[index]}", new Uri("http://node"), status));
-        _timeline.Update(new ClusterView([.. nodes]), Start.AddSeconds(_elapsedSeconds));
+        var nodes = statuses.Select((status, index) => StubNodes.CreateNode($"{"abc"[index]}", status));
+        _timeline.Update(new ClusterStatus([.. nodes]), Start.AddSeconds(_elapsedSeconds));
         _elapsedSeconds++;
     }
 }

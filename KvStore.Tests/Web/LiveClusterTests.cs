@@ -43,11 +43,11 @@ public sealed class LiveClusterTests : IAsyncLifetime
         await _cluster.StopNodeAsync("leader"); // A graceful shutdown transfers leadership.
 
         var view = await _web.WaitForViewAsync("a new leader and one unreachable node", view =>
-            view.Leader is { Writes: not null, Name: not "leader" }
+            view.Leader is { Writes: not null, Id: not "leader" }
             && view.Nodes[0].Error?.StartsWith("It cannot be reached", StringComparison.Ordinal) == true
             && view.Nodes.Skip(1).All(node => node.Error is null));
 
-        Assert.Equal(_cluster.FollowerUrls[0], view.GetPublicUrl(view.Nodes[1]));
+        Assert.Equal(_cluster.FollowerUrls[0], view.FindPeerView(view.Nodes[1])?.Address);
     }
 
     [Fact]

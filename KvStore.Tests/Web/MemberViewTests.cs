@@ -22,8 +22,8 @@ public sealed class MemberViewTests
 
         (await cluster.RemoveMemberAsync(cluster["new"], "leader")).AssertOk();
         await cluster.StopNodeAsync("leader");
-        view = await web.WaitForViewAsync("one node", view => view.Nodes is [{ Name: "new", IsLeader: true }]);
-        Assert.Equal(1, view.Nodes[0].Color);
+        view = await web.WaitForViewAsync("one node", view => view.Nodes is [{ Id: "new", IsLeader: true }]);
+        Assert.Equal(1, view.Nodes[0].DisplayIndex);
 
         var probe = new WriteReadProbe(web.NodeClient, view, "k", "v");
         await probe.RunAsync(() => { }, default);

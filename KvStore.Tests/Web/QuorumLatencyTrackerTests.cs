@@ -38,6 +38,6 @@ public sealed class QuorumLatencyTrackerTests
         var statistics = new WriteStatisticsInfo(
             Writes: 0, minDelayMs, maxDelayMs, WriteQuorum: 1, Last: null, counters, Slowest: []);
         var nodes = StubNodes.View.Nodes;
-        _tracker.Update(new ClusterView([nodes[0] with { Writes = statistics }, .. nodes.Skip(1)]));
+        _tracker.Update(new ClusterStatus([nodes[0] with { Writes = statistics }, .. nodes.Skip(1)]));
     }
 }

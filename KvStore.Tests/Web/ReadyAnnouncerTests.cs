@@ -1,5 +1,5 @@
+using KvStore.Client;
 using KvStore.Web;
-using KvStore.Web.Cluster;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.Time.Testing;
 
@@ -48,12 +48,12 @@ public sealed class ReadyAnnouncerTests
     private static async Task<string> AnnounceAsync(WebOptions options, int pollsWithoutLeader)
     {
         var status = StubNodes.CreateStatus("leader", "leader", term: 1, lastIndex: 1) with { CommitIndex = 1 };
-        var ready = new ClusterView([StubNodes.View.Nodes[0] with { Status = status }]);
+        var ready = new ClusterStatus([StubNodes.CreateNode("leader", status)]);
         var time = new FakeTimeProvider();
         var polls = 0;
         using var output = new StringWriter(CultureInfo.InvariantCulture);
         using var announcer = new ReadyAnnouncer(
-            options, () => polls++ < pollsWithoutLeader ? new ClusterView([]) : ready, time, output);
+            options, () => polls++ < pollsWithoutLeader ? new ClusterStatus([]) : ready, time, output);
 
         await announcer.StartAsync(default);
         var running = announcer.ExecuteTask!;

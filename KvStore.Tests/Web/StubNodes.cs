@@ -4,7 +4,6 @@ using System.Net.Http.Json;
 using System.Net.Sockets;
 using System.Text.Json;
 using KvStore.Client;
-using KvStore.Web.Cluster;
 
 namespace KvStore.Tests.Web;
 
@@ -30,8 +29,8 @@ internal sealed class StubNodes : HttpMessageHandler
     }
 
     /// <summary>A view of a leader and two followers.</summary>
-    public static ClusterView View { get; } = new(
-        [CreateNode(0, "leader", "leader"), CreateNode(1, "follower1"), CreateNode(2, "follower2")]);
+    public static ClusterStatus View { get; } = new(
+        [CreateHealthyNode("leader", "leader"), CreateHealthyNode("follower1"), CreateHealthyNode("follower2")]);
 
     /// <summary>The response of a node that accepts the request and never answers.</summary>
     public static Task<string> NoAnswer => new TaskCompletionSource<string>().Task;
@@ -65,6 +64,12 @@ internal sealed class StubNodes : HttpMessageHandler
         Backup: null,
         Members: []);
 
+    /// <summary>Creates a voter that has reported a status, or is unreachable if that is null.</summary>
+    public static PolledNode CreateNode(string id, ReplicationInfo? status) => new(
+        new MemberInfo(id, $"http://{id}", MemberInfo.Voter),
+        new Uri($"http://{id}"),
+        status is null ? null : status with { Id = id });
+
     protected override async Task<HttpResponseMessage> SendAsync(
         HttpRequestMessage request, CancellationToken cancellationToken)
     {
@@ -78,6 +83,6 @@ internal sealed class StubNodes : HttpMessageHandler
         return new HttpResponseMessage(HttpStatusCode.OK) { Content = content };
     }
 
-    private static NodeView CreateNode(int index, string name, string role = "follower") =>
-        new(index, name, new Uri($"http://{name}"), CreateStatus(role, "leader", term: 1, lastIndex: 0));
+    private static PolledNode CreateHealthyNode(string name, string role = "follower") =>
+        CreateNode(name, CreateStatus(role, "leader", term: 1, lastIndex: 0));
 }

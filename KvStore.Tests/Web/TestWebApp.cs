@@ -65,12 +65,12 @@ internal sealed class TestWebApp : IAsyncDisposable
 
     /// <summary>Waits until the monitor's view of the cluster satisfies a condition, and returns that view.</summary>
     /// <param name="description">Completes "Timed out waiting for …".</param>
-    public Task<ClusterView> WaitForViewAsync(string description, Func<ClusterView, bool> condition) =>
+    public Task<ClusterStatus> WaitForViewAsync(string description, Func<ClusterStatus, bool> condition) =>
         Eventually.WaitForAsync(
             () => Task.FromResult(Monitor.Current), condition, view => string.Join(' ', view.Nodes), description);
 
     /// <summary>Waits until the monitor reaches every node, and the leader reports every follower as healthy.</summary>
-    public Task<ClusterView> WaitForHealthyClusterAsync() => WaitForViewAsync("a healthy cluster", view =>
+    public Task<ClusterStatus> WaitForHealthyClusterAsync() => WaitForViewAsync("a healthy cluster", view =>
         view.Leader is { Writes: not null }
         && view.Nodes.All(node => node.Error is null)
         && view.Nodes.Count(node => view.GetProgress(node)?.State == "healthy") == view.Nodes.Count - 1);

@@ -324,7 +324,7 @@ internal static class ClusterResourceExtensions
             cluster.HttpEndpoint.Url,
             (await cluster.Page.LoginLink.GetValueAsync(cancellationToken))!,
             dashboard is null || string.IsNullOrEmpty(token) ? dashboard : $"{dashboard}/login?t={token}",
-            (await cluster.PollAsync(cancellationToken)).Leader?.SimulatedLag);
+            (await cluster.PollAsync(cancellationToken)).Leader?.Status?.SimulatedLag);
         services.GetRequiredService<ILoggerFactory>().CreateLogger(cluster.Name).LogInformation("{Message}", message);
     }
 

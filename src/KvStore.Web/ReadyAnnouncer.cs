@@ -1,5 +1,4 @@
 using KvStore.Client;
-using KvStore.Web.Cluster;
 
 namespace KvStore.Web;
 
@@ -8,7 +7,7 @@ namespace KvStore.Web;
 /// process knows them all. If the cluster is slow to start, it prints the login links first.
 /// </summary>
 internal sealed class ReadyAnnouncer(
-    WebOptions options, Func<ClusterView> getCluster, TimeProvider time, TextWriter output) : BackgroundService
+    WebOptions options, Func<ClusterStatus> getCluster, TimeProvider time, TextWriter output) : BackgroundService
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan SlowStartTime = TimeSpan.FromSeconds(30);

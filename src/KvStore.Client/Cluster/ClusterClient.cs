@@ -53,6 +53,41 @@ public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
         return responses.Count > 0 ? responses : throw NoNodeResponded(polls);
     }
 
+    /// <summary>Asks the seeds for their status, and then every member that they advertise. It does not wait.</summary>
+    /// <returns>The status, with the leader first and the other members in the order of their IDs.</returns>
+    /// <exception cref="NodeException">No seed responded.</exception>
+    public async Task<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken)
+    {
+        var responses = await PollSeedsAsync(cancellationToken);
+        var tried = seeds.ToHashSet();
+        while (true)
+        {
+            var clusterId = responses.Select(response => response.Info.ClusterId).FirstOrDefault(id => id is not null);
+            responses = [.. responses
+                .Where(response => (response.Info.ClusterId ?? clusterId) == clusterId)
+                .DistinctBy(response => (response.Info.Id, response.Info.StoreId))];
+            var source = NodeResponse.FindBestInformed(responses)!;
+            var members = source.Info.Members
+                .OrderBy(member => member.Id != source.LeaderId)
+                .ThenBy(member => member.Id, StringComparer.Ordinal);
+            var status = ClusterStatus.Create(members, responses);
+
+            var untried = responses
+                .SelectMany(response => response.GetAddresses())
+                .Where(node => status.Find(node.Id) is { Status: null })
+                .Select(node => node.Address)
+                .Except(tried)
+                .ToList();
+            if (untried.Count == 0)
+            {
+                return status;
+            }
+
+            tried.UnionWith(untried);
+            responses = [.. responses, .. await NodeResponse.PollAsync(nodes, untried, cancellationToken)];
+        }
+    }
+
     /// <summary>Waits until the leader itself responds.</summary>
     public Task<NodeResponse> WaitForLeaderAsync(CancellationToken cancellationToken) =>
         SendToLeaderAsync(Task.FromResult, cancellationToken);

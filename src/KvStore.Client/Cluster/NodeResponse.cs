@@ -45,6 +45,13 @@ public sealed record NodeResponse(Uri Address, ReplicationInfo Info)
         where member.Id != Info.Id && url is not null
         select new NodeAddress(member.Id, url);
 
+    /// <summary>
+    /// Returns whether this node is a certain member. A removed node may still run after another has taken its ID, but
+    /// it has no leader, and does not list itself at the new URL.
+    /// </summary>
+    internal bool IsFrom(MemberInfo member) => Info.Id == member.Id
+        && (member.Url is null || LeaderId is not null || (FindMember(member.Id)?.Url ?? member.Url) == member.Url);
+
     /// <summary>Asks one address for its status, and returns either the response or why there is none.</summary>
     internal static async Task<(NodeResponse? Response, string? Error)> TryPollAsync(
         NodeClient client, Uri address, CancellationToken cancellationToken)

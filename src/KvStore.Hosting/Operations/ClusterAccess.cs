@@ -37,17 +37,32 @@ internal static class ClusterAccess
     internal static async Task<ClusterStatus> PollAsync(
         this KvStoreResource cluster, CancellationToken cancellationToken)
     {
-        var knownMembers = cluster.Status.Members;
+        var known = cluster.Status.Members.ToList();
         var ownNodes = await PollAsync(GetAddresses(cluster.AllNodes), cancellationToken);
-        var members = ClusterStatus.Create(ownNodes, knownMembers).Members.UnionBy(knownMembers, member => member.Id);
+        var members = GetMembers(ownNodes).UnionBy(known, member => member.Id);
         var otherNodes = await PollAsync(GetOtherAddresses(cluster, members), cancellationToken);
-        return ClusterStatus.Create([.. ownNodes, .. otherNodes], knownMembers);
+        NodeResponse[] responses = [.. ownNodes, .. otherNodes];
+        return ClusterStatus.Create(GetMembers(responses), responses);
+
+        // A follower's list can be out of date, so it is used only for want of any other.
+        IReadOnlyList<MemberInfo> GetMembers(IEnumerable<NodeResponse> nodes)
+        {
+            var sources = nodes.Where(node => node.IsLeader || (known.Count == 0 && node.Info.ClusterId is not null));
+            return NodeResponse.FindBestInformed(sources)?.Info.Members ?? known;
+        }
+    }
+
+    /// <summary>Returns what is wrong and what to do, or null if all members are up and well.</summary>
+    internal static string? GetAdvice(this ClusterStatus status)
+    {
+        var down = status.Nodes.Where(node => node.Status is null).Select(node => node.Id).ToList();
+        return status.GetProblems().FirstOrDefault() ?? (down.Count == 0 ? null : $"Start {string.Join(", ", down)}.");
     }
 
     /// <summary>Gets the status of one node, or null if the node is unreachable.</summary>
     internal static async Task<ReplicationInfo?> PollAsync(
         this KvStoreNodeResource node, CancellationToken cancellationToken) =>
-        await PollAsync(GetAddresses([node]), cancellationToken) is [var info] ? info : null;
+        await PollAsync(GetAddresses([node]), cancellationToken) is [var response] ? response.Info : null;
 
     /// <summary>Sends a request to the leader, and waits up to 10 s for each election.</summary>
     /// <exception cref="NodeException">There is no leader, or the request has failed.</exception>
@@ -66,12 +81,9 @@ internal static class ClusterAccess
         }
     }
 
-    private static async Task<List<ReplicationInfo>> PollAsync(
-        IEnumerable<Uri> addresses, CancellationToken cancellationToken)
-    {
-        var responses = await NodeResponse.PollAsync(StatusClient, addresses, cancellationToken);
-        return [.. responses.Select(response => response.Info)];
-    }
+    private static Task<IReadOnlyList<NodeResponse>> PollAsync(
+        IEnumerable<Uri> addresses, CancellationToken cancellationToken) =>
+        NodeResponse.PollAsync(StatusClient, addresses, cancellationToken);
 
     // A node whose port is not allocated yet has not started.
     private static IEnumerable<Uri> GetAddresses(IEnumerable<KvStoreNodeResource> nodes) => nodes

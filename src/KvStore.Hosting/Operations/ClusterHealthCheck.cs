@@ -24,9 +24,9 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
         HealthCheckContext context, CancellationToken cancellationToken = default)
     {
         var status = await cluster.PollAsync(cancellationToken);
-        if (status.Leader is not { Problem: null })
+        if (status.Leader?.Status is not { Problem: null })
         {
-            var details = new[] { $"{status}.", status.Advice, DescribeMissingMembers(status) };
+            var details = new[] { $"{status}.", status.GetAdvice(), DescribeMissingMembers(status) };
             return HealthCheckResult.Unhealthy(string.Join(' ', details.OfType<string>()));
         }
 
@@ -64,8 +64,7 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
 
     private string? DescribeMissingMembers(ClusterStatus status)
     {
-        var missing = status.Members.Select(member => member.Id)
-            .Except(status.ReachableNodes.Select(node => node.Id))
+        var missing = status.Nodes.Where(node => node.Status is null).Select(node => node.Id)
             .Except(cluster.AllNodes.Select(node => node.Id))
             .ToList();
         return missing.Count == 0

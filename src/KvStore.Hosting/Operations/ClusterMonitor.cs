@@ -1,4 +1,5 @@
 using Aspire.Hosting.ApplicationModel;
+using KvStore.Client;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
@@ -59,7 +60,7 @@ internal sealed class ClusterMonitor(KvStoreResource cluster, IServiceProvider s
     }
 
     // The advice comes first, because the dashboard shortens the column.
-    private static string Describe(ClusterStatus status) => $"{status.Advice} {status}".TrimStart();
+    private static string Describe(ClusterStatus status) => $"{status.GetAdvice()} {status}".TrimStart();
 
     private static CustomResourceSnapshot UpdateState(CustomResourceSnapshot snapshot, string id, ClusterStatus status)
     {

@@ -67,7 +67,7 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
     private async Task<bool> StepAsync(CancellationToken cancellationToken)
     {
         var status = await cluster.PollAsync(cancellationToken);
-        if (status.Leader is not { WriteQuorum: not null })
+        if (status.Leader?.Status is not { WriteQuorum: not null })
         {
             return false;
         }
@@ -76,7 +76,7 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
         var candidates = cluster.Nodes.Select(node => node.Id)
             .Where(id => status.IsNonMember(id) && !status.IsRemoved(id))
             .ToList();
-        var newIds = candidates.FindAll(id => status.FindNode(id) is not null);
+        var newIds = candidates.FindAll(id => status.NonMembers.Any(node => node.Id == id));
 
         // A member that does not vote is left from a run that ended before it had set the write quorum.
         _mustSetWriteQuorum |= newIds.Count > 0

@@ -90,7 +90,7 @@ internal static class ResourceCommands
             cluster.Nodes.Single(node => node.Id == context.Arguments.GetString("node"));
 
         ResourceCommandState RequireFollowers(CustomResourceSnapshot snapshot) =>
-            cluster.Status.Members.Count == 1 ? ResourceCommandState.Disabled : RequireRunning(snapshot);
+            cluster.Status.Nodes.Count == 1 ? ResourceCommandState.Disabled : RequireRunning(snapshot);
     }
 
     internal static IResourceBuilder<KvStoreNodeResource> WithNodeCommands(
@@ -268,7 +268,7 @@ internal static class ResourceCommands
     private static ResourceCommandState GetRemoveState(KvStoreNodeResource node) => node.Cluster.Status switch
     {
         var status when status.IsNonMember(node.Id) => ResourceCommandState.Hidden,
-        { Members.Count: > 1 } => ResourceCommandState.Enabled,
+        { Nodes.Count: > 1 } => ResourceCommandState.Enabled,
         _ => ResourceCommandState.Disabled,
     };
 

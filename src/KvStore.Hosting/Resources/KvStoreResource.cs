@@ -1,4 +1,4 @@
-using KvStore.Hosting;
+using KvStore.Client;
 
 namespace Aspire.Hosting.ApplicationModel;
 
@@ -78,7 +78,7 @@ public sealed class KvStoreResource
     internal int FollowerCount { get; set; }
 
     /// <summary>The status as of the last poll.</summary>
-    internal ClusterStatus Status { get; set; } = new([], []);
+    internal ClusterStatus Status { get; set; } = new([]);
 
     /// <summary>Held while <see cref="Status"/> is refreshed and published.</summary>
     internal SemaphoreSlim StatusLock { get; } = new(1);

@@ -21,14 +21,14 @@ internal sealed class ClusterMonitor : BackgroundService
     {
         _discovery = discovery;
         _client = client;
-        Current = BuildView(new ClusterView([]));
+        Current = BuildView(new ClusterStatus([]));
     }
 
     /// <summary>Raised on a thread-pool thread each time <see cref="Current"/> is replaced.</summary>
     public event Action? Changed;
 
     /// <summary>The latest view of the cluster.</summary>
-    public ClusterView Current { get; private set; }
+    public ClusterStatus Current { get; private set; }
 
     /// <summary>The timeline of the latest failover.</summary>
     public FailoverTimeline Failover { get; } = new();
@@ -38,7 +38,7 @@ internal sealed class ClusterMonitor : BackgroundService
 
     /// <summary>Isolates a node from its peers and records that in the failover timeline.</summary>
     /// <exception cref="NodeException">The node did not respond, or rejected the request.</exception>
-    public async Task IsolateAsync(NodeView node, int seconds, CancellationToken cancellationToken)
+    public async Task IsolateAsync(PolledNode node, int seconds, CancellationToken cancellationToken)
     {
         await _client.IsolateAsync(node.Address, seconds, cancellationToken);
         lock (_failoverLock)
@@ -67,12 +67,12 @@ internal sealed class ClusterMonitor : BackgroundService
     }
 
     // A member keeps its color, and a new one gets the first that is free.
-    private ClusterView BuildView(ClusterView previous)
+    private ClusterStatus BuildView(ClusterStatus previous)
     {
         var members = _discovery.Members;
-        var usedColors = members.Select(member => previous.Find(member.Id)?.Color).ToHashSet();
+        var usedColors = members.Select(member => previous.Find(member.Id)?.DisplayIndex).ToHashSet();
         var freeColors = new Queue<int>(Enumerable.Range(0, members.Count).Where(color => !usedColors.Contains(color)));
-        List<NodeView> nodes = [];
+        List<PolledNode> nodes = [];
         foreach (var member in members)
         {
             if (_discovery.FindAddress(member) is not { } address)
@@ -86,11 +86,11 @@ internal sealed class ClusterMonitor : BackgroundService
                 poll = new Poll(Error: $"Another node, {status.Id}, answers at this address.");
             }
 
-            var color = previous.Find(member.Id)?.Color ?? freeColors.Dequeue();
-            nodes.Add(new NodeView(color, member.Id, address, poll.Status, poll.Writes, poll.Error, member.Role));
+            var color = previous.Find(member.Id)?.DisplayIndex ?? freeColors.Dequeue();
+            nodes.Add(new PolledNode(member, address, poll.Status, poll.Writes, poll.Error, color));
         }
 
-        return new ClusterView(nodes);
+        return new ClusterStatus(nodes);
     }
 
     private async Task PollAsync(Uri address, CancellationToken cancellationToken)

@@ -1,3 +1,5 @@
+using KvStore.Client;
+
 namespace KvStore.Web.Cluster;
 
 /// <summary>The kinds of event in a failover, in the order in which they usually occur.</summary>
@@ -38,4 +40,4 @@ public enum FailoverEventKind
 /// <param name="Title">A short summary.</param>
 /// <param name="Details">An explanation of the event.</param>
 public sealed record FailoverEvent(
-    FailoverEventKind Kind, long Key, TimeSpan Elapsed, NodeView Node, string Title, string Details);
+    FailoverEventKind Kind, long Key, TimeSpan Elapsed, PolledNode Node, string Title, string Details);

@@ -11,15 +11,15 @@ public sealed class FailoverTimeline
 {
     private const int MaxEvents = 40;
 
-    private ClusterView? _previousView;
+    private ClusterStatus? _previousView;
     private DateTimeOffset _now;
     private DateTimeOffset _startTime;
 
     // The current leader, with the status that it had when it was first seen as leader.
-    private NodeView? _leader;
+    private PolledNode? _leader;
 
     // The previous leader, if an election replaced it rather than a leadership transfer. Cleared when it rejoins.
-    private NodeView? _deposedLeader;
+    private PolledNode? _deposedLeader;
 
     // The last index at which the logs of _leader and _deposedLeader match, or null if unknown.
     private long? _lastCommonIndex;
@@ -37,19 +37,19 @@ public sealed class FailoverTimeline
     public bool IsInProgress { get; private set; }
 
     /// <summary>Records that the cluster page has isolated the leader.</summary>
-    public void RecordIsolation(NodeView node, int seconds, DateTimeOffset now)
+    public void RecordIsolation(PolledNode node, int seconds, DateTimeOffset now)
     {
         _now = now;
         Record(
             FailoverEventKind.NodeIsolated,
             now.Ticks,
             node,
-            $"`{node.Name}` is isolated for {seconds} s",
+            $"`{node.Id}` is isolated for {seconds} s",
             "It cannot exchange messages with other nodes. Clients can still reach it, and it still acts as leader.");
     }
 
     /// <summary>Records the events that a new view of the cluster reveals.</summary>
-    public void Update(ClusterView view, DateTimeOffset now)
+    public void Update(ClusterStatus view, DateTimeOffset now)
     {
         _now = now;
         if (_leader is { } knownLeader)
@@ -74,7 +74,7 @@ public sealed class FailoverTimeline
         IsInProgress = IsInProgress && !IsComplete(view);
     }
 
-    private bool IsComplete(ClusterView view)
+    private bool IsComplete(ClusterStatus view)
     {
         // Just after an isolation the cluster still looks healthy, because the followers have not noticed it yet.
         if (Events[^1].Kind == FailoverEventKind.NodeIsolated)
@@ -83,20 +83,20 @@ public sealed class FailoverTimeline
         }
 
         return view.Leader is { } leader
-            && (leader.Status!.PreferredLeader is null or "" || leader.Status.PreferredLeader == leader.Name)
+            && (leader.Status!.PreferredLeader is null or "" || leader.Status.PreferredLeader == leader.Id)
             && !view.IsIsolated(leader)
-            && view.Nodes.All(node => node.IsLearner || node.Status is null || node.Status.Leader == leader.Name);
+            && view.Nodes.All(node => node.IsLearner || node.Status is null || node.Status.Leader == leader.Id);
     }
 
-    private void DetectLeaderLoss(ClusterView view, NodeView leader)
+    private void DetectLeaderLoss(ClusterStatus view, PolledNode leader)
     {
         var term = leader.Status!.Term;
 
         // A node without peers has been removed, which the leader's latest poll may not show yet.
         var leaderless = view.Nodes
-            .Where(node => node.Name != leader.Name && !node.IsLearner)
+            .Where(node => node.Id != leader.Id && !node.IsLearner)
             .Where(node => node.Status is { Leader: null, Nodes: not [] })
-            .Select(node => $"`{node.Name}`")
+            .Select(node => $"`{node.Id}`")
             .ToList();
         var hasNewerTerm = view.Nodes.Any(node => node.Status?.Term > term);
         if (leaderless.Count == 0 || !view.IsIsolated(leader) || hasNewerTerm)
@@ -104,19 +104,19 @@ public sealed class FailoverTimeline
             return;
         }
 
-        var reachability = view.Find(leader.Name)?.Status is null
+        var reachability = view.Find(leader.Id)?.Status is null
             ? "This page cannot reach it either."
             : "This page and other clients can still reach it.";
         Record(
             FailoverEventKind.LeaderLost,
             term,
             leader,
-            $"The followers lose contact with `{leader.Name}`",
+            $"The followers lose contact with `{leader.Id}`",
             $"Its heartbeats no longer reach {string.Join(", ", leaderless)}. {reachability} "
             + "After an election timeout (1.5 to 2.5 s if the connection has closed), a follower starts a pre-vote.");
     }
 
-    private void DetectElection(ClusterView view, NodeView leader)
+    private void DetectElection(ClusterStatus view, PolledNode leader)
     {
         var candidate = view.Nodes.FirstOrDefault(
             node => node.Status is { Role: "candidate" } && node.Status.Term > leader.Status!.Term);
@@ -130,12 +130,12 @@ public sealed class FailoverTimeline
             FailoverEventKind.ElectionStarted,
             term,
             candidate,
-            $"`{candidate.Name}` starts an election for term {term}",
+            $"`{candidate.Id}` starts an election for term {term}",
             "It needs votes from a majority. Each node votes once per term, and only for a candidate whose log is at "
             + "least as up to date as its own.");
     }
 
-    private void HandleNewLeader(NodeView leader, ReplicationInfo status)
+    private void HandleNewLeader(PolledNode leader, ReplicationInfo status)
     {
         var previous = _leader;
         _leader = leader;
@@ -145,62 +145,62 @@ public sealed class FailoverTimeline
         }
 
         var previousTerm = previous.Status!.Term;
-        var title = $"`{leader.Name}` becomes leader in term {status.Term}";
+        var title = $"`{leader.Id}` becomes leader in term {status.Term}";
         var wasLossObserved = HasEvent(FailoverEventKind.LeaderLost, previousTerm);
-        var isDifferentNode = leader.Name != previous.Name;
-        if (!wasLossObserved && isDifferentNode && leader.Name == status.PreferredLeader)
+        var isDifferentNode = leader.Id != previous.Id;
+        if (!wasLossObserved && isDifferentNode && leader.Id == status.PreferredLeader)
         {
             Record(
                 FailoverEventKind.LeaderElected,
                 status.Term,
                 leader,
-                $"`{leader.Name}` becomes leader again in term {status.Term}",
-                $"It is the preferred leader and has caught up, so `{previous.Name}` transferred leadership to it "
+                $"`{leader.Id}` becomes leader again in term {status.Term}",
+                $"It is the preferred leader and has caught up, so `{previous.Id}` transferred leadership to it "
                 + "without an election timeout.");
             return;
         }
 
         var details = wasLossObserved
             ? "A majority voted for it, so its log contains every committed write."
-            : $"`{previous.Name}` was the leader of term {previousTerm}.";
+            : $"`{previous.Id}` was the leader of term {previousTerm}.";
         Record(FailoverEventKind.LeaderElected, status.Term, leader, title, details);
         if (isDifferentNode)
         {
             // A log cannot grow while its node has no leader. If the previous view caught the new leader in that state,
             // its last index there is where the two logs diverge.
-            var statusBeforeElection = _previousView!.Find(leader.Name)?.Status;
+            var statusBeforeElection = _previousView!.Find(leader.Id)?.Status;
             _deposedLeader = previous;
             _lastCommonIndex = statusBeforeElection is { Leader: null } ? statusBeforeElection.LastIndex : null;
             _divergentEntries = null;
         }
     }
 
-    private void DetectStaleLeader(ClusterView view, NodeView leader)
+    private void DetectStaleLeader(ClusterStatus view, PolledNode leader)
     {
         if (_deposedLeader is not { } deposed
-            || view.Find(deposed.Name) is not { IsLeader: true, Status: { } status }
+            || view.Find(deposed.Id) is not { IsLeader: true, Status: { } status }
             || status.Term != deposed.Status!.Term)
         {
             return;
         }
 
         _divergentEntries = status.LastIndex - _lastCommonIndex;
-        var details = $"Only `{leader.Name}` can commit: an entry must be stored on at least half of the nodes, and "
-            + $"`{deposed.Name}` cannot reach that many.";
+        var details = $"Only `{leader.Id}` can commit: an entry must be stored on at least half of the nodes, and "
+            + $"`{deposed.Id}` cannot reach that many.";
         if (_divergentEntries is { } count)
         {
-            details += $" It has accepted {DisplayFormat.WriteCount(count)} that `{leader.Name}` does not have.";
+            details += $" It has accepted {DisplayFormat.WriteCount(count)} that `{leader.Id}` does not have.";
         }
 
         Record(
             FailoverEventKind.StaleLeader,
             status.Term,
             deposed,
-            $"Two nodes claim leadership: `{deposed.Name}` and `{leader.Name}`",
+            $"Two nodes claim leadership: `{deposed.Id}` and `{leader.Id}`",
             details);
     }
 
-    private void DetectResumedWrites(ClusterView view, NodeView leader)
+    private void DetectResumedWrites(ClusterStatus view, PolledNode leader)
     {
         var term = leader.Status!.Term;
         if (!HasEvent(FailoverEventKind.LeaderElected, term) || HasEvent(FailoverEventKind.WritesResumed, term))
@@ -215,27 +215,27 @@ public sealed class FailoverTimeline
                 term,
                 leader,
                 "Writes resume",
-                $"Version {write.Version} succeeded on `{leader.Name}` after {write.ConfirmedBy.Count} followers "
+                $"Version {write.Version} succeeded on `{leader.Id}` after {write.ConfirmedBy.Count} followers "
                 + "acknowledged it.");
         }
     }
 
-    private void DetectRejoin(ClusterView view, NodeView leader)
+    private void DetectRejoin(ClusterStatus view, PolledNode leader)
     {
         if (_deposedLeader is not { } deposed
-            || view.Find(deposed.Name)?.Status is not { Leader: not null } status
+            || view.Find(deposed.Id)?.Status is not { Leader: not null } status
             || status.Term <= deposed.Status!.Term)
         {
             return;
         }
 
-        if (status.Leader == leader.Name)
+        if (status.Leader == leader.Id)
         {
             Record(
                 FailoverEventKind.LeaderRejoined,
                 status.Term,
                 deposed,
-                $"`{deposed.Name}` rejoins as a follower of `{leader.Name}`",
+                $"`{deposed.Id}` rejoins as a follower of `{leader.Id}`",
                 $"It saw term {status.Term}, which is higher than its own term {deposed.Status.Term}, "
                 + "and stepped down.");
         }
@@ -246,7 +246,7 @@ public sealed class FailoverTimeline
                 FailoverEventKind.LogTruncated,
                 status.Term,
                 deposed,
-                $"`{deposed.Name}` discards its uncommitted writes",
+                $"`{deposed.Id}` discards its uncommitted writes",
                 $"It truncates its log after version {_lastCommonIndex}: "
                 + $"{DisplayFormat.WriteCount(_divergentEntries.Value)} as of the last poll. None of them was reported "
                 + "to a client as committed. The discarded entries are saved in the node's 'cut' directory.");
@@ -262,7 +262,7 @@ public sealed class FailoverTimeline
 
     // Appends an event, starting a new timeline if no failover is in progress. An event that was already recorded keeps
     // its position and time, and only its details are updated.
-    private void Record(FailoverEventKind kind, long key, NodeView node, string title, string details)
+    private void Record(FailoverEventKind kind, long key, PolledNode node, string title, string details)
     {
         if (!IsInProgress)
         {

@@ -17,7 +17,7 @@ public sealed class QuorumLatencyTracker
     public IReadOnlyList<QuorumLatency> Results { get; private set; } = [];
 
     /// <summary>Recomputes <see cref="Results"/>. Does nothing if the view has no leader.</summary>
-    public void Update(ClusterView view)
+    public void Update(ClusterStatus view)
     {
         if (view.Leader is not { Status: { } status, Writes: { } statistics } leader)
         {
@@ -25,7 +25,7 @@ public sealed class QuorumLatencyTracker
         }
 
         var followers = view.FollowerCount;
-        var conditions = (leader.Name, status.Term, followers, statistics.MinDelayMs, statistics.MaxDelayMs);
+        var conditions = (leader.Id, status.Term, followers, statistics.MinDelayMs, statistics.MaxDelayMs);
         if (conditions != _conditions)
         {
             _conditions = conditions;

@@ -11,12 +11,12 @@ namespace KvStore.Web.Cluster;
 /// <param name="value">The value to write, or null to skip the write.</param>
 /// <param name="previousToken">The session token from the previous probe, or null if there is none.</param>
 internal sealed class WriteReadProbe(
-    NodeClient client, ClusterView view, string key, string? value, string? previousToken = null)
+    NodeClient client, ClusterStatus view, string key, string? value, string? previousToken = null)
 {
-    private readonly ConcurrentDictionary<(NodeView Node, ReadConsistency Consistency), ProbeRead> _reads = [];
+    private readonly ConcurrentDictionary<(PolledNode Node, ReadConsistency Consistency), ProbeRead> _reads = [];
 
     /// <summary>The nodes that the probe reads from. Learners serve no reads.</summary>
-    public IReadOnlyList<NodeView> Nodes { get; } = [.. view.Nodes.Where(node => !node.IsLearner)];
+    public IReadOnlyList<PolledNode> Nodes { get; } = [.. view.Nodes.Where(node => !node.IsLearner)];
 
     /// <summary>Whether the write has yet to complete.</summary>
     public bool IsWriting { get; private set; } = value is not null;
@@ -37,7 +37,7 @@ internal sealed class WriteReadProbe(
     public int StaleNodeCount => Nodes.Count(node => IsStale(GetRead(node, ReadConsistency.Local)));
 
     /// <summary>Returns the result of one read, or null if it has not completed.</summary>
-    public ProbeRead? GetRead(NodeView node, ReadConsistency consistency) =>
+    public ProbeRead? GetRead(PolledNode node, ReadConsistency consistency) =>
         _reads.GetValueOrDefault((node, consistency));
 
     /// <summary>Returns whether a read missed the write even though the write had already succeeded.</summary>
@@ -59,7 +59,7 @@ internal sealed class WriteReadProbe(
             from consistency in Enum.GetValues<ReadConsistency>()
             select ReadAndRecordAsync(node, consistency));
 
-        async Task ReadAndRecordAsync(NodeView node, ReadConsistency consistency)
+        async Task ReadAndRecordAsync(PolledNode node, ReadConsistency consistency)
         {
             _reads[(node, consistency)] = await ReadAsync(node, consistency, cancellationToken);
             onReadCompleted();
@@ -85,7 +85,7 @@ internal sealed class WriteReadProbe(
     }
 
     private async Task<ProbeRead> ReadAsync(
-        NodeView node, ReadConsistency consistency, CancellationToken cancellationToken)
+        PolledNode node, ReadConsistency consistency, CancellationToken cancellationToken)
     {
         var start = Stopwatch.GetTimestamp();
         var query = consistency switch
@@ -104,7 +104,7 @@ internal sealed class WriteReadProbe(
             }
             catch (NodeException e) when (e.StatusCode == HttpStatusCode.TemporaryRedirect && view.Leader is not null)
             {
-                redirectedTo = view.Leader.Name;
+                redirectedTo = view.Leader.Id;
                 found = await client.ReadAsync(view.Leader.Address, key, query, cancellationToken);
             }
 

@@ -1,5 +1,4 @@
 using KvStore.Client;
-using KvStore.Web.Cluster;
 using Microsoft.AspNetCore.Components;
 
 namespace KvStore.Web.Components;
@@ -14,7 +13,7 @@ public abstract class ClusterPanel : ComponentBase, IDisposable
 
     /// <summary>The latest view of the cluster.</summary>
     [Parameter]
-    public ClusterView View { get; set; } = default!;
+    public ClusterStatus View { get; set; } = default!;
 
     /// <summary>The error message of the latest operation, or null if it succeeded.</summary>
     protected string? Error { get; private set; }

@@ -1,5 +1,4 @@
 using KvStore.Client;
-using KvStore.Web.Cluster;
 
 namespace KvStore.Web.Keys;
 
@@ -8,7 +7,7 @@ namespace KvStore.Web.Keys;
 /// <param name="Value">Null if no key is selected.</param>
 /// <param name="Replicas">The start of the selected value on each node, including the learners.</param>
 public sealed record DataView(
-    DataQuery Query, NodeView Source, KeyPage Keys, ValuePage? Value, IReadOnlyList<ReplicaValue> Replicas)
+    DataQuery Query, PolledNode Source, KeyPage Keys, ValuePage? Value, IReadOnlyList<ReplicaValue> Replicas)
 {
     private const int PageSize = 50;
     private const int PreviewSize = 3;
@@ -23,7 +22,7 @@ public sealed record DataView(
     /// <summary>Reads everything that a query asks for.</summary>
     /// <exception cref="NodeException">No node is reachable, or the source has failed.</exception>
     public static async Task<DataView> LoadAsync(
-        NodeClient nodes, ClusterView cluster, DataQuery query, CancellationToken cancellationToken)
+        NodeClient nodes, ClusterStatus cluster, DataQuery query, CancellationToken cancellationToken)
     {
         var source = cluster.Leader
             ?? cluster.Nodes.FirstOrDefault(node => !node.IsLearner && node.Status is not null)
@@ -46,7 +45,7 @@ public sealed record DataView(
 
         return new DataView(query, source, keys, value, replicas);
 
-        async Task<ReplicaValue> ReadReplicaAsync(NodeView node)
+        async Task<ReplicaValue> ReadReplicaAsync(PolledNode node)
         {
             if (node.Status is null)
             {
@@ -74,4 +73,4 @@ public sealed record DataView(
 }
 
 /// <summary>What one node holds under the selected key, or why that is unknown.</summary>
-public sealed record ReplicaValue(NodeView Node, ValuePage? Value, string? Error);
+public sealed record ReplicaValue(PolledNode Node, ValuePage? Value, string? Error);

@@ -1,10 +1,9 @@
 using KvStore.Client;
-using KvStore.Web.Cluster;
 
 namespace KvStore.Web.Keys;
 
 /// <summary>Repeats a <see cref="DataQuery"/> whenever its result may have changed.</summary>
-internal sealed class LiveQuery(NodeClient nodes, Func<ClusterView> getCluster)
+internal sealed class LiveQuery(NodeClient nodes, Func<ClusterStatus> getCluster)
 {
     // These bound the load that one page puts on a cluster with many writes or large values.
     private const int PausePerLoad = 3;

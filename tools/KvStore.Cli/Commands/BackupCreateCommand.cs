@@ -1,6 +1,5 @@
 using System.CommandLine;
 using KvStore.Backup;
-using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client;
 
@@ -35,12 +34,12 @@ internal sealed class BackupCreateCommand : LeafCommand
     protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
         var client = _connection.CreateClient(parseResult, Context, Context.GetAdminCredentials());
-        var leader = (await ClusterStatusBuilder.PollAsync(client, cancellationToken)).GetReachableLeader();
+        var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader();
         Context.Error.WriteLine($"Waiting for {leader.Id} to write a snapshot.");
         BackupInfo snapshot;
         try
         {
-            snapshot = await client.Nodes.CreateBackupAsync(new Uri(leader.Address), cancellationToken);
+            snapshot = await client.Nodes.CreateBackupAsync(leader.Address, cancellationToken);
         }
         catch (NodeException e) when (e.StatusCode is null)
         {

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client;
 
@@ -36,27 +35,66 @@ internal sealed class StatusCommand : LeafCommand
     protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
         var client = _connection.CreateClient(parseResult, Context, credentials: null);
-        var status = await ClusterStatusBuilder.PollAsync(client, cancellationToken);
-        WriteResult(parseResult, status, WriteText);
-        return status.Healthy ? ExitCode.Success : ExitCode.ProblemsFound;
+        var status = await client.GetStatusAsync(cancellationToken);
+        WriteResult(parseResult, ToJson(status), (output, _) => WriteText(output, status));
+        return status.IsHealthy ? ExitCode.Success : ExitCode.ProblemsFound;
     }
+
+    private static object ToJson(ClusterStatus status) => new
+    {
+        Healthy = status.IsHealthy,
+        Leader = status.LeaderId,
+        status.LatestReport?.PreferredLeader,
+        status.Term,
+        status.LatestReport?.WriteQuorum,
+        status.LatestReport?.SimulatedLag,
+        status.ClusterId,
+        status.Leader?.Status?.Backup,
+        Nodes = status.Nodes.Select(node => ToJson(status, node)),
+        NonMembers = status.NonMembers.Select(node => ToJson(status, node)),
+    };
+
+    private static object ToJson(ClusterStatus status, PolledNode node) => new
+    {
+        node.Id,
+        Address = status.FormatAddress(node),
+        Responded = node.Status is not null,
+        Role = status.GetRole(node),
+        status.GetCondition(node).State,
+        Term = GetTerm(status, node),
+        LastIndex = status.GetLastIndex(node),
+        node.Status?.CommitIndex,
+        GetLag(status, node)?.LagEntries,
+        GetLag(status, node)?.LagSeconds,
+        status.GetCondition(node).Problem,
+        node.Status?.Alarms,
+        node.Status?.Disk,
+        Membership = node.Member.Role,
+    };
+
+    private static long? GetTerm(ClusterStatus status, PolledNode node) =>
+        node.Status?.Term ?? (status.GetRole(node) is null ? null : status.GetProgress(node)?.Term);
+
+    // A new leader counts its whole log as lag until a follower has reported its position.
+    private static FollowerInfo? GetLag(ClusterStatus status, PolledNode node) =>
+        status.GetProgress(node) is { MatchIndex: > 0 } progress ? progress : null;
 
     private static void WriteText(TextWriter output, ClusterStatus status)
     {
         string[] header = ["NODE", "ADDRESS", "ROLE", "STATE", "TERM", "INDEX", "LAG", "DISK", "FREE", "PROBLEM"];
-        TextTable.Write(output, [header, .. status.Nodes.Select(FormatRow)]);
+        TextTable.Write(output, [header, .. status.Nodes.Select(node => FormatRow(status, node))]);
         output.WriteLine();
         WriteAlarms(output, status);
         output.WriteLine(Summarize(status));
         WriteQuorumWarning(output, status);
-        if (status.SimulatedLag is { } lag)
+        if (status.LatestReport?.SimulatedLag is { } lag)
         {
             output.WriteLine(
                 $"Simulated lag: followers delay each write by {lag.MinDelayMs} to {lag.MaxDelayMs} ms. "
                 + "The cluster page or POST /config/lag turns it off.");
         }
 
-        if (status.Backup is { } backup)
+        if (status.Leader?.Status?.Backup is { } backup)
         {
             var snapshot = backup.SnapshotAgeSeconds is { } seconds
                 ? $"the latest snapshot is {FormatAge(seconds)} old"
@@ -64,7 +102,9 @@ internal sealed class StatusCommand : LeafCommand
             output.WriteLine($"Backups: the archive is {FormatAge(backup.ArchiveAgeSeconds)} behind, and {snapshot}.");
         }
 
-        var reportedByPeers = status.Nodes.Where(node => !node.Responded && node.Role is not null).ToList();
+        var reportedByPeers = status.Nodes
+            .Where(node => node.Status is null && status.GetRole(node) is not null)
+            .ToList();
         if (reportedByPeers.Count > 0)
         {
             var ids = string.Join(", ", reportedByPeers.Select(node => node.Id));
@@ -73,32 +113,30 @@ internal sealed class StatusCommand : LeafCommand
 
         foreach (var node in status.NonMembers)
         {
-            output.WriteLine($"{node.Id} responds at {node.Address}, but is not a member. {node.Problem}".TrimEnd());
+            var text = $"{node.Id} responds at {status.FormatAddress(node)}, but is not a member.";
+            output.WriteLine($"{text} {status.GetCondition(node).Problem}".TrimEnd());
         }
     }
 
     private static void WriteQuorumWarning(TextWriter output, ClusterStatus status)
     {
-        var followers = status.Nodes.Count(node => node.Membership != MemberInfo.Learner) - 1;
-        if (followers > 0 && status.WriteQuorum >= followers)
+        var followers = status.FollowerCount;
+        if (followers > 0 && status.LatestReport?.WriteQuorum >= followers)
         {
             var remedy = followers == 1 ? "Add a third node." : "DELETE /config/quorum/override restores the default.";
             output.WriteLine($"Warning: a write needs every node, so writes fail while any one is down. {remedy}");
         }
     }
 
-    // Nodes that report the same alarm share a row.
     private static void WriteAlarms(TextWriter output, ClusterStatus status)
     {
-        var rows = status.Nodes
-            .SelectMany(node => node.Alarms ?? [], (node, alarm) => (NodeId: node.Id, Alarm: alarm))
-            .GroupBy(raised => (raised.Alarm.Kind, raised.Alarm.Message))
-            .Select(group => new[]
+        var rows = status.GetAlarms()
+            .Select(raised => new[]
             {
-                group.Key.Kind,
-                group.Count() == status.Nodes.Count ? "all" : string.Join(',', group.Select(raised => raised.NodeId)),
-                group.Min(raised => raised.Alarm.Since).ToString("u", CultureInfo.InvariantCulture),
-                group.Key.Message,
+                raised.Alarm.Kind,
+                raised.NodeIds.Length == status.Nodes.Count ? "all" : string.Join(',', raised.NodeIds),
+                raised.Alarm.Since.ToString("u", CultureInfo.InvariantCulture),
+                raised.Alarm.Message,
             })
             .ToList();
         if (rows.Count > 0)
@@ -108,38 +146,38 @@ internal sealed class StatusCommand : LeafCommand
         }
     }
 
-    private static string[] FormatRow(NodeStatus node) =>
+    private static string[] FormatRow(ClusterStatus status, PolledNode node) =>
     [
         node.Id,
-        node.Address,
-        FormatRole(node),
-        node.State,
-        node.Term?.ToString(CultureInfo.InvariantCulture) ?? NoValue,
-        node.LastIndex?.ToString(CultureInfo.InvariantCulture) ?? NoValue,
-        FormatLag(node),
-        node.Disk is null ? NoValue : ByteSize.Format(node.Disk.UsedBytes),
-        node.Disk is null ? NoValue : ByteSize.Format(node.Disk.AvailableBytes),
-        FormatProblem(node),
+        status.FormatAddress(node),
+        FormatRole(status.GetRole(node), node.Member.Role),
+        status.GetCondition(node).State,
+        GetTerm(status, node)?.ToString(CultureInfo.InvariantCulture) ?? NoValue,
+        status.GetLastIndex(node)?.ToString(CultureInfo.InvariantCulture) ?? NoValue,
+        FormatLag(GetLag(status, node)),
+        node.Status is null ? NoValue : ByteSize.Format(node.Status.Disk.UsedBytes),
+        node.Status is null ? NoValue : ByteSize.Format(node.Status.Disk.AvailableBytes),
+        FormatProblem(status.GetCondition(node).Problem, node),
     ];
 
-    private static string FormatRole(NodeStatus node) => node.Membership switch
+    private static string FormatRole(string? role, string membership) => membership switch
     {
-        MemberInfo.Voter => node.Role ?? NoValue,
-        MemberInfo.Learner => node.Membership,
-        _ => node.Role == NodeStatus.LeaderRole ? $"{node.Role},{node.Membership}" : node.Membership,
+        MemberInfo.Voter => role ?? NoValue,
+        MemberInfo.Learner => membership,
+        _ => role == "leader" ? $"{role},{membership}" : membership,
     };
 
     // The table of alarms has their messages, which are long.
-    private static string FormatProblem(NodeStatus node) =>
-        node.Alarms?.FirstOrDefault(alarm => alarm.Message == node.Problem) is { } cause
+    private static string FormatProblem(string? problem, PolledNode node) =>
+        node.Status?.Alarms.FirstOrDefault(alarm => alarm.Message == problem) is { } cause
             ? $"Alarm: {cause.Kind}"
-            : node.Problem ?? NoValue;
+            : problem ?? NoValue;
 
-    private static string FormatLag(NodeStatus node) => node.LagEntries switch
+    private static string FormatLag(FollowerInfo? lag) => lag switch
     {
         null => NoValue,
-        0 => "0",
-        _ => string.Create(CultureInfo.InvariantCulture, $"{node.LagEntries} ({node.LagSeconds:0.0} s)"),
+        { LagEntries: 0 } => "0",
+        _ => string.Create(CultureInfo.InvariantCulture, $"{lag.LagEntries} ({lag.LagSeconds:0.0} s)"),
     };
 
     private static string FormatAge(double seconds) => seconds switch
@@ -151,15 +189,15 @@ internal sealed class StatusCommand : LeafCommand
 
     private static string Summarize(ClusterStatus status)
     {
-        if (status.Leader is null)
+        if (status.LeaderId is null)
         {
             return "The cluster has no leader and cannot accept writes.";
         }
 
-        var problemCount = status.Nodes.Count(node => node.Problem is not null);
-        var health = status.Healthy
+        var problemCount = status.Nodes.Count(node => status.GetCondition(node).Problem is not null);
+        var health = status.IsHealthy
             ? "healthy"
             : $"degraded (problems on {problemCount} of {status.Nodes.Count} nodes)";
-        return $"The cluster is {health}. Leader: {status.Leader}. Write quorum: {status.WriteQuorum}.";
+        return $"The cluster is {health}. Leader: {status.LeaderId}. Write quorum: {status.LatestReport?.WriteQuorum}.";
     }
 }

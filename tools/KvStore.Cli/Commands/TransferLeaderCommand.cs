@@ -1,5 +1,4 @@
 using System.CommandLine;
-using KvStore.Cli.Cluster;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client;
 
@@ -40,44 +39,45 @@ internal sealed class TransferLeaderCommand : LeafCommand
     protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
         var client = _connection.CreateClient(parseResult, Context, Context.GetAdminCredentials());
-        var status = await ClusterStatusBuilder.PollAsync(client, cancellationToken);
+        var status = await client.GetStatusAsync(cancellationToken);
         var leader = status.GetReachableLeader();
         var target = parseResult.GetValue(_target) is { } id ? FindTarget(status, id) : ChooseTarget(status);
 
         // The request is sent even if the target already leads, because it also sets the preferred leader.
         try
         {
-            await client.Nodes.TransferLeadershipAsync(new Uri(leader.Address), target.Id, cancellationToken);
+            await client.Nodes.TransferLeadershipAsync(leader.Address, target.Id, cancellationToken);
         }
         catch (NodeException e) when (e.StatusCode is null)
         {
             throw new CliException($"{e.Message} The transfer may still complete. Run 'kvstore status' to check.", e);
         }
 
+        var address = status.FormatAddress(target);
         var text = target.Id == leader.Id
             ? $"{target.Id} is already the leader. It is also the preferred leader."
-            : $"Transferred leadership from {leader.Id} to {target.Id} ({target.Address}).";
-        WriteResult(parseResult, new { PreviousLeader = leader.Id, Leader = target.Id, target.Address }, text);
+            : $"Transferred leadership from {leader.Id} to {target.Id} ({address}).";
+        WriteResult(parseResult, new { PreviousLeader = leader.Id, Leader = target.Id, Address = address }, text);
         return ExitCode.Success;
     }
 
-    private static NodeStatus FindTarget(ClusterStatus status, string id)
+    private static PolledNode FindTarget(ClusterStatus status, string id)
     {
-        var target = status.Nodes.FirstOrDefault(node => node.Id == id);
+        var target = status.Find(id);
         if (target is null)
         {
             var ids = string.Join(", ", status.Nodes.Select(node => node.Id));
             throw new CliException($"The cluster has no node named '{id}'. Its nodes are: {ids}.");
         }
 
-        if (target.Membership != MemberInfo.Voter)
+        if (target.Member.Role != MemberInfo.Voter)
         {
-            var state = target.Membership == MemberInfo.Learner ? "a learner" : target.Membership;
+            var state = target.IsLearner ? "a learner" : target.Member.Role;
             throw new CliException($"{id} is {state}, and only a voter can lead. Nothing was changed.");
         }
 
         // The leader would accept the request and change the preferred leader, but the transfer could not complete.
-        if (target.State == NodeStatus.UnreachableState)
+        if (status.GetCondition(target).State == NodeCondition.Unreachable)
         {
             throw new CliException($"{id} is unreachable. Start it or choose another node. Nothing was changed.");
         }
@@ -86,11 +86,11 @@ internal sealed class TransferLeaderCommand : LeafCommand
     }
 
     // A degraded follower is the second choice. Some alarms, such as that of the quota, are raised on every node.
-    private static NodeStatus ChooseTarget(ClusterStatus status) =>
+    private static PolledNode ChooseTarget(ClusterStatus status) =>
         status.Nodes
-            .Where(node => node.Id != status.Leader && node.Membership == MemberInfo.Voter)
-            .Where(node => node.State is NodeStatus.HealthyState or NodeStatus.DegradedState)
-            .MaxBy(node => (node.State == NodeStatus.HealthyState, node.LastIndex))
+            .Where(node => node.Id != status.LeaderId && node.Member.Role == MemberInfo.Voter)
+            .Where(node => status.GetCondition(node).State is NodeCondition.Healthy or NodeCondition.Degraded)
+            .MaxBy(node => (status.GetCondition(node).State == NodeCondition.Healthy, status.GetLastIndex(node)))
         ?? throw new CliException(status.Nodes.Count == 1
             ? "The leader is the only member, so no other node can take over."
             : "No follower is healthy enough to take over. Run 'kvstore status' to see why.");

@@ -1,4 +1,3 @@
-using KvStore.Cli.Cluster;
 using KvStore.Cli.Import;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client;
@@ -33,11 +32,11 @@ internal sealed class ClusterTarget(ClusterClient cluster, CliContext context, C
     /// <exception cref="IOException">The listener is unreachable.</exception>
     public async Task<RespClient> ConnectAsync()
     {
-        var status = await ClusterStatusBuilder.PollAsync(_members ?? cluster, cancellationToken);
-        var addresses = status.Nodes.Where(node => node.Responded).Select(node => new Uri(node.Address));
+        var status = await (_members ?? cluster).GetStatusAsync(cancellationToken);
+        var addresses = status.Nodes.Where(node => node.Status is not null).Select(node => node.Address);
         _members ??= new ClusterClient(cluster.Nodes, [.. cluster.Seeds.Union(addresses)]);
         var leader = status.GetReachableLeader();
-        var locations = await cluster.Nodes.GetLocationsAsync(new Uri(leader.Address), cancellationToken);
+        var locations = await cluster.Nodes.GetLocationsAsync(leader.Address, cancellationToken);
         var address = new UriBuilder(
             locations.RedisUrl ?? throw new CliException($"Set REDIS_PORT on {leader.Id}: keys are restored over it."));
         if (context.GetAdminPassword() is { } password)

@@ -1,10 +1,9 @@
 using System.Text.RegularExpressions;
-using KvStore.Analysis.Bench;
-using KvStore.Tests.Analysis;
+using KvStore.Benchmarks;
 
 namespace KvStore.SystemTests.Analysis;
 
-/// <summary>Runs the <c>bench</c> command end to end, with a small workload, against node processes.</summary>
+/// <summary>Runs the benchmarks end to end, with a small workload, against node processes.</summary>
 [Collection(ExclusiveTests.Name)]
 public sealed partial class BenchCommandTests : IDisposable
 {
@@ -68,7 +67,7 @@ public sealed partial class BenchCommandTests : IDisposable
         };
         var (console, writer) = RecordedConsole.Create();
 
-        var exitCode = await new BenchCommand(console).ExecuteAsync(null!, settings, CancellationToken.None);
+        var exitCode = await new BenchCommand(console).RunAsync(settings, CancellationToken.None);
 
         Assert.True(exitCode == 0, writer.ToString());
         var csv = await File.ReadAllLinesAsync(Path.Combine(_directory.FullName, "workloads.csv"));
@@ -93,7 +92,7 @@ public sealed partial class BenchCommandTests : IDisposable
         var settings = new BenchSettings { Alone = true, NewMember = true, Followers = 2, Keys = 50_000, Rounds = 2 };
         var (console, writer) = RecordedConsole.Create();
 
-        var exitCode = await new BenchCommand(console).ExecuteAsync(null!, settings, CancellationToken.None);
+        var exitCode = await new BenchCommand(console).RunAsync(settings, CancellationToken.None);
 
         Assert.True(exitCode == 0, writer.ToString());
         Assert.Equal(2, Regex.Count(writer.ToString(), @"all 4 nodes are identical, index \d+, 50000 keys,"));
@@ -103,7 +102,7 @@ public sealed partial class BenchCommandTests : IDisposable
     public async Task The_nodes_exit_when_the_tool_is_killed()
     {
         string[] arguments =
-            [typeof(BenchCommand).Assembly.Location, "bench", "--alone", "--keys", "100", "--seconds", "600"];
+            [typeof(BenchCommand).Assembly.Location, "--alone", "--keys", "100", "--seconds", "600"];
         var startInfo = new ProcessStartInfo("dotnet", arguments) { RedirectStandardOutput = true };
         startInfo.Environment["TMPDIR"] = _directory.FullName;
         using var tool = Process.Start(startInfo)!;
@@ -124,7 +123,7 @@ public sealed partial class BenchCommandTests : IDisposable
     {
         var (console, writer) = RecordedConsole.Create();
 
-        var exitCode = await new BenchCommand(console).ExecuteAsync(null!, settings, CancellationToken.None);
+        var exitCode = await new BenchCommand(console).RunAsync(settings, CancellationToken.None);
 
         var output = writer.ToString();
         var rows = TableRowRegex().Matches(output);

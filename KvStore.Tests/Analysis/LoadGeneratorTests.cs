@@ -1,6 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
-using KvStore.Analysis.Bench;
+using KvStore.Benchmarks;
 
 namespace KvStore.Tests.Analysis;
 

@@ -1,15 +1,15 @@
-using KvStore.Analysis.Bench;
+using System.CommandLine;
 using KvStore.Analysis.Common;
 using KvStore.Analysis.Quorum;
+using KvStore.Benchmarks;
 using KvStore.Client;
-using Spectre.Console.Cli;
 
 namespace KvStore.Tests.Analysis;
 
 /// <summary>An invalid command-line option is reported before the run starts, in one line that names it.</summary>
 public class OptionTests
 {
-    public static TheoryData<string, CommandSettings> InvalidSettings => new()
+    public static TheoryData<string, IToolSettings> InvalidSettings => new()
     {
         { "--writes", new QuorumSettings { Writes = 1 } },
         { "--connections", new BenchSettings { Connections = [50, 0] } },
@@ -34,22 +34,49 @@ public class OptionTests
 
     [Theory]
     [MemberData(nameof(InvalidSettings))]
-    public void The_validation_error_names_the_invalid_option(string expected, CommandSettings settings)
+    public void The_validation_error_names_the_invalid_option(string expected, IToolSettings settings)
     {
-        var result = settings.Validate();
+        var error = settings.FindError();
 
-        Assert.False(result.Successful);
-        Assert.Contains(expected, result.Message, StringComparison.Ordinal);
-        Assert.DoesNotContain('\n', result.Message!);
+        Assert.NotNull(error);
+        Assert.Contains(expected, error, StringComparison.Ordinal);
+        Assert.DoesNotContain('\n', error);
     }
 
     [Fact]
     public void The_defaults_are_valid()
     {
-        Assert.True(new QuorumSettings().Validate().Successful);
-        Assert.True(new BenchSettings().Validate().Successful);
-        Assert.True(new BenchSettings { Workloads = true }.Validate().Successful);
-        Assert.True(new BenchSettings { Plot = "plot.svg" }.Validate().Successful);
+        Assert.Null(new QuorumSettings().FindError());
+        Assert.Null(new BenchSettings().FindError());
+        Assert.Null(new BenchSettings { Workloads = true }.FindError());
+        Assert.Null(new BenchSettings { Plot = "plot.svg" }.FindError());
+    }
+
+    [Fact]
+    public async Task Options_that_are_given_replace_their_defaults_and_are_validated()
+    {
+        var settings = await BindAsync("--reads --connections=2 --connections 7 --seconds 0.5");
+        var workloads = await BindAsync("--workloads --rows get");
+
+        Assert.Equal([2, 7], settings.Connections);
+        Assert.Equal((true, 0.5, 5), (settings.Reads, settings.Seconds, settings.Rounds));
+        Assert.Equal([50], workloads.Connections);
+        Assert.Equal(("get", 1.0, 3), (workloads.Rows, workloads.Seconds, workloads.Rounds));
+        await Assert.ThrowsAsync<AnalysisException>(() => BindAsync("--rounds 0"));
+
+        static async Task<BenchSettings> BindAsync(string commandLine)
+        {
+            BenchSettings? bound = null;
+            var command = new Command("benchmarks");
+            BenchSettings.CreateBinder().Attach(command, (given, _) =>
+            {
+                bound = given;
+                return Task.FromResult(0);
+            });
+            await command.Parse(commandLine).InvokeAsync(
+                new() { EnableDefaultExceptionHandler = false, ProcessTerminationTimeout = null });
+            return bound!;
+        }
     }
 
     [Theory]
@@ -78,8 +105,8 @@ public class OptionTests
 
     private static async Task<Exception> AssertFailsAsync(QuorumSettings settings)
     {
-        var command = new QuorumCommand(RecordedConsole.Create().Console);
-        var error = await Record.ExceptionAsync(() => command.ExecuteAsync(null!, settings, CancellationToken.None));
+        var command = new QuorumCommand(TextWriter.Null);
+        var error = await Record.ExceptionAsync(() => command.RunAsync(settings, CancellationToken.None));
 
         // The program prints any other exception with its stack trace.
         Assert.True(error is AnalysisException or NodeException, $"{error}");

@@ -1,5 +1,5 @@
 using System.Text.Json;
-using KvStore.Analysis.Bench;
+using KvStore.Benchmarks;
 
 namespace KvStore.Tests.Analysis;
 

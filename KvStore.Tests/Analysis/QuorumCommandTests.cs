@@ -23,7 +23,7 @@ public sealed class QuorumCommandTests(TestCluster cluster) : IClassFixture<Test
     internal static async Task RunAndVerifyAsync(string? leaderUrl)
     {
         using var directory = new TemporaryFolder();
-        var (console, output) = RecordedConsole.Create();
+        using var output = new StringWriter();
         var settings = new QuorumSettings
         {
             Leader = leaderUrl,
@@ -33,7 +33,7 @@ public sealed class QuorumCommandTests(TestCluster cluster) : IClassFixture<Test
         };
 
         // The exit code is ignored because it also depends on the measured latencies, and so on the machine's speed.
-        await new QuorumCommand(console).ExecuteAsync(null!, settings, CancellationToken.None);
+        await new QuorumCommand(output).RunAsync(settings, CancellationToken.None);
 
         Assert.Contains("The leader sends each write to all 5 followers", output.ToString(), StringComparison.Ordinal);
         Assert.DoesNotContain("did not converge", output.ToString(), StringComparison.Ordinal);

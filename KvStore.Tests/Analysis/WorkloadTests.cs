@@ -1,8 +1,8 @@
-using KvStore.Analysis.Bench;
+using KvStore.Benchmarks;
 
 namespace KvStore.Tests.Analysis;
 
-/// <summary>Tests the requests of <c>bench --workloads</c>, and which responses count as throughput.</summary>
+/// <summary>Tests the requests of <c>--workloads</c>, and which responses count as throughput.</summary>
 public class WorkloadTests
 {
     private const string Set = "*3\r\n$3\r\nSET\r\n$13\r\nkey0000000007\r\n$2\r\n-1\r\n";

@@ -28,6 +28,7 @@ public sealed partial class DependencyTests
         ["KvStore.AppHost"] = "Hosting",
         ["tools/KvStore.Cli"] = "Backup Client Raft Rdb Resp Storage",
         ["tools/KvStore.Analysis"] = "Client Node",
+        ["tools/KvStore.Benchmarks"] = "Analysis Client",
     };
 
     // A folder may use only those after it. A subfolder that is not listed counts as a part of its parent. The folders
@@ -51,7 +52,8 @@ public sealed partial class DependencyTests
         ["src/KvStore.Proxy"] = ". Http Redis Leaders Telemetry Configuration",
         ["src/KvStore.Hosting"] = ". Operations Resources",
         ["tools/KvStore.Cli"] = ". Commands Restore Import Infrastructure",
-        ["tools/KvStore.Analysis"] = ". Bench Quorum Common",
+        ["tools/KvStore.Analysis"] = ". Quorum Common",
+        ["tools/KvStore.Benchmarks"] = ". Stores",
     };
 
     public static TheoryData<string> Projects => [.. AllowedProjects.Keys];

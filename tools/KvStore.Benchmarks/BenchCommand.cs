@@ -1,21 +1,20 @@
 using KvStore.Analysis.Common;
+using KvStore.Benchmarks.Stores;
 using Spectre.Console;
-using Spectre.Console.Cli;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>
-/// The <c>bench</c> command. It measures KvStore and the other stores in interleaved rounds, so that drift in the
-/// machine's speed affects all of them equally.
+/// Runs the benchmark that the options select. It measures KvStore and the other stores in interleaved rounds, so that
+/// drift in the machine's speed affects all of them equally.
 /// </summary>
-internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSettings>
+internal sealed class BenchCommand(IAnsiConsole console)
 {
     private const int PreloadConnections = 64;
 
     private static readonly string[] ComparisonPrograms = ["redis-server", "valkey-server", "etcd"];
 
-    public override async Task<int> ExecuteAsync(
-        CommandContext context, BenchSettings settings, CancellationToken cancellationToken)
+    public async Task<int> RunAsync(BenchSettings settings, CancellationToken cancellationToken)
     {
         if (new DriveInfo(Path.GetTempPath()).DriveFormat == "tmpfs")
         {

@@ -4,7 +4,7 @@ using ScottPlot.MultiplotLayouts;
 using ScottPlot.TickGenerators;
 using SkiaSharp;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>Plots latency against throughput: the median on the left, and the 99th percentile on the right.</summary>
 internal static class BenchPlot

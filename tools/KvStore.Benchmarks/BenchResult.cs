@@ -1,6 +1,6 @@
 using KvStore.Analysis.Common;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>The measurements of one target at one connection count, one per round.</summary>
 internal sealed record BenchResult(string Name, List<Measurement> Rounds)

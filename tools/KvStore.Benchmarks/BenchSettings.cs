@@ -1,12 +1,9 @@
-using System.ComponentModel;
 using KvStore.Analysis.Common;
-using Spectre.Console;
-using Spectre.Console.Cli;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
-/// <summary>The options of the <c>bench</c> command.</summary>
-internal sealed class BenchSettings : CommandSettings
+/// <summary>The options of the benchmarks.</summary>
+internal sealed record BenchSettings : IToolSettings
 {
     private const long MaxDataSetBytes = 10_000_000_000;
 
@@ -15,97 +12,130 @@ internal sealed class BenchSettings : CommandSettings
     private readonly int? _rounds;
     private readonly int? _keys;
 
-    [CommandOption("--workloads")]
-    [Description("Measure the commands of typical applications, alongside Redis, Valkey and Garnet.")]
     public bool Workloads { get; init; }
 
-    [CommandOption("--reads")]
-    [Description("Measure reads instead of writes.")]
     public bool Reads { get; init; }
 
-    [CommandOption("--catch-up")]
-    [Description("Measure how long a restarted follower takes to catch up on keys written while it was down.")]
     public bool CatchUp { get; init; }
 
-    [CommandOption("--new-member")]
-    [Description("Measure how long a new member takes to receive all keys, alongside a new Redis replica.")]
     public bool NewMember { get; init; }
 
-    [CommandOption("--alone")]
-    [Description("Measure only KvStore. By default, the other stores are included if they are on the PATH.")]
     public bool Alone { get; init; }
 
-    [CommandOption("--connections <COUNT>")]
-    [Description("Number of connections, each with one request in flight. Can be repeated. Default: 1, 50 and 200, "
-        + "or 50 with --workloads.")]
     public int[] Connections { get => field ?? (Workloads ? [50] : [1, 50, 200]); init; }
 
-    [CommandOption("--seconds <SECONDS>")]
-    [Description("How long each store is measured in each round. Default: 5, or 1 with --workloads.")]
     public double Seconds { get => _seconds ?? (Workloads ? 1 : 5); init => _seconds = value; }
 
-    [CommandOption("--rounds <COUNT>")]
-    [Description("Number of rounds, of which the median is reported. Default: 5, or 3 with --workloads.")]
     public int Rounds { get => _rounds ?? (Workloads ? 3 : 5); init => _rounds = value; }
 
-    [CommandOption("--keys <COUNT>")]
-    [Description("Number of string keys, all of which are preloaded. Default: 10000, or 200000 with --workloads, or "
-        + "1000000 with --new-member.")]
     public int Keys { get => _keys ?? (NewMember ? 1_000_000 : Workloads ? 200_000 : 10_000); init => _keys = value; }
 
-    [CommandOption("--value-bytes <BYTES>")]
-    [Description("Size of each value, up to 1 MiB. Default: 100.")]
     public int ValueBytes { get; init; } = 100;
 
-    [CommandOption("--followers <COUNT>")]
-    [Description("Followers per store, from 2 to 8. A write waits for a majority of all nodes. Default: 5.")]
     public int Followers { get; init; } = 5;
 
-    [CommandOption("--plot <FILE.svg>")]
-    [Description("Repeat the run with one follower of each store killed, and plot latency against throughput.")]
     public string? Plot { get; init; }
 
-    [CommandOption("--rows <NAMES>")]
-    [Description("With --workloads: the workloads to run, such as get,zrank,ycsb-a. Default: all.")]
     public string? Rows { get; init; }
 
-    [CommandOption("--systems <NAMES>")]
-    [Description("With --workloads: the stores to compare KvStore with. Default: redis,valkey,garnet.")]
     public string? Systems { get; init; }
 
-    [CommandOption("--baseline <DIRECTORY>")]
-    [Description("With --workloads: also compare with the build of KvStore.Node in this directory.")]
     public string? Baseline { get; init; }
 
-    [CommandOption("--node-modules <DIRECTORY>")]
-    [Description("With --workloads: also measure BullMQ, with the npm packages bullmq and ioredis in this directory.")]
     public string? NodeModules { get; init; }
 
-    [CommandOption("--endpoint")]
-    [Description("With --workloads: also measure KvStore through its primary endpoint.")]
     public bool Endpoint { get; init; }
 
-    [CommandOption("--cache-size-mb <MB>")]
-    [Description("With --workloads: the CACHE_SIZE_MB of each KvStore node. Default: the node's own default.")]
     public int? CacheSizeMb { get; init; }
 
-    [CommandOption("--output <DIRECTORY>")]
-    [Description("With --workloads: directory for the tables and the plot. Default: analysis-results.")]
     public string Output { get; init; } = "analysis-results";
+
+    /// <summary>Declares the option behind each property.</summary>
+    public static SettingsBinder<BenchSettings> CreateBinder() => new SettingsBinder<BenchSettings>()
+        .Add<bool>(
+            "--workloads",
+            "Measure the commands of typical applications, alongside Redis, Valkey and Garnet.",
+            (settings, value) => settings with { Workloads = value })
+        .Add<bool>(
+            "--reads",
+            "Measure reads instead of writes.",
+            (settings, value) => settings with { Reads = value })
+        .Add<bool>(
+            "--catch-up",
+            "Measure how long a restarted follower takes to catch up on keys written while it was down.",
+            (settings, value) => settings with { CatchUp = value })
+        .Add<bool>(
+            "--new-member",
+            "Measure how long a new member takes to receive all keys, alongside a new Redis replica.",
+            (settings, value) => settings with { NewMember = value })
+        .Add<bool>(
+            "--alone",
+            "Measure only KvStore. By default, the other stores are included if they are on the PATH.",
+            (settings, value) => settings with { Alone = value })
+        .Add<int[]>(
+            "--connections COUNT",
+            "Number of connections, each with one request in flight. Can be repeated. Default: 1, 50 and 200, or 50 "
+            + "with --workloads.",
+            (settings, value) => settings with { Connections = value })
+        .Add<double>(
+            "--seconds SECONDS",
+            "How long each store is measured in each round. Default: 5, or 1 with --workloads.",
+            (settings, value) => settings with { Seconds = value })
+        .Add<int>(
+            "--rounds COUNT",
+            "Number of rounds, of which the median is reported. Default: 5, or 3 with --workloads.",
+            (settings, value) => settings with { Rounds = value })
+        .Add<int>(
+            "--keys COUNT",
+            "Number of string keys, all of which are preloaded. Default: 10000, or 200000 with --workloads, or "
+            + "1000000 with --new-member.",
+            (settings, value) => settings with { Keys = value })
+        .Add<int>(
+            "--value-bytes BYTES",
+            "Size of each value, up to 1 MiB. Default: 100.",
+            (settings, value) => settings with { ValueBytes = value })
+        .Add<int>(
+            "--followers COUNT",
+            "Followers per store, from 2 to 8. A write waits for a majority of all nodes. Default: 5.",
+            (settings, value) => settings with { Followers = value })
+        .Add<string>(
+            "--plot FILE.svg",
+            "Repeat the run with one follower of each store killed, and plot latency against throughput.",
+            (settings, value) => settings with { Plot = value })
+        .Add<string>(
+            "--rows NAMES",
+            "With --workloads: the workloads to run, such as get,zrank,ycsb-a. Default: all.",
+            (settings, value) => settings with { Rows = value })
+        .Add<string>(
+            "--systems NAMES",
+            "With --workloads: the stores to compare KvStore with. Default: redis,valkey,garnet.",
+            (settings, value) => settings with { Systems = value })
+        .Add<string>(
+            "--baseline DIRECTORY",
+            "With --workloads: also compare with the build of KvStore.Node in this directory.",
+            (settings, value) => settings with { Baseline = value })
+        .Add<string>(
+            "--node-modules DIRECTORY",
+            "With --workloads: also measure BullMQ, with the npm packages bullmq and ioredis in this directory.",
+            (settings, value) => settings with { NodeModules = value })
+        .Add<bool>(
+            "--endpoint",
+            "With --workloads: also measure KvStore through its primary endpoint.",
+            (settings, value) => settings with { Endpoint = value })
+        .Add<int>(
+            "--cache-size-mb MB",
+            "With --workloads: the CACHE_SIZE_MB of each KvStore node. Default: the node's own default.",
+            (settings, value) => settings with { CacheSizeMb = value })
+        .Add<string>(
+            "--output DIRECTORY",
+            "With --workloads: directory for the tables and the plot. Default: analysis-results.",
+            (settings, value) => settings with { Output = value });
 
     /// <summary>Returns the workloads from which <c>--rows</c> selects.</summary>
     public List<Workload> GetWorkloads() =>
         [.. WorkloadCatalog.Create(Keys, ValueBytes), .. NodeModules is null ? [] : WorkloadCatalog.JobQueues];
 
-    public override ValidationResult Validate() =>
-        FindError() is { } error ? ValidationResult.Error(error) : ValidationResult.Success();
-
-    private static string? FindUnknownName(string option, string? names, IReadOnlyList<string> knownNames) =>
-        names?.Split(',').Except(knownNames).FirstOrDefault() is { } name
-            ? $"{option} contains '{name}', which is not one of {string.Join(',', knownNames)}."
-            : null;
-
-    private string? FindError() => this switch
+    public string? FindError() => this switch
     {
         _ when Connections.Any(count => count is < 1 or > 10_000) => "--connections must be from 1 to 10000.",
         { Seconds: not (> 0 and <= 86_400) } => "--seconds must be greater than 0 and at most 86400.",
@@ -129,6 +159,11 @@ internal sealed class BenchSettings : CommandSettings
             "--rows, --systems, --baseline, --node-modules, --endpoint and --cache-size-mb need --workloads.",
         _ => null,
     };
+
+    private static string? FindUnknownName(string option, string? names, IReadOnlyList<string> knownNames) =>
+        names?.Split(',').Except(knownNames).FirstOrDefault() is { } name
+            ? $"{option} contains '{name}', which is not one of {string.Join(',', knownNames)}."
+            : null;
 
     private string? FindWorkloadsError() => this switch
     {

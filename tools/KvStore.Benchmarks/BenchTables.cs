@@ -1,7 +1,7 @@
 using KvStore.Analysis.Common;
 using Spectre.Console;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>Prints benchmark results as console tables.</summary>
 internal static class BenchTables

@@ -1,7 +1,7 @@
 using System.Net;
 using KvStore.Analysis.Common;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>A combination of a store and a protocol to measure. Each target is one row in the results.</summary>
 /// <param name="Server">The endpoint at which the cluster's leader serves the protocol.</param>

@@ -1,7 +1,7 @@
 using System.ComponentModel;
 using KvStore.Analysis.Common;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>Runs one round of a BullMQ workload in Node.js. A request is a job that is added and completed.</summary>
 internal static class BullMqRound
@@ -17,7 +17,7 @@ internal static class BullMqRound
     public static async Task<Measurement> RunAsync(
         int port, string mode, string nodeModules, CancellationToken cancellationToken)
     {
-        var script = Path.Combine(AppContext.BaseDirectory, "Bench", "bullmq.js");
+        var script = Path.Combine(AppContext.BaseDirectory, "bullmq.js");
         using var process = Start(new ProcessStartInfo("node", [script, $"{port}", $"{JobCount}", mode])
         {
             RedirectStandardOutput = true,

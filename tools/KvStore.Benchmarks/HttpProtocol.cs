@@ -1,6 +1,6 @@
 using System.Buffers.Text;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>
 /// JSON over HTTP/1.1 with keep-alive, for KvStore's HTTP API and for etcd's gRPC gateway. Every request reuses one

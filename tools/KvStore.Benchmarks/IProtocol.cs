@@ -1,4 +1,4 @@
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>Formats a connection's requests and recognizes their responses, without doing any I/O.</summary>
 internal interface IProtocol

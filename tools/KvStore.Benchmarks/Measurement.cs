@@ -1,7 +1,7 @@
 using System.Net.Sockets;
 using KvStore.Analysis.Common;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>The performance of one target in one round.</summary>
 /// <param name="Requests">The number of successful requests.</param>

@@ -1,10 +1,11 @@
 using KvStore.Analysis.Common;
+using KvStore.Benchmarks.Stores;
 using Spectre.Console;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>
-/// <c>bench --new-member</c>: measures how long an empty, running node takes from the request that adds it until it is
+/// <c>--new-member</c>: measures how long an empty, running node takes from the request that adds it until it is
 /// a full member with all keys. All stores hold the same keys, and are measured in interleaved rounds.
 /// </summary>
 internal sealed class NewMemberBenchmark(IAnsiConsole console, BenchSettings settings)

@@ -1,4 +1,4 @@
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>The source of all values. It is random to defeat compression, and valid in both JSON and base64.</summary>
 internal static class RandomText

@@ -1,4 +1,4 @@
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>
 /// Sends arbitrary Redis commands on one connection. A request fails if its replies contain an error, a null or an

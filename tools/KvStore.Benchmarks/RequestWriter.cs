@@ -1,6 +1,6 @@
 using System.Buffers;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>Encodes a request of one or more pipelined commands in RESP, without allocating.</summary>
 /// <param name="random">The source of the request's keys and values.</param>

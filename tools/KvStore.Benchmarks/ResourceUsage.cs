@@ -1,6 +1,6 @@
 using KvStore.Analysis.Common;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>What a store's processes have used: since they started, or for one request.</summary>
 /// <param name="FollowersCpuUs">The total for all followers.</param>

@@ -1,4 +1,4 @@
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>One row of the comparison.</summary>
 /// <param name="Id">The name by which <c>--rows</c> selects the workload.</param>

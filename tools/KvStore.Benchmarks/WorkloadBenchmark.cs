@@ -1,9 +1,10 @@
 using KvStore.Analysis.Common;
+using KvStore.Benchmarks.Stores;
 using Spectre.Console;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
-/// <summary>Runs <c>bench --workloads</c>: starts the stores, measures each workload, and saves the results.</summary>
+/// <summary>Runs <c>--workloads</c>: starts the stores, measures each workload, and saves the results.</summary>
 internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings settings)
 {
     /// <summary>The stores that <c>--systems</c> can name. Each one's program is its name and "-server".</summary>

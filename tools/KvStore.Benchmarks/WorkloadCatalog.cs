@@ -1,4 +1,4 @@
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>Defines the workloads, their data and their targets.</summary>
 internal static class WorkloadCatalog

@@ -1,7 +1,7 @@
 using ScottPlot;
 using ScottPlot.TickGenerators;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>Plots each system's throughput as a ratio to that of Redis, with one line per workload.</summary>
 internal static class WorkloadPlot

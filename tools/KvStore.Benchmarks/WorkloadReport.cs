@@ -1,6 +1,6 @@
 using Spectre.Console;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>Formats the results of the workloads for the console, as Markdown and as CSV.</summary>
 /// <param name="systems">The systems, which must still be running, because their memory use is reported.</param>

@@ -1,6 +1,6 @@
 using KvStore.Analysis.Common;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>The measurements of one workload.</summary>
 /// <param name="Cells">One item for each system that ran the workload.</param>

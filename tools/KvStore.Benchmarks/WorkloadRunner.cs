@@ -1,7 +1,8 @@
 using KvStore.Analysis.Common;
+using KvStore.Benchmarks.Stores;
 using KvStore.Client;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>Measures workloads on running systems, and loads each data set when it is first needed.</summary>
 internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, BenchSettings settings)

@@ -1,6 +1,6 @@
 using KvStore.Analysis.Common;
 
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>One column of the comparison: a store, with or without <c>WAIT</c>.</summary>
 /// <param name="WaitReplicas">The replica count of the <c>WAIT</c> that follows each write, or 0 for none.</param>

@@ -1,4 +1,4 @@
-namespace KvStore.Analysis.Bench;
+namespace KvStore.Benchmarks;
 
 /// <summary>
 /// YCSB's scrambled Zipfian distribution: the key of rank r is chosen with a probability proportional to 1 / r^0.99,

@@ -2,4 +2,4 @@ namespace KvStore.Analysis.Common;
 
 /// <summary>An expected failure that aborts a run. It is reported to the user without a stack trace.</summary>
 /// <param name="message">One line that describes the failure and, where possible, how to fix it.</param>
-internal sealed class AnalysisException(string message, Exception? inner = null) : Exception(message, inner);
+public sealed class AnalysisException(string message, Exception? inner = null) : Exception(message, inner);

@@ -3,7 +3,7 @@ using System.Net;
 namespace KvStore.Analysis.Common;
 
 /// <summary>A <see cref="LocalCluster"/> that can add a node from <see cref="LocalCluster.StartSpareNode"/>.</summary>
-internal interface IExpandableCluster
+public interface IExpandableCluster
 {
     /// <summary>Completes if the spare node answers a request, and throws otherwise.</summary>
     Task PingAsync(IPEndPoint node, CancellationToken cancellationToken);

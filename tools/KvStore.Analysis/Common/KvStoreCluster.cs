@@ -8,7 +8,7 @@ namespace KvStore.Analysis.Common;
 /// <param name="maxDelayMs">The upper bound of the simulated lag. The lower bound is 0.</param>
 /// <param name="followers">The number of followers.</param>
 /// <param name="name">The cluster's name in the results.</param>
-internal sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string name = "KvStore")
+public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string name = "KvStore")
     : LocalCluster(name, followers), IExpandableCluster
 {
     /// <summary>The file name of the node's program.</summary>

@@ -8,7 +8,7 @@ namespace KvStore.Analysis.Common;
 /// A store that runs on this machine for one run: a leader and any followers, which write to disk before they
 /// acknowledge. Disposing the cluster kills its processes and deletes their data.
 /// </summary>
-internal abstract class LocalCluster(string name, int followers) : IDisposable
+public abstract class LocalCluster(string name, int followers) : IDisposable
 {
     private static readonly TimeSpan WaitTimeout = TimeSpan.FromSeconds(120);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
@@ -150,6 +150,7 @@ internal abstract class LocalCluster(string name, int followers) : IDisposable
     {
         _processes.ForEach(process => process.Dispose());
         _directory.Delete(recursive: true);
+        GC.SuppressFinalize(this);
     }
 
     /// <summary>Returns loopback endpoints whose ports are free. No port is returned twice.</summary>

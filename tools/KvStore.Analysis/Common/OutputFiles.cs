@@ -1,7 +1,7 @@
 namespace KvStore.Analysis.Common;
 
 /// <summary>Locates the files in which a command saves its results.</summary>
-internal static class OutputFiles
+public static class OutputFiles
 {
     /// <summary>
     /// Creates the directory and an empty CSV file, so that an unwritable directory fails before the run instead of

@@ -4,7 +4,7 @@ namespace KvStore.Analysis.Common;
 /// <param name="StandardError">
 /// The standard error of the mean: the sample standard deviation divided by √n. NaN for a single value.
 /// </param>
-internal sealed record SampleStatistics(
+public sealed record SampleStatistics(
     int Count, double Mean, double StandardError, double Median, double P95, double P99, double Min, double Max)
 {
     /// <summary>Computes the statistics of one or more values.</summary>

@@ -4,7 +4,7 @@ using System.Text.RegularExpressions;
 namespace KvStore.Analysis.Common;
 
 /// <summary>A server child process. On Unix it never outlives this process, even if this process is killed.</summary>
-internal sealed class ServerProcess : IDisposable
+public sealed class ServerProcess : IDisposable
 {
     private const int LogLinesInError = 5;
 

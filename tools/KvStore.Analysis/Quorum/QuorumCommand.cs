@@ -1,7 +1,5 @@
 using KvStore.Analysis.Common;
 using KvStore.Client;
-using Spectre.Console;
-using Spectre.Console.Cli;
 
 namespace KvStore.Analysis.Quorum;
 
@@ -9,12 +7,11 @@ namespace KvStore.Analysis.Quorum;
 /// The <c>quorum</c> command. It measures the write latency of each write quorum, and exits with 1 if a mean disagrees
 /// with <see cref="DelayTheory"/> or the replicas do not converge.
 /// </summary>
-internal sealed class QuorumCommand(IAnsiConsole console) : AsyncCommand<QuorumSettings>
+internal sealed class QuorumCommand(TextWriter console)
 {
     private const int MaxDelayMs = 1000;
 
-    public override async Task<int> ExecuteAsync(
-        CommandContext context, QuorumSettings settings, CancellationToken cancellationToken)
+    public async Task<int> RunAsync(QuorumSettings settings, CancellationToken cancellationToken)
     {
         var basePath = OutputFiles.Prepare(settings.Output, "quorum_vs_latency");
         var csvPath = $"{basePath}.csv";

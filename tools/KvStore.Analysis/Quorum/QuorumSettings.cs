@@ -1,29 +1,36 @@
-using System.ComponentModel;
-using Spectre.Console;
-using Spectre.Console.Cli;
+using KvStore.Analysis.Common;
 
 namespace KvStore.Analysis.Quorum;
 
 /// <summary>The options of the <c>quorum</c> command.</summary>
-internal sealed class QuorumSettings : CommandSettings
+internal sealed record QuorumSettings : IToolSettings
 {
-    [CommandOption("--leader <URL>")]
-    [Description("URL of the leader of a running cluster. By default, a temporary cluster is started.")]
     public string? Leader { get; init; }
 
-    [CommandOption("--writes <COUNT>")]
-    [Description("Number of writes per write quorum. Default: 100.")]
     public int Writes { get; init; } = 100;
 
-    [CommandOption("--explain")]
-    [Description("Print an explanation of the results.")]
     public bool Explain { get; init; }
 
-    [CommandOption("--output <DIRECTORY>")]
-    [Description("Directory for the plot and the CSV file of all writes. Default: analysis-results.")]
     public string Output { get; init; } = "analysis-results";
 
-    public override ValidationResult Validate() => Writes is >= 2 and <= 1_000_000
-        ? ValidationResult.Success()
-        : ValidationResult.Error("--writes must be from 2 to 1000000.");
+    /// <summary>Declares the option behind each property.</summary>
+    public static SettingsBinder<QuorumSettings> CreateBinder() => new SettingsBinder<QuorumSettings>()
+        .Add<string>(
+            "--leader URL",
+            "URL of the leader of a running cluster. By default, a temporary cluster is started.",
+            (settings, value) => settings with { Leader = value })
+        .Add<int>(
+            "--writes COUNT",
+            "Number of writes per write quorum. Default: 100.",
+            (settings, value) => settings with { Writes = value })
+        .Add<bool>(
+            "--explain",
+            "Print an explanation of the results.",
+            (settings, value) => settings with { Explain = value })
+        .Add<string>(
+            "--output DIRECTORY",
+            "Directory for the plot and the CSV file of all writes. Default: analysis-results.",
+            (settings, value) => settings with { Output = value });
+
+    public string? FindError() => Writes is >= 2 and <= 1_000_000 ? null : "--writes must be from 2 to 1000000.";
 }

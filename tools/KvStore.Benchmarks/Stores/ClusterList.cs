@@ -1,4 +1,6 @@
-namespace KvStore.Analysis.Common;
+using KvStore.Analysis.Common;
+
+namespace KvStore.Benchmarks.Stores;
 
 /// <summary>The clusters of one run, which are disposed together.</summary>
 internal sealed class ClusterList : List<LocalCluster>, IDisposable

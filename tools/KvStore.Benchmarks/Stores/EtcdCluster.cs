@@ -1,8 +1,9 @@
 using System.Net;
 using System.Net.Http.Json;
 using System.Text.Json;
+using KvStore.Analysis.Common;
 
-namespace KvStore.Analysis.Common;
+namespace KvStore.Benchmarks.Stores;
 
 /// <summary>An etcd cluster. Its members fsync each write before acknowledging it.</summary>
 internal sealed class EtcdCluster(string name, int followers) : LocalCluster(name, followers)

@@ -1,6 +1,7 @@
 using System.Net.Sockets;
+using KvStore.Analysis.Common;
 
-namespace KvStore.Analysis.Common;
+namespace KvStore.Benchmarks.Stores;
 
 /// <summary>
 /// One Garnet server without replicas, because Garnet has no <c>WAIT</c> with which a write could wait for them. It

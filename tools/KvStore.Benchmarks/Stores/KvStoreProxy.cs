@@ -1,6 +1,7 @@
 using System.Net;
+using KvStore.Analysis.Common;
 
-namespace KvStore.Analysis.Common;
+namespace KvStore.Benchmarks.Stores;
 
 /// <summary>
 /// The primary endpoint of a <see cref="KvStoreCluster"/>. Its only process is the proxy, whose CPU time and memory are

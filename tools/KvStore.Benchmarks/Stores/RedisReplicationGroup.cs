@@ -1,8 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text.RegularExpressions;
+using KvStore.Analysis.Common;
 
-namespace KvStore.Analysis.Common;
+namespace KvStore.Benchmarks.Stores;
 
 /// <summary>A Redis or Valkey primary with its replicas.</summary>
 internal sealed class RedisReplicationGroup(string program, string name, int followers)

@@ -1,8 +1,8 @@
 using Spectre.Console;
 
-namespace KvStore.Tests.Analysis;
+namespace KvStore.SystemTests.Analysis;
 
-/// <summary>Captures the output of a Spectre.Console command as plain text.</summary>
+/// <summary>Captures the output of a benchmark as plain text.</summary>
 internal static class RecordedConsole
 {
     /// <summary>Creates a console that is wide enough not to wrap, and the writer that receives its output.</summary>

@@ -105,13 +105,15 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
 
     public void Dispose() => _folder.Dispose();
 
-    [Fact]
-    public async Task A_cluster_can_be_upgraded_and_rolled_back_while_clients_write()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_cluster_can_be_upgraded_and_rolled_back_while_clients_write(bool isProxyUpgraded)
     {
         await Cluster.StartAsync();
 
-        // This build's proxy serves the nodes of both.
-        await using var proxy = await Cluster.StartProxyAsync(ThisBuild);
+        // The proxy of either release serves the nodes of both, so they can be upgraded in any order.
+        await using var proxy = await Cluster.StartProxyAsync(isProxyUpgraded ? ThisBuild : LastRelease);
         await using var writer = new ProxyWriter(proxy, output);
         var history = new LinearizabilityWorkload(Cluster, "upgrade-", seed: 1);
         await using (history)

@@ -100,7 +100,7 @@ restore:
 # The proxies behind the primary Service, which always reaches the leader.
 primary:
   replicas: 3
-  # The default is image.tag. Set it to upgrade the proxies before the nodes.
+  # The default is image.tag.
   imageTag: ""
   # Runs a proxy on every machine instead, and sends each client to the one on its own machine. The loss of another
   # machine then never leaves a client waiting on a dead connection.

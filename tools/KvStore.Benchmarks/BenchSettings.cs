@@ -1,0 +1,182 @@
+using KvStore.Analysis.Common;
+
+namespace KvStore.Benchmarks;
+
+/// <summary>The options of the benchmarks.</summary>
+internal sealed record BenchSettings : IToolSettings
+{
+    private const long MaxDataSetBytes = 10_000_000_000;
+
+    // The defaults of these options depend on --workloads and --new-member.
+    private readonly double? _seconds;
+    private readonly int? _rounds;
+    private readonly int? _keys;
+
+    public bool Workloads { get; init; }
+
+    public bool Reads { get; init; }
+
+    public bool CatchUp { get; init; }
+
+    public bool NewMember { get; init; }
+
+    public bool Alone { get; init; }
+
+    public int[] Connections { get => field ?? (Workloads ? [50] : [1, 50, 200]); init; }
+
+    public double Seconds { get => _seconds ?? (Workloads ? 1 : 5); init => _seconds = value; }
+
+    public int Rounds { get => _rounds ?? (Workloads ? 3 : 5); init => _rounds = value; }
+
+    public int Keys { get => _keys ?? (NewMember ? 1_000_000 : Workloads ? 200_000 : 10_000); init => _keys = value; }
+
+    public int ValueBytes { get; init; } = 100;
+
+    public int Followers { get; init; } = 5;
+
+    public string? Plot { get; init; }
+
+    public string? Rows { get; init; }
+
+    public string? Systems { get; init; }
+
+    public string? Baseline { get; init; }
+
+    public string? NodeModules { get; init; }
+
+    public bool Endpoint { get; init; }
+
+    public int? CacheSizeMb { get; init; }
+
+    public string Output { get; init; } = "analysis-results";
+
+    /// <summary>Declares the option behind each property.</summary>
+    public static SettingsBinder<BenchSettings> CreateBinder() => new SettingsBinder<BenchSettings>()
+        .Add<bool>(
+            "--workloads",
+            "Measure the commands of typical applications, alongside Redis, Valkey and Garnet.",
+            (settings, value) => settings with { Workloads = value })
+        .Add<bool>(
+            "--reads",
+            "Measure reads instead of writes.",
+            (settings, value) => settings with { Reads = value })
+        .Add<bool>(
+            "--catch-up",
+            "Measure how long a restarted follower takes to catch up on keys written while it was down.",
+            (settings, value) => settings with { CatchUp = value })
+        .Add<bool>(
+            "--new-member",
+            "Measure how long a new member takes to receive all keys, alongside a new Redis replica.",
+            (settings, value) => settings with { NewMember = value })
+        .Add<bool>(
+            "--alone",
+            "Measure only KvStore. By default, the other stores are included if they are on the PATH.",
+            (settings, value) => settings with { Alone = value })
+        .Add<int[]>(
+            "--connections COUNT",
+            "Number of connections, each with one request in flight. Can be repeated. Default: 1, 50 and 200, or 50 "
+            + "with --workloads.",
+            (settings, value) => settings with { Connections = value })
+        .Add<double>(
+            "--seconds SECONDS",
+            "How long each store is measured in each round. Default: 5, or 1 with --workloads.",
+            (settings, value) => settings with { Seconds = value })
+        .Add<int>(
+            "--rounds COUNT",
+            "Number of rounds, of which the median is reported. Default: 5, or 3 with --workloads.",
+            (settings, value) => settings with { Rounds = value })
+        .Add<int>(
+            "--keys COUNT",
+            "Number of string keys, all of which are preloaded. Default: 10000, or 200000 with --workloads, or "
+            + "1000000 with --new-member.",
+            (settings, value) => settings with { Keys = value })
+        .Add<int>(
+            "--value-bytes BYTES",
+            "Size of each value, up to 1 MiB. Default: 100.",
+            (settings, value) => settings with { ValueBytes = value })
+        .Add<int>(
+            "--followers COUNT",
+            "Followers per store, from 2 to 8. A write waits for a majority of all nodes. Default: 5.",
+            (settings, value) => settings with { Followers = value })
+        .Add<string>(
+            "--plot FILE.svg",
+            "Repeat the run with one follower of each store killed, and plot latency against throughput.",
+            (settings, value) => settings with { Plot = value })
+        .Add<string>(
+            "--rows NAMES",
+            "With --workloads: the workloads to run, such as get,zrank,ycsb-a. Default: all.",
+            (settings, value) => settings with { Rows = value })
+        .Add<string>(
+            "--systems NAMES",
+            "With --workloads: the stores to compare KvStore with. Default: redis,valkey,garnet.",
+            (settings, value) => settings with { Systems = value })
+        .Add<string>(
+            "--baseline DIRECTORY",
+            "With --workloads: also compare with the build of KvStore.Node in this directory.",
+            (settings, value) => settings with { Baseline = value })
+        .Add<string>(
+            "--node-modules DIRECTORY",
+            "With --workloads: also measure BullMQ, with the npm packages bullmq and ioredis in this directory.",
+            (settings, value) => settings with { NodeModules = value })
+        .Add<bool>(
+            "--endpoint",
+            "With --workloads: also measure KvStore through its primary endpoint.",
+            (settings, value) => settings with { Endpoint = value })
+        .Add<int>(
+            "--cache-size-mb MB",
+            "With --workloads: the CACHE_SIZE_MB of each KvStore node. Default: the node's own default.",
+            (settings, value) => settings with { CacheSizeMb = value })
+        .Add<string>(
+            "--output DIRECTORY",
+            "With --workloads: directory for the tables and the plot. Default: analysis-results.",
+            (settings, value) => settings with { Output = value });
+
+    /// <summary>Returns the workloads from which <c>--rows</c> selects.</summary>
+    public List<Workload> GetWorkloads() =>
+        [.. WorkloadCatalog.Create(Keys, ValueBytes), .. NodeModules is null ? [] : WorkloadCatalog.JobQueues];
+
+    public string? FindError() => this switch
+    {
+        _ when Connections.Any(count => count is < 1 or > 10_000) => "--connections must be from 1 to 10000.",
+        { Seconds: not (> 0 and <= 86_400) } => "--seconds must be greater than 0 and at most 86400.",
+        { Rounds: < 1 or > 1000 } => "--rounds must be from 1 to 1000.",
+        { Keys: < 1 or > 100_000_000 } => "--keys must be from 1 to 100000000.",
+        { ValueBytes: < 1 or > 1 << 20 } => "--value-bytes must be from 1 to 1048576.",
+        _ when (long)Keys * ValueBytes > MaxDataSetBytes =>
+            $"--keys times --value-bytes must be at most {MaxDataSetBytes}, because every node stores the whole "
+            + "data set. Use fewer keys.",
+        { Followers: < 2 or > 8 } => "--followers must be from 2 to 8.",
+        { CatchUp: true } when Reads || Plot is not null => "--catch-up cannot be combined with --reads or --plot.",
+        { NewMember: true } when Workloads || Reads || CatchUp || Plot is not null =>
+            "--new-member cannot be combined with --workloads, --reads, --catch-up or --plot.",
+        { NewMember: true, Followers: 8 } =>
+            "--followers must be at most 7 with --new-member, because a cluster has at most 9 members.",
+        { Plot: { } plot } when !plot.EndsWith(".svg", StringComparison.Ordinal) => "--plot must end in .svg.",
+        { Plot: { } plot } when !Directory.Exists(Path.GetDirectoryName(Path.GetFullPath(plot))) =>
+            $"--plot must be in an existing directory, but the directory of '{plot}' does not exist.",
+        { Workloads: true } => FindWorkloadsError(),
+        _ when (Rows ?? Systems ?? Baseline ?? NodeModules) is not null || CacheSizeMb is not null || Endpoint =>
+            "--rows, --systems, --baseline, --node-modules, --endpoint and --cache-size-mb need --workloads.",
+        _ => null,
+    };
+
+    private static string? FindUnknownName(string option, string? names, IReadOnlyList<string> knownNames) =>
+        names?.Split(',').Except(knownNames).FirstOrDefault() is { } name
+            ? $"{option} contains '{name}', which is not one of {string.Join(',', knownNames)}."
+            : null;
+
+    private string? FindWorkloadsError() => this switch
+    {
+        _ when Reads || CatchUp || Plot is not null || Connections.Length > 1 =>
+            "--workloads cannot be combined with --reads, --catch-up, --plot or a repeated --connections.",
+        { CacheSizeMb: < 1 } => "--cache-size-mb must be at least 1.",
+        { Baseline: { } baseline } when !File.Exists(Path.Combine(baseline, KvStoreCluster.NodeAssembly)) =>
+            $"--baseline must be a directory that contains {KvStoreCluster.NodeAssembly}.",
+        { NodeModules: { } modules } when !Directory.Exists(Path.Combine(modules, "bullmq")) =>
+            "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
+        { NodeModules: null } when Rows?.Contains("bullmq", StringComparison.Ordinal) == true =>
+            "The BullMQ workloads need --node-modules.",
+        _ => FindUnknownName("--rows", Rows, GetWorkloads().ConvertAll(row => row.Id))
+            ?? FindUnknownName("--systems", Systems, WorkloadBenchmark.ComparisonStores),
+    };
+}

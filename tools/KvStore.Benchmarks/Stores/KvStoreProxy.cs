@@ -1,0 +1,29 @@
+using System.Net;
+using KvStore.Analysis.Common;
+
+namespace KvStore.Benchmarks.Stores;
+
+/// <summary>
+/// The primary endpoint of a <see cref="KvStoreCluster"/>. Its only process is the proxy, whose CPU time and memory are
+/// therefore reported in place of a leader's.
+/// </summary>
+internal sealed class KvStoreProxy(KvStoreCluster cluster) : LocalCluster("Primary endpoint", followers: 0)
+{
+    public override LocalCluster Store => cluster;
+
+    public override IPEndPoint RedisEndPoint { get; } = AllocateEndPoints(1)[0];
+
+    protected override ServerProcess StartNode(int index, string directory) => new(
+        directory,
+        ["dotnet", Path.Combine(cluster.BuildDirectory, KvStoreCluster.NodeAssembly), "proxy"],
+        ("NODES", cluster.NodesSetting),
+        ("ASPNETCORE_URLS", $"http://{Nodes[0]}"),
+        ("REDIS_PORT", $"{RedisEndPoint.Port}"));
+
+    protected override async Task<bool> IsSynchronizedAsync(CancellationToken cancellationToken)
+    {
+        var url = KvStoreCluster.GetUrl(Nodes[0]);
+        var info = await KvStoreCluster.Client.GetInfoAsync(url, isLoadBalancer: false, cancellationToken);
+        return info.Role == "leader";
+    }
+}

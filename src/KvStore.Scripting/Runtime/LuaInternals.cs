@@ -1,4 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 using Lua;
@@ -61,10 +60,6 @@ internal static class LuaInternals
         }
     }
 
-    [DynamicDependency(DynamicallyAccessedMemberTypes.All, "Lua.Internal.LinkedPool`1", "Lua")]
-    [DynamicDependency(DynamicallyAccessedMemberTypes.NonPublicFields, typeof(LuaTable))]
-    [DynamicDependency(DynamicallyAccessedMemberTypes.All, "Lua.Internal.LuaValueDictionary", "Lua")]
-    [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "The dependencies keep the fields.")]
     private static FieldInfo FindField(Type type, string name) =>
         type.GetField(name, BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic)
         ?? throw new MissingFieldException(type.Name, name);

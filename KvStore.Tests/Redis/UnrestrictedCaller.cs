@@ -16,6 +16,8 @@ internal sealed class UnrestrictedCaller : IRedisCaller
 
     public bool CanFlush => true;
 
+    public long ClientMemoryBytes => long.MaxValue;
+
     public LocalScriptCache LocalScripts => new(); // Tests share this caller, and must not share scripts.
 
     // Each script gets a budget of its own, with room for the largest value.
@@ -28,9 +30,9 @@ internal sealed class UnrestrictedCaller : IRedisCaller
 
     /// <summary>Finds and validates the command of a request, as a connection does.</summary>
     /// <exception cref="CommandException">The request is invalid.</exception>
-    public static ExecutableCommand Resolve(Arguments request)
+    public static Command Resolve(Arguments request)
     {
-        if (!ExecutableCommand.TryResolve(BuiltInCommands.Table, request, out var command, out var error))
+        if (!CommandDispatcher.TryResolve(BuiltInCommands.Table, request, out var command, out var error))
         {
             throw new CommandException(error);
         }

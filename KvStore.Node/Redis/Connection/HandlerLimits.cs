@@ -17,7 +17,7 @@ internal static class HandlerLimits
     /// </summary>
     public static Reply Run(DataHandler handler, Transaction txn, Arguments request)
     {
-        var memoryBytes = GetClientMemoryBytes(txn) ?? 0;
+        var memoryBytes = (txn.Caller as RedisConnection)?.Server.Memory.LimitBytes ?? 0;
         txn.Budget.LimitBytes =
             (int)Math.Clamp(memoryBytes / 4 * 3, ExecutionBudget.MinLimitBytes, ExecutionBudget.MaxLimitBytes);
         txn.Budget.RemainingReadBytes = txn.Budget.LimitBytes;
@@ -52,10 +52,6 @@ internal static class HandlerLimits
         txn.Rollback();
         return Reply.Error(error);
     }
-
-    /// <summary>Returns the node's <see cref="MemoryBudget.LimitBytes"/>, or null if no client is the caller.</summary>
-    public static long? GetClientMemoryBytes(Transaction txn) =>
-        (txn.Caller as RedisConnection)?.Server.Memory.LimitBytes;
 
     /// <summary>Returns how many bytes a handler has read within <see cref="Run"/>.</summary>
     public static long GetReadBytes(Transaction txn) => txn.Budget.LimitBytes - txn.Budget.RemainingReadBytes;

@@ -6,16 +6,13 @@ using KvStore.Transport;
 namespace KvStore.Node.Redis;
 
 /// <summary>
-/// The client on whose behalf a transaction executes. Scripts, <c>EXEC</c> and <c>SORT</c> need it for ACL checks that
-/// cannot be made before execution.
+/// The client on whose behalf a transaction executes. Scripts and <c>EXEC</c> need it for ACL checks that cannot be
+/// made before execution.
 /// </summary>
-internal interface IRedisCaller : ICommandCaller, IScriptCaller
+internal interface IRedisCaller : IDataCaller, IScriptCaller
 {
     /// <summary>The command table in which the client's nested commands are looked up.</summary>
     CommandTable Commands { get; }
-
-    /// <summary>Whether the node's <c>ALLOW_FLUSH</c> setting lets the client delete all keys.</summary>
-    bool CanFlush { get; }
 
     /// <summary>The scripts that only this node knows.</summary>
     LocalScriptCache LocalScripts { get; }
@@ -29,10 +26,8 @@ internal interface IRedisCaller : ICommandCaller, IScriptCaller
     /// <summary>The error for a script that tries to write while it runs on a follower; null on the leader.</summary>
     string? ReadOnlyError { get; }
 
-    /// <summary>Returns the caller of a transaction. Fails closed: an unknown caller has no permissions.</summary>
-    /// <exception cref="CommandException">The transaction has no Redis caller.</exception>
-    static IRedisCaller Require(Transaction txn) => txn.Caller as IRedisCaller
-        ?? throw new CommandException("NOPERM The caller is unknown, so its permissions cannot be checked");
+    /// <inheritdoc cref="IDataCaller.Require"/>
+    static new IRedisCaller Require(Transaction txn) => txn.Caller as IRedisCaller ?? throw CreateUnknownError();
 
     /// <summary>Checks that the client may execute a request.</summary>
     /// <param name="context">One of the <see cref="AclContext"/> constants.</param>
@@ -52,9 +47,6 @@ internal interface IRedisCaller : ICommandCaller, IScriptCaller
 
     /// <summary>Returns whether the client may execute a request, without logging a denial.</summary>
     bool IsPermitted(Command command, Arguments request, Transaction txn);
-
-    /// <summary>Returns whether a request may read every key, besides those that it names.</summary>
-    bool CanReadAllKeys(Arguments request, Transaction txn);
 
     bool IScriptCaller.MayExecute(Arguments request, Transaction txn)
     {

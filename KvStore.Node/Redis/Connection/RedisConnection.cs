@@ -199,7 +199,9 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
 
     CommandTable IRedisCaller.Commands => Server.Commands;
 
-    bool IRedisCaller.CanFlush => Server.Options.AllowFlush;
+    bool IDataCaller.CanFlush => Server.Options.AllowFlush;
+
+    long IDataCaller.ClientMemoryBytes => Server.Memory.LimitBytes;
 
     string? IRedisCaller.CheckPermission(Command command, Arguments request, string context, Transaction? txn) =>
         Session.CheckPermission(command, request, context, txn);
@@ -207,7 +209,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     bool IRedisCaller.IsPermitted(Command command, Arguments request, Transaction txn) =>
         Session.User is { } user && user.Check(command, request, txn) is null;
 
-    bool IRedisCaller.CanReadAllKeys(Arguments request, Transaction txn) =>
+    bool IDataCaller.CanReadAllKeys(Arguments request, Transaction txn) =>
         Session.User is { } user && user.CanReadAllKeys(Server.Commands.Get(request), request, txn);
 
     int IRedisCaller.CountReceivers(Publication publication, Transaction txn) =>

@@ -6,7 +6,7 @@ namespace KvStore.Node.Redis;
 /// A command that acts as a barrier in the client's pipeline: it starts after all earlier commands have replied, and
 /// later commands wait until it completes. Scripts cannot contain it.
 /// </summary>
-internal sealed class AsyncCommand : ExecutableCommand
+internal sealed class AsyncCommand : Command, IExecutableCommand
 {
     private readonly AsyncHandler _handler;
 
@@ -31,9 +31,9 @@ internal sealed class AsyncCommand : ExecutableCommand
     public static AsyncHandler Sync(ConnectionHandler handler) =>
         (connection, request) => Task.FromResult(handler(connection, request));
 
-    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request) =>
+    public ValueTask ExecuteAsync(RedisConnection connection, Arguments request) =>
         connection.ExecuteInOrderAsync(_handler, request);
 
-    public override Task<Reply> ExecuteAfterTransactionAsync(RedisConnection connection, Arguments request) =>
+    public Task<Reply> ExecuteAfterTransactionAsync(RedisConnection connection, Arguments request) =>
         _handler(connection, request);
 }

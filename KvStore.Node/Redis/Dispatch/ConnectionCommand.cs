@@ -9,7 +9,7 @@ internal delegate Reply ConnectionHandler(RedisConnection connection, Arguments 
 /// A command that takes no keys and executes immediately on the connection's thread, even while earlier writes are
 /// still in flight. Scripts cannot contain it.
 /// </summary>
-internal sealed class ConnectionCommand : ExecutableCommand
+internal sealed class ConnectionCommand : Command, IExecutableCommand
 {
     private readonly ConnectionHandler _handler;
 
@@ -35,12 +35,12 @@ internal sealed class ConnectionCommand : ExecutableCommand
     /// <summary>The handler of a container for requests that match no implemented subcommand.</summary>
     public ConnectionHandler? Fallback { get; init; }
 
-    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
+    public ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
     {
         connection.Replies.Add(_handler(connection, request));
         return ValueTask.CompletedTask;
     }
 
-    public override Task<Reply> ExecuteAfterTransactionAsync(RedisConnection connection, Arguments request) =>
+    public Task<Reply> ExecuteAfterTransactionAsync(RedisConnection connection, Arguments request) =>
         Task.FromResult(_handler(connection, request));
 }

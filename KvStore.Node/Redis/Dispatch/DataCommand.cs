@@ -7,7 +7,7 @@ namespace KvStore.Node.Redis;
 /// A command whose reply depends only on its arguments and on a <see cref="Transaction"/>. Only such commands are
 /// part of the transaction of <c>EXEC</c>, or can be called from a script.
 /// </summary>
-internal class DataCommand : ExecutableCommand
+internal class DataCommand : Command
 {
     private const int ArgumentsPerStep = 8;
     private const int ArgumentBytesPerStep = 4 << 10;
@@ -33,6 +33,7 @@ internal class DataCommand : ExecutableCommand
     /// <summary>The declared handler, wrapped by <see cref="WithSaveAndErrorReplies"/>.</summary>
     public DataHandler Handler { get; }
 
+    /// <inheritdoc/>
     public override bool TakesOnlyData => true;
 
     /// <summary>
@@ -81,34 +82,7 @@ internal class DataCommand : ExecutableCommand
     /// <exception cref="CommandException">The request is invalid.</exception>
     public virtual Reply ExecuteNested(Transaction txn, Arguments request) => Handler(txn, request);
 
-    /// <summary>
-    /// Submits a write to the replication loop. A read behind one of the client's in-flight writes is submitted too, so
-    /// that it sees the write without stalling the pipeline. Any other read is served from the node's visible state.
-    /// </summary>
-    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
-    {
-        connection.TrackKeys(this, request);
-        if (IsWrite || (Keys.HasFixedKeys && connection.Replies.HasSubmitted))
-        {
-            var copy = request.Copy();
-            return connection.SubmitAsync(
-                new SubmittedCommand(connection, Name, IsWrite, GetFirstKey(copy), Handler, copy, EstimateBytes(copy)));
-        }
-
-        // The keys have no fixed positions, as in XREAD. The read must still see the client's in-flight writes.
-        return CanAccessMultipleKeys && request.Count > 2 && connection.Replies.HasSubmitted
-            ? connection.ExecuteInOrderAsync(ReadAsync, request)
-            : connection.Reads.ExecuteAsync(Handler, request);
-    }
-
     /// <summary>Returns the first key of a request; empty if it has none.</summary>
     public virtual ReadOnlyMemory<byte> GetFirstKey(Arguments request) =>
         Keys.HasFixedKeys && Keys.First < request.Count ? request[Keys.First] : Keys.GetKeys(request).FirstOrDefault();
-
-    /// <summary>Estimates the memory that a request and its reply occupy while the request is in flight.</summary>
-    public long EstimateBytes(Arguments request) =>
-        request.ByteCount + (IsWrite ? 0 : (request.Count - 1L) * ReplyQueue.EstimatedReadBytes);
-
-    private Task<Reply> ReadAsync(RedisConnection connection, Arguments request) =>
-        connection.Reads.ReadAsync(Handler, request);
 }

@@ -84,7 +84,7 @@ internal sealed class MultiTransaction(MultiState multi)
     public static string? CheckAndQueue(MultiState multi, Arguments request, IRedisCaller caller)
     {
         multi.OnReceived(request);
-        if (!ExecutableCommand.TryResolve(caller.Commands, request, out var command, out var error))
+        if (!CommandDispatcher.TryResolve(caller.Commands, request, out var command, out var error))
         {
             return error;
         }
@@ -171,7 +171,7 @@ internal sealed class MultiTransaction(MultiState multi)
                 CommandException.ThrowIf(bytes > MaxReplyBytes, TooManyReplyBytes);
                 connection.Session.Refresh();
                 ((IRedisCaller)connection).Authorize(command, request, AclContext.Multi);
-                reply = await ((ExecutableCommand)command).ExecuteAfterTransactionAsync(connection, request);
+                reply = await ((IExecutableCommand)command).ExecuteAfterTransactionAsync(connection, request);
             }
             catch (CommandException e)
             {

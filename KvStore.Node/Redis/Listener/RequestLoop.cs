@@ -389,7 +389,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             _memory.OnExecuting();
         }
 
-        if (!ExecutableCommand.TryResolve(_server.Commands, request, out var command, out var error))
+        if (!CommandDispatcher.TryResolve(_server.Commands, request, out var command, out var error))
         {
             Reject(request, error);
             return ValueTask.CompletedTask;
@@ -417,7 +417,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         }
 
         _calls.Current = command;
-        return command.ExecuteAsync(connection, request);
+        return CommandDispatcher.ExecuteAsync(command, connection, request);
     }
 
     // An exception costs as much as many short requests, so the errors that any client can get are not thrown.

@@ -145,7 +145,7 @@ public sealed class ServerTests(FlushableCluster cluster)
         async Task<Reply[]> ExecuteAsync(string line)
         {
             var request = Arguments.Create([.. line.Split(' ').Select(Encoding.UTF8.GetBytes)]);
-            var command = (ExecutableCommand)server.Commands.Get(request);
+            var command = (IExecutableCommand)server.Commands.Get(request);
             return (await command.ExecuteAfterTransactionAsync(server.Connections.First(), request)).Items!;
         }
     }

@@ -9,9 +9,11 @@ internal static class DatabaseCommands
 {
     private const AclCategories DangerousKeyspace = AclCategories.Keyspace | AclCategories.Dangerous;
 
+    /// <summary>The declarations of <c>SELECT</c>, <c>SWAPDB</c>, <c>FLUSHDB</c> and <c>FLUSHALL</c>.</summary>
     public static DataCommand[] All { get; } =
     [
-        new SelectCommand("select", arity: 2, Loading | Stale | Fast | SelectsDatabase, AclCategories.Connection),
+        new("select", arity: 2, Loading | Stale | Fast | SelectsDatabase, AclCategories.Connection, KeySpec.None,
+            Select),
         new("swapdb", arity: 3, Write | Fast, DangerousKeyspace, KeySpec.None, SwapDb),
         new("flushdb", arity: -1, Write, DangerousKeyspace, KeySpec.None, FlushDb),
         new("flushall", arity: -1, Write, DangerousKeyspace, KeySpec.None, FlushAll),
@@ -71,22 +73,10 @@ internal static class DatabaseCommands
     private static void ValidateFlush(Transaction txn, Arguments request)
     {
         CommandException.ThrowIf(
-            !IRedisCaller.Require(txn).CanFlush,
+            !IDataCaller.Require(txn).CanFlush,
             "ERR FLUSHALL and FLUSHDB are disabled because they delete every key on every node: "
             + "set ALLOW_FLUSH=true on the leader to enable them");
         CommandException.ThrowIf(
             request.Count > 2 || (request.Count == 2 && !request.Is(1, "ASYNC"u8) && !request.Is(1, "SYNC"u8)));
-    }
-
-    // On its own, SELECT changes the connection at once. The commands in flight have already taken their database.
-    private sealed class SelectCommand(string name, int arity, CommandFlags flags, AclCategories categories)
-        : DataCommand(name, arity, flags, categories, KeySpec.None, Select)
-    {
-        public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
-        {
-            connection.Database = ToDatabase(request.GetInteger(1));
-            connection.Replies.Add(Reply.Ok);
-            return ValueTask.CompletedTask;
-        }
     }
 }

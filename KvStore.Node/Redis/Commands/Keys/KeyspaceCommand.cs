@@ -1,5 +1,3 @@
-using KvStore.Resp;
-
 namespace KvStore.Node.Redis;
 
 /// <summary>A read-only command that looks at the whole keyspace instead of naming its keys.</summary>
@@ -9,11 +7,4 @@ namespace KvStore.Node.Redis;
 /// </remarks>
 internal sealed class KeyspaceCommand(
     string name, int arity, CommandFlags flags, AclCategories categories, DataHandler handler)
-    : DataCommand(name, arity, flags, categories, KeySpec.None, handler)
-{
-    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request) =>
-        connection.ExecuteInOrderAsync(ReadAsync, request);
-
-    private Task<Reply> ReadAsync(RedisConnection connection, Arguments request) =>
-        connection.Reads.ReadAsync(Handler, request, allowsStale: Has(CommandFlags.Stale));
-}
+    : DataCommand(name, arity, flags, categories, KeySpec.None, handler);

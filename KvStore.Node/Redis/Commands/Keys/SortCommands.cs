@@ -74,7 +74,7 @@ internal static class SortCommands
 
         // The keys that a pattern expands to are not known in advance, so the user must be able to read every key.
         var readsWeights = byPattern is not null && !keepsOrder;
-        if ((readsWeights || getPatterns.Count > 0) && !IRedisCaller.Require(txn).CanReadAllKeys(request, txn))
+        if ((readsWeights || getPatterns.Count > 0) && !IDataCaller.Require(txn).CanReadAllKeys(request, txn))
         {
             throw new CommandException(
                 $"ERR {(readsWeights ? "BY" : "GET")} option of SORT denied due to insufficient ACL permissions.");

@@ -6,7 +6,7 @@ namespace KvStore.Node.Redis;
 /// A command that runs or manages scripts. The leader treats a script as a write unless the command is read-only,
 /// because what a script does is not known in advance. A follower runs a script for as long as it reads.
 /// </summary>
-internal sealed class ScriptCommand : DataCommand
+internal sealed class ScriptCommand : DataCommand, IExecutableCommand
 {
     private const int KeyCountIndex = 2;
     private const int FirstKeyIndex = KeyCountIndex + 1;
@@ -47,7 +47,7 @@ internal sealed class ScriptCommand : DataCommand
     public override bool RunsOnFollower(Arguments request) =>
         FindSubcommand(request) is null or { IsReadOnly: true } or { RunsOnFollower: true };
 
-    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
+    public ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
     {
         connection.Calls.FeedMonitors(request);
 

@@ -9,7 +9,7 @@ internal static class ConnectionCommands
 {
     private const CommandFlags BeforeAuth = NoScript | Loading | Stale | Fast | NoAuth;
 
-    public static ExecutableCommand[] All { get; } =
+    public static Command[] All { get; } =
     [
         new PingCommand("ping", arity: -1, Fast | AllowedWhileSubscribed | Sentinel, AclCategories.Connection),
         new DataCommand("echo", arity: 2, Fast, AclCategories.Connection, KeySpec.None,
@@ -178,13 +178,14 @@ internal static class ConnectionCommands
 
     // In RESP2's subscribed mode, the reply to PING has the shape of a pub/sub message.
     private sealed class PingCommand(string name, int arity, CommandFlags flags, AclCategories categories)
-        : DataCommand(name, arity, flags, categories, KeySpec.None, static (_, request) => Ping(request))
+        : DataCommand(name, arity, flags, categories, KeySpec.None, static (_, request) => Ping(request)),
+            IExecutableCommand
     {
-        public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
+        public ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
         {
             if (!connection.IsInSubscribedMode)
             {
-                return base.ExecuteAsync(connection, request);
+                return CommandDispatcher.SubmitOrReadAsync(this, connection, request);
             }
 
             connection.Replies.Add(new Reply[] { "pong", request.Count == 1 ? "" : Ping(request) });

@@ -8,7 +8,7 @@ internal static class MonitoringCommands
 {
     private const int DefaultSlowLogCount = 10;
 
-    public static ExecutableCommand[] All { get; } =
+    public static Command[] All { get; } =
     [
         new AsyncCommand(
             "monitor", arity: 1, Admin | NoScript | Loading | Stale | NoMulti, AclCategories.None, Monitor),

@@ -12,7 +12,7 @@ internal static class PubSubCommands
     private const CommandFlags Subscription = Common | NoScript | AllowedWhileSubscribed | Sentinel;
     private const string NameTooLong = "ERR the channel name is too long";
 
-    public static ExecutableCommand[] All { get; } =
+    public static Command[] All { get; } =
     [
         DeclareSubscribe("subscribe", ChannelKind.Plain),
         DeclareSubscribe("psubscribe", ChannelKind.Pattern),

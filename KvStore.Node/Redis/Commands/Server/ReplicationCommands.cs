@@ -8,7 +8,7 @@ internal static class ReplicationCommands
 {
     private delegate (long Followers, TimeSpan Timeout) WaitParser(Arguments request);
 
-    public static ExecutableCommand[] All { get; } =
+    public static Command[] All { get; } =
     [
         new ConnectionCommand(
             "role", arity: 1, NoScript | Loading | Stale | Fast | Sentinel, AclCategories.Admin, GetRole),
@@ -53,7 +53,7 @@ internal static class ReplicationCommands
 
     // Replies with the number of followers that have acknowledged the connection's last write. In a transaction or a
     // script it does not wait, and counts for the last write that had completed before.
-    private sealed class WaitCommand : DataCommand
+    private sealed class WaitCommand : DataCommand, IExecutableCommand
     {
         private readonly WaitParser _parse;
         private readonly Func<int, Reply> _format;
@@ -69,7 +69,7 @@ internal static class ReplicationCommands
             _format = format;
         }
 
-        public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request) =>
+        public ValueTask ExecuteAsync(RedisConnection connection, Arguments request) =>
             connection.ExecuteInOrderAsync(WaitAsync, request);
 
         private async Task<Reply> WaitAsync(RedisConnection connection, Arguments request)

@@ -22,7 +22,7 @@ internal static class ServerCommands
         "setslot", "slaves", "syncslots",
     ];
 
-    public static ExecutableCommand[] All { get; } =
+    public static Command[] All { get; } =
     [
         new KeyspaceCommand("info", arity: -1, Loading | Stale | Sentinel, AclCategories.Dangerous, Info),
         new DataCommand("time", arity: 1, Loading | Stale | Fast, AclCategories.None, KeySpec.None, Time),

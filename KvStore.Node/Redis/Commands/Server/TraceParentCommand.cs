@@ -14,13 +14,13 @@ internal sealed class TraceParentCommand() : DataCommand(
     NoScript | Loading | Stale | Fast | PrecedesCommand,
     AclCategories.Connection,
     KeySpec.None,
-    Validate)
+    Validate), IExecutableCommand
 {
     private const string InvalidError = "ERR the context must be a W3C traceparent: 00-<trace ID>-<span ID>-<flags>";
 
     public static IEnumerable<DataCommand> All => [new TraceParentCommand()];
 
-    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
+    public ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
     {
         connection.TraceParent = TraceParent.Find(request);
         connection.Replies.Add(connection.TraceParent is null ? Reply.Error(InvalidError) : Reply.Ok);

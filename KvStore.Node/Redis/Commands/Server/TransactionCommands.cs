@@ -10,7 +10,7 @@ internal static class TransactionCommands
 {
     private const CommandFlags Common = NoScript | Loading | Stale;
 
-    public static ExecutableCommand[] All { get; } =
+    public static Command[] All { get; } =
     [
         new ConnectionCommand("multi", arity: 1, Common | Fast | NeverQueued, AclCategories.Transaction, Multi),
         new ExecCommand("exec", arity: 1, Common | NeverQueued, AclCategories.Transaction),
@@ -65,9 +65,9 @@ internal static class TransactionCommands
 
     // EXEC is pipelined like a data command, but takes its work from the connection rather than from its arguments.
     private sealed class ExecCommand(string name, int arity, CommandFlags flags, AclCategories categories)
-        : ExecutableCommand(name, arity, flags, categories, KeySpec.None)
+        : Command(name, arity, flags, categories, KeySpec.None), IExecutableCommand
     {
-        public override async ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
+        public async ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
         {
             var queued = connection.Multi ?? throw new CommandException("ERR EXEC without MULTI");
             var watchedKeys = connection.WatchedKeys;

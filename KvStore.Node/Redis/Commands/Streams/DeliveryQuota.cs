@@ -13,7 +13,7 @@ internal sealed class DeliveryQuota(Transaction txn, ReadOnlyMemory<byte> group,
 
     // The reply cannot wait for memory, so several consumers must have room at once.
     private long _remainingBytes =
-        Math.Min(Limits.MaxRequestBytes, HandlerLimits.GetClientMemoryBytes(txn) / 8 ?? long.MaxValue);
+        Math.Min(Limits.MaxRequestBytes, (txn.Caller as IDataCaller)?.ClientMemoryBytes / 8 ?? long.MaxValue);
 
     /// <summary>Whether the reply is full.</summary>
     public bool IsExhausted => _remainingBytes < 0;

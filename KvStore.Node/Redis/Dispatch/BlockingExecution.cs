@@ -1,0 +1,85 @@
+using KvStore.Resp;
+using KvStore.Storage;
+
+namespace KvStore.Node.Redis;
+
+/// <summary>Blocks a client until its <see cref="BlockingCommand"/> is served, times out or is unblocked.</summary>
+internal static class BlockingExecution
+{
+    /// <summary>Executes a request. While it blocks, the client's later commands wait too.</summary>
+    /// <param name="request">A copy of the request that outlives the connection's receive buffer.</param>
+    public static async ValueTask ExecuteAsync(
+        BlockingCommand command, RedisConnection connection, Arguments request, KeyWait wait)
+    {
+        // The next leader must not resolve them again, or it would skip the entries that were added meanwhile.
+        if (connection.Relay is { Receipts: not null } relay && wait.RelativeIds is { } ids)
+        {
+            await connection.Output.DrainAsync(drainAll: true);
+            relay.RestoreStreamIds(ids);
+            await connection.Reads.ReadAsync(DataCommand.WithSaveAndErrorReplies(wait.Handler!), request);
+            relay.ReportStreamIds(ids, connection.Replies.DequeuedTotal);
+        }
+
+        await connection.ExecuteInOrderAsync(
+            (connection, request) => BlockAsync(command, connection, request, wait), request);
+
+        // Invalidations overtake a blocked command, so its reply cannot be cached. It is invalidated right away.
+        if (!command.IsWrite
+            && connection.Tracking is { } tracking
+            && (tracking.TracksReads || tracking.Prefixes is not null))
+        {
+            foreach (var key in wait.Keys)
+            {
+                tracking.Invalidate(ByteString.CopyFrom(key.Span));
+            }
+        }
+    }
+
+    private static async Task<Reply> BlockAsync(
+        BlockingCommand command, RedisConnection connection, Arguments request, KeyWait wait)
+    {
+        connection.Calls.RecordBlockingCall(request);
+        var handler = DataCommand.WithSaveAndErrorReplies(AuthorizeAndRun);
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(connection.Disconnected);
+        timeout.CancelAfter(wait.Timeout);
+        var key = wait.Keys.First();
+        SubmittedCommand submitted;
+        Reply reply;
+
+        // XREADGROUP logs a new consumer before it blocks.
+        do
+        {
+            submitted = new SubmittedCommand(
+                connection, command.Name, isWrite: true, key, handler, request, wait: (wait.Keys, wait.Type));
+            connection.BlockedCommand = submitted;
+            await submitted.SubmitAsync();
+            if (connection.IsKilled)
+            {
+                submitted.Unblock(Reply.NullArray); // The kill may have come before there was a command to unblock.
+            }
+
+            using var retries = wait.RetryInterval is { } interval
+                ? connection.Server.Time.CreateTimer(_ => submitted.RetryIfBlocked(), state: null, interval, interval)
+                : null;
+            await using (timeout.Token.Register(() => submitted.Unblock(Reply.NullArray)))
+            {
+                reply = await submitted.GetReplyAsync();
+                await Task.Yield(); // The completing thread has other clients' replies to send.
+            }
+        }
+        while (submitted.MustBlockAgain && !timeout.IsCancellationRequested && !connection.IsKilled);
+
+        connection.BlockedCommand = null;
+
+        // The commands that a disconnected client pipelined behind this one are dropped.
+        return connection.Disconnected.IsCancellationRequested ? connection.CloseAfter(reply) : reply;
+
+        // The user's permissions can change while the client is blocked.
+        Reply AuthorizeAndRun(Transaction txn, Arguments request)
+        {
+            connection.Session.Refresh();
+            IRedisCaller.Require(txn).Authorize(command, request, AclContext.TopLevel, txn);
+            return (wait.Handler ?? command.Handler)(txn, request);
+        }
+    }
+}

@@ -1,0 +1,84 @@
+using System.Diagnostics.CodeAnalysis;
+using KvStore.Resp;
+
+namespace KvStore.Node.Redis;
+
+/// <summary>Finds the command of a request, and executes it on a connection as the type of command requires.</summary>
+internal static class CommandDispatcher
+{
+    private static readonly ConcurrentDictionary<Command, ConnectionCommand> HelpCommands = []; // By container.
+
+    /// <summary>Finds the command that executes a request, and checks the number of arguments.</summary>
+    /// <param name="error">The error if the command is unknown, or the number of arguments is wrong.</param>
+    public static bool TryResolve(
+        CommandTable commands,
+        Arguments request,
+        [NotNullWhen(true)] out Command? command,
+        [NotNullWhen(false)] out string? error)
+    {
+        command = commands.Find(request[0].Span);
+        if (command is null)
+        {
+            error = CommandTable.DescribeUnknown(request);
+            return false;
+        }
+
+        if (request.Count == 2 && command.Subcommands.Count > 0 && request.Is(1, "HELP"u8) && command.Help is { } help)
+        {
+            // HELP bypasses its container, whose arity, key positions and handler all assume a real subcommand.
+            command = HelpCommands.GetOrAdd(command, static (container, help) => new(container, help), help);
+        }
+
+        error = command.AcceptsArgumentCount(request.Count) ? null : CommandException.DescribeWrongArity(request);
+        return error is null;
+    }
+
+    /// <inheritdoc cref="IExecutableCommand.ExecuteAsync"/>
+    public static ValueTask ExecuteAsync(Command command, RedisConnection connection, Arguments request) =>
+        command switch
+        {
+            IExecutableCommand executable => executable.ExecuteAsync(connection, request),
+            BlockingCommand blocking when blocking.ParseWait(request) is { } wait =>
+                BlockingExecution.ExecuteAsync(blocking, connection, request.Copy(), wait),
+            KeyspaceCommand keyspace => connection.ExecuteInOrderAsync(keyspace.ReadAsync, request),
+            _ when command.Has(CommandFlags.SelectsDatabase) => SelectDatabase(connection, request),
+            _ => SubmitOrReadAsync((DataCommand)command, connection, request),
+        };
+
+    /// <summary>
+    /// Submits a write to the replication loop. A read behind one of the client's in-flight writes is submitted too, so
+    /// that it sees the write without stalling the pipeline. Any other read is served from the node's visible state.
+    /// </summary>
+    public static ValueTask SubmitOrReadAsync(DataCommand command, RedisConnection connection, Arguments request)
+    {
+        connection.TrackKeys(command, request);
+        if (command.IsWrite || (command.Keys.HasFixedKeys && connection.Replies.HasSubmitted))
+        {
+            var copy = request.Copy();
+            var key = command.GetFirstKey(copy);
+            var bytes = command.EstimateBytes(copy);
+            return connection.SubmitAsync(
+                new SubmittedCommand(connection, command.Name, command.IsWrite, key, command.Handler, copy, bytes));
+        }
+
+        // The keys have no fixed positions, as in XREAD. The read must still see the client's in-flight writes.
+        return command.CanAccessMultipleKeys && request.Count > 2 && connection.Replies.HasSubmitted
+            ? connection.ExecuteInOrderAsync(command.ReadAsync, request)
+            : connection.Reads.ExecuteAsync(command.Handler, request);
+    }
+
+    /// <summary>Estimates the memory that a request and its reply occupy while the request is in flight.</summary>
+    public static long EstimateBytes(this DataCommand command, Arguments request) =>
+        request.ByteCount + (command.IsWrite ? 0 : (request.Count - 1L) * ReplyQueue.EstimatedReadBytes);
+
+    private static Task<Reply> ReadAsync(this DataCommand command, RedisConnection connection, Arguments request) =>
+        connection.Reads.ReadAsync(command.Handler, request, allowsStale: command.Has(CommandFlags.Stale));
+
+    // On its own, SELECT changes the connection at once. The commands in flight have already taken their database.
+    private static ValueTask SelectDatabase(RedisConnection connection, Arguments request)
+    {
+        connection.Database = DatabaseCommands.ToDatabase(request.GetInteger(1));
+        connection.Replies.Add(Reply.Ok);
+        return ValueTask.CompletedTask;
+    }
+}

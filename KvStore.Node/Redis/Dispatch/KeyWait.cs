@@ -7,6 +7,8 @@ namespace KvStore.Node.Redis;
 /// <param name="Type">
 /// The data type that a key must hold to wake the command, or null if any change wakes it, including a deletion.
 /// </param>
+/// <param name="Keys">The keys, in the order of the request.</param>
+/// <param name="Timeout">How long the client waits; infinite for no limit.</param>
 internal sealed record KeyWait(DataType? Type, IEnumerable<ReadOnlyMemory<byte>> Keys, TimeSpan Timeout)
 {
     private static readonly TimeSpan MaxTimeout = TimeSpan.FromDays(49); // The limit of .NET timers.
@@ -25,13 +27,13 @@ internal sealed record KeyWait(DataType? Type, IEnumerable<ReadOnlyMemory<byte>>
 
     /// <summary>Parses a request such as <c>BLPOP</c>, which starts with keys and ends with the timeout.</summary>
     /// <param name="count">The number of leading keys to wait for; 1 for <c>BLMOVE</c>.</param>
-    public static KeyWait ForKeys(DataType type, Arguments request, int count = int.MaxValue) =>
+    internal static KeyWait ForKeys(DataType type, Arguments request, int count = int.MaxValue) =>
         new(type, request.Rest.SkipLast(1).Take(count), ParseTimeout(request, request.Count - 1));
 
     /// <summary>
     /// Parses a request such as <c>BLMPOP</c>, which starts with the timeout, a key count and the keys.
     /// </summary>
-    public static KeyWait ForCountedKeys(DataType type, Arguments request)
+    internal static KeyWait ForCountedKeys(DataType type, Arguments request)
     {
         var timeout = ParseTimeout(request, 1);
         return new KeyWait(type, request.GetKeys(2, CommandException.InvalidNumKeys), timeout);
@@ -46,7 +48,7 @@ internal sealed record KeyWait(DataType? Type, IEnumerable<ReadOnlyMemory<byte>>
 
     /// <summary>Pops from the first key that holds a collection.</summary>
     /// <returns>The result of <paramref name="pop"/>, or the null reply on which a blocking command blocks.</returns>
-    public static Reply PopFromFirst<T>(
+    internal static Reply PopFromFirst<T>(
         IEnumerable<ReadOnlyMemory<byte>> keys,
         Func<ReadOnlyMemory<byte>, T?> find,
         Func<ReadOnlyMemory<byte>, T, Reply> pop)

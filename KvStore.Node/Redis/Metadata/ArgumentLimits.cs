@@ -6,6 +6,7 @@ namespace KvStore.Node.Redis;
 /// <summary>Applies the store's <see cref="Limits"/> to the arguments of requests.</summary>
 internal static class ArgumentLimits
 {
+    /// <summary>The limits with which a client's requests are parsed.</summary>
     public static RequestLimits ForRequests { get; } =
         new(Limits.LargeBytes, Limits.MaxValueBytes, Limits.MaxRequestBytes);
 

@@ -3,6 +3,7 @@ namespace KvStore.Node.Redis;
 /// <summary>The arguments of a command that ACL checks as pub/sub channels.</summary>
 internal enum ChannelArguments
 {
+    /// <summary>No argument is a channel.</summary>
     None,
 
     /// <summary>The first argument is a channel.</summary>

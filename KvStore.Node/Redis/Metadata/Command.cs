@@ -6,10 +6,11 @@ namespace KvStore.Node.Redis;
 /// <summary>
 /// The metadata of a Redis command. Each command is declared once, next to its handler, and that declaration is the
 /// only source for <c>COMMAND</c>, ACL checks, <c>MULTI</c>, <c>HELP</c>, <c>MONITOR</c> and scripts. Derived classes
-/// add the handler and determine how it is executed.
+/// add the handler, and their type determines how the node executes it.
 /// </summary>
 internal abstract class Command
 {
+    /// <summary>Declares a command, and derives the flags and categories that the arguments imply.</summary>
     /// <param name="name">The name, in lower case.</param>
     /// <param name="arity">The number of arguments, including the name; negative for at least that many.</param>
     /// <param name="categories">
@@ -68,16 +69,19 @@ internal abstract class Command
         Id = container.Id;
     }
 
+    /// <summary>The name, in lower case.</summary>
     public string Name { get; }
 
     /// <summary>The number of arguments, including the name; negative for at least that many.</summary>
     public int Arity { get; }
 
+    /// <summary>The declared flags, and those that follow from them or from the keys.</summary>
     public CommandFlags Flags { get; }
 
     /// <summary>All ACL categories of the command. Each subcommand has its own.</summary>
     public AclCategories Categories { get; }
 
+    /// <summary>The positions of the keys, and the access that the command needs to each.</summary>
     public KeySpec Keys { get; }
 
     /// <summary>The arguments that ACL checks as pub/sub channels.</summary>
@@ -102,11 +106,12 @@ internal abstract class Command
     public virtual bool TakesOnlyData => false;
 
     /// <summary>The index in <see cref="CommandTable.All"/>, which the table assigns.</summary>
-    public int Id { get; set; }
+    public int Id { get; internal set; }
 
     /// <summary>Whether a request can name several keys, which must then be read from one consistent state.</summary>
     public bool CanAccessMultipleKeys { get; }
 
+    /// <summary>Whether the command has <see cref="CommandFlags.Write"/>.</summary>
     public bool IsWrite => Has(CommandFlags.Write);
 
     /// <summary>Truncates input that is already decoded to what error messages and the ACL log repeat.</summary>

@@ -2,11 +2,12 @@ namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The properties of a command. The members up to <see cref="MovableKeys"/> are Redis's command flags, which
-/// <c>COMMAND</c> reports; the others are internal.
+/// <c>COMMAND</c> reports; the others are not reported.
 /// </summary>
 [Flags]
 internal enum CommandFlags
 {
+    /// <summary>No flag.</summary>
     None = 0,
 
     /// <summary>The command may modify data, so only the leader executes it.</summary>

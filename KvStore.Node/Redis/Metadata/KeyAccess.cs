@@ -13,5 +13,6 @@ internal enum KeyAccess
     /// <summary>The command modifies the value. That needs no read permission unless the value is revealed.</summary>
     Write = 2,
 
+    /// <summary>The command modifies the value, and also returns or copies it.</summary>
     ReadWrite = Read | Write,
 }

@@ -11,6 +11,7 @@ COPY src/KvStore.Raft/KvStore.Raft.csproj src/KvStore.Raft/
 COPY src/KvStore.Storage/KvStore.Storage.csproj src/KvStore.Storage/
 COPY src/KvStore.Resp/KvStore.Resp.csproj src/KvStore.Resp/
 COPY src/KvStore.Rdb/KvStore.Rdb.csproj src/KvStore.Rdb/
+COPY src/KvStore.Commands/KvStore.Commands.csproj src/KvStore.Commands/
 COPY src/KvStore.Scripting/KvStore.Scripting.csproj src/KvStore.Scripting/
 COPY src/KvStore.Transport/KvStore.Transport.csproj src/KvStore.Transport/
 COPY src/KvStore.Proxy/KvStore.Proxy.csproj src/KvStore.Proxy/
@@ -25,6 +26,7 @@ COPY src/KvStore.Raft src/KvStore.Raft
 COPY src/KvStore.Storage src/KvStore.Storage
 COPY src/KvStore.Resp src/KvStore.Resp
 COPY src/KvStore.Rdb src/KvStore.Rdb
+COPY src/KvStore.Commands src/KvStore.Commands
 COPY src/KvStore.Scripting src/KvStore.Scripting
 COPY src/KvStore.Transport src/KvStore.Transport
 COPY src/KvStore.Proxy src/KvStore.Proxy

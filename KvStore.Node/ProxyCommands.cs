@@ -1,3 +1,4 @@
+using KvStore.Commands;
 using KvStore.Node.Redis;
 using KvStore.Proxy;
 

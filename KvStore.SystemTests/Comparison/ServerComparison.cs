@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Net.Sockets;
+using KvStore.Commands;
 using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Storage;

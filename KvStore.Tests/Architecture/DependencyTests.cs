@@ -19,12 +19,13 @@ public sealed partial class DependencyTests
         ["src/KvStore.Storage"] = "Raft",
         ["src/KvStore.Backup"] = "Raft Storage",
         ["src/KvStore.Rdb"] = "Resp Storage",
+        ["src/KvStore.Commands"] = "Rdb Resp Storage",
         ["src/KvStore.Scripting"] = "Resp Storage",
         ["src/KvStore.Transport"] = "Client Resp",
         ["src/KvStore.Proxy"] = "Client Resp ServiceDefaults Transport",
         ["src/KvStore.Hosting"] = "Client",
         ["src/KvStore.Web"] = "Client ServiceDefaults",
-        ["KvStore.Node"] = "Backup Client Proxy Raft Rdb Resp Scripting ServiceDefaults Storage Transport",
+        ["KvStore.Node"] = "Backup Client Commands Proxy Raft Rdb Resp Scripting ServiceDefaults Storage Transport",
         ["KvStore.AppHost"] = "Hosting",
         ["tools/KvStore.Cli"] = "Backup Client Raft Rdb Resp Storage",
         ["tools/KvStore.Analysis"] = "Client Node",
@@ -37,13 +38,14 @@ public sealed partial class DependencyTests
         ["KvStore.Node"] = """
             . Http/Endpoints Http/Requests Http/Routing Http/Contract
             Redis/Listener Redis/Commands Redis/Dispatch Redis/Reports Redis/Connection Redis/Relay Redis/Acl
-            Redis/PubSub Redis/Tracking Redis/Monitoring Redis/Metadata Redis
+            Redis/PubSub Redis/Tracking Redis/Monitoring Redis
             Peers Backups Listeners
             Replication/Loop Replication/Watch Replication Replication/Writes Replication/Reads Replication/Policies
             Replication/Status
             Execution Integrity Telemetry Configuration Runtime
             """,
         ["src/KvStore.Storage"] = "Types Transactions . Snapshots State Cache Log Rows Trees Engine/RocksDb Engine",
+        ["src/KvStore.Commands"] = ". Collections Strings Keys Streams Metadata",
         ["src/KvStore.Scripting"] = ". Libraries Compiler Runtime",
         ["src/KvStore.Backup"] = ". Targets",
         ["src/KvStore.Client"] = "Cluster . Api Configuration Security",

@@ -1,5 +1,6 @@
 using System.Buffers;
 using Google.Protobuf;
+using KvStore.Commands;
 using KvStore.Node.Execution;
 using KvStore.Node.Redis;
 using KvStore.Resp;

@@ -1,6 +1,6 @@
+using KvStore.Commands;
 using KvStore.Node.Redis;
 using KvStore.Resp;
-using Command = KvStore.Node.Redis.Command;
 
 namespace KvStore.Tests.Redis;
 
@@ -20,6 +20,7 @@ public sealed class CommandTableTests
     public void The_table_contains_the_declarations_of_every_handler_class()
     {
         var declared = typeof(BuiltInCommands).Assembly.GetTypes()
+            .Concat(typeof(DataCommands).Assembly.GetTypes())
             .Select(type => type.GetProperty("All"))
             .Where(property => property?.GetMethod?.IsStatic == true)
             .Where(property => property?.PropertyType.IsAssignableTo(typeof(IEnumerable<Command>)) == true)

@@ -1,9 +1,9 @@
+using KvStore.Commands;
 using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Transport;
 using Microsoft.Extensions.Logging.Abstractions;
-using Command = KvStore.Node.Redis.Command;
 
 namespace KvStore.Tests.Redis;
 

@@ -1,4 +1,5 @@
 using KvStore.Client;
+using KvStore.Commands;
 using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Storage;

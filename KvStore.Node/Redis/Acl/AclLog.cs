@@ -1,3 +1,4 @@
+using KvStore.Commands;
 using KvStore.Node.Runtime;
 using KvStore.Resp;
 

@@ -1,3 +1,4 @@
+using KvStore.Commands;
 using KvStore.Storage;
 
 namespace KvStore.Node.Redis;

@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using KvStore.Commands;
 using KvStore.Resp;
 using KvStore.Storage;
 

@@ -1,5 +1,6 @@
 using System.Collections.Frozen;
 using System.Security.Cryptography;
+using KvStore.Commands;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 using KvStore.Node.Runtime;

@@ -1,3 +1,5 @@
+using KvStore.Commands;
+
 namespace KvStore.Node.Redis;
 
 /// <summary>

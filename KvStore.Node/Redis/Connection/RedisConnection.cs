@@ -1,4 +1,5 @@
 using System.Net;
+using KvStore.Commands;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Transport;

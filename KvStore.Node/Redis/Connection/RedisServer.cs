@@ -1,3 +1,4 @@
+using KvStore.Commands;
 using KvStore.Node.Configuration;
 using KvStore.Node.Execution;
 using KvStore.Node.Peers;

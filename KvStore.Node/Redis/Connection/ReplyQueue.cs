@@ -1,4 +1,5 @@
 using System.IO.Pipelines;
+using KvStore.Commands;
 using KvStore.Node.Execution;
 using KvStore.Resp;
 using KvStore.Transport;

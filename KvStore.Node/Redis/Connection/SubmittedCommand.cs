@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using KvStore.Commands;
 using KvStore.Node.Execution;
 using KvStore.Node.Listeners;
 using KvStore.Node.Replication;

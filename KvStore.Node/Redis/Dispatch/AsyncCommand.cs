@@ -1,3 +1,4 @@
+using KvStore.Commands;
 using KvStore.Resp;
 
 namespace KvStore.Node.Redis;

@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using KvStore.Commands;
 using KvStore.Resp;
 
 namespace KvStore.Node.Redis;

@@ -3,7 +3,7 @@ using KvStore.Resp;
 namespace KvStore.Node.Redis;
 
 /// <summary>
-/// A <see cref="Command"/> that needs the client's connection, and therefore executes its requests itself.
+/// A command that needs the client's connection, and therefore executes its requests itself.
 /// <see cref="CommandDispatcher"/> executes all others, whose handlers need only a transaction.
 /// </summary>
 internal interface IExecutableCommand
@@ -15,7 +15,7 @@ internal interface IExecutableCommand
     ValueTask ExecuteAsync(RedisConnection connection, Arguments request);
 
     /// <summary>
-    /// Executes a request that <c>MULTI</c> has queued but that is not a <see cref="DataCommand"/>. This happens once,
+    /// Executes a request that <c>MULTI</c> has queued but that is not a data command. This happens once,
     /// after the transaction has succeeded.
     /// </summary>
     /// <exception cref="CommandException">The command failed; the exception carries the error reply.</exception>

@@ -1,4 +1,5 @@
 using System.Collections.Frozen;
+using KvStore.Commands;
 using KvStore.Resp;
 
 namespace KvStore.Node.Redis;

@@ -1,4 +1,5 @@
 using System.IO.Pipelines;
+using KvStore.Commands;
 using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;

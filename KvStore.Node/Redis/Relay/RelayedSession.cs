@@ -1,4 +1,5 @@
 using System.Collections.Frozen;
+using KvStore.Commands;
 using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Resp;

@@ -1,4 +1,5 @@
 using System.Buffers;
+using KvStore.Commands;
 using KvStore.Node.Redis;
 using KvStore.Resp;
 

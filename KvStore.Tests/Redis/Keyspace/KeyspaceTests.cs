@@ -1,5 +1,5 @@
 using System.Buffers;
-using KvStore.Node.Redis;
+using KvStore.Commands;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Tests.Simulation;

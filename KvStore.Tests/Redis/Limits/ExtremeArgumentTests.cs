@@ -1,4 +1,5 @@
 using System.Net;
+using KvStore.Commands;
 using KvStore.Node.Redis;
 using KvStore.Tests.Cli;
 

@@ -1,5 +1,5 @@
 using Google.Protobuf;
-using KvStore.Node.Redis;
+using KvStore.Commands;
 using KvStore.Resp;
 using KvStore.Storage;
 

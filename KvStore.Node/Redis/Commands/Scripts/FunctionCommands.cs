@@ -1,8 +1,9 @@
+using KvStore.Commands;
 using KvStore.Rdb;
 using KvStore.Resp;
 using KvStore.Scripting;
 using KvStore.Storage;
-using static KvStore.Node.Redis.CommandFlags;
+using static KvStore.Commands.CommandFlags;
 
 namespace KvStore.Node.Redis;
 

@@ -1,7 +1,8 @@
+using KvStore.Commands;
 using KvStore.Resp;
 using KvStore.Scripting;
 using KvStore.Storage;
-using static KvStore.Node.Redis.CommandFlags;
+using static KvStore.Commands.CommandFlags;
 
 namespace KvStore.Node.Redis;
 

@@ -1,7 +1,8 @@
 using System.Security.Cryptography;
+using KvStore.Commands;
 using KvStore.Resp;
+using static KvStore.Commands.CommandFlags;
 using static KvStore.Node.Redis.AsyncCommand;
-using static KvStore.Node.Redis.CommandFlags;
 
 namespace KvStore.Node.Redis;
 

@@ -1,8 +1,9 @@
+using KvStore.Commands;
 using KvStore.Node.Configuration;
 using KvStore.Resp;
 using KvStore.Storage;
+using static KvStore.Commands.CommandFlags;
 using static KvStore.Node.Redis.AsyncCommand;
-using static KvStore.Node.Redis.CommandFlags;
 
 namespace KvStore.Node.Redis;
 

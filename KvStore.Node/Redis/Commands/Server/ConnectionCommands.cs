@@ -1,5 +1,6 @@
+using KvStore.Commands;
 using KvStore.Resp;
-using static KvStore.Node.Redis.CommandFlags;
+using static KvStore.Commands.CommandFlags;
 
 namespace KvStore.Node.Redis;
 

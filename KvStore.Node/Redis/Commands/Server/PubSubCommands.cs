@@ -1,7 +1,8 @@
+using KvStore.Commands;
 using KvStore.Resp;
 using KvStore.Storage;
+using static KvStore.Commands.CommandFlags;
 using static KvStore.Node.Redis.AsyncCommand;
-using static KvStore.Node.Redis.CommandFlags;
 
 namespace KvStore.Node.Redis;
 

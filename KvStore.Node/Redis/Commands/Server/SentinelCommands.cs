@@ -1,6 +1,7 @@
+using KvStore.Commands;
 using KvStore.Node.Replication;
 using KvStore.Resp;
-using static KvStore.Node.Redis.CommandFlags;
+using static KvStore.Commands.CommandFlags;
 
 namespace KvStore.Node.Redis;
 

@@ -1,6 +1,7 @@
+using KvStore.Commands;
 using KvStore.Resp;
 using KvStore.Storage;
-using static KvStore.Node.Redis.CommandFlags;
+using static KvStore.Commands.CommandFlags;
 
 namespace KvStore.Node.Redis;
 

@@ -1,0 +1,157 @@
+using KvStore.Resp;
+using KvStore.Storage;
+using static KvStore.Commands.CommandFlags;
+
+namespace KvStore.Commands;
+
+/// <summary>The commands that test, delete, rename, copy and move keys of any type.</summary>
+internal static class KeyCommands
+{
+    private const string SameKey = "ERR source and destination objects are the same";
+
+    public static DataCommand[] All { get; } =
+    [
+        new("exists", arity: -2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.Range(1, -1, KeyAccess.None), Exists),
+        new("touch", arity: -2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.Range(1, -1, KeyAccess.None), Exists),
+        new("type", arity: 2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.None), Type),
+        new("del", arity: -2, Write, AclCategories.Keyspace, KeySpec.Range(1, -1, KeyAccess.Write), Del),
+        new("unlink", arity: -2, Write | Fast, AclCategories.Keyspace,
+            KeySpec.Range(1, -1, KeyAccess.Write), Del),
+        new("rename", arity: 3, Write, AclCategories.Keyspace,
+            KeySpec.Range(1, 2, KeyAccess.ReadWrite, KeyAccess.Write), Rename),
+        new("renamenx", arity: 3, Write | Fast, AclCategories.Keyspace,
+            KeySpec.Range(1, 2, KeyAccess.ReadWrite, KeyAccess.Write), RenameNx),
+        new("copy", arity: -3, Write | DenyOom, AclCategories.Keyspace,
+            KeySpec.Range(1, 2, KeyAccess.Read, KeyAccess.Write), Copy),
+        new("move", arity: 3, Write | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.ReadWrite), Move),
+    ];
+
+    /// <summary>Returns the name that <c>TYPE</c> and <c>SCAN</c> use for a data type.</summary>
+    public static string GetTypeName(DataType type) => type switch
+    {
+        DataType.SortedSet => "zset",
+        DataType.ChunkedString => "string",
+        _ => type.ToString().ToLowerInvariant(),
+    };
+
+    /// <summary>
+    /// Records <c>new</c> for an existing key that <c>RENAME</c>, <c>COPY</c> or <c>RESTORE</c> has replaced, as Redis
+    /// does. The transaction itself records that event only for a key that was missing.
+    /// </summary>
+    /// <param name="old">What the key held before.</param>
+    public static void NotifyIfRecreated(Transaction txn, ReadOnlyMemory<byte> key, in ReadResult old)
+    {
+        if (old.Value is not null)
+        {
+            txn.Notify(KeyspaceEventFlags.New, "new", key);
+        }
+    }
+
+    /// <summary><c>EXISTS key [key ...]</c>. <c>TOUCH</c> is an alias, because access times are not tracked.</summary>
+    private static Reply Exists(Transaction txn, Arguments request) =>
+        request.Rest.Count(key => txn.Read(key.Span).Value is not null);
+
+    /// <summary><c>TYPE key</c></summary>
+    private static Reply Type(Transaction txn, Arguments request)
+    {
+        var stored = txn.Read(request[1].Span);
+        return Reply.Status(stored.Value is null ? "none" : GetTypeName(stored.Type));
+    }
+
+    /// <summary><c>DEL key [key ...]</c>, and its alias <c>UNLINK</c>.</summary>
+    private static Reply Del(Transaction txn, Arguments request) => request.Rest.Count(txn.Delete);
+
+    /// <summary><c>RENAME key newkey</c></summary>
+    private static Reply Rename(Transaction txn, Arguments request)
+    {
+        TryRename(txn, request[1], request[2], replace: true);
+        return Reply.Ok;
+    }
+
+    /// <summary><c>RENAMENX key newkey</c></summary>
+    private static Reply RenameNx(Transaction txn, Arguments request) =>
+        TryRename(txn, request[1], request[2], replace: false) ? 1 : 0;
+
+    /// <summary><c>COPY source destination [DB destination-db] [REPLACE]</c></summary>
+    private static Reply Copy(Transaction txn, Arguments request)
+    {
+        var source = request[1];
+        var destination = request[2];
+        var options = request.ParseOptions(3, "REPLACE", "DB 1");
+        var selected = txn.Database;
+        var target = DatabaseCommands.ToDatabase(options.GetInteger("DB") ?? selected);
+        CommandException.ThrowIf(target == selected && source.Span.SequenceEqual(destination.Span), SameKey);
+
+        var stored = txn.Read(source.Span);
+        if (stored.Value is null)
+        {
+            return 0;
+        }
+
+        txn.Select(target);
+        var old = txn.Read(destination.Span);
+        var isCopied = options.Has("REPLACE") || old.Value is null;
+        if (isCopied)
+        {
+            txn.PutExisting(destination, StoredCollection.Copy(txn, source, stored));
+            NotifyIfRecreated(txn, destination, old);
+            txn.Notify(KeyspaceEventFlags.Generic, "copy_to", destination);
+            txn.NotifyOverwritten(destination, old, stored.Type);
+        }
+
+        txn.Select(selected);
+        return isCopied ? 1 : 0;
+    }
+
+    /// <summary><c>MOVE key db</c>. Like <c>RENAME</c>, it moves only the key's own row.</summary>
+    private static Reply Move(Transaction txn, Arguments request)
+    {
+        var key = request[1];
+        var selected = txn.Database;
+        var target = DatabaseCommands.ToDatabase(request.GetInteger(2));
+        CommandException.ThrowIf(target == selected, SameKey);
+
+        var stored = txn.Read(key.Span);
+        if (stored.Value is null)
+        {
+            return 0;
+        }
+
+        txn.Select(target);
+        if (txn.Read(key.Span).Value is not null)
+        {
+            txn.Select(selected);
+            return 0;
+        }
+
+        txn.PutExisting(key, stored);
+        txn.Select(selected);
+        txn.DeleteRow(key);
+        txn.Notify(KeyspaceEventFlags.Generic, "move_from", key);
+        txn.Select(target);
+        txn.Notify(KeyspaceEventFlags.Generic, "move_to", key);
+        txn.Select(selected);
+        return 1;
+    }
+
+    private static bool TryRename(
+        Transaction txn, ReadOnlyMemory<byte> source, ReadOnlyMemory<byte> destination, bool replace)
+    {
+        var stored = txn.Read(source.Span);
+        CommandException.ThrowIf(stored.Value is null, "ERR no such key");
+        var old = txn.Read(destination.Span);
+        if (source.Span.SequenceEqual(destination.Span) || (!replace && old.Value is not null))
+        {
+            return false;
+        }
+
+        // Only the key's own row moves: a collection's elements are stored under its ID, not its name.
+        txn.DeleteRow(source);
+        txn.PutExisting(destination, stored);
+        NotifyIfRecreated(txn, destination, old);
+        txn.Notify(KeyspaceEventFlags.Generic, "rename_from", source);
+        txn.Notify(KeyspaceEventFlags.Generic, "rename_to", destination);
+        txn.NotifyOverwritten(destination, old, stored.Type);
+        return true;
+    }
+}

@@ -1,0 +1,24 @@
+namespace KvStore.Commands;
+
+/// <summary>
+/// The Redis commands that are deliberately not implemented. ACL rules may name them, and the error that a client gets
+/// for one says what to do instead.
+/// </summary>
+public static class UnsupportedCommands
+{
+    /// <summary>Returns the advice for an unsupported command, or null for any other name.</summary>
+    public static string? FindAdvice(string name) => name.ToLowerInvariant() switch
+    {
+        "save" or "bgsave" or "bgrewriteaof" =>
+            "every write is already on disk; use 'kvstore snapshot save' to make a backup",
+        "sync" or "psync" or "replconf" =>
+            "Redis cannot replicate from this store; use 'kvstore import' to copy the data to it",
+        "replicaof" or "slaveof" or "failover" =>
+            "the nodes elect the leader; use 'kvstore transfer-leader' to choose one",
+        "shutdown" => "stop the node's process instead",
+        "asking" or "restore-asking" or "trimslots" => "every node has all keys",
+        "debug" or "pfdebug" or "pfselftest" => "it exists only to test Redis itself",
+        "migrate" => "use 'kvstore import' to copy all keys, or DUMP and RESTORE to copy one",
+        _ => null,
+    };
+}

@@ -1,3 +1,5 @@
+using KvStore.Node.ExactlyOnce;
+
 namespace KvStore.Node.Execution;
 
 /// <summary>

@@ -1,3 +1,4 @@
+using KvStore.Node.ExactlyOnce;
 using KvStore.Storage;
 using static KvStore.Node.Execution.CommandState;
 

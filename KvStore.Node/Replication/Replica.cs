@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using KvStore.Node.Configuration;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
 using KvStore.Node.Integrity;
 using KvStore.Node.Runtime;

@@ -37,12 +37,12 @@ public sealed partial class DependencyTests
     {
         ["KvStore.Node"] = """
             . Http/Endpoints Http/Requests Http/Routing Http/Contract
-            Redis/Listener Redis/Commands Redis/Dispatch Redis/Reports Redis/Connection Redis/Relay Redis/Acl
-            Redis/PubSub Redis/Tracking Redis/Monitoring Redis
+            Redis/Listener Redis/Commands ExactlyOnce Redis/Dispatch Redis/Reports Redis/Connection
+            ExactlyOnce/Sessions Redis/Acl Redis/PubSub Redis/Tracking Redis/Monitoring Redis
             Peers Backups Listeners
-            Replication/Loop Replication/Watch Replication Replication/Writes Replication/Reads Replication/Policies
-            Replication/Status
-            Execution Integrity Telemetry Configuration Runtime
+            Replication/Loop Replication/Watch Replication Replication/Writes ExactlyOnce/Recovery Replication/Reads
+            Replication/Policies Replication/Status
+            Execution ExactlyOnce/Receipts Integrity Telemetry Configuration Runtime
             """,
         ["src/KvStore.Storage"] = "Types Transactions . Snapshots State Cache Log Rows Trees Engine/RocksDb Engine",
         ["src/KvStore.Commands"] = ". Collections Strings Keys Streams Metadata",

@@ -3,6 +3,7 @@ using System.IO.Pipelines;
 using System.Net;
 using Google.Protobuf;
 using KvStore.Node;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Redis;
 using KvStore.Proxy;
 using KvStore.Tests.Transport;

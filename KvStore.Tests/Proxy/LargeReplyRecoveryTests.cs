@@ -1,6 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
-using KvStore.Node.Execution;
+using KvStore.Node.ExactlyOnce;
 
 namespace KvStore.Tests.Proxy;
 

@@ -1,5 +1,5 @@
 using Google.Protobuf;
-using KvStore.Node.Execution;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Resp;
 using KvStore.Transport;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -1,4 +1,5 @@
 using KvStore.Client;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
 using KvStore.Node.Listeners;
 using KvStore.Node.Peers;

@@ -1,4 +1,5 @@
 using KvStore.Commands;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Resp;

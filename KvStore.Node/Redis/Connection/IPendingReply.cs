@@ -21,6 +21,8 @@ internal interface IPendingReply
     (long Term, Reply Reply)? Unconfirmed { get; }
 
     /// <summary>Waits for the result, and returns the reply for the client.</summary>
-    /// <exception cref="LeadershipLostException">The client requires the leader, which this node is not.</exception>
+    /// <exception cref="ExactlyOnce.LeadershipLostException">
+    /// The client requires the leader, which this node is not.
+    /// </exception>
     ValueTask<Reply> GetReplyAsync();
 }

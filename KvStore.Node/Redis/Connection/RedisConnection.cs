@@ -1,5 +1,6 @@
 using System.Net;
 using KvStore.Commands;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Transport;

@@ -1,5 +1,6 @@
 using KvStore.Commands;
 using KvStore.Node.Configuration;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;

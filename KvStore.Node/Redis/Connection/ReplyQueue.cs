@@ -1,5 +1,6 @@
 using System.IO.Pipelines;
 using KvStore.Commands;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
 using KvStore.Resp;
 using KvStore.Transport;

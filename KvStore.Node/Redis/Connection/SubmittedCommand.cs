@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using KvStore.Commands;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
 using KvStore.Node.Listeners;
 using KvStore.Node.Replication;

@@ -1,4 +1,5 @@
 using KvStore.Node.Configuration;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 

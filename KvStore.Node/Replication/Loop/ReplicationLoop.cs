@@ -1,3 +1,4 @@
+using KvStore.Node.ExactlyOnce;
 using KvStore.Transport;
 
 namespace KvStore.Node.Replication;

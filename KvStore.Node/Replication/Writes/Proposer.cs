@@ -1,4 +1,5 @@
 using KvStore.Node.Configuration;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
 using KvStore.Node.Runtime;
 using KvStore.Storage;

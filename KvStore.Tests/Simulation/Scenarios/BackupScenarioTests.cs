@@ -1,7 +1,7 @@
 using Google.Protobuf;
 using KvStore.Backup;
 using KvStore.Node.Configuration;
-using KvStore.Node.Execution;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 using KvStore.Tests.Backup;

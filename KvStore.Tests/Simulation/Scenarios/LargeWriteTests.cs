@@ -1,3 +1,4 @@
+using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Storage;

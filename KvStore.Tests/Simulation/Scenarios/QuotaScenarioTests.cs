@@ -1,5 +1,5 @@
+using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
-using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 using KvStore.Transport;

@@ -1,4 +1,5 @@
 using KvStore.Node.Backups;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using Xunit.Abstractions;

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
 using KvStore.Resp;
 

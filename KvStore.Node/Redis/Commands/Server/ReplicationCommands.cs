@@ -1,4 +1,5 @@
 using KvStore.Commands;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Resp;
 using static KvStore.Commands.CommandFlags;
 

@@ -1,4 +1,6 @@
-namespace KvStore.Node.Redis;
+using KvStore.Node.Redis;
+
+namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
 /// Orders the handover of the proxies' clients, so that a subscriber receives everything that they have published here

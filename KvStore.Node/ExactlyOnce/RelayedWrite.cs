@@ -3,7 +3,7 @@ using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Transport;
 
-namespace KvStore.Node.Http;
+namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
 /// An HTTP write that a proxy can send again after a failover. Its session has this one request, and its receipt has

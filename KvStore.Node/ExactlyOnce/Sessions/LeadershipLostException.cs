@@ -1,4 +1,4 @@
-namespace KvStore.Node.Redis;
+namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
 /// Closes a connection from a proxy, at the first command that this node cannot complete because it no longer leads.

@@ -1,11 +1,10 @@
 using System.Collections.Frozen;
 using KvStore.Commands;
-using KvStore.Node.Execution;
-using KvStore.Node.Replication;
+using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Transport;
 
-namespace KvStore.Node.Redis;
+namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
 /// The node's side of the <see cref="RelayProtocol"/>, for a connection that comes from a proxy. It keeps the proxy

@@ -1,7 +1,7 @@
 using KvStore.Commands;
 using KvStore.Resp;
 
-namespace KvStore.Node.Redis;
+namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>Keeps passwords out of receipts, which reach every disk and backup.</summary>
 /// <remarks>

@@ -1,10 +1,9 @@
 using KvStore.Commands;
-using KvStore.Node.Execution;
-using KvStore.Node.Replication;
+using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Transport;
 
-namespace KvStore.Node.Redis;
+namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
 /// Attaches a proxy's client to this node: accepts the handshake, restores the client's state, answers the requests

@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 using KvStore.Resp;
 using KvStore.Transport;
 
-namespace KvStore.Node.Execution;
+namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
 /// Collects the replies of one <see cref="RelayAttempt"/> that its proxy may not have received, until the next write

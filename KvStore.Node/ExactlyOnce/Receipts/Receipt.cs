@@ -1,4 +1,4 @@
-namespace KvStore.Node.Execution;
+namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
 /// What a log entry says about the relayed request that wrote it, read in place from its encoding. The format is on

@@ -1,4 +1,6 @@
-namespace KvStore.Node.Redis;
+using KvStore.Node.Redis;
+
+namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>Does what the sessions of proxies need while they send nothing.</summary>
 internal sealed class RelaySweeper(RedisServer server)

@@ -1,7 +1,8 @@
+using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Transport;
 
-namespace KvStore.Node.Redis;
+namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
 /// What a client has configured on its connection, apart from subscriptions. A proxy restores it on the next leader by

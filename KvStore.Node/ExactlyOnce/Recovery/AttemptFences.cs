@@ -1,8 +1,7 @@
-using KvStore.Node.Execution;
 using KvStore.Node.Runtime;
 using KvStore.Transport;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
 /// Keeps an attempt that its proxy has given up from writing. Its requests may still be queued here, or delayed in the

@@ -1,6 +1,6 @@
 using KvStore.Resp;
 
-namespace KvStore.Node.Execution;
+namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
 /// The RESP of a write's large reply, for the log. The executing thread encodes it, because that would take the

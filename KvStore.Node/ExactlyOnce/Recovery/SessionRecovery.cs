@@ -1,9 +1,10 @@
 using KvStore.Node.Execution;
+using KvStore.Node.Replication;
 using KvStore.Node.Runtime;
 using KvStore.Storage;
 using KvStore.Transport;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
 /// Finds out from the receipts in the log which of a session's unanswered requests have taken effect, and with which

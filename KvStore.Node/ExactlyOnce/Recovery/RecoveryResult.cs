@@ -1,6 +1,6 @@
 using KvStore.Node.Execution;
 
-namespace KvStore.Node.Replication;
+namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>What a leader has learned of a session's unanswered requests. See <see cref="SessionRecovery"/>.</summary>
 internal abstract record RecoveryResult

@@ -1,6 +1,6 @@
 using KvStore.Transport;
 
-namespace KvStore.Node.Redis;
+namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
 /// Knows which of a session's replies its proxy has received, and lets a write wait for those that its receipt omits.

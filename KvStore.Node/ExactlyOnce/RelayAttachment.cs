@@ -62,13 +62,17 @@ internal sealed class RelayAttachment(
         connection.RelayThrough(session, handshake.ClientId, isTrusted ? handshake.ClientAddress : null);
         if (handshake.AnsweredPosition > 0)
         {
-            connection.LastWrite = (connection.Server.Status.LastIndex, 0); // For WAIT: its own one is no later.
+            // WAIT needs the index of the client's last write, which is unknown here, but no later than the log's end.
+            connection.LastWrite = (connection.Server.Status.LastIndex, 0);
         }
 
         return new RelayAttachment(connection, handshake, session, handover);
     }
 
-    /// <summary>Looks for the receipts of the session's earlier attempts, if the proxy has asked for that.</summary>
+    /// <summary>
+    /// Looks for the receipts of the session's earlier attempts, if the proxy has asked for that. This precedes the
+    /// first request, and tells <see cref="TryAnswerFromReceipt"/> which requests must not be executed again.
+    /// </summary>
     /// <exception cref="LeadershipLostException">This node cannot serve the session.</exception>
     public async ValueTask RecoverAsync()
     {
@@ -99,6 +103,11 @@ internal sealed class RelayAttachment(
     public void ForgetReceivedReplies() => session.Receipts.Acknowledge(session.Delivery.ReceivedPosition);
 
     /// <summary>Answers the current request from its receipt, if an earlier attempt has executed it.</summary>
+    /// <remarks>
+    /// Every request up to the last receipt has been executed, also one whose reply no receipt has. Such a request may
+    /// run again only if it changes nothing but the connection, as <c>SELECT</c> does, or is only queued by
+    /// <c>MULTI</c>. Any other would write twice, or read what the client's later writes have changed.
+    /// </remarks>
     /// <returns>Null if the request must be executed; otherwise a task that completes when it is answered.</returns>
     /// <exception cref="LeadershipLostException">The reply is lost, so the session cannot continue.</exception>
     public Task? TryAnswerFromReceipt(Arguments request)
@@ -177,7 +186,8 @@ internal sealed class RelayAttachment(
 
         if (wasRecovering && !session.IsRecovering)
         {
-            // The recovered replies are older than what this node knows of the watched and the cached keys.
+            // A WATCH or a cached read among the recovered requests took place on the earlier attempt. This node does
+            // not know what has changed since then, so it treats every such key as changed.
             connection.WatchedKeys?.Add(WatchedKey.Lost);
             InvalidateCachedKeys();
             _recoveredReplies = [];
@@ -224,12 +234,13 @@ internal sealed class RelayAttachment(
         connection.WatchedKeys is not null,
         connection.Replies.AreDisabled);
 
-    // Also leaves the connection as the EXEC has left it.
+    // Answers an EXEC from its receipt, and gives the connection the state in which the first execution left it.
     private async Task AnswerTransactionAsync(MultiState multi, byte[] logged)
     {
         connection.Multi = null;
         connection.WatchedKeys = null;
         var reply = new Reply(ReplyKind.Serialized, Text: logged);
+        // An EXEC that has run replies with an array. One that was aborted replies with a null (*-1 or _) or EXECABORT.
         var hasRun = logged is [(byte)ReplyKind.Array, not (byte)'-', ..];
         var isAborted = logged is [(byte)ReplyKind.Array, (byte)'-', ..] or [(byte)'_', ..]
             || logged.AsSpan().StartsWith("-EXECABORT"u8);
@@ -241,7 +252,9 @@ internal sealed class RelayAttachment(
             }
             else if (!isAborted && WritesLog(command, request))
             {
-                session.FailIfRecovering(); // It must not run twice, and its receipt can have replaced this one.
+                // Such a command runs after the transaction, and logs an entry of its own. It must not run twice, and
+                // its receipt has the position of the EXEC, so it can have replaced the transaction's.
+                session.FailIfRecovering();
             }
         }
 

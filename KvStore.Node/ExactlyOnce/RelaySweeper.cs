@@ -2,7 +2,10 @@ using KvStore.Node.Redis;
 
 namespace KvStore.Node.ExactlyOnce;
 
-/// <summary>Does what the sessions of proxies need while they send nothing.</summary>
+/// <summary>
+/// Looks after the relayed sessions that send nothing: closes those that a later attempt has replaced, lets blocked
+/// ones report the commit index, and frees the reply buffers of idle ones.
+/// </summary>
 internal sealed class RelaySweeper(RedisServer server)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
@@ -33,7 +36,9 @@ internal sealed class RelaySweeper(RedisServer server)
         }
         else if (connection.IsBlocked)
         {
-            connection.ScheduleWake(); // It then tells its proxy how far the log has got.
+            // The session then sends its proxy the commit index, after which a recovery would start to read. Otherwise
+            // the log could be compacted beyond the proxy's index while the client waits.
+            connection.ScheduleWake();
         }
         else if (connection.IsIdle)
         {

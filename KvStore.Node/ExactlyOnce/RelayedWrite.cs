@@ -6,8 +6,9 @@ using KvStore.Transport;
 namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
-/// An HTTP write that a proxy can send again after a failover. Its session has this one request, and its receipt has
-/// no reply, because the response follows from the request and the entry's position.
+/// An HTTP write that a proxy can send again after a failover. Its session has this one request, and its receipt has no
+/// reply, because the response follows from the request and the entry's position. If a recovery finds the receipt, the
+/// endpoint responds with that entry; if it proves that there is none, the endpoint executes the write.
 /// </summary>
 internal sealed class RelayedWrite(RelayAttempt attempt, HttpResponse response) : IRelayedCommand
 {

@@ -1,12 +1,17 @@
 namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
-/// What a log entry says about the relayed request that wrote it, read in place from its encoding. The format is on
-/// disk and must not change: the session's ID and the request's position, 8 bytes each, and then any number of replies.
-/// A reply is the low 4 bytes of its request's position, its length in 4 bytes, and its RESP. All is little-endian.
+/// The part of a log entry that says which relayed request wrote it, and what the client must be told. It is in the
+/// same entry as the write, so a failover keeps both or neither. This type reads a receipt in place.
 /// </summary>
 /// <remarks>
-/// A request's position is that of its end, in the bytes that the client has sent.
+/// A request is identified by its <i>position</i>: the number of bytes that the client has sent up to the request's
+/// end. The proxy and every leader count the same bytes, so they agree on it without numbering the requests.
+/// <para>
+/// The format is on disk and must not change: the session's ID and the request's position, 8 bytes each, and then any
+/// number of replies. A reply is the low 4 bytes of its request's position, its length in 4 bytes, and its RESP. All is
+/// little-endian. <see cref="ReceiptWriter"/> explains why there can be more replies than the write's own.
+/// </para>
 /// <para>
 /// A write that is logged in fragments can leave its own reply out. The reply is then in <i>pieces</i>, which are the
 /// receipts of fragments: the session's ID, the position 0, the whole reply's length in 4 bytes, and its next bytes.
@@ -20,6 +25,7 @@ internal readonly ref struct Receipt(ReadOnlySpan<byte> bytes)
 
     private readonly ReadOnlySpan<byte> _bytes = bytes;
 
+    /// <summary>The <see cref="Transport.RelayAttempt.SessionId"/>, which all attempts of a session share.</summary>
     public long SessionId => BinaryPrimitives.ReadInt64LittleEndian(_bytes);
 
     /// <summary>The session's requests up to this position have been executed.</summary>

@@ -6,13 +6,20 @@ namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
 /// Collects the replies of one <see cref="RelayAttempt"/> that its proxy may not have received, until the next write
-/// takes them into the log. A read that preceded that write could not be executed again afterwards. Thread-safe.
+/// takes them into the log in its <see cref="Receipt"/>. Thread-safe.
 /// </summary>
 /// <remarks>
-/// Such a reply can be <i>omitted</i>, if it is large or secret. The next write then waits until the proxy has it (see
-/// <see cref="FindOmittedBefore"/>). Failing that, a recovery that needs the reply closes the client's connection.
+/// Suppose that a client pipelines <c>GET n</c> and <c>INCR n</c>, and the leader fails after it has logged the
+/// <c>INCR</c>. The next leader cannot execute the <c>GET</c> again, because that would see the later increment. So the
+/// receipt of the <c>INCR</c> also holds the reply to the <c>GET</c>. A reply leaves this buffer when a receipt takes
+/// it, or when the proxy acknowledges it. A session that never writes logs nothing: its reads can be repeated.
+/// <para>
+/// A reply is <i>omitted</i> from the receipts if it is large or secret, or if there is no memory for it. The next
+/// write then waits until the proxy has that reply (see <see cref="FindOmittedBefore"/>). It stops waiting if the
+/// client does not read, and a recovery that then needs the reply closes the client's connection.
+/// </para>
 /// </remarks>
-/// <param name="account">Is charged for the replies; null for no limit.</param>
+/// <param name="account">The account that is charged for the replies; null for no limit.</param>
 internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account = null) : IDisposable
 {
     /// <summary>
@@ -37,7 +44,10 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
 
     public RelayAttempt Attempt => attempt;
 
-    /// <summary>Whether the attempt may execute nothing more. Only the replication loop uses it.</summary>
+    /// <summary>
+    /// Whether the attempt may execute nothing more: it is obsolete, or one of its requests has been left to the next
+    /// attempt, which later requests must not overtake. Only the replication loop uses it.
+    /// </summary>
     public bool IsFenced { get; set; }
 
     private Span<byte> Written => MemoryMarshal.AsMemory(_replies.WrittenMemory).Span;
@@ -78,7 +88,10 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
         }
     }
 
-    /// <summary>Returns up to where the proxy must have the replies before a write is logged; 0 for nowhere.</summary>
+    /// <summary>
+    /// Returns the position of the last omitted reply before a write, or 0 if there is none. The proxy should have the
+    /// replies up to there before the write is logged.
+    /// </summary>
     /// <param name="start">The position at which the write's request starts.</param>
     public long FindOmittedBefore(long start)
     {
@@ -187,7 +200,7 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
         }
     }
 
-    // The proxy has probably received these, so a write need not wait long.
+    // Makes room by omitting the oldest replies. The proxy has probably received those, so a write need not wait long.
     private void OmitOldest(int keptBytes)
     {
         var first = long.MaxValue;
@@ -207,7 +220,8 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
         }
     }
 
-    // A range that is too wide only makes a write wait for more replies than it needs to.
+    // When the list is full, its last range grows. A range that is too wide only makes a write wait for more replies
+    // than it needs to.
     private void AddOmitted(long first, long last)
     {
         if (_omitted.Count < MaxOmittedRanges)
@@ -229,7 +243,8 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
         }
     }
 
-    // A later request can get its reply while the write is in flight. That reply waits for the next receipt.
+    // Moves the replies up to a position from the buffer into a receipt. A later request can get its reply while the
+    // write is in flight. That reply stays in the buffer for the next receipt.
     private ByteString TakeReceipt(long position, EncodedReply? ownReply)
     {
         var written = Written;

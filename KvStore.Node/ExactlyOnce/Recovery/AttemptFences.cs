@@ -4,10 +4,18 @@ using KvStore.Transport;
 namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
-/// Keeps an attempt that its proxy has given up from writing. Its requests may still be queued here, or delayed in the
-/// network, while the next attempt sends them again. Used only on the replication loop, except where noted.
+/// Keeps an attempt that its proxy has given up from writing. Used only on the replication loop, except where noted.
 /// </summary>
-/// <remarks>An attempt can write only in its own term, so only a recovery within that term needs a fence.</remarks>
+/// <remarks>
+/// Suppose that attempt 1 sends an <c>INCR</c>, which is delayed in the network or in this node's queue. The proxy
+/// gives up and makes attempt 2, whose recovery finds no receipt, so the <c>INCR</c> is executed. If the delayed copy
+/// were executed too, the counter would grow twice. The recovery therefore first sets a <i>fence</i>: the lowest
+/// attempt number of the session that may still write.
+/// <para>
+/// An attempt can write only in the term that it names, so a new term stops all earlier attempts at once. A fence is
+/// needed only for a recovery within one term, which is why fences are neither logged nor replicated.
+/// </para>
+/// </remarks>
 internal sealed class AttemptFences(RaftStatus raft, ClusterTime clock)
 {
     private const int MaxCount = 100_000;
@@ -22,7 +30,10 @@ internal sealed class AttemptFences(RaftStatus raft, ClusterTime clock)
     private long _term;
     private TimeSpan _nextCleanupAt;
 
-    /// <summary>Returns whether a command of an attempt may be sequenced. Once false, it stays false.</summary>
+    /// <summary>
+    /// Returns whether a command of an attempt may take its place in the order of writes. Once false, it stays false,
+    /// so that no request of a session takes effect after an earlier one was refused.
+    /// </summary>
     public bool Admits(ReceiptWriter receipts)
     {
         var attempt = receipts.Attempt;
@@ -35,7 +46,9 @@ internal sealed class AttemptFences(RaftStatus raft, ClusterTime clock)
         _fences.TryGetValue(attempt.SessionId, out var fence) && attempt.Number < fence.Number;
 
     /// <summary>Refuses the commands of the session's earlier attempts from now on.</summary>
-    /// <returns>False if there are too many fences, so that the attempt must not proceed.</returns>
+    /// <returns>
+    /// False if the attempt must not proceed: there are too many fences, or a later attempt has already set one.
+    /// </returns>
     public bool TryFenceBefore(RelayAttempt attempt)
     {
         if (_term != raft.Term || clock.Elapsed >= _nextCleanupAt)
@@ -56,6 +69,7 @@ internal sealed class AttemptFences(RaftStatus raft, ClusterTime clock)
 
     private void RemoveObsolete()
     {
+        // A new term makes every fence obsolete.
         var oldestKept = _term == raft.Term ? clock.Elapsed - Retention : TimeSpan.MaxValue;
         foreach (var fence in _fences.Where(fence => fence.Value.SetAt < oldestKept))
         {

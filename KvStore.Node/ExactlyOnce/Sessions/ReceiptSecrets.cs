@@ -15,7 +15,9 @@ internal static class ReceiptSecrets
     // An error may quote only the start of a long argument.
     private const int MaxComparedChars = 16;
 
-    // An older release sends a start on as it is. A start precedes those that are a prefix of it.
+    // The errors that follow from the request alone, and the start of each, which is all that a receipt holds. The
+    // first match counts, so a start is listed before any that is a prefix of it. A leader of an older release does not
+    // complete the error, and sends the client only the start.
     private static readonly (string Start, int MinArgumentCount, Func<Arguments, string> Describe)[] RequestErrors =
     [
         ("ERR unknown command", 1, CommandTable.DescribeUnknown),

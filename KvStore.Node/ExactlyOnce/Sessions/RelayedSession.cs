@@ -10,6 +10,16 @@ namespace KvStore.Node.ExactlyOnce;
 /// The node's side of the <see cref="RelayProtocol"/>, for a connection that comes from a proxy. It keeps the proxy
 /// informed of everything needed to continue the session on another node. Only the owning connection may use it.
 /// </summary>
+/// <remarks>
+/// The position of the current request decides in which of three phases the session is:
+/// <list type="number">
+/// <item>Up to the handshake's answered position, it <see cref="IsRestoring"/>. The requests rebuild the state of the
+/// connection, and their replies are dropped.</item>
+/// <item>From there up to <see cref="RecoveredPosition"/>, it <see cref="IsRecovering"/>. An earlier attempt has
+/// executed the requests, and they are answered from its receipts.</item>
+/// <item>After that, requests are executed as usual, and their replies are kept for this attempt's receipts.</item>
+/// </list>
+/// </remarks>
 /// <param name="isInMulti">Returns whether the client has sent <c>MULTI</c> and not yet ended it.</param>
 internal sealed class RelayedSession(
     RelayFrameWriter output,
@@ -114,12 +124,14 @@ internal sealed class RelayedSession(
     /// <exception cref="LeadershipLostException">A command that a recovery has executed again has failed.</exception>
     public void Record(in Reply reply, Command? command, bool isResp3)
     {
+        // No receipt needs a reply between two requests or a push. Inside MULTI, a recovery queues the commands again.
         if (_requestEnd == _position || reply.Kind == ReplyKind.Push || isInMulti())
         {
             return;
         }
 
-        // Errors are logged as a rule. One during a recovery may therefore differ from the first reply.
+        // A recovery executes only session commands, and only if no receipt has their reply. An error would normally
+        // have been logged, so the first execution probably succeeded. The client must not be told otherwise.
         var isError = reply.Kind == ReplyKind.Error;
         if (isError)
         {
@@ -130,6 +142,7 @@ internal sealed class RelayedSession(
         var isLogged = _requestEnd == LoggedPosition
             && command?.Has(CommandFlags.Blocking) == true
             && reply.Kind is not (ReplyKind.Error or ReplyKind.Null or ReplyKind.NullArray);
+        // A recovery executes a successful session command again, so it needs no reply from the log.
         var isRepeatable = !isError && !_isUnrepeatable && IsSessionCommand(command);
         if (_requestEnd <= RecoveredPosition || isLogged || (isRepeatable && !IsReplySecret))
         {

@@ -1,9 +1,9 @@
+using KvStore.Commands;
 using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Transport;
 using Microsoft.Extensions.Logging.Abstractions;
-using Command = KvStore.Node.Redis.Command;
 
 namespace KvStore.Tests.Redis;
 
@@ -15,6 +15,8 @@ internal sealed class UnrestrictedCaller : IRedisCaller
     public CommandTable Commands => BuiltInCommands.Table;
 
     public bool CanFlush => true;
+
+    public long ClientMemoryBytes => long.MaxValue;
 
     public LocalScriptCache LocalScripts => new(); // Tests share this caller, and must not share scripts.
 
@@ -28,9 +30,9 @@ internal sealed class UnrestrictedCaller : IRedisCaller
 
     /// <summary>Finds and validates the command of a request, as a connection does.</summary>
     /// <exception cref="CommandException">The request is invalid.</exception>
-    public static ExecutableCommand Resolve(Arguments request)
+    public static Command Resolve(Arguments request)
     {
-        if (!ExecutableCommand.TryResolve(BuiltInCommands.Table, request, out var command, out var error))
+        if (!CommandDispatcher.TryResolve(BuiltInCommands.Table, request, out var command, out var error))
         {
             throw new CommandException(error);
         }

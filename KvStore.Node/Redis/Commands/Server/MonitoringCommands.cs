@@ -1,5 +1,6 @@
+using KvStore.Commands;
 using KvStore.Resp;
-using static KvStore.Node.Redis.CommandFlags;
+using static KvStore.Commands.CommandFlags;
 
 namespace KvStore.Node.Redis;
 
@@ -8,7 +9,7 @@ internal static class MonitoringCommands
 {
     private const int DefaultSlowLogCount = 10;
 
-    public static ExecutableCommand[] All { get; } =
+    public static Command[] All { get; } =
     [
         new AsyncCommand(
             "monitor", arity: 1, Admin | NoScript | Loading | Stale | NoMulti, AclCategories.None, Monitor),

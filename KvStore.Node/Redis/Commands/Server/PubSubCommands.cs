@@ -1,7 +1,8 @@
+using KvStore.Commands;
 using KvStore.Resp;
 using KvStore.Storage;
+using static KvStore.Commands.CommandFlags;
 using static KvStore.Node.Redis.AsyncCommand;
-using static KvStore.Node.Redis.CommandFlags;
 
 namespace KvStore.Node.Redis;
 
@@ -12,7 +13,7 @@ internal static class PubSubCommands
     private const CommandFlags Subscription = Common | NoScript | AllowedWhileSubscribed | Sentinel;
     private const string NameTooLong = "ERR the channel name is too long";
 
-    public static ExecutableCommand[] All { get; } =
+    public static Command[] All { get; } =
     [
         DeclareSubscribe("subscribe", ChannelKind.Plain),
         DeclareSubscribe("psubscribe", ChannelKind.Pattern),

@@ -1,6 +1,7 @@
+using KvStore.Commands;
 using KvStore.Resp;
 using KvStore.Storage;
-using static KvStore.Node.Redis.CommandFlags;
+using static KvStore.Commands.CommandFlags;
 
 namespace KvStore.Node.Redis;
 
@@ -22,7 +23,7 @@ internal static class ServerCommands
         "setslot", "slaves", "syncslots",
     ];
 
-    public static ExecutableCommand[] All { get; } =
+    public static Command[] All { get; } =
     [
         new KeyspaceCommand("info", arity: -1, Loading | Stale | Sentinel, AclCategories.Dangerous, Info),
         new DataCommand("time", arity: 1, Loading | Stale | Fast, AclCategories.None, KeySpec.None, Time),

@@ -50,7 +50,7 @@ internal sealed class CommandHarness : IDisposable
     public int Database { get; set; }
 
     /// <summary>The rows that the last command wrote or deleted.</summary>
-    public IReadOnlyCollection<Mutation> Changes => [.. LastEntry?.GetMutations() ?? []];
+    public IReadOnlyCollection<StateRow> Changes => [.. LastEntry?.GetRows() ?? []];
 
     /// <summary>The log entry of the last command, or null if it wrote nothing.</summary>
     public Entry? LastEntry { get; private set; }

@@ -43,8 +43,8 @@ public sealed class OlderFormatTests
         using var store = new CommandHarness(seed);
         foreach (var entry in ReadEntries())
         {
-            // Only the rows stay as they were, as they do in a snapshot.
-            var rows = entry.OldMutations.Select(encoded => Mutation.Parser.ParseFrom(encoded).ToRow()).ToList();
+            // Only the rows stay as they were, as they do in a snapshot. Each has the fields of an inline mutation.
+            var rows = entry.OldMutations.Select(encoded => Entry.Parser.ParseFrom(encoded).GetRow(0)).ToList();
             entry.PackedRows = rows.Count > 0 ? RowBlock.Pack(rows) : entry.PackedRows;
             entry.OldMutations.Clear();
             store.Append(entry.WithReplaced(store.Store));

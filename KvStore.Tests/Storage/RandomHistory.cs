@@ -344,7 +344,7 @@ internal sealed class RandomHistory : IDisposable
         {
             if (!_hiddenIndexes.Contains(entry.Index))
             {
-                state = entry.GetKeyMutations()
+                state = entry.GetKeyRows()
                     .Select(write => KeyName.ToText(write.Key.Span))
                     .Aggregate(
                         entry.DeletesAll ? state.WithoutKeys() : state,

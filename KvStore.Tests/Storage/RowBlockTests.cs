@@ -120,8 +120,8 @@ public sealed class RowBlockTests
 
         var received = Entry.Parser.ParseFrom(txn.Entry!.ToByteString());
         Assert.False(received.PackedRows.IsEmpty);
-        Assert.Equal(first, received.GetKeyMutations().First().Key.ToStringUtf8());
-        Assert.Equal(keyCount, received.GetKeyMutations().DistinctBy(mutation => mutation.Key).Count());
+        Assert.Equal(first, Encoding.UTF8.GetString(received.GetKeyRows().First().Key.Span));
+        Assert.Equal(keyCount, received.GetKeyRows().DistinctBy(row => Convert.ToHexString(row.Key.Span)).Count());
     }
 
     private static NodeStore Open(MemoryDisk disk)

@@ -81,11 +81,11 @@ internal static class WriteReportEndpoints
     private static WriteStatusInfo DescribeWrite(Entry write, Caller caller, Replica replica)
     {
         // A batch is reported under its first key. An entry without keys, such as a script load, has an empty one.
-        var storedKey = write.GetKeyMutations().FirstOrDefault()?.Key
-            ?? (write.Fragment is { FirstKey.IsEmpty: false } last ? last.FirstKey : null);
-        var key = storedKey is null ? default : StoredKey.Decode(storedKey.Memory);
+        var storedKey = write.KeyCount > 0 ? write.GetWrittenKey(0) : write.Fragment?.FirstKey.Memory ?? default;
+        var hasKey = write.KeyCount > 0 || !storedKey.IsEmpty;
+        var key = hasKey ? StoredKey.Decode(storedKey) : default;
         caller.AuthorizeHiddenKey(key);
-        var (keyText, keyBase64) = storedKey is null ? ("", null) : KeyEncoding.ToTextOrBase64(key.Span);
+        var (keyText, keyBase64) = hasKey ? KeyEncoding.ToTextOrBase64(key.Span) : ("", null);
 
         // Timelines are kept only for recent writes.
         var timeline = replica.Statistics.Find(new LogPosition(write.Term, write.Index));
@@ -101,15 +101,15 @@ internal static class WriteReportEndpoints
         {
             KeyBase64 = keyBase64,
             TraceId = timeline?.TraceId,
-            Db = storedKey is null ? null : FindDatabase(storedKey, write.Index, replica),
+            Db = hasKey ? FindDatabase(storedKey, write.Index, replica) : null,
         };
     }
 
     // Earlier catalogs are not kept, so the result is null once the database has been swapped or flushed.
-    private static int? FindDatabase(ByteString storedKey, long index, Replica replica)
+    private static int? FindDatabase(ReadOnlyMemory<byte> storedKey, long index, Replica replica)
     {
         var catalog = replica.Store.State.GetCatalogAt(replica.Raft.LastIndex);
-        return catalog.Resolve(storedKey.Memory) is { Database: var database }
+        return catalog.Resolve(storedKey) is { Database: var database }
             && catalog.GetAssignedIndex(database) <= index
                 ? database
                 : null;

@@ -227,10 +227,10 @@ internal sealed class TrackingTable
 
         // As in Redis, tracking knows keys by name only, whatever their database. Socket threads wait for the lock, so
         // it is not held for a whole entry.
-        foreach (var write in entry.GetKeyMutations())
+        foreach (var write in entry.GetKeyRows())
         {
             // A copy, because a key that waits for a slow client must not keep the whole entry alive.
-            var key = ByteString.CopyFrom(StoredKey.Decode(write.Key.Memory).Span);
+            var key = ByteString.CopyFrom(StoredKey.Decode(write.Key).Span);
             lock (_lock)
             {
                 Invalidate(key, entry.Writer as TrackedWrite);

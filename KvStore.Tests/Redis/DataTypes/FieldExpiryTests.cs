@@ -93,7 +93,7 @@ public sealed class FieldExpiryTests
 
         store.Run(command.Split(' '));
 
-        var metadata = store.Changes.Single(row => row.Type == DataType.Hash).Value;
+        var metadata = store.Changes.Single(row => row.Type == DataType.Hash).Value.Span;
         Assert.Equal(store.NowMs + 20, CollectionMetadata.Parser.ParseFrom(metadata).NextFieldExpiryMs);
     }
 

@@ -77,7 +77,7 @@ public sealed class ListTests
         store.Run("LREM", "l", "0", removed);
         store.Run("RPUSH", "l", "e");
 
-        var metadata = store.Changes.Single(row => row.Type == DataType.List).Value;
+        var metadata = store.Changes.Single(row => row.Type == DataType.List).Value.Span;
         Assert.Equal(isSparse, CollectionMetadata.Parser.ParseFrom(metadata).IsSparse);
     }
 

@@ -103,7 +103,7 @@ public sealed class SetTests
         Assert.InRange(store.Changes.Count, 1, 5);
         Assert.Contains(
             store.Changes,
-            change => change.IsDelete && change.Key.ToStringUtf8().EndsWith($"\0{popped}", StringComparison.Ordinal));
+            change => change.IsDeleted && change.Key.Span.EndsWith(Encoding.UTF8.GetBytes($"\0{popped}")));
         Assert.Equal(":0", store.Run("SISMEMBER", "s", popped));
         Assert.Equal(":999", store.Run("SCARD", "s"));
     }

@@ -263,7 +263,7 @@ public sealed class SortedSetTests
 
         // The previous release trusts the bounds, so they must be present and contain every score row.
         var metadata = CollectionMetadata.Parser.ParseFrom(
-            store.Changes.Single(change => change.Type == DataType.SortedSet).Value);
+            store.Changes.Single(change => change.Type == DataType.SortedSet).Value.Span);
         Assert.Equal(4, store.Changes.Count);
         Assert.Equal([1], metadata.ScoreLowerBound.ToByteArray());
         Assert.Equal([2], metadata.ScoreUpperBound.ToByteArray());
@@ -282,10 +282,10 @@ public sealed class SortedSetTests
             store.Run(popCommand, "queue");
 
             var metadata = CollectionMetadata.Parser.ParseFrom(
-                store.Changes.Single(change => change.Type == DataType.SortedSet).Value);
+                store.Changes.Single(change => change.Type == DataType.SortedSet).Value.Span);
             var deletedRows = store.Changes
-                .Where(change => change.IsDelete)
-                .Select(change => ElementRow.GetElement(change.Key.Memory).ToArray());
+                .Where(change => change.IsDeleted)
+                .Select(change => ElementRow.GetElement(change.Key).ToArray());
 
             // A member has two rows: the one indexed by name has the prefix 0, and the other is indexed by score.
             var scoreRow = Assert.Single(deletedRows, row => row[0] != 0);

@@ -273,7 +273,7 @@ public sealed class StreamTests
 
         store.Run(["XADD", "s", "1", .. items]);
 
-        Assert.Contains(store.Changes, write => write.Value == expected.ToByteString());
+        Assert.Contains(store.Changes, write => write.Value.Span.SequenceEqual(expected.ToByteArray()));
         var entry = Assert.Single(store.Execute("XRANGE", "s", "-", "+").Items!);
         Assert.Equal(items, entry.Items![1].Items!.Select(item => item.ToText()));
     }

@@ -65,10 +65,12 @@ internal sealed record ExpectedState(
             state = Empty with { Keys = Keys.SetItems(deletions), Catalog = Catalog };
         }
 
-        foreach (var write in entry.GetMutations())
+        foreach (var row in entry.GetRows())
         {
-            var value = write.IsDelete ? (ReadOnlyMemory<byte>?)null : write.Value.Memory;
-            state = state.With(write.Key.Span, new ExpectedWrite(entry.Index, value, write.ExpiresAtMs));
+            var write = row.IsDeleted
+                ? new ExpectedWrite(entry.Index, Value: null)
+                : new ExpectedWrite(entry.Index, row.Value, row.ExpiresAtMs);
+            state = state.With(row.Key.Span, write);
         }
 
         if (entry.DroppedCollectionIds.Count == 0)

@@ -149,9 +149,9 @@ internal sealed partial class Oracle
         {
             foreach (var (storedKey, write) in durable.Writes)
             {
-                if (write is { IsDelete: false, Type: DataType.Hash })
+                if (write is { IsDeleted: false, Type: DataType.Hash })
                 {
-                    CheckOnlyExpiredFieldsDeleted(durable, CollectionMetadata.Parser.ParseFrom(write.Value));
+                    CheckOnlyExpiredFieldsDeleted(durable, CollectionMetadata.Parser.ParseFrom(write.Value.Span));
                     continue;
                 }
 
@@ -304,7 +304,7 @@ internal sealed partial class Oracle
 
         var logged = durable.Writes.ToDictionary(
             write => durable.State.Resolve(write.Key) ?? $"abandoned {write.Key}",
-            write => write.Value.IsDelete ? null : write.Value.Value.ToStringUtf8());
+            write => write.Value.IsDeleted ? null : Encoding.UTF8.GetString(write.Value.Value.Span));
         if (logged.Count != command.Changes.Count || !command.Changes.All(logged.Contains))
         {
             Fail($"Isolation: {command} wrote {string.Join(", ", command.Changes)}, but its entry is {durable.Entry}.");

@@ -387,7 +387,7 @@ internal sealed partial class Oracle(World world)
         /// <summary>
         /// The entry's writes by stored key. Elements are left out, because their key's metadata changes with them.
         /// </summary>
-        public Dictionary<string, Mutation> Writes { get; } = Entry.GetKeyMutations()
+        public Dictionary<string, StateRow> Writes { get; } = Entry.GetKeyRows()
             .ToDictionary(write => KeyName.ToText(write.Key.Span));
     }
 }

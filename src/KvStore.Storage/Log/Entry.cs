@@ -76,27 +76,22 @@ public sealed partial class Entry
     /// <summary>Returns one of the top-level keys, in the order of their first writes if that is known.</summary>
     public ReadOnlyMemory<byte> GetWrittenKey(int number) => GetRow(GetPosition(number)).Key;
 
-    /// <summary>
-    /// Returns the entry's mutations, however they are encoded. This can allocate an object per row, so hot paths use
-    /// <see cref="GetRow"/> instead.
-    /// </summary>
-    internal IEnumerable<Mutation> GetMutations() => GetMutations(RowCount);
+    /// <summary>Returns all of the entry's rows, starting with <see cref="GetKeyRows"/>.</summary>
+    internal IEnumerable<StateRow> GetRows() => Enumerable.Range(0, RowCount).Select(i => GetRow(GetPosition(i)));
 
     /// <summary>
-    /// Returns the mutations of top-level keys. These include every modified collection, because a change to an element
-    /// always rewrites the collection's metadata.
+    /// Returns the rows of top-level keys, in the order of <see cref="GetWrittenKey"/>. These include every modified
+    /// collection, because a change to an element always rewrites the collection's metadata.
     /// </summary>
-    public IEnumerable<Mutation> GetKeyMutations() => GetMutations(KeyCount);
+    public IEnumerable<StateRow> GetKeyRows() => GetRows().Take(KeyCount);
 
-    /// <summary>
-    /// Returns the mutations, with each chunked string that the entry holds in full as one mutation of a plain string.
-    /// </summary>
-    internal IEnumerable<Mutation> GetMutationsWithWholeStrings()
+    /// <summary>Returns the rows, with each chunked string that the entry holds in full as a plain string.</summary>
+    internal IEnumerable<StateRow> GetRowsWithWholeStrings()
     {
         var strings = AssembleStrings();
-        return GetMutations()
-            .Where(mutation => !IsElement(mutation) || !strings.ContainsKey(GetCollectionId(mutation)))
-            .Select(mutation => WithWholeString(mutation, strings));
+        return GetRows()
+            .Where(row => !IsElement(row) || !strings.ContainsKey(GetCollectionId(row)))
+            .Select(row => WithWholeString(row, strings));
     }
 
     /// <summary>
@@ -106,9 +101,7 @@ public sealed partial class Entry
     public IEnumerable<StateRow> GetKeyRowsWithWholeStrings()
     {
         var strings = AssembleStrings();
-        return Enumerable.Range(0, KeyCount).Select(i => GetRow(i) is { Type: not DataType.ChunkedString } row
-            ? row
-            : WithWholeString(GetMutation(i), strings).ToRow());
+        return Enumerable.Range(0, KeyCount).Select(i => WithWholeString(GetRow(i), strings));
     }
 
     /// <summary>Returns the catalog that the entry writes, or null if it leaves the catalog alone.</summary>
@@ -161,47 +154,36 @@ public sealed partial class Entry
         ? StateRow.Deletion(Key.Memory, IsExpiration) with { Index = Index }
         : new StateRow(Key.Memory, Index, Value.Memory, ExpiresAtMs, Type);
 
-    private static bool IsElement(Mutation mutation) => ElementRow.IsElementKey(mutation.Key.Span);
+    private static bool IsElement(StateRow row) => ElementRow.IsElementKey(row.Key.Span);
 
-    private static ByteString GetCollectionId(Mutation element) => ElementRow.GetCollectionId(element.Key.Memory);
+    private static ByteString GetCollectionId(StateRow element) => ElementRow.GetCollectionId(element.Key);
 
-    private static Mutation WithWholeString(Mutation mutation, Dictionary<ByteString, ByteString> strings) =>
-        mutation.Type == DataType.ChunkedString
-        && strings.TryGetValue(CollectionMetadata.Parser.ParseFrom(mutation.Value).Id, out var value)
-            ? new Mutation(mutation) { Type = DataType.String, Value = value }
-            : mutation;
+    private static StateRow WithWholeString(StateRow row, Dictionary<ByteString, ReadOnlyMemory<byte>> strings) =>
+        row.Type == DataType.ChunkedString
+        && strings.TryGetValue(CollectionMetadata.Parser.ParseFrom(row.Value.Span).Id, out var value)
+            ? row with { Type = DataType.String, Value = value }
+            : row;
 
     // Returns the value of each chunked string that the entry holds in full, by its collection ID.
-    private Dictionary<ByteString, ByteString> AssembleStrings()
+    private Dictionary<ByteString, ReadOnlyMemory<byte>> AssembleStrings()
     {
-        var strings = new Dictionary<ByteString, ByteString>();
+        var strings = new Dictionary<ByteString, ReadOnlyMemory<byte>>();
         ILookup<ByteString, StateRow>? elementsById = null;
-        foreach (var mutation in GetKeyMutations().Where(static mutation => mutation.Type == DataType.ChunkedString))
+        foreach (var row in GetKeyRows().Where(static row => row.Type == DataType.ChunkedString))
         {
-            elementsById ??= GetMutations().Where(IsElement).ToLookup(GetCollectionId, element => element.ToRow());
+            elementsById ??= GetRows().Where(IsElement).ToLookup(GetCollectionId);
 
             // Only the entry that creates a string writes extents, so such an entry has all of the string's rows.
-            var metadata = CollectionMetadata.Parser.ParseFrom(mutation.Value);
+            var metadata = CollectionMetadata.Parser.ParseFrom(row.Value.Span);
             var elements = elementsById[metadata.Id];
             if (elements.Any(static element => ElementRow.GetElement(element.Key).Span[0] == ChunkRow.ExtentKind))
             {
-                strings[metadata.Id] = UnsafeByteOperations.UnsafeWrap(ChunkRow.Assemble(metadata, elements));
+                strings[metadata.Id] = ChunkRow.Assemble(metadata, elements);
             }
         }
 
         return strings;
     }
 
-    private IEnumerable<Mutation> GetMutations(int count) =>
-        Enumerable.Range(0, count).Select(i => GetMutation(GetPosition(i)));
-
     private int GetPosition(int number) => number < KeyOrder.Length ? KeyOrder[number] : number;
-
-    private Mutation GetMutation(int position)
-    {
-        var mutation = Mutation.FromRow(GetRow(position));
-        mutation.Index = Index;
-        mutation.Term = Term;
-        return mutation;
-    }
 }

@@ -40,15 +40,15 @@ internal sealed class TruncatedEntryArchive(string directory)
                 catalog = changed;
             }
 
-            var mutations = entry.GetMutationsWithWholeStrings()
-                .Where(mutation => !mutation.Key.Span.SequenceEqual(DatabaseCatalog.RowKey))
+            var rows = entry.GetRowsWithWholeStrings()
+                .Where(row => !row.Key.Span.SequenceEqual(DatabaseCatalog.RowKey))
                 .ToList();
-            var keysByCollectionId = mutations
-                .Where(mutation => mutation.Type != DataType.String)
-                .ToDictionary(key => CollectionMetadata.Parser.ParseFrom(key.Value).Id, key => key.Key);
-            foreach (var mutation in mutations)
+            var collections = rows
+                .Where(row => row.Type != DataType.String)
+                .ToDictionary(row => CollectionMetadata.Parser.ParseFrom(row.Value.Span).Id);
+            foreach (var row in rows)
             {
-                if (ToJson(mutation, keysByCollectionId, catalog) is { } line)
+                if (ToJson(row, entry.Term, collections, catalog) is { } line)
                 {
                     writer.WriteLine(line.ToJsonString());
                 }
@@ -76,22 +76,16 @@ internal sealed class TruncatedEntryArchive(string directory)
 
     // Returns null for a write to an abandoned namespace, which no client can observe.
     private static JsonObject? ToJson(
-        Mutation mutation, Dictionary<ByteString, ByteString> keysByCollectionId, DatabaseCatalog catalog)
+        StateRow row, long term, Dictionary<ByteString, StateRow> collections, DatabaseCatalog catalog)
     {
-        var isElement = ElementRow.IsElementKey(mutation.Key.Span);
-        var key = mutation.Key;
-        if (isElement)
+        var line = new JsonObject { ["version"] = row.Index, ["term"] = term };
+        var isElement = ElementRow.IsElementKey(row.Key.Span);
+        var keyRow = row;
+        if (isElement && !collections.TryGetValue(ElementRow.GetCollectionId(row.Key), out keyRow))
         {
-            // The key is null if the entry deleted the collection, because it then has no metadata with this ID.
-            key = keysByCollectionId.GetValueOrDefault(ElementRow.GetCollectionId(mutation.Key.Memory));
+            line["key"] = null; // The entry deleted the collection, so it has no metadata with this ID.
         }
-
-        var line = new JsonObject { ["version"] = mutation.Index, ["term"] = mutation.Term };
-        if (key is null)
-        {
-            line["key"] = null;
-        }
-        else if (catalog.Resolve(key.Memory) is { } resolved)
+        else if (catalog.Resolve(keyRow.Key) is { } resolved)
         {
             if (resolved.Database != 0)
             {
@@ -107,20 +101,20 @@ internal sealed class TruncatedEntryArchive(string directory)
 
         if (isElement)
         {
-            AddBytes(line, "element", ElementRow.GetElement(mutation.Key.Memory).Span);
+            AddBytes(line, "element", ElementRow.GetElement(row.Key).Span);
         }
 
-        if (mutation.IsDelete)
+        if (row.IsDeleted)
         {
             line["value"] = null;
         }
-        else if (mutation.Type == DataType.String)
+        else if (row.Type == DataType.String)
         {
-            AddBytes(line, "value", mutation.Value.Span);
+            AddBytes(line, "value", row.Value.Span);
         }
         else
         {
-            line["type"] = mutation.Type.ToString();
+            line["type"] = row.Type.ToString();
         }
 
         return line;

@@ -1,3 +1,4 @@
+using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Serialization;
 using KvStore.Client;
@@ -14,8 +15,6 @@ using KvStore.Node.Telemetry;
 using KvStore.Storage;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
-using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Microsoft.AspNetCore.Server.Kestrel.Https;
 
 namespace KvStore.Node;
 
@@ -43,7 +42,8 @@ internal static class NodeApplication
         }
 
         builder.AddServiceDefaults();
-        builder.UseApiServer(NodeOptions.FirstDefaultPort + options.NodeIndex);
+        var defaultPort = NodeOptions.FirstDefaultPort + options.NodeIndex;
+        builder.UseApiServer(defaultPort, options.Certificates, RequestCertificate);
         builder.Services.AddNode(options);
         configureServices?.Invoke(builder.Services);
 
@@ -86,10 +86,7 @@ internal static class NodeApplication
     {
         services.AddSingleton(options);
         services.AddSingleton(BootTimeProvider.Instance);
-        services.AddMemoryBudget(options.ClientMemoryBytes);
-        services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
-        services.AddSingleton(new TcpKeepAlive(options.KeepAliveSeconds));
-        services.AddHttpTransport(options.UsesRuntimeSockets);
+        services.AddConnections(options.Connections);
         services.AddReplica(options);
         services.AddSingleton<BackupService>();
         services.AddHostedService(provider => provider.GetRequiredService<BackupService>()); // It stops last.
@@ -103,17 +100,13 @@ internal static class NodeApplication
         services.AddSingleton<PeerDialer>();
         services.AddHostedService<NodeLifecycle>();
         services.AddHostedService<JoinService>();
-        services.AddAdmission(options.LoginTimeout);
         services.AddSingleton<ClientConnections>();
-        services.AddOptions<KestrelServerOptions>()
-            .Configure(kestrel => kestrel.ConfigureHttpsDefaults(https => UseTls(https, options)));
         services.AddSingleton(BuiltInCommands.Table);
         services.AddSingleton<UserStore>();
         services.AddSingleton<PubSubBroker>();
         services.AddSingleton<ServerStatistics>();
         services.AddSingleton<IInfoReport, InfoReport>();
         services.AddSingleton<RedisServer>();
-        services.AddSingleton<RedisBinding>();
         services.AddSingleton<RedisListener>();
         services.AddHostedService(provider => provider.GetRequiredService<RedisListener>());
         services.AddSingleton(CreateScrubber);
@@ -140,24 +133,13 @@ internal static class NodeApplication
 
     // Peers present a client certificate, and ordinary clients do not. The TLS handshake accepts both.
     // PeerAcceptor validates a peer's certificate afterwards, when it can respond with an error message.
-    private static void UseTls(HttpsConnectionAdapterOptions https, NodeOptions options)
+    private static void RequestCertificate(ConnectionContext connection, SslServerAuthenticationOptions tls)
     {
-        if (options.Certificates is not { LocalCertificate: not null } certificates)
+        tls.ClientCertificateRequired = true; // Only requests a certificate; the callback accepts its absence.
+        tls.RemoteCertificateValidationCallback = (_, certificate, chain, _) =>
         {
-            return;
-        }
-
-        https.ServerCertificateSelector = (_, _) => certificates.LocalCertificate!.TargetCertificate;
-        https.OnAuthenticate = (connection, tls) =>
-        {
-            tls.ServerCertificateSelectionCallback = null;
-            tls.ServerCertificateContext = certificates.LocalCertificate;
-            tls.ClientCertificateRequired = true; // Only requests a certificate; the callback accepts its absence.
-            tls.RemoteCertificateValidationCallback = (_, certificate, chain, _) =>
-            {
-                connection.Features.Set(RemoteCertificate.From(certificate, chain));
-                return certificate is null or X509Certificate2;
-            };
+            connection.Features.Set(RemoteCertificate.From(certificate, chain));
+            return certificate is null or X509Certificate2;
         };
     }
 }

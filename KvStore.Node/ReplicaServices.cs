@@ -35,7 +35,7 @@ internal static class ReplicaServices
 
         services.AddSingleton(provider => new PeerDirectory(options.NodeId, options.Addresses, GetTime(provider)));
         services.AddSingleton<PeerNetwork>();
-        services.AddSingleton(_ => new LoopSignal(options.UsesRuntimeSockets ? null : new Poller()));
+        services.AddSingleton(_ => new LoopSignal(options.Connections.UsesRuntimeSockets ? null : new Poller()));
         services.AddSingleton<NodeThreads>();
         services.AddSingleton(provider => OpenReplica(provider, options));
         AddPart(replica => replica.Store);

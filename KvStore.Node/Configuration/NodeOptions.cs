@@ -45,14 +45,8 @@ internal sealed record NodeOptions : ReplicaOptions
     /// <summary><c>CACHE_SIZE_MB</c>, in bytes: the memory in which the node keeps its working set.</summary>
     public long CacheBytes { get; init; } = NodeStore.DefaultCacheBytes;
 
-    /// <summary><c>CLIENT_MEMORY_MB</c>, in bytes: the limit of the <see cref="MemoryBudget"/>.</summary>
-    public long ClientMemoryBytes { get; init; }
-
-    /// <summary><c>LOGIN_TIMEOUT_MS</c>: how long a connection may take to authenticate.</summary>
-    public TimeSpan LoginTimeout { get; init; }
-
-    /// <summary><c>TCP_KEEPALIVE_SECONDS</c>: the initial <see cref="TcpKeepAlive.Seconds"/>.</summary>
-    public int KeepAliveSeconds { get; init; }
+    /// <summary>The settings for clients' connections.</summary>
+    public required ConnectionOptions Connections { get; init; }
 
     /// <summary><c>REDIS_IDLE_TIMEOUT_SECONDS</c>: when an idle Redis client is closed; 0 for never.</summary>
     public int IdleTimeoutSeconds { get; init; }
@@ -92,12 +86,6 @@ internal sealed record NodeOptions : ReplicaOptions
 
     /// <summary><c>NOTIFY_KEYSPACE_EVENTS</c>: the keyspace notifications to send until a client sets others.</summary>
     public KeyspaceEventFlags KeyspaceEvents { get; init; }
-
-    /// <summary>
-    /// <c>SOCKETS=runtime</c>: whether the .NET runtime's sockets replace the epoll transport. They always do on
-    /// systems other than Linux.
-    /// </summary>
-    public bool UsesRuntimeSockets { get; init; } = !OperatingSystem.IsLinux();
 
     /// <summary>The <c>BACKUP_…</c> settings; null if <c>BACKUP_URL</c> is not set.</summary>
     public BackupOptions? Backup { get; init; }
@@ -152,7 +140,7 @@ internal sealed record NodeOptions : ReplicaOptions
             DataDirectory = Path.GetFullPath(settings.GetString("DATA_DIR") ?? Path.Combine("data", nodeId)),
             CacheBytes = BytesPerMb
                 * GetInteger("CACHE_SIZE_MB", MinCacheMb, MaxCacheMb, defaultCacheMb, "the size of the cache in MiB"),
-            ClientMemoryBytes = settings.GetClientMemoryBytes(heapShare: 0.25),
+            Connections = ConnectionOptions.Read(settings, heapShare: 0.25),
             QuotaBytes = GetBytes("QUOTA_MB", min: 1, "the limit on the stored data in MiB"),
             MinFreeDiskBytes = GetBytes("MIN_FREE_DISK_MB", min: 0, "the disk space that stays free, in MiB"),
             ScrubInterval = TimeSpan.FromSeconds(GetInteger(
@@ -165,12 +153,9 @@ internal sealed record NodeOptions : ReplicaOptions
             Certificates = Certificates.FromEnvironment(settings, TimeProvider.System),
             RedisPort = GetPort("REDIS_PORT", min: 0, "the port for Redis clients, or 0 for any free port"),
             RedisPublicPort = GetPort("REDIS_PUBLIC_PORT", min: 1, "the port at which Redis clients reach this node"),
-            LoginTimeout = settings.GetLoginTimeout(),
-            KeepAliveSeconds = settings.GetKeepAliveSeconds(),
             IdleTimeoutSeconds = settings.GetInteger(
                 "REDIS_IDLE_TIMEOUT_SECONDS", 0, int.MaxValue, 0, "when an idle client is closed, or 0 for never"),
             RedisPassword = settings.GetString("REDIS_PASSWORD"),
-            UsesRuntimeSockets = settings.GetUsesRuntimeSockets(),
             AllowFlush = settings.GetString("ALLOW_FLUSH") != "false",
             TracesKeys = settings.GetString("TRACE_KEYS") != "false",
             KeyspaceEvents = GetKeyspaceEvents(settings),

@@ -105,7 +105,7 @@ public sealed class ReadExecutorTests : IDisposable
                 new NodeAddress("other", new Uri("http://localhost:2")),
             ],
             DataDirectory = _folder.Path,
-            UsesRuntimeSockets = !OperatingSystem.IsLinux(),
+            Connections = new(0, TimeSpan.Zero, 0, UsesRuntimeSockets: !OperatingSystem.IsLinux()),
         };
         var services = new ServiceCollection().AddMetrics().AddLogging();
         services.AddSingleton(TimeProvider.System).AddSingleton(threads).AddReplica(options);

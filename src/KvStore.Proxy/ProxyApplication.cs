@@ -16,20 +16,15 @@ public static class ProxyApplication
         var builder = WebApplication.CreateSlimBuilder(["--hostBuilder:reloadConfigOnChange=false", .. args]);
         var options = ProxyOptions.Read(builder.Configuration);
         builder.AddServiceDefaults();
-        builder.UseApiServer(ProxyOptions.DefaultHttpPort);
-        builder.AddHttpRelay(options);
+        builder.UseApiServer(ProxyOptions.DefaultHttpPort, options.Certificates);
         builder.Services.AddSingleton(options);
         builder.Services.AddSingleton(commands);
         builder.Services.AddSingleton(TimeProvider.System);
-        builder.Services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
-        builder.Services.AddMemoryBudget(options.ClientMemoryBytes);
-        builder.Services.AddSingleton(new TcpKeepAlive(options.KeepAliveSeconds));
-        builder.Services.AddHttpTransport(options.UsesRuntimeSockets);
-        builder.Services.AddAdmission(options.LoginTimeout);
+        builder.Services.AddConnections(options.Connections);
+        builder.Services.AddSingleton<HttpRelay>();
         builder.Services.AddSingleton<ProxyMetrics>();
         builder.Services.AddSingleton<LeaderTracker>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<LeaderTracker>());
-        builder.Services.AddSingleton<RedisBinding>();
         builder.Services.AddSingleton<RedisEndpoint>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<RedisEndpoint>());
 

@@ -190,7 +190,7 @@ internal sealed class UserStore(
 
     private void ThrowIfTooLarge(long bytes)
     {
-        var maxBytes = options.ClientMemoryBytes / ClientMemoryPerStoredByte;
+        var maxBytes = options.Connections.ClientMemoryBytes / ClientMemoryPerStoredByte;
         if (bytes > maxBytes)
         {
             var error = CommandException.DescribeLimit("ERR the users and their rules are too large", bytes, maxBytes);

@@ -36,7 +36,6 @@ internal sealed class RedisListener(
 
         var listener = await binding.BindAsync(
             port,
-            options.UsesRuntimeSockets,
             MaxUnsentBytes,
             () => options.Certificates?.LocalCertificate,
             cancellationToken);

@@ -25,29 +25,17 @@ internal sealed record ProxyOptions
     /// <summary><c>LEADER_TIMEOUT_MS</c>: how long a request waits for a leader before it is rejected.</summary>
     public TimeSpan LeaderTimeout { get; init; }
 
-    /// <summary><c>CLIENT_MEMORY_MB</c>, in bytes: the limit of the <see cref="MemoryBudget"/>.</summary>
-    public long ClientMemoryBytes { get; init; }
+    /// <summary>The settings for clients' connections.</summary>
+    public required ConnectionOptions Connections { get; init; }
 
     /// <summary>What the proxy presents to the nodes, from the secret or else <c>REDIS_PASSWORD</c>; or null.</summary>
     public string? PeerToken { get; init; }
-
-    /// <summary><c>LOGIN_TIMEOUT_MS</c>: how long a connection may take to authenticate.</summary>
-    public TimeSpan LoginTimeout { get; init; }
-
-    /// <summary><c>TCP_KEEPALIVE_SECONDS</c>: the initial <see cref="TcpKeepAlive.Seconds"/>.</summary>
-    public int KeepAliveSeconds { get; init; }
 
     /// <summary>The names under which the proxy serves HTTP requests that need no password.</summary>
     public AllowedHosts AllowedHosts { get; init; } = AllowedHosts.Default;
 
     /// <summary><c>TLS_CERT_FILE</c>, <c>TLS_KEY_FILE</c> and <c>TLS_CA_CERT_FILE</c>; null if none is set.</summary>
     public Certificates? Certificates { get; init; }
-
-    /// <summary>
-    /// <c>SOCKETS=runtime</c>: whether the .NET runtime's sockets replace the epoll transport. They always do on
-    /// systems other than Linux.
-    /// </summary>
-    public bool UsesRuntimeSockets { get; init; }
 
     /// <summary>Reads and validates all settings.</summary>
     /// <exception cref="SettingsException">
@@ -71,12 +59,9 @@ internal sealed record ProxyOptions
                 MaxLeaderTimeoutMs,
                 DefaultLeaderTimeoutMs,
                 "how long a request waits for a leader")),
-            ClientMemoryBytes = settings.GetClientMemoryBytes(HeapShare),
+            Connections = ConnectionOptions.Read(settings, HeapShare),
             PeerToken = ServerSettings.CreatePeerToken(secret, settings.GetString("REDIS_PASSWORD")),
-            LoginTimeout = settings.GetLoginTimeout(),
-            KeepAliveSeconds = settings.GetKeepAliveSeconds(),
             Certificates = Certificates.FromEnvironment(settings, TimeProvider.System),
-            UsesRuntimeSockets = settings.GetUsesRuntimeSockets(),
         };
         settings.ValidateUrls();
         settings.ThrowIfInvalid();

@@ -7,25 +7,6 @@ internal static class HttpRelayExtensions
 {
     private const string ReadinessPath = "/ready";
 
-    public static void AddHttpRelay(this WebApplicationBuilder builder, ProxyOptions options)
-    {
-        builder.Services.AddSingleton<HttpRelay>();
-        if (options.Certificates is not { LocalCertificate: not null } certificates)
-        {
-            return;
-        }
-
-        builder.WebHost.ConfigureKestrel(kestrel => kestrel.ConfigureHttpsDefaults(https =>
-        {
-            https.ServerCertificateSelector = (_, _) => certificates.LocalCertificate!.TargetCertificate;
-            https.OnAuthenticate = (_, tls) =>
-            {
-                tls.ServerCertificateSelectionCallback = null;
-                tls.ServerCertificateContext = certificates.LocalCertificate;
-            };
-        }));
-    }
-
     public static void UseHttpRelay(this WebApplication app)
     {
         var relay = app.Services.GetRequiredService<HttpRelay>();

@@ -68,7 +68,6 @@ internal sealed class RedisEndpoint(
     {
         var listener = await binding.BindAsync(
             options.RedisPort,
-            options.UsesRuntimeSockets,
             MaxUnsentBytes,
             () => options.Certificates?.LocalCertificate,
             cancellationToken);

@@ -12,10 +12,6 @@ public static class AdmissionExtensions
     // What is left of the last response is at most the transport's buffer.
     private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(30);
 
-    /// <summary>Registers the process's <see cref="Admission"/>.</summary>
-    public static void AddAdmission(this IServiceCollection services, TimeSpan loginTimeout) => services.AddSingleton(
-        provider => ActivatorUtilities.CreateInstance<Admission>(provider, loginTimeout, TimeProvider.System));
-
     /// <summary>
     /// Gives each HTTP connection a ticket. This must follow any middleware that opens its <see cref="MemoryAccount"/>.
     /// </summary>

@@ -8,7 +8,7 @@ namespace KvStore.Transport;
 
 /// <summary>Kestrel's transport in a node and a proxy. Each connection has an <see cref="HttpMemory"/>.</summary>
 internal sealed class HttpTransport(
-    bool usesRuntimeSockets,
+    ConnectionOptions options,
     SocketThreads socketThreads,
     IMemoryPoolFactory<byte> memoryPools,
     MemoryBudget budget,
@@ -22,7 +22,7 @@ internal sealed class HttpTransport(
         EndPoint endpoint, CancellationToken cancellationToken = default)
     {
         const int InnerBytes = LayeredConnection.InnerBufferBytes;
-        var isLayered = usesRuntimeSockets || endpoint is not IPEndPoint;
+        var isLayered = options.UsesRuntimeSockets || endpoint is not IPEndPoint;
         var socketOptions =
             new SocketTransportOptions { MaxReadBufferSize = InnerBytes, MaxWriteBufferSize = InnerBytes };
         var epoll = new SocketTransport(socketThreads, MaxUnsentBytes, memoryPools, budget);

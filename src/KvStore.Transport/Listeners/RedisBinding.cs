@@ -9,6 +9,7 @@ namespace KvStore.Transport;
 
 /// <summary>Opens the port for Redis clients, on a node or on a proxy.</summary>
 public sealed class RedisBinding(
+    ConnectionOptions options,
     SocketThreads socketThreads,
     IMemoryPoolFactory<byte> memoryPools,
     MemoryBudget budget,
@@ -58,16 +59,15 @@ public sealed class RedisBinding(
     /// <exception cref="IOException">The port cannot be bound.</exception>
     public async Task<MultiAddressListener> BindAsync(
         int port,
-        bool usesRuntimeSockets,
         int maxUnsentBytes,
         Func<SslStreamCertificateContext?> getCertificate,
         CancellationToken cancellationToken)
     {
         const int InnerBytes = LayeredConnection.InnerBufferBytes;
-        var isLayered = usesRuntimeSockets || getCertificate() is not null;
+        var isLayered = options.UsesRuntimeSockets || getCertificate() is not null;
         var socketOptions =
             new SocketTransportOptions { MaxReadBufferSize = InnerBytes, MaxWriteBufferSize = InnerBytes };
-        IConnectionListenerFactory transport = usesRuntimeSockets
+        IConnectionListenerFactory transport = options.UsesRuntimeSockets
             ? new SocketTransportFactory(new OptionsWrapper<SocketTransportOptions>(socketOptions), loggerFactory)
             : new SocketTransport(socketThreads, isLayered ? InnerBytes : maxUnsentBytes, memoryPools, budget);
         var handshakeTurns = TlsHandshake.CreateTurns(budget);
@@ -101,7 +101,7 @@ public sealed class RedisBinding(
                 return inner;
             }
 
-            if (usesRuntimeSockets)
+            if (options.UsesRuntimeSockets)
             {
                 budget.Open(inner);
             }

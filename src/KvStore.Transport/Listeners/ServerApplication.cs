@@ -1,4 +1,5 @@
 using System.Diagnostics.Metrics;
+using System.Net.Security;
 using KvStore.Client;
 using Microsoft.AspNetCore.Connections;
 
@@ -11,7 +12,12 @@ public static class ServerApplication
 
     /// <summary>Configures Kestrel for the HTTP API.</summary>
     /// <param name="defaultPort">The port of localhost on which to listen, unless an address is configured.</param>
-    public static void UseApiServer(this WebApplicationBuilder builder, int defaultPort)
+    /// <param name="configureTls">Adds to the options of each TLS handshake.</param>
+    public static void UseApiServer(
+        this WebApplicationBuilder builder,
+        int defaultPort,
+        Certificates? certificates,
+        Action<ConnectionContext, SslServerAuthenticationOptions>? configureTls = null)
     {
         // With HTTP/2, one connection could have a hundred requests, and their compressed headers would take memory
         // before any code of ours could count it. Clients that offer HTTP/2 fall back.
@@ -33,6 +39,21 @@ public static class ServerApplication
 
             // By default Kestrel rejects a non-ASCII header byte without an explanation.
             kestrel.RequestHeaderEncodingSelector = static _ => Encoding.Latin1;
+            if (certificates?.LocalCertificate is null)
+            {
+                return;
+            }
+
+            kestrel.ConfigureHttpsDefaults(https =>
+            {
+                https.ServerCertificateSelector = (_, _) => certificates.LocalCertificate!.TargetCertificate;
+                https.OnAuthenticate = (connection, tls) =>
+                {
+                    tls.ServerCertificateSelectionCallback = null;
+                    tls.ServerCertificateContext = certificates.LocalCertificate;
+                    configureTls?.Invoke(connection, tls);
+                };
+            });
         });
 
         var settings = AddressSections.SelectMany(name => builder.Configuration.GetSection(name).AsEnumerable());
@@ -42,14 +63,20 @@ public static class ServerApplication
         }
     }
 
-    /// <summary>Registers the process's <see cref="MemoryBudget"/>.</summary>
-    public static void AddMemoryBudget(this IServiceCollection services, long limitBytes) => services.AddSingleton(
-        provider => ActivatorUtilities.CreateInstance<MemoryBudget>(provider, limitBytes, TimeProvider.System));
-
-    /// <summary>Makes Kestrel use the transport whose connections count in the <see cref="MemoryBudget"/>.</summary>
-    public static void AddHttpTransport(this IServiceCollection services, bool usesRuntimeSockets) =>
-        services.AddSingleton<IConnectionListenerFactory>(
-            provider => ActivatorUtilities.CreateInstance<HttpTransport>(provider, usesRuntimeSockets));
+    /// <summary>Registers the transports for HTTP and Redis, and the limits that their connections share.</summary>
+    public static void AddConnections(this IServiceCollection services, ConnectionOptions options)
+    {
+        var time = TimeProvider.System;
+        services.AddSingleton(options);
+        services.AddSingleton(
+            provider => ActivatorUtilities.CreateInstance<MemoryBudget>(provider, options.ClientMemoryBytes, time));
+        services.AddSingleton(
+            provider => ActivatorUtilities.CreateInstance<Admission>(provider, options.LoginTimeout, time));
+        services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
+        services.AddSingleton(new TcpKeepAlive(options.KeepAliveSeconds));
+        services.AddSingleton<IConnectionListenerFactory, HttpTransport>();
+        services.AddSingleton<RedisBinding>();
+    }
 
     /// <summary>Adds the middleware of <see cref="HttpMemory"/>, which must precede all that serves requests.</summary>
     public static void UseHttpMemory(this IApplicationBuilder app) => app.Use(HttpMemory.ServeAsync);

@@ -19,46 +19,6 @@ public static class ServerSettings
         return (int)number;
     }
 
-    /// <summary>Reads <c>SOCKETS</c>, and returns whether the runtime's sockets replace the epoll transport.</summary>
-    public static bool GetUsesRuntimeSockets(this SettingsReader settings)
-    {
-        var sockets = settings.GetString("SOCKETS");
-        if (sockets is not (null or "runtime"))
-        {
-            settings.AddError("SOCKETS", "'runtime' for the .NET runtime's sockets, or no value for epoll");
-        }
-
-        return sockets == "runtime" || !OperatingSystem.IsLinux();
-    }
-
-    /// <summary>Reads <c>CLIENT_MEMORY_MB</c>, and returns the limit of the <see cref="MemoryBudget"/>.</summary>
-    /// <param name="heapShare">
-    /// The default, up to 1 GiB, as a fraction of what the managed heap may use. That is three quarters of a
-    /// container's limit, or else the machine's memory.
-    /// </param>
-    public static long GetClientMemoryBytes(this SettingsReader settings, double heapShare)
-    {
-        const int MinMb = 1;
-        const int MaxDefaultMb = 1 << 10;
-        const int MaxMb = 1 << 20;
-        var heapMb = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes >> 20;
-        var defaultMb = (int)Math.Clamp(heapMb * heapShare, MinMb, MaxDefaultMb);
-        var mb = settings.GetInteger(MemoryBudget.Setting, MinMb, MaxMb, defaultMb, "the memory for clients in MiB");
-        return (long)mb << 20;
-    }
-
-    /// <summary>Reads <c>LOGIN_TIMEOUT_MS</c>.</summary>
-    public static TimeSpan GetLoginTimeout(this SettingsReader settings) => TimeSpan.FromMilliseconds(
-        settings.GetInteger(Admission.TimeoutSetting, 100, 3_600_000, 30_000, "how long a client may take to log in"));
-
-    /// <summary>Reads <c>TCP_KEEPALIVE_SECONDS</c>.</summary>
-    public static int GetKeepAliveSeconds(this SettingsReader settings) => settings.GetInteger(
-        "TCP_KEEPALIVE_SECONDS",
-        min: 0,
-        int.MaxValue,
-        TcpKeepAlive.DefaultSeconds,
-        "the silence after which a client's connection is probed, or 0 for never");
-
     /// <summary>
     /// Returns what nodes and proxies present to a node: the secret, or else the password in Base64, or else null.
     /// </summary>

@@ -38,7 +38,7 @@ internal static class ConfigCommands
         ["slowlog-max-len"] = new(
             _ => SlowLog.DefaultLength, (server, length) => server.SlowLog.SetLength(length), Max: SlowLog.MaxLength),
         ["tcp-keepalive"] = new(
-            options => options.KeepAliveSeconds, (server, seconds) => server.KeepAlive.Seconds = seconds),
+            options => options.Connections.KeepAliveSeconds, (server, seconds) => server.KeepAlive.Seconds = seconds),
         ["timeout"] = new(
             options => options.IdleTimeoutSeconds, (server, seconds) => server.IdleTimeoutSeconds = seconds),
     };

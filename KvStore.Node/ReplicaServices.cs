@@ -113,25 +113,15 @@ internal static class ReplicaServices
 
     private static void ObserveMetrics(IServiceProvider provider, LoopMaintenance maintenance)
     {
-        var metrics = provider.GetRequiredService<NodeMetrics>();
-        var replica = provider.GetRequiredService<Replica>();
-        var supervisor = provider.GetRequiredService<StoreSupervisor>();
-        var quota = replica.Quota;
-        var executor = replica.Executor;
-        metrics.ObserveReplication(() => (replica.Status.Term, replica.Status.IsLeader), maintenance.GetFollowerLags);
-        metrics.ObserveAvailability(
-            () => replica.Status.HasLeader,
-            () => replica.Status.GetFollowerHealth(),
-            () => replica.Status.GetQuorums());
-        metrics.ObserveMembers(
-            () => replica.Status.CountMembers(), () => replica.Membership.Status == MemberStatus.Removed);
-        metrics.ObserveAlarms(replica.Alarms);
-        metrics.ObserveDisk(provider.GetRequiredService<DirectorySize>(), provider.GetRequiredService<Volume>());
-        metrics.ObserveQuota(() => (quota.Status.UsedBytes, quota.Status.LimitBytes), () => quota.RejectionCount);
-        metrics.ObserveCache(() => replica.Store.State.CacheUsage);
-        metrics.ObserveKeys(() => replica.Store.State.CountKeys());
-        metrics.CreateExecutionCounters(() => executor.WriteExecutions, () => executor.WriteReexecutions);
-        metrics.ObserveRebuilds(() => supervisor.RebuildCount);
+        var meter = provider.GetRequiredService<NodeMetrics>().Meter;
+        var metrics = new ReplicaMetrics(meter, provider.GetRequiredService<Replica>());
+        metrics.ObserveNode();
+        metrics.ObserveFollowers(maintenance);
+        metrics.ObserveData();
+        metrics.ObserveDisk(
+            provider.GetRequiredService<DirectorySize>(),
+            provider.GetRequiredService<Volume>(),
+            provider.GetRequiredService<StoreSupervisor>());
     }
 
     private static TimeProvider GetTime(IServiceProvider provider) => provider.GetRequiredService<TimeProvider>();

@@ -49,7 +49,16 @@ internal sealed partial class FileScrubber(
         comparison.ScrubRequested += () => _isRequested = true;
         if (options.ScrubInterval > TimeSpan.Zero)
         {
-            metrics.ObserveScrub(() => Age.Duration(), GetComparisonAge);
+            metrics.Meter.CreateObservableGauge(
+                "kvstore.scrub.age",
+                () => Age.Duration().TotalSeconds,
+                "s",
+                "Time since the start of the last complete verification of this node's files.");
+            metrics.Meter.CreateObservableGauge(
+                "kvstore.comparison.age",
+                () => GetComparisonAge().TotalSeconds,
+                "s",
+                "Time since the start of the last complete comparison of the nodes' state hashes.");
         }
 
         return base.StartAsync(cancellationToken);

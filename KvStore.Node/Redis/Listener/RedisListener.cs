@@ -28,7 +28,14 @@ internal sealed class RedisListener(
     /// <exception cref="IOException">The port cannot be bound.</exception>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        server.Metrics.ObserveRedis(() => server.ServingTasks.Count, server.Statistics.GetCallsSinceStart);
+        // The clients of proxies count too.
+        server.Metrics.Meter.CreateObservableGauge(
+            "kvstore.redis.clients", () => server.ServingTasks.Count, "{client}", "Connected Redis clients.");
+        server.Metrics.Meter.CreateObservableCounter(
+            "kvstore.redis.commands",
+            server.Statistics.GetCallsSinceStart,
+            "{command}",
+            "Commands that were executed for Redis clients.");
         if (options.RedisPort is not { } port)
         {
             return;

@@ -100,7 +100,7 @@ internal sealed record SampleBackup(List<SnapshotChunk> Chunks, EntryBatch Log)
     {
         const int PieceBytes = 100;
         var last = log.Entries[^1];
-        var rows = RowBlock.Pack(last.Block!.Rows);
+        var rows = RowBlock.Pack(Enumerable.Range(0, last.RowCount).Select(last.GetRow));
         var header = new Fragment { FirstIndex = firstIndex, TotalBytes = rows.Length };
         foreach (var (number, piece) in rows.Chunk(PieceBytes).Index())
         {

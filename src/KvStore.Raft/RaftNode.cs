@@ -58,11 +58,7 @@ public sealed class RaftNode
     public RaftStatus Status { get; }
 
     /// <summary>What the driver tells its peers' drivers. The node attaches it to its messages unread.</summary>
-    public NodeHealth Health
-    {
-        get => _state.Health;
-        set => _state.Health = value;
-    }
+    public NodeHealth Health { set => _state.Health = value; }
 
     /// <summary>The monotonic time by which the driver must run the next step.</summary>
     public TimeSpan NextTimer

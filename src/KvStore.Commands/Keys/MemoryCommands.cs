@@ -62,7 +62,7 @@ internal static class MemoryCommands
         }
 
         var collection = StoredCollection.Open(txn, key, row);
-        var (elements, count) = GetElements(txn, collection, row.Type);
+        var (elements, count) = GetElements(collection, row.Type);
         var sampledBytes = 0L;
         var sampledCount = 0L;
         foreach (var element in elements.Take(int.CreateSaturating(samples == 0 ? count : Math.Min(samples, count))))
@@ -76,8 +76,7 @@ internal static class MemoryCommands
         return key.Length + MetadataBytes + RowOverheadBytes + (long)(averageBytes * count);
     }
 
-    private static (IEnumerable<Row> Elements, long Count) GetElements(
-        Transaction txn, StoredCollection collection, DataType type)
+    private static (IEnumerable<Row> Elements, long Count) GetElements(StoredCollection collection, DataType type)
     {
         if (type == DataType.Hash)
         {

@@ -7,17 +7,8 @@ namespace KvStore.Scripting;
 /// Checks that bytecode stays within its registers, constants, upvalues, functions and instructions. Lua-CSharp's
 /// interpreter reads these without bounds checks, and its compiler does not always produce valid code.
 /// </summary>
-internal readonly struct BytecodeVerifier
+internal readonly struct BytecodeVerifier(Prototype function, int pc)
 {
-    private readonly Prototype _function;
-    private readonly int _pc;
-
-    private BytecodeVerifier(Prototype function, int pc)
-    {
-        _function = function;
-        _pc = pc;
-    }
-
     /// <summary>Verifies a chunk and all functions nested in it, in time that is linear in their size.</summary>
     /// <exception cref="LuaCompileException">The code is not safe to run.</exception>
     public static void Verify(Prototype chunk)
@@ -127,14 +118,14 @@ internal readonly struct BytecodeVerifier
                 break;
             case OpCode.Closure:
                 RequireRegisters(a);
-                RequireIndex(instruction.Bx, _function.ChildPrototypes.Length, "function");
+                RequireIndex(instruction.Bx, function.ChildPrototypes.Length, "function");
                 break;
             case OpCode.VarArg:
-                Require(_function.HasVariableArguments && b > 1, "varargs");
+                Require(function.HasVariableArguments && b > 1, "varargs");
                 RequireRegisters(a + b - 2);
                 break;
             case OpCode.ExtraArg:
-                Require(_pc > 0 && _function.Code[_pc - 1].HasExtraArgument, "extra argument");
+                Require(pc > 0 && function.Code[pc - 1].HasExtraArgument, "extra argument");
                 break;
             default:
                 Require(false, "opcode"); // Unknown, or one that the rewriter replaces.
@@ -144,7 +135,7 @@ internal readonly struct BytecodeVerifier
 
     private void VerifySuccessors(Instruction instruction)
     {
-        var next = _pc + 1;
+        var next = pc + 1;
         if (instruction.IsJump)
         {
             RequireJumpTarget(next + instruction.SBx);
@@ -158,8 +149,8 @@ internal readonly struct BytecodeVerifier
         if (instruction.LeavesOpenResults)
         {
             // The next instruction counts its values from its first register up to the top of the stack.
-            Require(next < _function.Code.Length && _function.Code[next].TakesOpenResults, "open results");
-            var consumer = _function.Code[next];
+            Require(next < function.Code.Length && function.Code[next].TakesOpenResults, "open results");
+            var consumer = function.Code[next];
             Require(consumer.A + (consumer.OpCode == OpCode.Return ? 0 : 1) <= instruction.A, "open results");
         }
         else if (instruction.OpCode is not (OpCode.Return or OpCode.Jmp or OpCode.ForPrep)
@@ -171,22 +162,22 @@ internal readonly struct BytecodeVerifier
 
     private int GetExtraArgument()
     {
-        Require(_pc + 1 < _function.Code.Length && _function.Code[_pc + 1].OpCode == OpCode.ExtraArg, "extra argument");
-        return _function.Code[_pc + 1].Ax;
+        Require(pc + 1 < function.Code.Length && function.Code[pc + 1].OpCode == OpCode.ExtraArg, "extra argument");
+        return function.Code[pc + 1].Ax;
     }
 
     // An extra argument, and an instruction that takes open results, belong to the instruction before them.
-    private void RequireJumpTarget(int pc)
+    private void RequireJumpTarget(int target)
     {
-        RequireIndex(pc, _function.Code.Length, "jump");
-        Require(_function.Code[pc] is { OpCode: not OpCode.ExtraArg, TakesOpenResults: false }, "jump");
+        RequireIndex(target, function.Code.Length, "jump");
+        Require(function.Code[target] is { OpCode: not OpCode.ExtraArg, TakesOpenResults: false }, "jump");
     }
 
     private void RequireRegisters(params ReadOnlySpan<int> registers)
     {
         foreach (var register in registers)
         {
-            RequireIndex(register, _function.MaxStackSize, "register");
+            RequireIndex(register, function.MaxStackSize, "register");
         }
     }
 
@@ -205,9 +196,9 @@ internal readonly struct BytecodeVerifier
         }
     }
 
-    private void RequireConstant(int index) => RequireIndex(index, _function.Constants.Length, "constant");
+    private void RequireConstant(int index) => RequireIndex(index, function.Constants.Length, "constant");
 
-    private void RequireUpValue(int index) => RequireIndex(index, _function.UpValues.Length, "upvalue");
+    private void RequireUpValue(int index) => RequireIndex(index, function.UpValues.Length, "upvalue");
 
     private void RequireIndex(int index, int count, string subject) => Require(index >= 0 && index < count, subject);
 
@@ -215,7 +206,7 @@ internal readonly struct BytecodeVerifier
     {
         if (!isValid)
         {
-            var line = _pc < _function.LineInfo.Length ? _function.LineInfo[_pc] : _function.LineDefined;
+            var line = pc < function.LineInfo.Length ? function.LineInfo[pc] : function.LineDefined;
             throw CompileError.Create(
                 line, $"the compiler produced invalid code ({subject}); simplify this statement, and report the bug");
         }

@@ -10,7 +10,7 @@ internal interface IStorageEngine : IStorageReader
     (long CapacityBytes, long UsedBytes) BlockCache => default;
 
     /// <summary>Called by the thread whose read meets corrupt data, before the read throws.</summary>
-    Action<CorruptionException>? OnCorruption { get; set; }
+    Action<CorruptionException>? OnCorruption { set; }
 
     /// <summary>Completes once the engine is disposed and its last view is released. Thread-safe.</summary>
     Task Closed => Task.CompletedTask;

@@ -48,9 +48,6 @@ internal sealed class RowBlock
     /// <summary>The number of top-level rows, which precede the elements.</summary>
     public int KeyCount { get; }
 
-    /// <summary>All rows in key order, including deletions.</summary>
-    public IEnumerable<StateRow> Rows => Enumerable.Range(0, Count).Select(position => this[position]);
-
     /// <summary>The row at a position, without a log index.</summary>
     public StateRow this[int position]
     {

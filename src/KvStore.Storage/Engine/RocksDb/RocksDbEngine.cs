@@ -117,11 +117,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         void DeleteIncomingFiles() => Array.ForEach(Directory.GetFiles(_ingestDirectory), File.Delete);
     }
 
-    public Action<CorruptionException>? OnCorruption
-    {
-        get => _database.OnCorruption;
-        set => _database.OnCorruption = value;
-    }
+    public Action<CorruptionException>? OnCorruption { set => _database.OnCorruption = value; }
 
     public Task Closed => _database.Closed;
 

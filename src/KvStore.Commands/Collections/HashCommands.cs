@@ -58,13 +58,10 @@ internal static class HashCommands
     private static Reply HLen(Transaction txn, Arguments request) => RedisHash.Find(txn, request[1])?.Count ?? 0;
 
     /// <summary><c>HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]</c></summary>
-    private static Reply HScan(Transaction txn, Arguments request) => ScanRequest.ScanCollection(
-        txn,
-        request,
-        () => RedisHash.Find(txn, request[1]) is { } hash
+    private static Reply HScan(Transaction txn, Arguments request) => ScanRequest.ScanCollection(txn, request, () =>
+        RedisHash.Find(txn, request[1]) is { } hash
             ? new(hash.Collection, RowPrefix: default, row => hash.Decode(row), hash.FitsListpack, () => hash.Fields())
-            : null,
-        hasValues: true);
+            : null);
 
     /// <summary><c>HRANDFIELD key [count [WITHVALUES]]</c></summary>
     private static Reply HRandField(Transaction txn, Arguments request)

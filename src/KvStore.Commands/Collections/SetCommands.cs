@@ -153,18 +153,15 @@ internal static class SetCommands
     }
 
     /// <summary><c>SSCAN key cursor [MATCH pattern] [COUNT count]</c></summary>
-    private static Reply SScan(Transaction txn, Arguments request) => ScanRequest.ScanCollection(
-        txn,
-        request,
-        () => RedisSet.Find(txn, request[1]) is { } set
+    private static Reply SScan(Transaction txn, Arguments request) => ScanRequest.ScanCollection(txn, request, () =>
+        RedisSet.Find(txn, request[1]) is { } set
             ? new(
                 set.Collection,
                 RedisSet.MemberPrefix,
                 static row => new Row(RedisSet.GetMember(row), default),
                 () => set.FitsIntset() || set.FitsListpack(),
                 () => set.Enumerate().Select(static member => new Row(member, default)))
-            : null,
-        hasValues: false);
+            : null);
 
     private static List<ReadOnlyMemory<byte>> Draw(Transaction txn, RedisSet set, long count) =>
         RandomSampling.Draw<ReadOnlyMemory<byte>>(

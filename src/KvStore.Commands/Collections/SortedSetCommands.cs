@@ -174,18 +174,15 @@ internal static class SortedSetCommands
     }
 
     /// <summary><c>ZSCAN key cursor [MATCH pattern] [COUNT count]</c></summary>
-    private static Reply ZScan(Transaction txn, Arguments request) => ScanRequest.ScanCollection(
-        txn,
-        request,
-        () => RedisSortedSet.Find(txn, request[1]) is { } set
+    private static Reply ZScan(Transaction txn, Arguments request) => ScanRequest.ScanCollection(txn, request, () =>
+        RedisSortedSet.Find(txn, request[1]) is { } set
             ? new(
                 set.Collection,
                 RedisSortedSet.MemberPrefix,
                 static row => ToScanElement(row.Key[RedisSortedSet.MemberPrefix.Length..], Score.Read(row.Value.Span)),
                 set.FitsListpack,
                 () => set.ScanByRank().Select(static scored => ToScanElement(scored.Member, scored.Score)))
-            : null,
-        hasValues: true);
+            : null);
 
     private static Row ToScanElement(ReadOnlyMemory<byte> member, double score) =>
         new(member, Encoding.ASCII.GetBytes(Score.Format(score)));

@@ -15,28 +15,20 @@ public static class DatabaseCommands
         new("select", arity: 2, Loading | Stale | Fast | SelectsDatabase, AclCategories.Connection, KeySpec.None,
             Select),
         new("swapdb", arity: 3, Write | Fast, DangerousKeyspace, KeySpec.None, SwapDb),
-        new("flushdb", arity: -1, Write, DangerousKeyspace, KeySpec.None, FlushDb),
-        new("flushall", arity: -1, Write, DangerousKeyspace, KeySpec.None, FlushAll),
+        new("flushdb", arity: -1, Write, DangerousKeyspace, KeySpec.None, Flush(static txn => txn.ClearDatabase())),
+        new("flushall", arity: -1, Write, DangerousKeyspace, KeySpec.None, Flush(static txn => txn.DeleteAll())),
     ];
 
     /// <summary>Checks a database number from a request.</summary>
     /// <exception cref="CommandException">There is no such database.</exception>
-    public static int ToDatabase(long number) => number is >= 0 and < DatabaseCatalog.DatabaseCount
-        ? (int)number
-        : throw new CommandException("ERR DB index is out of range");
+    public static int ToDatabase(long number) =>
+        IsDatabase(number) ? (int)number : throw new CommandException("ERR DB index is out of range");
 
     /// <summary>Returns the database that a <c>SELECT</c> chooses, or null if the request fails.</summary>
-    public static int? TryGetSelected(Arguments request)
-    {
-        try
-        {
-            return ToDatabase(request.GetInteger(1));
-        }
-        catch (CommandException)
-        {
-            return null;
-        }
-    }
+    public static int? TryGetSelected(Arguments request) =>
+        Arguments.TryParseInteger(request[1].Span, out var number) && IsDatabase(number) ? (int)number : null;
+
+    private static bool IsDatabase(long number) => number is >= 0 and < DatabaseCatalog.DatabaseCount;
 
     /// <summary><c>SELECT index</c> inside <c>MULTI</c> or a script.</summary>
     private static Reply Select(Transaction txn, Arguments request)
@@ -54,23 +46,8 @@ public static class DatabaseCommands
         return Reply.Ok;
     }
 
-    /// <summary><c>FLUSHDB [ASYNC | SYNC]</c></summary>
-    private static Reply FlushDb(Transaction txn, Arguments request)
-    {
-        ValidateFlush(txn, request);
-        txn.ClearDatabase();
-        return Reply.Ok;
-    }
-
-    /// <summary><c>FLUSHALL [ASYNC | SYNC]</c></summary>
-    private static Reply FlushAll(Transaction txn, Arguments request)
-    {
-        ValidateFlush(txn, request);
-        txn.DeleteAll();
-        return Reply.Ok;
-    }
-
-    private static void ValidateFlush(Transaction txn, Arguments request)
+    /// <summary><c>FLUSHDB [ASYNC | SYNC]</c>, and likewise <c>FLUSHALL</c>.</summary>
+    private static DataHandler Flush(Action<Transaction> deleteKeys) => (txn, request) =>
     {
         CommandException.ThrowIf(
             !IDataCaller.Require(txn).CanFlush,
@@ -78,5 +55,7 @@ public static class DatabaseCommands
             + "set ALLOW_FLUSH=true on the leader to enable them");
         CommandException.ThrowIf(
             request.Count > 2 || (request.Count == 2 && !request.Is(1, "ASYNC"u8) && !request.Is(1, "SYNC"u8)));
-    }
+        deleteKeys(txn);
+        return Reply.Ok;
+    };
 }

@@ -18,9 +18,11 @@ internal static class KeyCommands
         new("unlink", arity: -2, Write | Fast, AclCategories.Keyspace,
             KeySpec.Range(1, -1, KeyAccess.Write), Del),
         new("rename", arity: 3, Write, AclCategories.Keyspace,
-            KeySpec.Range(1, 2, KeyAccess.ReadWrite, KeyAccess.Write), Rename),
+            KeySpec.Range(1, 2, KeyAccess.ReadWrite, KeyAccess.Write),
+            (txn, request) => Rename(txn, request, replace: true)),
         new("renamenx", arity: 3, Write | Fast, AclCategories.Keyspace,
-            KeySpec.Range(1, 2, KeyAccess.ReadWrite, KeyAccess.Write), RenameNx),
+            KeySpec.Range(1, 2, KeyAccess.ReadWrite, KeyAccess.Write),
+            (txn, request) => Rename(txn, request, replace: false)),
         new("copy", arity: -3, Write | DenyOom, AclCategories.Keyspace,
             KeySpec.Range(1, 2, KeyAccess.Read, KeyAccess.Write), Copy),
         new("move", arity: 3, Write | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.ReadWrite), Move),
@@ -60,17 +62,6 @@ internal static class KeyCommands
 
     /// <summary><c>DEL key [key ...]</c>, and its alias <c>UNLINK</c>.</summary>
     private static Reply Del(Transaction txn, Arguments request) => request.Rest.Count(txn.Delete);
-
-    /// <summary><c>RENAME key newkey</c></summary>
-    private static Reply Rename(Transaction txn, Arguments request)
-    {
-        TryRename(txn, request[1], request[2], replace: true);
-        return Reply.Ok;
-    }
-
-    /// <summary><c>RENAMENX key newkey</c></summary>
-    private static Reply RenameNx(Transaction txn, Arguments request) =>
-        TryRename(txn, request[1], request[2], replace: false) ? 1 : 0;
 
     /// <summary><c>COPY source destination [DB destination-db] [REPLACE]</c></summary>
     private static Reply Copy(Transaction txn, Arguments request)
@@ -134,15 +125,17 @@ internal static class KeyCommands
         return 1;
     }
 
-    private static bool TryRename(
-        Transaction txn, ReadOnlyMemory<byte> source, ReadOnlyMemory<byte> destination, bool replace)
+    /// <summary><c>RENAME key newkey</c>, and likewise <c>RENAMENX</c>.</summary>
+    private static Reply Rename(Transaction txn, Arguments request, bool replace)
     {
+        var source = request[1];
+        var destination = request[2];
         var stored = txn.Read(source.Span);
         CommandException.ThrowIf(stored.Value is null, "ERR no such key");
         var old = txn.Read(destination.Span);
         if (source.Span.SequenceEqual(destination.Span) || (!replace && old.Value is not null))
         {
-            return false;
+            return replace ? Reply.Ok : 0;
         }
 
         // Only the key's own row moves: a collection's elements are stored under its ID, not its name.
@@ -152,6 +145,6 @@ internal static class KeyCommands
         txn.Notify(KeyspaceEventFlags.Generic, "rename_from", source);
         txn.Notify(KeyspaceEventFlags.Generic, "rename_to", destination);
         txn.NotifyOverwritten(destination, old, stored.Type);
-        return true;
+        return replace ? Reply.Ok : 1;
     }
 }

@@ -6,7 +6,7 @@ namespace KvStore.Commands;
 /// <summary>The cursor and options of <c>SCAN</c>, <c>HSCAN</c>, <c>SSCAN</c> or <c>ZSCAN</c>.</summary>
 /// <param name="Count">How many keys or elements a page examines, before filtering.</param>
 /// <param name="TypeName">The <c>TYPE</c> filter in lower case, or null for all types.</param>
-/// <param name="OmitsValues">The <c>NOVALUES</c> option of <c>HSCAN</c>.</param>
+/// <param name="OmitsValues">True for <c>SSCAN</c>, and for <c>HSCAN</c> with <c>NOVALUES</c>.</param>
 internal readonly record struct ScanRequest(
     long Cursor, ReadOnlyMemory<byte> Pattern, int Count, string? TypeName, bool OmitsValues, MatchBudget Budget)
 {
@@ -29,15 +29,13 @@ internal readonly record struct ScanRequest(
             options["MATCH"] ?? "*"u8.ToArray(),
             (int)Math.Min(count, MaxCount),
             options.GetExcerpt("TYPE")?.ToLowerInvariant(),
-            options.Has("NOVALUES"),
+            options.Has("NOVALUES") || request.Is(0, "SSCAN"u8),
             new MatchBudget(txn));
     }
 
     /// <summary>Executes <c>HSCAN</c>, <c>SSCAN</c> or <c>ZSCAN</c>.</summary>
     /// <param name="findCollection">Looks up the collection, or returns null if the key does not exist.</param>
-    /// <param name="hasValues">Whether each name is followed by a value or a score.</param>
-    public static Reply ScanCollection(
-        Transaction txn, Arguments request, Func<ScannedCollection?> findCollection, bool hasValues)
+    public static Reply ScanCollection(Transaction txn, Arguments request, Func<ScannedCollection?> findCollection)
     {
         // Redis validates the cursor, then the key's type, and the options only if the key exists.
         ScanCursor.Parse(request, 2);
@@ -66,7 +64,7 @@ internal readonly record struct ScanRequest(
                 return [];
             }
 
-            return hasValues && !scan.OmitsValues ? [element.Key, element.Value] : [element.Key];
+            return scan.OmitsValues ? [element.Key] : [element.Key, element.Value];
         }
     }
 

@@ -30,7 +30,8 @@ public abstract class Command
     {
         Name = name;
         Arity = arity;
-        Flags = AddImpliedFlags(flags, keys);
+        Flags = keys.IsMovable ? flags | CommandFlags.MovableKeys : flags;
+        Flags |= Has(CommandFlags.NoAuth | CommandFlags.Admin) ? CommandFlags.SkipMonitor : CommandFlags.None;
         Keys = keys;
         CanAccessMultipleKeys = keys.Last is not (0 or 1) || Has(CommandFlags.MovableKeys);
         if (subcommands is null)
@@ -193,21 +194,6 @@ public abstract class Command
         return fallback ?? throw (request.Count > subcommand?.MaxArity
             ? Subcommand.TooManyArguments(request)
             : Subcommand.Unknown(request));
-    }
-
-    private static CommandFlags AddImpliedFlags(CommandFlags flags, KeySpec keys)
-    {
-        if (keys.IsMovable)
-        {
-            flags |= CommandFlags.MovableKeys;
-        }
-
-        if ((flags & (CommandFlags.NoAuth | CommandFlags.Admin)) != 0)
-        {
-            flags |= CommandFlags.SkipMonitor;
-        }
-
-        return flags;
     }
 
     // Follows setImplicitACLCategories in Redis's server.c.

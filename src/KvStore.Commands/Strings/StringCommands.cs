@@ -198,7 +198,7 @@ internal static class StringCommands
     private static Reply Append(Transaction txn, Arguments request)
     {
         var value = StoredString.Open(txn, request[1]);
-        return Overwrite(txn, request[1], value, offset: value.Length, request[2], "append");
+        return Overwrite(txn, request, value, offset: value.Length, "append");
     }
 
     /// <summary><c>SETRANGE key offset value</c></summary>
@@ -207,18 +207,14 @@ internal static class StringCommands
         var offset = request.GetInteger(2);
         CommandException.ThrowIf(offset < 0, "ERR offset is out of range");
         var value = StoredString.Open(txn, request[1]);
-        return request[3].IsEmpty ? value.Length : Overwrite(txn, request[1], value, offset, request[3], "setrange");
+        return request[3].IsEmpty ? value.Length : Overwrite(txn, request, value, offset, "setrange");
     }
 
-    // Writes bytes into a string at an offset, padding any gap with zeros, and keeps the TTL. Returns the new length.
-    private static int Overwrite(
-        Transaction txn,
-        ReadOnlyMemory<byte> key,
-        StoredString value,
-        long offset,
-        ReadOnlyMemory<byte> bytes,
-        string eventName)
+    // Writes the last argument into the string, padding any gap with zeros, and keeps the TTL. Returns the new length.
+    private static int Overwrite(Transaction txn, Arguments request, StoredString value, long offset, string eventName)
     {
+        var key = request[1];
+        var bytes = request[request.Count - 1];
         ArgumentLimits.ThrowIfValueTooLong(long.CreateSaturating((Int128)offset + bytes.Length));
         if (offset == 0 && bytes.Length >= value.Length)
         {

@@ -117,7 +117,7 @@ internal static class FieldExpiryCommands
 
         bool Exists(ReadOnlyMemory<byte> field) => hash.FindField(field.Span) is not null;
 
-        int ParseOption(int index)
+        int? ParseOption(int index)
         {
             if (!request.Is(index, "FNX"u8) && !request.Is(index, "FXX"u8))
             {
@@ -200,12 +200,12 @@ internal static class FieldExpiryCommands
         hash?.Collection.Notify(GetEventName(txn, expiresAtMs));
         return reply;
 
-        int ParseOption(int index)
+        int? ParseOption(int index)
         {
             var option = request.GetExcerpt(index).ToUpperInvariant();
             if (option is not ("NX" or "XX" or "GT" or "LT"))
             {
-                return 0;
+                return null;
             }
 
             CommandException.ThrowIf(
@@ -292,11 +292,11 @@ internal static class FieldExpiryCommands
 
     /// <summary>Parses a <c>FIELDS</c> block and the options before and after it.</summary>
     /// <param name="parseOption">
-    /// Parses the option at an index and returns how many arguments it consumed, or 0 for an unknown option.
+    /// Parses the option at an index and returns how many arguments it consumed, or null for an unknown option.
     /// </param>
     /// <returns>The argument index of each field name.</returns>
     private static int[] ParseFieldsAndOptions(
-        Arguments request, int start, int argumentsPerField, string invalidCountError, Func<int, int> parseOption)
+        Arguments request, int start, int argumentsPerField, string invalidCountError, Func<int, int?> parseOption)
     {
         int[]? fieldIndexes = null;
         var index = start;
@@ -314,13 +314,8 @@ internal static class FieldExpiryCommands
             }
             else
             {
-                var consumed = parseOption(index);
-                if (consumed == 0)
-                {
-                    throw new CommandException($"ERR unknown argument: {request.GetExcerpt(index)}");
-                }
-
-                index += consumed;
+                index += parseOption(index)
+                    ?? throw new CommandException($"ERR unknown argument: {request.GetExcerpt(index)}");
             }
         }
 
@@ -337,13 +332,13 @@ internal static class FieldExpiryCommands
         /// <summary>Whether the request has the keyword instead of a time.</summary>
         public bool HasKeyword { get; private set; }
 
-        /// <summary>Returns how many arguments the option at an index has, or 0 if it is another option.</summary>
-        public int Parse(int index)
+        /// <summary>Returns how many arguments the option at an index has, or null if it is another option.</summary>
+        public int? Parse(int index)
         {
             var format = ExpiryFormat.FromOption(request, index);
             if (format is null && !Ascii.EqualsIgnoreCase(request[index].Span, keyword))
             {
-                return 0;
+                return null;
             }
 
             CommandException.ThrowIf(

@@ -87,22 +87,16 @@ internal static class GeoSearchCommands
     /// </summary>
     private static Reply SearchRadius(Transaction txn, Arguments request, int radiusIndex, bool allowsStore)
     {
-        const string EventName = "georadiusstore";
         var set = RedisSortedSet.Find(txn, request[1]);
         var options = request.ParseOptions(radiusIndex + 2, RadiusOptions);
         var destination = options[StoresDistances(options) ? "STOREDIST" : "STORE"];
         CommandException.ThrowIf(destination is not null && !allowsStore);
         ValidateDestination(destination, options, "STORE option in GEORADIUS");
-        if (radiusIndex == RadiusAfterPoint)
-        {
-            var point = GeoCommands.ParsePoint(request, 2);
-            var circle = ParseCircle(request, radiusIndex);
-            return Execute(txn, set, new Query(point, CenterMember: null, circle, options, destination), EventName);
-        }
+        var point = radiusIndex == RadiusAfterPoint ? GeoCommands.ParsePoint(request, 2) : (GeoPoint?)null;
 
         // For a missing key, GEORADIUSBYMEMBER does not validate the radius.
-        var shape = set is null ? default : ParseCircle(request, radiusIndex);
-        return Execute(txn, set, new Query(CenterPoint: null, request[2], shape, options, destination), EventName);
+        var shape = set is null && point is null ? default : ParseCircle(request, radiusIndex);
+        return Execute(txn, set, new Query(point, request[2], shape, options, destination), "georadiusstore");
     }
 
     // Of STORE and STOREDIST, the later option wins.
@@ -232,7 +226,7 @@ internal static class GeoSearchCommands
     /// <summary>The search area's size, and the unit in which the client expects distances.</summary>
     private readonly record struct Shape(double WidthMeters, double HeightMeters, bool IsCircle, double MetersPerUnit);
 
-    /// <summary>A parsed search. Exactly one of the two centers is set.</summary>
+    /// <summary>A parsed search. Its center is the point or, if there is none, the member.</summary>
     /// <param name="Destination">The key that stores the result, or null to return the result.</param>
     private sealed record Query(
         GeoPoint? CenterPoint,

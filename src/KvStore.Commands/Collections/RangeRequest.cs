@@ -12,22 +12,15 @@ internal enum RangeKind
 }
 
 /// <summary>The bounds and options of <c>ZRANGE</c> and the related commands.</summary>
-internal readonly struct RangeRequest
+/// <param name="ranks">Null for a score or lexicographic range.</param>
+internal readonly struct RangeRequest(
+    IndexRange? ranks, KeyRange bounds, bool isReverse, long offset, long limit, bool withScores)
 {
     /// <summary>The <c>WITHSCORES</c> option.</summary>
-    public bool WithScores { get; private init; }
+    public bool WithScores => withScores;
 
     /// <summary>The bounds of a score or lexicographic range.</summary>
-    public KeyRange Bounds { get; private init; }
-
-    // Null for a score or lexicographic range.
-    private IndexRange? Ranks { get; init; }
-
-    private bool IsReverse { get; init; }
-
-    private long Offset { get; init; }
-
-    private long Limit { get; init; }
+    public KeyRange Bounds => bounds;
 
     /// <summary>Parses two bounds and the options after them.</summary>
     /// <param name="kind">
@@ -40,7 +33,7 @@ internal readonly struct RangeRequest
             ? request.ParseOptions(boundsIndex + 2, "WITHSCORES", "LIMIT 2", "BYSCORE", "BYLEX", "REV")
             : request.ParseOptions(boundsIndex + 2, "WITHSCORES", "LIMIT 2");
         CommandException.ThrowIf(options.Count("BYSCORE") + options.Count("BYLEX") > 1 || options.Count("REV") > 1);
-        kind ??= GetKind(options);
+        kind ??= options.Has("BYLEX") ? RangeKind.Lex : options.Has("BYSCORE") ? RangeKind.Score : RangeKind.Rank;
         isReverse |= options.Has("REV");
         var withScores = options.Has("WITHSCORES");
         var limitIndex = options.ArgumentIndex("LIMIT");
@@ -55,50 +48,34 @@ internal readonly struct RangeRequest
 
         if (kind == RangeKind.Rank)
         {
-            var ranks = request.GetRange(boundsIndex);
-            return new RangeRequest { WithScores = withScores, Ranks = ranks, IsReverse = isReverse };
+            var indexes = request.GetRange(boundsIndex);
+            return new RangeRequest(indexes, bounds: default, isReverse, offset: 0, limit: 0, withScores);
         }
 
         // A reverse range lists its maximum first.
         var min = request[isReverse ? boundsIndex + 1 : boundsIndex].Span;
         var max = request[isReverse ? boundsIndex : boundsIndex + 1].Span;
-        return new RangeRequest
-        {
-            WithScores = withScores,
-            Bounds = kind == RangeKind.Score
-                ? new KeyRange(ParseScoreBound(min, isUpper: false), ParseScoreBound(max, isUpper: true))
-                : new KeyRange(ParseLexBound(min, isUpper: false), ParseLexBound(max, isUpper: true)),
-            IsReverse = isReverse,
-            Offset = offset,
-            Limit = count < 0 ? long.MaxValue : count,
-        };
+        var range = kind == RangeKind.Score
+            ? new KeyRange(ParseScoreBound(min, isUpper: false), ParseScoreBound(max, isUpper: true))
+            : new KeyRange(ParseLexBound(min, isUpper: false), ParseLexBound(max, isUpper: true));
+        return new RangeRequest(ranks: null, range, isReverse, offset, count < 0 ? long.MaxValue : count, withScores);
     }
 
     /// <summary>Lazily enumerates the members of a set that are in the range. A null set is empty.</summary>
     public MemberCursor Select(RedisSortedSet? set)
     {
-        if (set is null || Offset < 0)
+        if (set is null || offset < 0)
         {
             return default;
         }
 
-        if (Ranks is not { } ranks)
+        if (ranks is not { } indexes)
         {
-            return set.Scan(Bounds, IsReverse, Offset, Limit);
+            return set.Scan(bounds, isReverse, offset, limit);
         }
 
-        var (first, last) = ranks.Resolve(set.Count);
-        return first <= last ? set.ScanByRank(first, last - first + 1, IsReverse) : default;
-    }
-
-    private static RangeKind GetKind(RequestOptions options)
-    {
-        if (options.Has("BYLEX"))
-        {
-            return RangeKind.Lex;
-        }
-
-        return options.Has("BYSCORE") ? RangeKind.Score : RangeKind.Rank;
+        var (first, last) = indexes.Resolve(set.Count);
+        return first <= last ? set.ScanByRank(first, last - first + 1, isReverse) : default;
     }
 
     // An exclusive lower bound and an inclusive upper bound both lie just after the members that they name.

@@ -151,7 +151,7 @@ internal static class SetAlgebraCommands
         List<ScoredMember> members = [.. Combine(operation, operands, aggregate).Order()];
         return isStore
             ? SortedSetCommands.Store(txn, request[1], members, GetEventName(request))
-            : SortedSetCommands.ToReply(members, withScores);
+            : SortedSetCommands.ToReply(members.GetEnumerator(), withScores);
     }
 
     // The result is lazy. The aggregate function merges two scores of the same member.

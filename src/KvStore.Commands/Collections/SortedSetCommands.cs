@@ -11,6 +11,9 @@ namespace KvStore.Commands;
 /// <seealso cref="SortedSetPopCommands"/>
 internal static class SortedSetCommands
 {
+    private const int ScoreBufferBytes = 8 * Score.MaxTextBytes;
+    private const int TypicalPairItems = 20;
+
     public static DataCommand[] All { get; } =
     [
         new("zadd", arity: -4, Write | DenyOom | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.Write), ZAdd),
@@ -41,15 +44,38 @@ internal static class SortedSetCommands
     }
 
     /// <summary>Converts members to an array of names, or of name and score pairs.</summary>
-    public static Reply ToReply(List<ScoredMember> members, bool withScores)
+    /// <param name="members">An enumerator before its first member. A struct, so that it is not boxed.</param>
+    public static Reply ToReply<TMembers>(TMembers members, bool withScores)
+        where TMembers : struct, IEnumerator<ScoredMember>
     {
-        var reply = new MemberReplyBuilder(withScores);
-        foreach (var member in members)
+        if (!withScores)
         {
-            reply.Add(member);
+            var names = new BulkArrayBuilder();
+            while (members.MoveNext())
+            {
+                names.Add(members.Current.Member);
+            }
+
+            return names.Build();
         }
 
-        return reply.Build();
+        var pairs = new List<Reply>(TypicalPairItems);
+        Memory<byte> scoreBuffer = default; // The unused rest of an array that the texts of many scores share.
+        while (members.MoveNext())
+        {
+            if (scoreBuffer.Length < Score.MaxTextBytes)
+            {
+                scoreBuffer = new byte[ScoreBufferBytes];
+            }
+
+            var (member, score) = members.Current;
+            var length = Score.Format(score, scoreBuffer.Span);
+            pairs.Add(member);
+            pairs.Add(new Reply(ReplyKind.Double, Text: scoreBuffer[..length]));
+            scoreBuffer = scoreBuffer[length..];
+        }
+
+        return Reply.Array(pairs).As(ReplyKind.Pairs);
     }
 
     /// <summary>Parses an argument as a score, which can be infinite.</summary>
@@ -170,7 +196,7 @@ internal static class SortedSetCommands
             return members is [var only] ? only.Member : Reply.Null;
         }
 
-        return ToReply(members, withScores);
+        return ToReply(members.GetEnumerator(), withScores);
     }
 
     /// <summary><c>ZSCAN key cursor [MATCH pattern] [COUNT count]</c></summary>

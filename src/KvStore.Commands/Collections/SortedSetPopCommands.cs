@@ -34,10 +34,12 @@ internal static class SortedSetPopCommands
 
     private static KeyWait WaitForCountedKeys(Arguments request) => KeyWait.ForCountedKeys(DataType.SortedSet, request);
 
-    private static void Remove(RedisSortedSet set, List<ScoredMember> members, bool isMax)
+    private static List<ScoredMember> PopMembers(RedisSortedSet set, long count, bool isMax)
     {
+        var members = set.ScanByRank(limit: count, isReverse: isMax).ToList();
         set.Remove(members);
         set.Collection.Notify(isMax ? "zpopmax" : "zpopmin");
+        return members;
     }
 
     /// <summary><c>ZPOPMIN key [count]</c>, and likewise <c>ZPOPMAX</c>.</summary>
@@ -45,13 +47,8 @@ internal static class SortedSetPopCommands
     {
         CommandException.ThrowIf(request.Count > 3);
         var count = request.GetOptionalInteger(2, CommandException.NotPositive, min: 0);
-        var set = RedisSortedSet.Find(txn, request[1]);
-        var members = set?.ScanByRank(limit: count ?? 1, isReverse: isMax).ToList() ?? [];
-        var reply = SortedSetCommands.ToReply(members, withScores: true);
-        if (set is not null)
-        {
-            Remove(set, members, isMax);
-        }
+        var members = RedisSortedSet.Find(txn, request[1]) is { } set ? PopMembers(set, count ?? 1, isMax) : [];
+        var reply = SortedSetCommands.ToReply(members.GetEnumerator(), withScores: true);
 
         // Without a count, the reply is a flat array even in RESP3.
         return count is null ? reply with { Kind = ReplyKind.Array } : reply;
@@ -64,9 +61,7 @@ internal static class SortedSetPopCommands
 
         Reply PopFrom(ReadOnlyMemory<byte> key, RedisSortedSet set)
         {
-            var members = set.ScanByRank(limit: 1, isReverse: isMax).ToList();
-            Remove(set, members, isMax);
-            var (member, score) = members.FirstOrDefault();
+            var (member, score) = PopMembers(set, count: 1, isMax).FirstOrDefault();
             return new[] { key, member, SortedSetCommands.ToReply(score) };
         }
     }
@@ -87,11 +82,9 @@ internal static class SortedSetPopCommands
 
         Reply PopFrom(ReadOnlyMemory<byte> key, RedisSortedSet set)
         {
-            var members = set.ScanByRank(limit: count, isReverse: isMax).ToList();
-            var pairs = Reply.Array(
-                members.Select(member => (Reply)new[] { member.Member, SortedSetCommands.ToReply(member.Score) }));
-            Remove(set, members, isMax);
-            return new[] { key, pairs };
+            var pairs = PopMembers(set, count, isMax)
+                .Select(member => (Reply)new[] { member.Member, SortedSetCommands.ToReply(member.Score) });
+            return new[] { key, Reply.Array(pairs) };
         }
     }
 }

@@ -58,14 +58,7 @@ internal static class SortedSetRangeCommands
     private static Reply GetRange(Transaction txn, Arguments request, RangeKind? kind, bool isReverse)
     {
         var range = RangeRequest.Parse(request, boundsIndex: 2, kind, isReverse);
-        var members = range.Select(RedisSortedSet.Find(txn, request[1]));
-        var reply = new MemberReplyBuilder(range.WithScores);
-        foreach (var member in members)
-        {
-            reply.Add(member);
-        }
-
-        return reply.Build();
+        return SortedSetCommands.ToReply(range.Select(RedisSortedSet.Find(txn, request[1])), range.WithScores);
     }
 
     /// <summary>

@@ -195,9 +195,9 @@ internal static class ConsumerGroupCommands
         var entries = read.ClaimMinIdleMs switch
         {
             _ when isHistory =>
-                StreamReplies.FormatEntries(stream, RedeliverPending(stream, group, read, quota, afterId, txn.NowMs)),
-            { } minIdleMs => ClaimIdleThenDeliverNew(stream, group, read, quota, minIdleMs, txn.NowMs),
-            null => StreamReplies.FormatEntries(stream, DeliverNew(stream, group, read, quota, read.Count, txn.NowMs)),
+                StreamReplies.FormatEntries(stream, RedeliverPending(stream, group, read, quota, afterId)),
+            { } minIdleMs => ClaimIdleThenDeliverNew(stream, group, read, quota, minIdleMs),
+            null => StreamReplies.FormatEntries(stream, DeliverNew(stream, group, read, quota, read.Count)),
         };
 
         // The metadata is written now because the request can name the same stream again.
@@ -206,8 +206,9 @@ internal static class ConsumerGroupCommands
     }
 
     private static List<(StreamId Id, ReadOnlyMemory<byte>? Entry)> DeliverNew(
-        RedisStream stream, ConsumerGroup group, StreamReadRequest read, DeliveryQuota quota, long count, long nowMs)
+        RedisStream stream, ConsumerGroup group, StreamReadRequest read, DeliveryQuota quota, long count)
     {
+        var nowMs = stream.Transaction.NowMs;
         var entries = new List<(StreamId Id, ReadOnlyMemory<byte>? Entry)>();
         if (group.LastDeliveredId < StreamId.Max)
         {
@@ -268,13 +269,9 @@ internal static class ConsumerGroupCommands
     // The CLAIM option. The longest-idle entries come first, and each reply item adds the entry's idle time and its
     // previous delivery count.
     private static Reply ClaimIdleThenDeliverNew(
-        RedisStream stream,
-        ConsumerGroup group,
-        StreamReadRequest read,
-        DeliveryQuota quota,
-        long minIdleMs,
-        long nowMs)
+        RedisStream stream, ConsumerGroup group, StreamReadRequest read, DeliveryQuota quota, long minIdleMs)
     {
+        var nowMs = stream.Transaction.NowMs;
         var claimed = group.Pending.ScanDeliveredBy(nowMs - minIdleMs)
             .Select(item => (item.Id, Entry: stream.Get(item.Id), Pending: item.Entry))
             .Where(item => item.Entry is not null)
@@ -292,7 +289,7 @@ internal static class ConsumerGroupCommands
         }
 
         var remaining = claimed.Count > 0 && quota.IsExhausted ? 0 : read.Count - claimed.Count;
-        var delivered = remaining > 0 ? DeliverNew(stream, group, read, quota, remaining, nowMs) : [];
+        var delivered = remaining > 0 ? DeliverNew(stream, group, read, quota, remaining) : [];
 
         // A read that is going to block must not write.
         if (read.BlockMs is null || claimed.Count + delivered.Count > 0)
@@ -313,22 +310,16 @@ internal static class ConsumerGroupCommands
 
     // Returns the consumer's own pending entries. An entry that was deleted from the stream is null.
     private static List<(StreamId Id, ReadOnlyMemory<byte>? Entry)> RedeliverPending(
-        RedisStream stream,
-        ConsumerGroup group,
-        StreamReadRequest read,
-        DeliveryQuota quota,
-        StreamId afterId,
-        long nowMs)
+        RedisStream stream, ConsumerGroup group, StreamReadRequest read, DeliveryQuota quota, StreamId afterId)
     {
+        var nowMs = stream.Transaction.NowMs;
         var history = group.Pending.ScanConsumer(read.Consumer, afterId.Next)
             .Take(int.CreateSaturating(read.Count))
             .Select(item => (item.Id, Entry: stream.Get(item.Id), Pending: item.Entry))
             .TakeWhile((item, index) => quota.TryAdd(item.Entry, index))
             .ToList();
-        var entries = new List<(StreamId Id, ReadOnlyMemory<byte>? Entry)>(history.Count);
         foreach (var (id, entry, pending) in history)
         {
-            entries.Add((id, entry));
             if (entry is not null)
             {
                 RecordDelivery(group, id, read.Consumer, nowMs, CountDelivery(pending.DeliveryCount));
@@ -340,6 +331,6 @@ internal static class ConsumerGroupCommands
             group.TouchConsumer(read.Consumer, nowMs, isActive: history.Count > 0);
         }
 
-        return entries;
+        return history.ConvertAll(static item => (item.Id, item.Entry));
     }
 }

@@ -86,28 +86,21 @@ internal static class EntryDeletionCommands
     private static (List<ReadOnlyMemory<byte>> Ids, StreamDeletePolicy Policy) ParseIdsAndPolicy(
         Arguments request, int start)
     {
-        List<ReadOnlyMemory<byte>>? ids = null;
-        StreamDeletePolicy? policy = null;
-        var index = start;
-        while (index < request.Count)
+        var policy = StreamArguments.ParseDeletePolicy(request, start);
+        var index = policy is null ? start : start + 1;
+        CommandException.ThrowIf(index == request.Count || !request.Is(index, "IDS"u8));
+        var ids = StreamArguments.ParseIdBlock(
+            request,
+            index,
+            "ERR Number of IDs must be a positive integer",
+            "ERR The `numids` parameter must match the number of arguments");
+        index += 2 + ids.Count;
+        if (policy is null && index < request.Count)
         {
-            if (ids is null && request.Is(index, "IDS"u8))
-            {
-                ids = StreamArguments.ParseIdBlock(
-                    request,
-                    index,
-                    "ERR Number of IDs must be a positive integer",
-                    "ERR The `numids` parameter must match the number of arguments");
-                index += 2 + ids.Count;
-            }
-            else
-            {
-                CommandException.ThrowIf(policy is not null);
-                policy = StreamArguments.ParseDeletePolicy(request, index) ?? throw new CommandException();
-                index++;
-            }
+            policy = StreamArguments.ParseDeletePolicy(request, index++) ?? throw new CommandException();
         }
 
-        return (ids ?? throw new CommandException(), policy ?? StreamDeletePolicy.KeepReferences);
+        CommandException.ThrowIf(index < request.Count);
+        return (ids, policy ?? StreamDeletePolicy.KeepReferences);
     }
 }

@@ -26,14 +26,11 @@ internal static class StreamInfoCommand
     {
         var group = ConsumerGroupCommands.GetSubcommandGroup(GetStream(txn, request), request);
         var nowMs = txn.NowMs;
-        return Reply.Array(group.Pending.CountByConsumer()
-            .Select(consumer => Describe(consumer.Name, consumer.State, consumer.PendingCount)));
-
-        Reply Describe(ReadOnlyMemory<byte> name, ConsumerState state, long pendingCount) => Reply.Map(
-            "name", name,
-            "pending", pendingCount,
-            "idle", Math.Max(0, nowMs - state.SeenTimeMs),
-            "inactive", state.ActiveTimeMs == 0 ? -1 : Math.Max(0, nowMs - state.ActiveTimeMs));
+        return Reply.Array(group.Pending.CountByConsumer().Select(consumer => Reply.Map(
+            "name", consumer.Name,
+            "pending", consumer.PendingCount,
+            "idle", Math.Max(0, nowMs - consumer.State.SeenTimeMs),
+            "inactive", consumer.State.ActiveTimeMs == 0 ? -1 : Math.Max(0, nowMs - consumer.State.ActiveTimeMs))));
     }
 
     /// <summary><c>XINFO GROUPS key</c></summary>

@@ -12,6 +12,7 @@ internal static class BaseLibrary
     private const int StepsPerError = 10;
     private const int MaxHandlerAttempts = 200;
     private const int MaxChunkNameLength = 256; // The default name is the whole source, which need not stay in memory.
+    private const string Digits = "0123456789abcdefghijklmnopqrstuvwxyz";
 
     private static readonly LuaFunction PairsIterator = LuaFactory.CreateFunction("next", Next);
     private static readonly LuaFunction IpairsIterator = LuaFactory.CreateFunction("ipairs", NextArrayItem);
@@ -116,11 +117,8 @@ internal static class BaseLibrary
     private static int SetMetatable(LuaCall call)
     {
         var table = call.GetWritableTable(0);
-        if (call.Count < 2 || call[1].Type is not (LuaValueType.Nil or LuaValueType.Table))
-        {
-            throw call.ArgumentError(1, "nil or table expected");
-        }
-
+        call.CheckArgument(
+            call.Count >= 2 && call[1].Type is LuaValueType.Nil or LuaValueType.Table, 1, "nil or table expected");
         call.ThrowIf(Metatables.Find(table, "__metatable") is not null, "cannot change a protected metatable");
         Metatables.Set(table, call.IsNil(1) ? null : call.GetTable(1));
         return call.Return(call[0]);
@@ -291,13 +289,8 @@ internal static class BaseLibrary
         UInt128 magnitude = 0;
         foreach (var c in text)
         {
-            var digit = c switch
-            {
-                >= '0' and <= '9' => c - '0',
-                >= 'a' and <= 'z' => c - 'a' + 10,
-                _ => int.MaxValue,
-            };
-            if (digit >= radix)
+            var digit = Digits.AsSpan(0, radix).IndexOf(c);
+            if (digit < 0)
             {
                 return null;
             }

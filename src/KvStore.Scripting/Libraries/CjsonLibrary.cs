@@ -41,9 +41,8 @@ internal static class CjsonLibrary
 
     private static int ConfigureArrayMetatable(LuaCall call)
     {
-        return call.Count <= 1
-            ? call.Return(ConfigureFlag(call, ref call.Context.CjsonOptions.MarkDecodedArrays))
-            : throw call.ArgumentError(1, "found too many arguments");
+        call.CheckArgument(call.Count <= 1, 1, "found too many arguments");
+        return call.Return(ConfigureFlag(call, ref call.Context.CjsonOptions.MarkDecodedArrays));
     }
 
     private static int ConfigureSparseArrays(LuaCall call)
@@ -82,17 +81,9 @@ internal static class CjsonLibrary
 
     private static int IgnoreSetting(LuaCall call) => call.Return(call[0]);
 
-    private static void RequireOneArgument(LuaCall call)
-    {
-        if (call.Count != 1)
-        {
-            throw call.ArgumentError(0, "expected 1 argument");
-        }
-    }
-
     private static int Encode(LuaCall call)
     {
-        RequireOneArgument(call);
+        call.CheckArgument(call.Count == 1, 0, "expected 1 argument");
         var output = new StringBuilder();
         EncodeValue(call, output, call[0], depth: 0);
         return call.ReturnString(output.ToString());
@@ -116,14 +107,11 @@ internal static class CjsonLibrary
             case LuaValueType.Table:
                 EncodeTable(call, output, value.Read<LuaTable>(), depth + 1);
                 break;
-            default:
-                if (value != LuaValue.Nil && value != Null)
-                {
-                    throw call.Error($"Cannot serialise {value.TypeToString()}: type not supported");
-                }
-
+            case var _ when value == LuaValue.Nil || value == Null:
                 output.Append("null");
                 break;
+            default:
+                throw call.Error($"Cannot serialise {value.TypeToString()}: type not supported");
         }
     }
 
@@ -248,7 +236,7 @@ internal static class CjsonLibrary
 
     private static int Decode(LuaCall call)
     {
-        RequireOneArgument(call);
+        call.CheckArgument(call.Count == 1, 0, "expected 1 argument");
         var text = call.GetString(0);
         call.ChargeString(text.Length);
         var readerOptions = new JsonReaderOptions { MaxDepth = call.Context.CjsonOptions.MaxDecodeDepth };

@@ -36,8 +36,8 @@ internal static class MathLibrary
             ("ldexp", Binary(static (x, exponent) => Math.ScaleB(x, unchecked((int)LuaConvert.ToInt64(exponent))))),
             ("log", Unary(Math.Log)),
             ("log10", Unary(Math.Log10)),
-            ("max", static call => SelectExtreme(call, static (number, best) => number > best)),
-            ("min", static call => SelectExtreme(call, static (number, best) => number < best)),
+            ("max", static call => SelectExtreme(call, static (best, number) => number > best ? number : best)),
+            ("min", static call => SelectExtreme(call, static (best, number) => number < best ? number : best)),
             ("mod", Binary(static (x, y) => x % y)),
             ("modf", Modf),
             ("pow", Binary(Math.Pow)),
@@ -77,16 +77,12 @@ internal static class MathLibrary
     }
 
     // Math.Max and Math.Min would propagate NaN. In Lua, NaN never wins a comparison.
-    private static int SelectExtreme(LuaCall call, Func<double, double, bool> isBetter)
+    private static int SelectExtreme(LuaCall call, Func<double, double, double> choose)
     {
         var best = call.GetNumber(0);
         for (var i = 1; i < call.Count; i++)
         {
-            var number = call.GetNumber(i);
-            if (isBetter(number, best))
-            {
-                best = number;
-            }
+            best = choose(best, call.GetNumber(i));
         }
 
         return call.Return(best);
@@ -113,8 +109,7 @@ internal static class MathLibrary
         call.ThrowIf(call.Count > 2, "wrong number of arguments");
         var min = call.Count == 1 ? 1 : call.GetWrappedInt32(0);
         var max = call.GetWrappedInt32(call.Count - 1);
-        return min <= max
-            ? call.Return(Math.Floor(fraction * unchecked(max - min + 1)) + min)
-            : throw call.ArgumentError(call.Count - 1, "interval is empty");
+        call.CheckArgument(min <= max, call.Count - 1, "interval is empty");
+        return call.Return(Math.Floor(fraction * unchecked(max - min + 1)) + min);
     }
 }

@@ -50,20 +50,12 @@ internal static class RedisLibrary
         call.ThrowIf(
             context.RegisteredFunctions is not null,
             "commands can only be called inside a function, not while the library is loading");
-        Reply reply;
-        if (call.Count == 0)
+        var reply = call.Count switch
         {
-            reply = Reply.Error("ERR Please specify at least one argument for this redis lib call");
-        }
-        else if (CreateRequest(call) is { } request)
-        {
-            reply = context.Execute(request);
-        }
-        else
-        {
-            reply = Reply.Error("ERR Lua redis lib command arguments must be strings or integers");
-        }
-
+            0 => Reply.Error("ERR Please specify at least one argument for this redis lib call"),
+            _ when CreateRequest(call) is { } request => context.Execute(request),
+            _ => Reply.Error("ERR Lua redis lib command arguments must be strings or integers"),
+        };
         var result = ReplyConverter.ToLua(context, reply);
         if (reply.Kind == ReplyKind.Error && raisesErrors)
         {
@@ -164,11 +156,13 @@ internal static class RedisLibrary
             2 => ParsePositionalArguments(call),
             _ => throw call.Error("wrong number of arguments to redis.register_function"),
         };
-        if (GetRegistrationError(function) is { } error)
-        {
-            throw call.Error(error);
-        }
-
+        call.ThrowIf(!ScriptHeader.IsValidName(function.Name), ScriptHeader.InvalidNameError);
+        call.ThrowIf(
+            function.Callback.Type == LuaValueType.Nil, "redis.register_function must get a callback argument");
+        call.ThrowIf(
+            function.Callback.Type != LuaValueType.Function,
+            "callback argument given to redis.register_function must be a function");
+        call.ThrowIf(function.Flags.Except(ScriptHeader.KnownFlags).Any(), "unknown flag given");
         call.ThrowIf(!functions.TryAdd(function.Name, function), "Function already exists in the library");
         return call.Return();
     }
@@ -213,24 +207,6 @@ internal static class RedisLibrary
         {
             Callback = table["callback"],
         };
-    }
-
-    /// <summary>Returns the reason that a function is invalid, or null if it is valid.</summary>
-    private static string? GetRegistrationError(LibraryFunction function)
-    {
-        if (!ScriptHeader.IsValidName(function.Name))
-        {
-            return ScriptHeader.InvalidNameError;
-        }
-
-        if (function.Callback.Type != LuaValueType.Function)
-        {
-            return function.Callback.Type == LuaValueType.Nil
-                ? "redis.register_function must get a callback argument"
-                : "callback argument given to redis.register_function must be a function";
-        }
-
-        return function.Flags.Except(ScriptHeader.KnownFlags).Any() ? "unknown flag given" : null;
     }
 
     private static int Sha1Hex(LuaCall call)

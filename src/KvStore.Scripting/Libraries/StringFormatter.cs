@@ -29,11 +29,7 @@ internal static class StringFormatter
             else
             {
                 context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
-                if (argumentIndex >= call.Count)
-                {
-                    throw call.ArgumentError(argumentIndex, "no value");
-                }
-
+                call.CheckArgument(argumentIndex < call.Count, argumentIndex, "no value");
                 i++;
                 result.Append(FormatArgument(call, argumentIndex, ParseSpecifier(call, format, ref i)));
                 argumentIndex++;
@@ -43,6 +39,15 @@ internal static class StringFormatter
         }
 
         return call.ReturnString(result.ToString());
+    }
+
+    /// <summary>Reads a format string for as long as it has only the given characters.</summary>
+    public static ReadOnlySpan<char> ReadRun(string format, scoped ref int position, string characters)
+    {
+        var rest = format.AsSpan(position);
+        var run = rest.IndexOfAnyExcept(characters) is >= 0 and var length ? rest[..length] : rest;
+        position += run.Length;
+        return run;
     }
 
     /// <param name="position">The offset after the <c>%</c>, which advances to the conversion character.</param>
@@ -68,14 +73,6 @@ internal static class StringFormatter
         var digits = ReadRun(format, ref position, "0123456789");
         call.ThrowIf(digits.Length > MaxWidthDigits, "invalid format (width or precision too long)");
         return digits.IsEmpty ? 0 : int.Parse(digits, CultureInfo.InvariantCulture);
-    }
-
-    private static ReadOnlySpan<char> ReadRun(string format, scoped ref int position, string characters)
-    {
-        var rest = format.AsSpan(position);
-        var run = rest.IndexOfAnyExcept(characters) is >= 0 and var length ? rest[..length] : rest;
-        position += run.Length;
-        return run;
     }
 
     private static string FormatArgument(LuaCall call, int index, Specifier specifier) => specifier.Conversion switch

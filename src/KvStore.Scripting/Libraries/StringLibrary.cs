@@ -55,11 +55,7 @@ internal static class StringLibrary
         for (var i = 0; i < characters.Length; i++)
         {
             var code = call.GetWrappedInt32(i);
-            if (code is < 0 or > byte.MaxValue)
-            {
-                throw call.ArgumentError(i, "invalid value");
-            }
-
+            call.CheckArgument(code is >= 0 and <= byte.MaxValue, i, "invalid value");
             characters[i] = (char)code;
         }
 
@@ -189,11 +185,9 @@ internal static class StringLibrary
         var pattern = call.GetString(1);
         var replacement = call[2];
         var maxCount = call.GetWrappedInt32(3, int.MaxValue);
-        if (replacement.Type
-            is not (LuaValueType.String or LuaValueType.Number or LuaValueType.Function or LuaValueType.Table))
-        {
-            throw call.ArgumentError(2, "string/function/table expected");
-        }
+        var isValid = replacement.Type
+            is LuaValueType.String or LuaValueType.Number or LuaValueType.Function or LuaValueType.Table;
+        call.CheckArgument(isValid, 2, "string/function/table expected");
 
         // An anchored pattern can match only at the start.
         if (pattern.StartsWith('^'))

@@ -164,20 +164,13 @@ internal static class StructLibrary
     /// <summary>Reads the digits that follow a format code. Returns null if there are none.</summary>
     private static int? ReadNumber(LuaCall call, string format, ref int position)
     {
-        var start = position;
-        while (position < format.Length && char.IsAsciiDigit(format[position]))
-        {
-            position++;
-        }
-
-        if (position == start)
+        var digits = StringFormatter.ReadRun(format, ref position, "0123456789");
+        if (digits.IsEmpty)
         {
             return null;
         }
 
-        return int.TryParse(format.AsSpan(start..position), out var number)
-            ? number
-            : throw call.Error("integral size overflow");
+        return int.TryParse(digits, out var number) ? number : throw call.Error("integral size overflow");
     }
 
     private static int GetFieldSize(LuaCall call, char code, int? number) => code switch

@@ -230,6 +230,15 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
         }
     }
 
+    /// <summary>Throws an <see cref="ArgumentError"/> unless an argument is valid, as Lua's C API does.</summary>
+    public void CheckArgument(bool isValid, int index, string reason)
+    {
+        if (!isValid)
+        {
+            throw ArgumentError(index, reason);
+        }
+    }
+
     /// <summary>Creates an error whose message starts with the position of a caller, if that is Lua code.</summary>
     /// <param name="level">1 for this function's caller, 2 for its caller, and so on.</param>
     public LuaError Error(string message, int level = 1) =>

@@ -111,19 +111,7 @@ public sealed class Script
 
     /// <summary>Returns the name in a library's shebang line, without compiling it.</summary>
     /// <exception cref="CommandException">The line is missing or invalid.</exception>
-    public static string GetLibraryName(ReadOnlySpan<byte> source) =>
-        ScriptHeader.ParseLibraryName(DecodeShebang(source, "library metadata"));
-
-    // Returns an empty string if there is no such line. It is limited because it is split, and errors repeat its words.
-    private static string DecodeShebang(ReadOnlySpan<byte> source, string subject)
-    {
-        var line = source.IndexOf((byte)'\n') is >= 0 and var end ? source[..end] : source;
-        CommandException.ThrowIf(
-            line.Length > Limits.MaxKeyBytes && line.StartsWith("#!"u8),
-            $"ERR Invalid {subject}: its line is longer than {Limits.MaxKeyBytes} bytes");
-        CommandException.ThrowIf(line.Length == source.Length && line.StartsWith("#!"u8), $"ERR Invalid {subject}");
-        return line.StartsWith("#!"u8) ? Encoding.Latin1.GetString(line) : "";
-    }
+    public static string GetLibraryName(ReadOnlySpan<byte> source) => ScriptHeader.ParseLibraryName(source);
 
     // The line feed after a valid shebang stays, so that the code keeps its line numbers.
     private static string DecodeCode(ReadOnlySpan<byte> source) =>
@@ -147,7 +135,7 @@ public sealed class Script
 
     private static Script CompileScript(ReadOnlySpan<byte> source)
     {
-        var flags = ScriptHeader.ParseFlags(DecodeShebang(source, "script shebang"));
+        var flags = ScriptHeader.ParseFlags(source);
         var code = LuaCompiler.Compile(DecodeCode(source));
         return new Script(RedisLibrary.ComputeSha1(source), code)
         {

@@ -1,4 +1,5 @@
 using KvStore.Resp;
+using KvStore.Storage;
 
 namespace KvStore.Scripting;
 
@@ -17,8 +18,6 @@ internal static class ScriptHeader
     public const string InvalidNameError =
         "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long";
 
-    private const string Shebang = "#!";
-
     /// <summary>
     /// The flags that Redis accepts. Only the first two have an effect; the others concern server states that a node
     /// does not have.
@@ -28,15 +27,14 @@ internal static class ScriptHeader
 
     /// <summary>Returns a script's flags. A script without a shebang line has none.</summary>
     /// <exception cref="CommandException">The shebang line is invalid.</exception>
-    public static string[] ParseFlags(string source)
+    public static string[] ParseFlags(ReadOnlySpan<byte> source)
     {
         const string Option = "flags=";
-        if (!source.StartsWith(Shebang, StringComparison.Ordinal))
+        if (SplitShebang(source, "script shebang") is not { } words)
         {
             return [];
         }
 
-        var words = SplitShebang(source);
         CommandException.ThrowIf(
             words is not ["lua", ..], $"ERR Unexpected engine in script shebang: #!{words.FirstOrDefault()}");
         var unknownOption = FindOptionOtherThan(Option, words);
@@ -49,12 +47,11 @@ internal static class ScriptHeader
     }
 
     /// <exception cref="CommandException">The shebang line is missing or invalid.</exception>
-    public static string ParseLibraryName(string source)
+    public static string ParseLibraryName(ReadOnlySpan<byte> source)
     {
         const string Option = "name=";
-        CommandException.ThrowIf(!source.StartsWith(Shebang, StringComparison.Ordinal), "ERR Missing library metadata");
-
-        var words = SplitShebang(source);
+        var words = SplitShebang(source, "library metadata")
+            ?? throw new CommandException("ERR Missing library metadata");
         var engine = words.FirstOrDefault() ?? "";
         CommandException.ThrowIf(
             !engine.Equals("lua", StringComparison.OrdinalIgnoreCase), $"ERR Engine '{engine}' not found");
@@ -74,10 +71,23 @@ internal static class ScriptHeader
     public static bool IsValidName(string name) =>
         name.Length > 0 && name.All(static c => char.IsAsciiLetterOrDigit(c) || c == '_');
 
-    /// <summary>Returns the engine name followed by the options.</summary>
-    private static string[] SplitShebang(string source) => source[Shebang.Length..]
-        .Split('\n')[0]
-        .Split(' ', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+    /// <summary>Returns the engine name followed by the options, or null if there is no shebang line.</summary>
+    /// <remarks>The line is limited because it is split, and errors repeat its words.</remarks>
+    private static string[]? SplitShebang(ReadOnlySpan<byte> source, string subject)
+    {
+        if (!source.StartsWith("#!"u8))
+        {
+            return null;
+        }
+
+        var line = source.IndexOf((byte)'\n') is >= 0 and var end ? source[..end] : source;
+        CommandException.ThrowIf(
+            line.Length > Limits.MaxKeyBytes,
+            $"ERR Invalid {subject}: its line is longer than {Limits.MaxKeyBytes} bytes");
+        CommandException.ThrowIf(line.Length == source.Length, $"ERR Invalid {subject}");
+        return Encoding.Latin1.GetString(line["#!".Length..])
+            .Split(' ', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+    }
 
     private static string? FindOptionOtherThan(string prefix, string[] words) =>
         words.Skip(1).FirstOrDefault(word => !word.StartsWith(prefix, StringComparison.Ordinal));

@@ -79,14 +79,11 @@ internal static class ReplyConverter
         {
             ReplyKind.Map or ReplyKind.MapOrPairs when isResp3 =>
                 CreateTaggedTable("map", LuaFactory.CreateTable(items.Chunk(2).Select(pair => (pair[0], pair[1])))),
-            ReplyKind.Set when isResp3 =>
+            ReplyKind.Set =>
                 CreateTaggedTable("set", LuaFactory.CreateTable(items.Select(item => (item, (LuaValue)true)))),
-            ReplyKind.Pairs when isResp3 => CreateArrayOfPairs(items),
-            ReplyKind.MapOrPairs => CreateArrayOfPairs(items),
+            ReplyKind.Pairs or ReplyKind.MapOrPairs =>
+                LuaFactory.CreateArray(items.Chunk(2).Select(pair => (LuaValue)LuaFactory.CreateArray(pair))),
             _ => LuaFactory.CreateArray(items),
         };
     }
-
-    private static LuaTable CreateArrayOfPairs(IEnumerable<LuaValue> items) =>
-        LuaFactory.CreateArray(items.Chunk(2).Select(pair => (LuaValue)LuaFactory.CreateArray(pair)));
 }

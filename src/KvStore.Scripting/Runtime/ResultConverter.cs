@@ -1,5 +1,3 @@
-using System.Buffers;
-using System.Text;
 using KvStore.Resp;
 using KvStore.Storage;
 using Lua;
@@ -43,9 +41,10 @@ internal struct ResultConverter(ScriptContext context)
                 return TooDeep;
             case LuaValueType.Table:
                 var table = value.Read<LuaTable>();
-                if (ConvertStatus(table) is { } status)
+                var status = ConvertLine(table["err"], ReplyKind.Error) ?? ConvertLine(table["ok"], ReplyKind.Status);
+                if (status is not null)
                 {
-                    return status;
+                    return status.Value;
                 }
 
                 using (context.Hold(table))
@@ -61,22 +60,16 @@ internal struct ResultConverter(ScriptContext context)
     private static int GetHeight(Reply reply) =>
         reply.HasEncodedItems ? 1 : reply.Items is { } items ? 1 + items.Select(GetHeight).DefaultIfEmpty().Max() : 0;
 
-    // Returns null unless the table stands for an error or a status.
-    private readonly Reply? ConvertStatus(LuaTable table)
+    // Returns null unless the value is a string.
+    private readonly Reply? ConvertLine(LuaValue value, ReplyKind kind)
     {
-        if (table["err"].TryRead<string>(out var error))
+        if (!value.TryRead<string>(out var text))
         {
-            Hold(error.Length);
-            return ReplyConverter.CreateSingleLineReply(ReplyKind.Error, error);
+            return null;
         }
 
-        if (table["ok"].TryRead<string>(out var status))
-        {
-            Hold(status.Length);
-            return ReplyConverter.CreateSingleLineReply(ReplyKind.Status, status);
-        }
-
-        return null;
+        Hold(text.Length);
+        return ReplyConverter.CreateSingleLineReply(kind, text);
     }
 
     private Reply ConvertTable(LuaTable table, int depth)
@@ -87,10 +80,9 @@ internal struct ResultConverter(ScriptContext context)
             return Reply.Double(Score.Format(number));
         }
 
-        if (table["big_number"].TryRead<string>(out var digits))
+        if (ConvertLine(table["big_number"], ReplyKind.Bulk) is { } digits)
         {
-            Hold(digits.Length);
-            return ReplyConverter.CreateSingleLineReply(ReplyKind.Bulk, digits);
+            return digits;
         }
 
         if (table["verbatim_string"].TryRead<LuaTable>(out var verbatim)

@@ -19,7 +19,8 @@ namespace KvStore.Scripting;
 /// <item>A <c>for</c> loop has its operands converted, unless they are numbers and its step is not 0.</item>
 /// </list>
 /// </remarks>
-internal sealed class BytecodeRewriter
+/// <param name="isOwnUpValue">Whether each upvalue seems to be a function or table of the script's own.</param>
+internal sealed class BytecodeRewriter(Prototype function, bool[] isOwnUpValue)
 {
     private const int MaxVarArgParameters = 2;
 
@@ -29,36 +30,18 @@ internal sealed class BytecodeRewriter
     // The start of a loop becomes the most instructions, apart from a concatenation, which moves each operand.
     private const int MaxReplacementSize = 10;
 
-    private readonly Prototype _function;
-    private readonly CodeLayout _layout;
+    private readonly CodeLayout _layout = new(function, GetMaxSize);
     private readonly List<LuaValue> _addedConstants = [];
-    private readonly Prototype[] _children;
-    private readonly bool[] _isOwnUpValue; // Whether the value seems to be a function or table of the script's own.
-    private readonly bool[] _isOwnRegister;
-    private readonly bool[] _isNumberRegister; // Only where that is certain.
+    private readonly Prototype[] _children = new Prototype[function.ChildPrototypes.Length];
+    private readonly bool[] _isOwnRegister = new bool[function.MaxStackSize + ScratchRegisters];
+    private readonly bool[] _isNumberRegister = new bool[function.MaxStackSize + ScratchRegisters]; // Only if certain.
     private readonly HashSet<int> _jumpTargets = [];
-    private readonly int _scratch;
-    private readonly bool _usesVarArgs;
-    private readonly int _parameterCount;
+    private readonly int _scratch = function.MaxStackSize;
+    private readonly bool _usesVarArgs = function.Code.ToArray().Any(static code => code.OpCode == OpCode.VarArg);
 
-    private BytecodeRewriter(Prototype function, bool[] isOwnUpValue)
-    {
-        _function = function;
-        _layout = new CodeLayout(function, GetMaxSize);
-        _children = new Prototype[function.ChildPrototypes.Length];
-        _isOwnUpValue = isOwnUpValue;
-        _scratch = function.MaxStackSize;
-        _isOwnRegister = new bool[_scratch + ScratchRegisters];
-        _isNumberRegister = new bool[_scratch + ScratchRegisters];
-        foreach (var instruction in function.Code)
-        {
-            _usesVarArgs |= instruction.OpCode == OpCode.VarArg;
-        }
+    private int ParameterCount => Math.Min(function.ParameterCount, _usesVarArgs ? MaxVarArgParameters : int.MaxValue);
 
-        _parameterCount = Math.Min(function.ParameterCount, _usesVarArgs ? MaxVarArgParameters : int.MaxValue);
-    }
-
-    private int UndeclaredParameterCount => _function.ParameterCount - _parameterCount;
+    private int UndeclaredParameterCount => function.ParameterCount - ParameterCount;
 
     /// <summary>Rewrites a chunk that is within the limits of Lua 5.1, and all functions nested in it.</summary>
     public static Prototype Rewrite(Prototype chunk) =>
@@ -74,7 +57,7 @@ internal sealed class BytecodeRewriter
     private Prototype Rewrite()
     {
         AddPrologue();
-        var original = MultipleAssignments.Repair(_function);
+        var original = MultipleAssignments.Repair(function);
         for (var pc = 0; pc < original.Length; pc++)
         {
             var instruction = original[pc];
@@ -106,21 +89,21 @@ internal sealed class BytecodeRewriter
 
         var (code, lines) = _layout.Finish();
         var locals = Array.ConvertAll(
-            _function.LocalVariables.ToArray(),
+            function.LocalVariables.ToArray(),
             local => local with { StartPc = _layout.GetNewPc(local.StartPc), EndPc = _layout.GetNewPc(local.EndPc) });
         return new Prototype(
-            _function.ChunkName,
-            _function.LineDefined,
-            _function.LastLineDefined,
-            _parameterCount,
+            function.ChunkName,
+            function.LineDefined,
+            function.LastLineDefined,
+            ParameterCount,
             _scratch + ScratchRegisters,
             _usesVarArgs,
-            [.. Array.ConvertAll(_function.Constants.ToArray(), RestoreName), .. _addedConstants],
+            [.. Array.ConvertAll(function.Constants.ToArray(), RestoreName), .. _addedConstants],
             code,
             _children,
             lines,
             locals,
-            _function.UpValues.ToArray());
+            function.UpValues.ToArray());
     }
 
     // A local without a value is taken for the forward declaration of a function.
@@ -128,28 +111,28 @@ internal sealed class BytecodeRewriter
     {
         OpCode.Closure or OpCode.NewTable or OpCode.LoadNil => true,
         OpCode.Move or OpCode.GetTable => _isOwnRegister[instruction.B],
-        OpCode.GetUpVal or OpCode.GetTabUp => _isOwnUpValue[instruction.B],
+        OpCode.GetUpVal or OpCode.GetTabUp => isOwnUpValue[instruction.B],
         _ => false,
     };
 
     private void RewriteChild(int index)
     {
-        var child = _function.ChildPrototypes[index];
-        var isOwnUpValue = Array.ConvertAll(
-            child.UpValues.ToArray(), upValue => (upValue.IsLocal ? _isOwnRegister : _isOwnUpValue)[upValue.Index]);
-        _children[index] = new BytecodeRewriter(child, isOwnUpValue).Rewrite();
+        var child = function.ChildPrototypes[index];
+        var isOwnInChild = Array.ConvertAll(
+            child.UpValues.ToArray(), upValue => (upValue.IsLocal ? _isOwnRegister : isOwnUpValue)[upValue.Index]);
+        _children[index] = new BytecodeRewriter(child, isOwnInChild).Rewrite();
     }
 
     private void AddPrologue()
     {
         if (UndeclaredParameterCount > 0)
         {
-            Add(OpCode.VarArg, _parameterCount, UndeclaredParameterCount + 1);
+            Add(OpCode.VarArg, ParameterCount, UndeclaredParameterCount + 1);
         }
-        else if (_parameterCount > 0)
+        else if (ParameterCount > 0)
         {
             // Raises the top of the stack above omitted parameters, which a metamethod's call would overwrite.
-            Add(OpCode.Move, _parameterCount - 1, _parameterCount - 1);
+            Add(OpCode.Move, ParameterCount - 1, ParameterCount - 1);
         }
     }
 
@@ -174,7 +157,7 @@ internal sealed class BytecodeRewriter
                 Add(OpCode.Move, a + 1, instruction.B);
                 Add(OpCode.GetTable, a, a + 1, instruction.C);
                 break;
-            case OpCode.TailCall when !_isOwnRegister[a] || _function.LineDefined == 0: // A chunk does not recurse.
+            case OpCode.TailCall when !_isOwnRegister[a] || function.LineDefined == 0: // A chunk does not recurse.
                 Add(OpCode.Call, a, instruction.B, 0);
                 break;
             case OpCode.ForPrep when _isNumberRegister.AsSpan(a, 3).Contains(false) || !HasNonZeroStep(pc):
@@ -199,9 +182,9 @@ internal sealed class BytecodeRewriter
         AddCall(first, argumentCount: last - first + 1, resultCount: 1, target);
     }
 
-    private void CallOperator(LuaFunction function, int target, params ReadOnlySpan<int> operands)
+    private void CallOperator(LuaFunction implementation, int target, params ReadOnlySpan<int> operands)
     {
-        LoadConstant(_scratch, function);
+        LoadConstant(_scratch, implementation);
         for (var i = 0; i < operands.Length; i++)
         {
             _layout.Add(Instruction.IsConstant(operands[i])
@@ -238,11 +221,11 @@ internal sealed class BytecodeRewriter
     }
 
     private bool ProducesNumber(Instruction instruction) => instruction.OpCode == OpCode.Len
-        || (instruction.OpCode == OpCode.LoadK && _function.Constants[instruction.Bx].Type == LuaValueType.Number);
+        || (instruction.OpCode == OpCode.LoadK && function.Constants[instruction.Bx].Type == LuaValueType.Number);
 
     // The step is loaded last.
-    private bool HasNonZeroStep(int loopPc) => _function.Code[loopPc - 1] is { OpCode: OpCode.LoadK } load
-        && LuaConvert.IsNumber(_function.Constants[load.Bx], out var step)
+    private bool HasNonZeroStep(int loopPc) => function.Code[loopPc - 1] is { OpCode: OpCode.LoadK } load
+        && LuaConvert.IsNumber(function.Constants[load.Bx], out var step)
         && step != 0;
 
     // CALL encodes both counts plus one. A result count of -1 keeps all results.
@@ -262,7 +245,7 @@ internal sealed class BytecodeRewriter
             _addedConstants.Add(value);
         }
 
-        var index = _function.Constants.Length + _addedConstants.IndexOf(value);
+        var index = function.Constants.Length + _addedConstants.IndexOf(value);
         if (index <= Instruction.MaxArgBx)
         {
             _layout.Add(Instruction.CreateABx(OpCode.LoadK, register, index));

@@ -15,7 +15,7 @@ namespace KvStore.Scripting;
 /// </list>
 /// The translator knows no grammar. It copies what it does not understand, and leaves the error to the parser.
 /// </remarks>
-internal sealed class SourceTranslator
+internal sealed class SourceTranslator(string source)
 {
     // The parser refuses a million lines, so all lines after this one share its number.
     private const int MaxLine = 900_000;
@@ -36,8 +36,8 @@ internal sealed class SourceTranslator
     private static readonly SearchValues<char> MantissaCharacters = SearchValues.Create("0123456789.");
     private static readonly SearchValues<char> Escapes = SearchValues.Create("abfnrtv\\\"'\n\r0123456789");
 
-    private readonly string _source;
-    private readonly StringBuilder _output;
+    // Without the space, the parser would skip a first line that starts with #.
+    private readonly StringBuilder _output = new(" ", source.Length + 1);
     private readonly Stack<FunctionScope> _functions = new();
     private readonly List<int> _varArgTableOffsets = [];
     private int _position;
@@ -45,13 +45,7 @@ internal sealed class SourceTranslator
     private int _breakCount;
     private int _blockDepth;
 
-    private SourceTranslator(string source)
-    {
-        _source = source;
-        _output = new StringBuilder(" ", source.Length + 1); // The parser would skip a first line that starts with #.
-    }
-
-    private ReadOnlySpan<char> Rest => _source.AsSpan(_position);
+    private ReadOnlySpan<char> Rest => source.AsSpan(_position);
 
     /// <summary>Returns the Lua 5.2 text of a source, in time that is linear in its length.</summary>
     /// <exception cref="LuaCompileException">A token is malformed, or there are too many breaks.</exception>
@@ -140,7 +134,7 @@ internal sealed class SourceTranslator
 
     private void TranslateWord()
     {
-        var word = _source.AsSpan(_position, Count(WordCharacters, _position));
+        var word = source.AsSpan(_position, Count(WordCharacters, _position));
         Copy(word.Length);
         switch (word)
         {
@@ -193,9 +187,9 @@ internal sealed class SourceTranslator
     private void TranslateNumber()
     {
         var end = _position + Count(MantissaCharacters, _position);
-        end += _source.AsSpan(end) is ['e' or 'E', '+' or '-', ..] ? 2 : 0;
+        end += source.AsSpan(end) is ['e' or 'E', '+' or '-', ..] ? 2 : 0;
         end += Count(WordCharacters, end);
-        var text = _source[_position..end];
+        var text = source[_position..end];
         var number = LuaConvert.AsNumber(text) ?? throw CreateError($"malformed number near '{text}'");
 
         // The spaces keep the number apart from a point before or after it.
@@ -254,16 +248,16 @@ internal sealed class SourceTranslator
     }
 
     private LuaCompileException CreateError(string message) =>
-        CompileError.Create(line: _source.AsSpan(0, _position).Count('\n') + 1, message);
+        CompileError.Create(line: source.AsSpan(0, _position).Count('\n') + 1, message);
 
     private StringBuilder Copy(int length)
     {
         _position += length;
-        return _output.Append(_source, _position - length, length);
+        return _output.Append(source, _position - length, length);
     }
 
     private int Count(SearchValues<char> characters, int start) =>
-        _source.AsSpan(start).IndexOfAnyExcept(characters) is >= 0 and var count ? count : _source.Length - start;
+        source.AsSpan(start).IndexOfAnyExcept(characters) is >= 0 and var count ? count : source.Length - start;
 
     // Whether a function needs its table is known only at its end.
     private char[] InsertVarArgTables()

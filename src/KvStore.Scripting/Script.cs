@@ -26,11 +26,15 @@ public sealed class Script
 
     private static long _cacheBytes;
 
-    private Script(string name, Prototype code)
+    private Script(ReadOnlySpan<byte> source, bool isLibrary, string chunkName)
     {
-        Name = name;
-        Code = code;
-        MaxConstantLength = GetMaxConstantLength(code);
+        string[] flags = isLibrary ? [] : ScriptHeader.ParseFlags(source);
+        Name = isLibrary ? GetLibraryName(source) : RedisLibrary.ComputeSha1(source);
+        Code = LuaCompiler.Compile(DecodeCode(source), chunkName);
+        MaxConstantLength = GetMaxConstantLength(Code);
+        IsLibrary = isLibrary;
+        IsReadOnly = flags.Contains(ScriptHeader.ReadOnlyFlag);
+        AllowsOom = flags.Contains(ScriptHeader.AllowOomFlag);
     }
 
     /// <summary>The SHA-1 of a script's source in lowercase hexadecimal, or a library's name.</summary>
@@ -42,13 +46,13 @@ public sealed class Script
     internal int MaxConstantLength { get; }
 
     /// <summary>Whether the source was given to <c>FUNCTION LOAD</c>.</summary>
-    internal bool IsLibrary { get; private init; }
+    internal bool IsLibrary { get; }
 
     /// <summary>Whether a script declares the <c>no-writes</c> flag. Always false for a library.</summary>
-    internal bool IsReadOnly { get; private init; }
+    internal bool IsReadOnly { get; }
 
     /// <summary>Whether a script declares the <c>allow-oom</c> flag. Always false for a library.</summary>
-    internal bool AllowsOom { get; private init; }
+    internal bool AllowsOom { get; }
 
     /// <summary>Returns the compiled form of a script, from the cache if possible.</summary>
     /// <param name="txn">The transaction that is charged for the compilation.</param>
@@ -69,15 +73,15 @@ public sealed class Script
         }
 
         LuaCompiler.Charge(txn, source.Length);
+        var chunkName = isLibrary ? LibraryChunkName : LuaCompiler.ScriptChunkName;
         try
         {
-            script = isLibrary ? CompileLibrary(source) : CompileScript(source);
+            script = new Script(source, isLibrary, chunkName);
         }
         catch (LuaCompileException e)
         {
             var kind = isLibrary ? "function" : "script (new function)";
-            var message = CompileError.Format(e, isLibrary ? LibraryChunkName : LuaCompiler.ScriptChunkName);
-            throw new CommandException($"ERR Error compiling {kind}: {message}");
+            throw new CommandException($"ERR Error compiling {kind}: {CompileError.Format(e, chunkName)}");
         }
 
         // Clearing is simpler than LRU eviction, and the scripts in use are recompiled by their next call.
@@ -131,23 +135,5 @@ public sealed class Script
         }
 
         return length;
-    }
-
-    private static Script CompileScript(ReadOnlySpan<byte> source)
-    {
-        var flags = ScriptHeader.ParseFlags(source);
-        var code = LuaCompiler.Compile(DecodeCode(source));
-        return new Script(RedisLibrary.ComputeSha1(source), code)
-        {
-            IsReadOnly = flags.Contains(ScriptHeader.ReadOnlyFlag),
-            AllowsOom = flags.Contains(ScriptHeader.AllowOomFlag),
-        };
-    }
-
-    private static Script CompileLibrary(ReadOnlySpan<byte> source)
-    {
-        var name = GetLibraryName(source);
-        var code = LuaCompiler.Compile(DecodeCode(source), LibraryChunkName);
-        return new Script(name, code) { IsLibrary = true };
     }
 }

@@ -115,6 +115,7 @@ internal static class StringFormatter
         var isAlternative = specifier.HasFlag('#') && double.IsFinite(number);
         var text = specifier.Conversion switch
         {
+            _ when !double.IsFinite(number) => NumberFormat.General(magnitude, precision),
             'f' => NumberFormat.Fixed(magnitude, precision),
             'e' or 'E' => NumberFormat.Scientific(magnitude, precision),
             _ when isAlternative => NumberFormat.GeneralWithZeros(magnitude, Math.Max(precision, 1)),

@@ -25,23 +25,17 @@ internal static class NumberFormat
         return exponent >= -4 && exponent < precision ? Fixed(number, precision - 1 - exponent) : scientific;
     }
 
-    /// <summary>Formats as <c>%.{decimals}e</c>.</summary>
+    /// <summary>Formats a finite number as <c>%.{decimals}e</c>.</summary>
     public static string Scientific(double number, int decimals)
     {
-        if (!double.IsFinite(number))
-        {
-            return FormatNonFinite(number);
-        }
-
         // .NET pads the exponent to three digits, and C to two.
         var text = number.ToString($"e{decimals}", CultureInfo.InvariantCulture);
         return text is [.., 'e', _, '0', _, _] ? text.Remove(text.Length - 3, 1) : text;
     }
 
-    /// <summary>Formats as <c>%.{decimals}f</c>.</summary>
-    public static string Fixed(double number, int decimals) => double.IsFinite(number)
-        ? number.ToString($"F{decimals}", CultureInfo.InvariantCulture)
-        : FormatNonFinite(number);
+    /// <summary>Formats a finite number as <c>%.{decimals}f</c>.</summary>
+    public static string Fixed(double number, int decimals) =>
+        number.ToString($"F{decimals}", CultureInfo.InvariantCulture);
 
     // Formatting an integer is faster and gives the same text, except that -0 would lose its sign.
     private static bool IsShortInteger(double number, int precision) =>

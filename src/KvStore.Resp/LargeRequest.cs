@@ -80,15 +80,7 @@ internal sealed class LargeRequest(int argumentCount, RequestLimits limits)
     }
 
     /// <summary>Returns the error reply for a discarded request that has been read to its end.</summary>
-    public string DescribeRejection()
-    {
-        if (_error is not null)
-        {
-            return _error;
-        }
-
-        return _longestArgument > limits.MaxValueBytes
-            ? CommandException.DescribeValueTooLong(_longestArgument, limits.MaxValueBytes)
-            : CommandException.DescribeLimit("ERR the request is too large", Length, limits.MaxRequestBytes);
-    }
+    public string DescribeRejection() => _error ?? (_longestArgument > limits.MaxValueBytes
+        ? CommandException.DescribeValueTooLong(_longestArgument, limits.MaxValueBytes)
+        : CommandException.DescribeLimit("ERR the request is too large", Length, limits.MaxRequestBytes));
 }

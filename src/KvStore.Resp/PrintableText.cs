@@ -20,16 +20,14 @@ public static class PrintableText
             if (isValid && IsVisible(rune))
             {
                 text.Append(rune.Value == '\\' ? @"\\" : rune.ToString());
+                bytes = bytes[length..];
             }
             else
             {
-                foreach (var next in bytes[..length])
-                {
-                    text.Append(CultureInfo.InvariantCulture, $@"\x{next:x2}");
-                }
+                // The other bytes of a sequence are invalid without its first, so they get here too.
+                text.Append(CultureInfo.InvariantCulture, $@"\x{bytes[0]:x2}");
+                bytes = bytes[1..];
             }
-
-            bytes = bytes[length..];
         }
 
         return text.ToString();

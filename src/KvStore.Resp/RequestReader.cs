@@ -324,7 +324,12 @@ public sealed class RequestReader(RequestLimits? limits = null)
         var maxBytes = IsUnauthenticated ? MaxUnauthenticatedRequestBytes - _position : MaxLineBytes;
         if ((isComplete ? line.Length : reader.Remaining) > maxBytes)
         {
-            Error = GetLineTooLongError(firstByte);
+            Error = firstByte switch
+            {
+                _ when _remainingArguments > 0 => "too big bulk count string",
+                (byte)'*' => "too big mbulk count string",
+                _ => "too big inline request",
+            };
         }
         else if (isComplete)
         {
@@ -332,16 +337,6 @@ public sealed class RequestReader(RequestLimits? limits = null)
         }
 
         return isComplete;
-    }
-
-    private string GetLineTooLongError(byte firstByte)
-    {
-        if (_remainingArguments > 0)
-        {
-            return "too big bulk count string";
-        }
-
-        return firstByte == '*' ? "too big mbulk count string" : "too big inline request";
     }
 
     private void ParseLine(ReadOnlySpan<byte> line)

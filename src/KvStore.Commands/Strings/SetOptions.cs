@@ -21,12 +21,6 @@ internal struct SetOptions
     /// <summary>The condition on the old value, or null if there is none.</summary>
     public ValueCondition? Condition { get; private set; }
 
-    /// <summary>Whether any option depends on the key's existence or TTL.</summary>
-    public readonly bool NeedsOldRow => _onlyIfAbsent || _onlyIfExists || KeepsTtl;
-
-    /// <summary>Whether any option uses the key's current value, which must then be a string.</summary>
-    public readonly bool NeedsOldValue => ReturnsOldValue || Condition is not null;
-
     /// <summary>Parses the arguments that follow the value.</summary>
     /// <exception cref="CommandException">An option is unknown, invalid or in conflict with another.</exception>
     public static SetOptions Parse(Transaction txn, Arguments request)
@@ -72,6 +66,17 @@ internal struct SetOptions
         CommandException.ThrowIf(options.KeepsTtl && expiry is not null);
         options.ExpiresAtMs = expiry is { } last ? last.Format.Parse(txn, request, last.ValueIndex) : 0;
         return options;
+    }
+
+    /// <summary>Reads as much of the key as the options need. Only an option on its value requires a string.</summary>
+    public readonly ReadResult ReadOld(Transaction txn, ReadOnlySpan<byte> key)
+    {
+        if (ReturnsOldValue || Condition is not null)
+        {
+            return txn.Read(key, DataType.String);
+        }
+
+        return _onlyIfAbsent || _onlyIfExists || KeepsTtl ? txn.Read(key) : default;
     }
 
     /// <summary>Whether <c>NX</c>, <c>XX</c> and the value condition all permit the write.</summary>

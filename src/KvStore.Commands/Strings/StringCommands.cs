@@ -78,17 +78,7 @@ internal static class StringCommands
     private static Reply Set(Transaction txn, Arguments request)
     {
         var options = SetOptions.Parse(txn, request);
-
-        ReadResult old = default;
-        if (options.NeedsOldValue)
-        {
-            old = txn.Read(request[1].Span, DataType.String);
-        }
-        else if (options.NeedsOldRow)
-        {
-            old = txn.Read(request[1].Span);
-        }
-
+        var old = options.ReadOld(txn, request[1].Span);
         var isAllowed = options.AllowsWrite(old.Value);
         if (isAllowed)
         {

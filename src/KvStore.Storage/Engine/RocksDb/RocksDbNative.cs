@@ -32,10 +32,6 @@ internal static unsafe partial class RocksDbNative
     [LibraryImport(Library)]
     public static partial void rocksdb_options_destroy(nint options);
 
-    [LibraryImport(Library)]
-    public static partial void rocksdb_options_add_compact_on_deletion_collector_factory(
-        nint options, nint windowSize, nint deletionTrigger);
-
     [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
     public static partial int rocksdb_property_int_cf(nint db, nint family, string name, out long value);
 
@@ -134,15 +130,6 @@ internal static unsafe partial class RocksDbNative
         ReadOnlySpan<byte> end,
         nint endLength,
         out nint error);
-
-    [LibraryImport(Library)]
-    public static partial nint rocksdb_file_checksum_gen_crc32c_factory_create();
-
-    [LibraryImport(Library)]
-    public static partial void rocksdb_file_checksum_gen_factory_destroy(nint factory);
-
-    [LibraryImport(Library)]
-    public static partial void rocksdb_options_set_file_checksum_gen_factory(nint options, nint factory);
 
     [LibraryImport(Library)]
     public static partial nint rocksdb_livefiles_storage_info_options_create();

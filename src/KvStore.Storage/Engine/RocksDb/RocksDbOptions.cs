@@ -18,22 +18,20 @@ internal static class RocksDbOptions
 
     private const long MinBudgetBytes = 32 << 20;
 
-    // A file is compacted at once if this many of any window of consecutive rows are deletions, so that scans do not go
-    // on paying for rows that are gone.
-    private const int DeletionWindowRows = 32 << 10;
-    private const int DeletionTriggerRows = 30 << 10;
-
     // recycle_log_file_num: fsync has no size to update in a recycled WAL file, and takes a third less CPU and time.
     // atomic_flush: otherwise "meta", which rarely fills a write buffer, would keep every WAL file alive.
     // level0_slowdown_writes_trigger: RocksDB throttles all column families together, at times to a few KB/s, which
     //   stops the log and with it the heartbeats. A backlog only slows reads, and one compaction takes all of it.
     // memtable_op_scan_flush_trigger: a scan that meets this many deleted rows in the memtable has it persisted.
+    // table_properties_collectors: a file is compacted at once if 30,720 of any 32,768 consecutive rows are deletions,
+    //   so that scans do not go on paying for rows that are gone.
     private const string OptionsText = """
         create_if_missing=true; create_missing_column_families=true;
         wal_recovery_mode=kPointInTimeRecovery; recycle_log_file_num=2; atomic_flush=true; paranoid_checks=true;
         memtable_prefix_bloom_size_ratio=0.02; memtable_whole_key_filtering=true;
         level0_slowdown_writes_trigger=400; level0_stop_writes_trigger=800;
         compression=kLZ4Compression; memtable_op_scan_flush_trigger=20000;
+        table_properties_collectors={{id=CompactOnDeletionCollector; window_size=32768; deletion_trigger=30720}};
         stats_dump_period_sec=0; info_log_level=WARN_LEVEL; keep_log_file_num=2
         """;
 
@@ -45,19 +43,14 @@ internal static class RocksDbOptions
         var text = $"{OptionsText}; {level0}; {FormatSizeOptions(budgetBytes)}; {table}";
         rocksdb_get_options_from_string(options, text, options, out var error);
         RocksDbErrors.ThrowIfFailed(error);
-        rocksdb_options_add_compact_on_deletion_collector_factory(options, DeletionWindowRows, DeletionTriggerRows);
         return options;
     }
 
-    // Ingestion computes a file's checksum itself, so the options with which the file is written do not ask for one.
-    public static nint CreateDatabaseOptions(nint baseOptions, bool isDamaged)
-    {
-        var options = Derive(baseOptions, $"disable_auto_compactions={(isDamaged ? "true" : "false")}");
-        var checksums = rocksdb_file_checksum_gen_crc32c_factory_create(); // Of whole files, for the scrub.
-        rocksdb_options_set_file_checksum_gen_factory(options, checksums);
-        rocksdb_file_checksum_gen_factory_destroy(checksums);
-        return options;
-    }
+    // The checksums of whole files are for the scrub. Ingestion computes a file's checksum itself, so the options with
+    // which the file is written do not ask for one.
+    public static nint CreateDatabaseOptions(nint baseOptions, bool isDamaged) => Derive(
+        baseOptions,
+        $"file_checksum_gen_factory=FileChecksumGenCrc32cFactory; disable_auto_compactions={(isDamaged ? 1 : 0)}");
 
     // DeleteFiles skips level 0, so each file of the log leaves it at once. That only moves the file.
     public static nint CreateLogOptions(nint baseOptions) =>

@@ -35,13 +35,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     }
 
     /// <inheritdoc />
-    public void Scan(
-        ColumnFamily family,
-        ReadOnlySpan<byte> start,
-        ReadOnlySpan<byte> end,
-        bool isReverse,
-        bool cacheOnly,
-        Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
+    public void Scan(ColumnFamily family, byte[] start, byte[] end, bool isReverse, bool cacheOnly, RowVisitor visit)
     {
         var rows = (_pinnedRows ?? disk)[family];
         var first = rows.LowerBound(start);
@@ -180,7 +174,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
             }
         }
 
-        public byte[]? Visit(ReadOnlySpan<byte> from, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
+        public byte[]? Visit(ReadOnlySpan<byte> from, RowVisitor visit)
         {
             for (var i = rows.LowerBound(from); i < rows.Count; i++)
             {

@@ -11,14 +11,7 @@ internal interface IStorageReader : IDisposable
     /// all come from one point in time.
     /// </summary>
     /// <param name="cacheOnly">Whether to throw instead of reading from disk.</param>
-    /// <param name="visit">Receives a key and its value, and returns false to stop.</param>
     /// <exception cref="ExecutionInterruptedException">A cache-only scan needs the disk.</exception>
     /// <exception cref="StorageException">The engine failed to read.</exception>
-    void Scan(
-        ColumnFamily family,
-        ReadOnlySpan<byte> start,
-        ReadOnlySpan<byte> end,
-        bool isReverse,
-        bool cacheOnly,
-        Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit);
+    void Scan(ColumnFamily family, byte[] start, byte[] end, bool isReverse, bool cacheOnly, RowVisitor visit);
 }

@@ -11,7 +11,6 @@ internal interface IStorageView : IDisposable
     IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from = default);
 
     /// <summary>Passes the rows at or after <paramref name="from"/> to a callback without copying them.</summary>
-    /// <param name="visit">Receives a key and its value, and returns false to stop.</param>
     /// <returns>The key at which to resume, or null if no rows remain.</returns>
-    byte[]? Visit(ReadOnlySpan<byte> from, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit);
+    byte[]? Visit(ReadOnlySpan<byte> from, RowVisitor visit);
 }

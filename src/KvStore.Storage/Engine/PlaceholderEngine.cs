@@ -20,13 +20,7 @@ internal sealed class PlaceholderEngine : IStorageEngine, IStorageView, IStorage
 
     public IStorageReader OpenReader() => this;
 
-    public void Scan(
-        ColumnFamily family,
-        ReadOnlySpan<byte> start,
-        ReadOnlySpan<byte> end,
-        bool isReverse,
-        bool cacheOnly,
-        Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
+    public void Scan(ColumnFamily family, byte[] start, byte[] end, bool isReverse, bool cacheOnly, RowVisitor visit)
     {
     }
 
@@ -44,7 +38,7 @@ internal sealed class PlaceholderEngine : IStorageEngine, IStorageView, IStorage
 
     public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from) => [];
 
-    public byte[]? Visit(ReadOnlySpan<byte> from, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit) => null;
+    public byte[]? Visit(ReadOnlySpan<byte> from, RowVisitor visit) => null;
 
     public void Put(ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {

@@ -161,12 +161,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     }
 
     public void Scan(
-        ColumnFamily family,
-        ReadOnlySpan<byte> start,
-        ReadOnlySpan<byte> end,
-        bool isReverse,
-        bool cacheOnly,
-        Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit) =>
+        ColumnFamily family, byte[] start, byte[] end, bool isReverse, bool cacheOnly, RowVisitor visit) =>
         ScanCore(snapshot: 0, family, start, end, isReverse, cacheOnly, visit);
 
     public IStorageReader OpenReader() => new SnapshotRowReader(this, _database.AcquireLease());
@@ -227,13 +222,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     /// <param name="snapshot">A native snapshot, or 0 for the latest rows.</param>
     private void ScanCore(
-        nint snapshot,
-        ColumnFamily family,
-        ReadOnlySpan<byte> start,
-        ReadOnlySpan<byte> end,
-        bool isReverse,
-        bool cacheOnly,
-        Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
+        nint snapshot, ColumnFamily family, byte[] start, byte[] end, bool isReverse, bool cacheOnly, RowVisitor visit)
     {
         // Without bounds, the iterator would go on through the deleted rows of whatever follows the range. RocksDB
         // keeps the pointers to them.
@@ -281,12 +270,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         }
 
         public void Scan(
-            ColumnFamily family,
-            ReadOnlySpan<byte> start,
-            ReadOnlySpan<byte> end,
-            bool isReverse,
-            bool cacheOnly,
-            Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
+            ColumnFamily family, byte[] start, byte[] end, bool isReverse, bool cacheOnly, RowVisitor visit)
         {
             ThrowIfDisposed();
             engine.ScanCore(_snapshot, family, start, end, isReverse, cacheOnly, visit);

@@ -19,7 +19,7 @@ internal sealed unsafe class RocksDbView(
     }
 
     /// <summary>Visits the rows within the bounds that the iterator was created with.</summary>
-    public void VisitAll(bool isReverse, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
+    public void VisitAll(bool isReverse, RowVisitor visit)
     {
         if (isReverse)
         {
@@ -37,7 +37,7 @@ internal sealed unsafe class RocksDbView(
         }
     }
 
-    public byte[]? Visit(ReadOnlySpan<byte> from, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
+    public byte[]? Visit(ReadOnlySpan<byte> from, RowVisitor visit)
     {
         // A seek reads a block of every file, so it is skipped when the caller resumes where it has stopped.
         if (rocksdb_iter_valid(iterator) == 0 || !Key.SequenceEqual(from))

@@ -134,13 +134,14 @@ internal sealed class SpaceReclaimer : IDisposable
     private void Check(Garbage garbage, bool isBusy)
     {
         var family = garbage.Family;
-        var applied = garbage.TakeApplied();
+        var (applied, ranges, rangeCount) = garbage.TakeChanges();
         garbage.ReplacedBytes += applied.Replaced;
-        var hasChanged = MeasureRanges(garbage) || applied.Logged > 0;
+        MeasureRanges(garbage, ranges, rangeCount);
+        var hasChanged = rangeCount > 0 || applied.Logged > 0;
         var isShortOfSpace = IsShortOfSpace;
-        if (isShortOfSpace && HasSpaceToRewrite(_database.GetMemtableBytes(family)))
+        if (isShortOfSpace && hasChanged && IsWorthPersisting(family))
         {
-            PersistMemtablesIfWorthwhile(family, hasChanged);
+            _database.PersistMemtables();
         }
 
         var fileBytes = _database.GetFileBytes(family);
@@ -166,12 +167,10 @@ internal sealed class SpaceReclaimer : IDisposable
 
     // The quota counts a memtable at its full size, and persisting it compresses it and drops its garbage. As for
     // a compaction when space is short, a hundredth of the files' size is worth the work.
-    private void PersistMemtablesIfWorthwhile(ColumnFamily family, bool hasChanged)
+    private bool IsWorthPersisting(ColumnFamily family)
     {
-        if (hasChanged && _database.GetMemtableBytes(family) >= _database.GetFileBytes(family) / 100)
-        {
-            _database.PersistMemtables();
-        }
+        var memtableBytes = _database.GetMemtableBytes(family);
+        return memtableBytes >= _database.GetFileBytes(family) / 100 && HasSpaceToRewrite(memtableBytes);
     }
 
     // A compaction that fills the disk would stop the node. RocksDB splits a large one into steps of limited size.
@@ -181,9 +180,8 @@ internal sealed class SpaceReclaimer : IDisposable
         return _volume.Measure().AvailableBytes > stepBytes + (_budgetBytes / FreeMarginDivisor);
     }
 
-    private bool MeasureRanges(Garbage garbage)
+    private void MeasureRanges(Garbage garbage, List<DeletedRange> ranges, long totalCount)
     {
-        var (ranges, totalCount) = garbage.DequeueRanges();
         var smallBytes = 0L;
         foreach (var range in ranges)
         {
@@ -200,7 +198,6 @@ internal sealed class SpaceReclaimer : IDisposable
         }
 
         garbage.RangeBytes += totalCount == 0 ? 0 : smallBytes / ranges.Count * totalCount;
-        return totalCount > 0;
     }
 
     // Each tombstone is taken to delete a value of average size.
@@ -260,7 +257,7 @@ internal sealed class SpaceReclaimer : IDisposable
         private long _rangeCount;
         private AppliedBytes _applied;
 
-        /// <summary>The size of the entries that were applied since <see cref="TakeApplied"/>.</summary>
+        /// <summary>The size of the entries that were applied since <see cref="TakeChanges"/>.</summary>
         public long NewLoggedBytes => _applied.Logged;
 
         public ColumnFamily Family => family;
@@ -294,15 +291,6 @@ internal sealed class SpaceReclaimer : IDisposable
             }
         }
 
-        public AppliedBytes TakeApplied()
-        {
-            lock (_lock)
-            {
-                (var applied, _applied) = (_applied, default);
-                return applied;
-            }
-        }
-
         /// <summary>Queues a range for the next check. Thread-safe.</summary>
         public void Add(DeletedRange range)
         {
@@ -315,15 +303,16 @@ internal sealed class SpaceReclaimer : IDisposable
             }
         }
 
-        /// <summary>Returns the queued ranges, and how many were deleted in all.</summary>
-        public (List<DeletedRange> Ranges, long TotalCount) DequeueRanges()
+        /// <summary>Returns the applies and ranges since the last call, and how many ranges there were.</summary>
+        public (AppliedBytes Applied, List<DeletedRange> Ranges, long RangeCount) TakeChanges()
         {
             lock (_lock)
             {
-                var queued = (_ranges, _rangeCount);
+                var changes = (_applied, _ranges, _rangeCount);
+                _applied = default;
                 _ranges = [];
                 _rangeCount = 0;
-                return queued;
+                return changes;
             }
         }
     }

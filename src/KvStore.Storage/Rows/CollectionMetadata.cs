@@ -20,8 +20,10 @@ public sealed partial class CollectionMetadata
         // Every field is either a varint or length-delimited, so a varint follows each tag.
         while (!encoded.IsEmpty)
         {
-            var tag = (uint)ReadVarint(ref encoded);
-            var number = ReadVarint(ref encoded);
+            var position = 0;
+            var tag = (uint)VarintReader.Read(encoded, ref position);
+            var number = VarintReader.Read(encoded, ref position);
+            encoded = encoded[position..];
             if (WireFormat.GetTagFieldNumber(tag) == NextFieldExpiryMsFieldNumber)
             {
                 return number;
@@ -34,23 +36,5 @@ public sealed partial class CollectionMetadata
         }
 
         return 0;
-    }
-
-    /// <summary>Reads a Protocol Buffers varint, and advances past it.</summary>
-    internal static long ReadVarint(ref ReadOnlySpan<byte> bytes)
-    {
-        var number = 0L;
-        for (var shift = 0; !bytes.IsEmpty; shift += 7)
-        {
-            var next = bytes[0];
-            bytes = bytes[1..];
-            number |= (long)(next & 0x7F) << shift;
-            if (next < 0x80)
-            {
-                break;
-            }
-        }
-
-        return number;
     }
 }

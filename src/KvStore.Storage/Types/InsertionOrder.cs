@@ -77,15 +77,7 @@ internal static class InsertionOrder
     /// <param name="length">The number of bytes that it occupies.</param>
     public static long Decode(ReadOnlySpan<byte> bytes, out int length)
     {
-        if (bytes is [< 0x80 and var small, ..])
-        {
-            length = 1;
-            return small;
-        }
-
-        var rest = bytes;
-        var sequence = CollectionMetadata.ReadVarint(ref rest);
-        length = bytes.Length - rest.Length;
-        return sequence;
+        length = 0;
+        return VarintReader.Read(bytes, ref length);
     }
 }

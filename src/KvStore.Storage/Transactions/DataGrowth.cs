@@ -35,58 +35,41 @@ public struct DataGrowth
         _elementGrowthBytes -= ElementRow.PrefixBytes + row.Key.Length + row.Value.Length;
 
     /// <summary>Returns whether the writes have added data, and have not deleted more than that.</summary>
-    internal readonly bool IsPositive(in EntryBuilder writes) =>
-        HasAddedData && !EndsWithDeletionsOnly(writes) && !DeletesMoreThanItAdds(writes);
+    internal readonly bool IsPositive(in EntryBuilder writes)
+    {
+        if (!HasAddedData)
+        {
+            return false;
+        }
+
+        // Elements need no check here, because a change to a collection that survives always writes its key.
+        var (deletedKeys, _, growthBytes) = Measure(writes);
+        var endsWithDeletionsOnly = deletedKeys == writes.Keys.Length && (writes.DeletesAll || deletedKeys > 0);
+
+        // A transaction that only overwrites does not qualify: its garbage could fill a disk before a compaction.
+        var deletesMoreThanItAdds = (_hasDeletedElements || deletedKeys > 0) && growthBytes < 0;
+        return !endsWithDeletionsOnly && !deletesMoreThanItAdds;
+    }
 
     /// <summary>
     /// Returns whether the writes look like those of a queue's worker: they remove an element, or are a script's and
     /// take or renew a lock.
     /// </summary>
-    internal readonly bool IsConsuming(in EntryBuilder writes)
+    internal readonly bool IsConsuming(in EntryBuilder writes) =>
+        _hasDeletedElements || (HasRunScript && Measure(writes) is { HasExpiry: true, GrowthBytes: <= MaxLockBytes });
+
+    private readonly (int DeletedKeys, bool HasExpiry, long GrowthBytes) Measure(in EntryBuilder writes)
     {
+        var deletedKeys = 0;
         var hasExpiry = false;
-        foreach (ref readonly var write in writes.Keys)
-        {
-            hasExpiry |= write.Row is { IsDeleted: false, ExpiresAtMs: > 0 };
-        }
-
-        return _hasDeletedElements || (HasRunScript && hasExpiry && CountGrowthBytes(writes) <= MaxLockBytes);
-    }
-
-    // Elements need no check, because a change to a collection that survives always writes its key.
-    private static bool EndsWithDeletionsOnly(in EntryBuilder writes)
-    {
-        foreach (ref readonly var write in writes.Keys)
-        {
-            if (!write.Row.IsDeleted)
-            {
-                return false;
-            }
-        }
-
-        return writes.DeletesAll || !writes.Keys.IsEmpty;
-    }
-
-    // A transaction that only overwrites does not qualify: its garbage could fill a disk before a compaction.
-    private readonly bool DeletesMoreThanItAdds(in EntryBuilder writes)
-    {
-        var hasDeleted = _hasDeletedElements;
-        foreach (ref readonly var write in writes.Keys)
-        {
-            hasDeleted |= write.Row.IsDeleted;
-        }
-
-        return hasDeleted && CountGrowthBytes(writes) < 0;
-    }
-
-    private readonly long CountGrowthBytes(in EntryBuilder writes)
-    {
         var growthBytes = _elementGrowthBytes - writes.ReplacedBytes;
         foreach (ref readonly var write in writes.Keys)
         {
+            deletedKeys += write.Row.IsDeleted ? 1 : 0;
+            hasExpiry |= write.Row.ExpiresAtMs > 0; // That of a deletion is negative.
             growthBytes += write.Row.IsDeleted ? 0 : write.Key.Length + write.Row.Value.Length;
         }
 
-        return growthBytes;
+        return (deletedKeys, hasExpiry, growthBytes);
     }
 }

@@ -148,28 +148,17 @@ internal struct EntryBuilder
         return UnsafeByteOperations.UnsafeWrap(replaced);
     }
 
-    private readonly bool WritesLargeString()
-    {
-        foreach (ref readonly var write in Keys)
-        {
-            if (write.Row.Type == DataType.ChunkedString)
-            {
-                return true;
-            }
-        }
-
-        return false;
-    }
-
     private readonly Entry? CreateMultiRowEntry(in OpenCollections collections, in ExecutionBudget budget)
     {
         var keys = Keys;
         var order = WriteSorter.GetOrder(
             keys, keys.Length <= WriteSorter.MaxStackCount ? stackalloc int[keys.Length] : new int[keys.Length]);
         var block = RowBlockBuilder.Create(budget.WrittenRowCount, budget.WrittenBytes);
+        var writesLargeString = false;
         foreach (var position in order)
         {
             block.Add(keys[position].Row);
+            writesLargeString |= keys[position].Row.Type == DataType.ChunkedString;
         }
 
         var created = collections.PackWrites(block);
@@ -185,7 +174,7 @@ internal struct EntryBuilder
             CreatedElements = block.CreatedElements,
 
             // A large string has no ranks to keep, and caching it would cost a copy for every SET.
-            NewCollections = created.Length == 0 || WritesLargeString() ? null : created,
+            NewCollections = created.Length == 0 || writesLargeString ? null : created,
         };
         entry.PackedRows = block.Build();
         if (keys.Length < RowBlock.MinLargeRows && !WriteSorter.IsAscending(keys))

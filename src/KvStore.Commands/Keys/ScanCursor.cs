@@ -102,7 +102,7 @@ internal static class ScanCursor
 
         var rankInUnits = (cursor >> HashBits) & ((1 << RankBits) - 1);
         var rank = Math.Max(0, (rankInUnits * RankUnit) - MaxRankDrift);
-        foreach (var name in rows.ScanKeys(range, skip: rank, limit: RankUnit + (2 * MaxRankDrift)))
+        foreach (var (name, _, _) in rows.ScanUncharged(range, skip: rank, limit: RankUnit + (2 * MaxRankDrift)))
         {
             if (Encode(name.Span, cursor >> HashBits) == cursor)
             {

@@ -79,7 +79,10 @@ public static class ActiveExpiration
     {
         var keyspace = txn.Keyspace;
         var isAbandoned = txn.Catalog.FindDatabase(txn.Namespace) is null;
-        foreach (var key in isAbandoned ? keyspace.Rows.ScanKeys(keyspace.GetRange()) : keyspace.ScanDue())
+        var candidates = isAbandoned
+            ? keyspace.Rows.ScanUncharged(keyspace.GetRange()).Select(static row => row.Key)
+            : keyspace.ScanDue();
+        foreach (var key in candidates)
         {
             keys.Add(key.ToArray());
             maxBytes -= key.Length;

@@ -141,14 +141,18 @@ public sealed class OrderedRows
         return new RowCursor(this, _txn, range, isReverse, limit);
     }
 
-    /// <summary>Enumerates the keys of a <see cref="Scan"/>, without counting toward the read limit.</summary>
-    public IEnumerable<ReadOnlyMemory<byte>> ScanKeys(KeyRange range, long skip = 0, long limit = long.MaxValue)
+    /// <summary>
+    /// Enumerates rows like <see cref="Scan"/>. They do not count toward the read limit, but what the caller reads
+    /// between them does.
+    /// </summary>
+    public IEnumerable<Row> ScanUncharged(KeyRange range, long skip = 0, long limit = long.MaxValue)
     {
         var remainingReadBytes = _txn.Budget.RemainingReadBytes;
         foreach (var row in Scan(range, isReverse: false, skip, limit))
         {
             _txn.Budget.RemainingReadBytes = remainingReadBytes;
-            yield return row.Key;
+            yield return row;
+            remainingReadBytes = _txn.Budget.RemainingReadBytes;
         }
     }
 

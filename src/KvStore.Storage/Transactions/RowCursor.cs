@@ -44,6 +44,9 @@ public struct RowCursor(OrderedRows rows, Transaction txn, KeyRange range, bool 
         return true;
     }
 
+    /// <summary>Returns the first row of a new scan, or null if it has none.</summary>
+    internal Row? FirstOrNull() => MoveNext() ? Current : null;
+
     /// <summary>Runs a new scan to its end without reading its rows, in one step for each leaf.</summary>
     /// <param name="maxBytes">The result beyond which to stop.</param>
     /// <returns>The size of the rows' keys, values and expiry times.</returns>

@@ -99,7 +99,7 @@ internal static class ScriptCache
     {
         (txn.Caller as IRedisCaller)?.LocalScripts.Clear();
         var rows = OpenRows(txn);
-        foreach (var key in rows.ScanKeys(KeyRange.All))
+        foreach (var (key, _, _) in rows.ScanUncharged(KeyRange.All))
         {
             rows.Delete(key.ToArray()); // A slice would keep the source in memory.
         }

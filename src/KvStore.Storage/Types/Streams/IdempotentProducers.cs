@@ -149,11 +149,7 @@ public sealed class IdempotentProducers(RedisStream stream)
         _collection.PutRow(GetLookupKey(id.Producer, id.Id), StreamRow.CreateKey(time, id.EntryId));
     }
 
-    private Row? FindAt(KeyRange range, long rank)
-    {
-        var rows = _collection.Rows.Scan(range, skip: rank, limit: 1);
-        return rows.MoveNext() ? rows.Current : null;
-    }
+    private Row? FindAt(KeyRange range, long rank) => _collection.Rows.Scan(range, skip: rank, limit: 1).FirstOrNull();
 
     // A producer's eviction rows are in the order of their times, so a binary search finds the first unexpired one.
     private long CountExpired(KeyRange producerRows, long count)

@@ -139,7 +139,7 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
     {
         var start = StreamRow.CreatePrefix(StreamRow.PendingByTimeTag, group.Name.Span);
         var range = new KeyRange(start, KeyRange.Successor(GetTimeKey(StreamId.Max, maxTimeMs)));
-        return ScanWithoutCharge(range).Select(StreamRow.GetId);
+        return Rows.ScanUncharged(range).Select(StreamRow.GetId);
     }
 
     private IEnumerable<StreamId> SortByDeliveryTime(long maxTimeMs)
@@ -168,7 +168,7 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
         long maxTimeMs, (long TimeMs, StreamId Id)? after, int count)
     {
         var oldest = new SortedSet<(long TimeMs, StreamId Id)>();
-        foreach (var row in ScanWithoutCharge(KeyRange.WithPrefix(_prefix)))
+        foreach (var row in Rows.ScanUncharged(KeyRange.WithPrefix(_prefix)))
         {
             var timeMs = PendingEntry.Parser.ParseFrom(row.Value.Span).DeliveryTimeMs;
             var item = (TimeMs: timeMs, Id: StreamRow.GetId(row));
@@ -184,19 +184,6 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
         }
 
         return oldest;
-    }
-
-    // The rows do not count toward the read limit, but what the caller reads between them does.
-    private IEnumerable<Row> ScanWithoutCharge(KeyRange range)
-    {
-        var txn = stream.Transaction;
-        var remainingReadBytes = txn.Budget.RemainingReadBytes;
-        foreach (var row in Rows.Scan(range))
-        {
-            txn.Budget.RemainingReadBytes = remainingReadBytes;
-            yield return row;
-            remainingReadBytes = txn.Budget.RemainingReadBytes;
-        }
     }
 
     private void Backfill()

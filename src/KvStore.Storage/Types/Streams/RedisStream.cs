@@ -87,11 +87,8 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
         .Select(static row => (StreamRow.GetId(row), StreamEntry.Parser.ParseFrom(row.Value.Span)));
 
     /// <summary>Returns the ID of the oldest or the newest entry, or null if the stream is empty.</summary>
-    public StreamId? FindEndId(bool isNewest)
-    {
-        var rows = Scan(StreamId.Min, StreamId.Max, isNewest, count: 1);
-        return rows.MoveNext() ? GetIdOnly(rows.Current) : null;
-    }
+    public StreamId? FindEndId(bool isNewest) =>
+        Scan(StreamId.Min, StreamId.Max, isNewest, count: 1).FirstOrNull() is { } row ? GetIdOnly(row) : null;
 
     /// <summary>
     /// Returns how many entries were ever added up to and including an ID, which is the value of a consumer group's

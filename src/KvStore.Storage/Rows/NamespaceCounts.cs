@@ -35,11 +35,6 @@ internal readonly struct NamespaceCounts((int Namespace, KeyCounts Counts)[] ite
     /// <summary>Returns the counts of namespace 0, then the number and counts of each other one.</summary>
     public byte[] Encode()
     {
-        if (_items is [] or [(0, _)])
-        {
-            return this[0].Encode();
-        }
-
         var bytes = new ArrayBufferWriter<byte>();
         bytes.Write(this[0].Encode());
         foreach (var ns in Namespaces.Where(ns => ns != 0))

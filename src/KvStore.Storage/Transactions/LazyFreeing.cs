@@ -1,5 +1,3 @@
-using Google.Protobuf;
-
 namespace KvStore.Storage;
 
 /// <summary>

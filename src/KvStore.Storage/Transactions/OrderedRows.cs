@@ -61,15 +61,10 @@ public sealed class OrderedRows
 
     private ReadStart Start => new(_txn.StartSequence, _txn.Source.IncludesHidden);
 
-    /// <summary>Adds the transaction's last write to each row to a block.</summary>
+    /// <summary>Adds the last write to each row to a block. Call it only if it <see cref="HasWrites"/>.</summary>
     internal void PackWrites(RowBlockBuilder block)
     {
-        if (_writes is null)
-        {
-            return;
-        }
-
-        var writes = _writes.Items;
+        var writes = _writes!.Items;
         var order = writes.Length <= WriteSorter.MaxStackCount
             ? stackalloc int[writes.Length]
             : new int[writes.Length];

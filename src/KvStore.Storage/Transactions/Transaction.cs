@@ -417,17 +417,12 @@ public sealed class Transaction(KeySource source)
     /// </summary>
     public void SaveCollections()
     {
-        if (_modifiedCollections is null)
-        {
-            return;
-        }
-
-        foreach (var collection in _modifiedCollections)
+        foreach (var collection in CollectionsMarshal.AsSpan(_modifiedCollections))
         {
             collection.Save();
         }
 
-        _modifiedCollections.Clear();
+        _modifiedCollections?.Clear();
     }
 
     /// <summary>

@@ -67,34 +67,20 @@ internal sealed class FillEdit(KeyRange range, List<Row> diskRows) : TreeEdit
     }
 
     // Adds the disk rows up to _nextDiskRow to the builder, overridden by a range of the leaf's writes.
-    private void Merge(RowLeaf leaf, int firstWrite, int endWrite, int diskRow)
+    private void Merge(RowLeaf leaf, int write, int endWrite, int diskRow)
     {
-        for (var position = firstWrite; position < endWrite; position++)
+        while (write < endWrite || diskRow < _nextDiskRow)
         {
-            var write = leaf[position];
-            for (; diskRow < _nextDiskRow; diskRow++)
+            var order = write >= endWrite ? -1
+                : diskRow == _nextDiskRow ? 1
+                : diskRows[diskRow].Key.Span.SequenceCompareTo(leaf.GetKey(write));
+            var row = order < 0 ? diskRows[diskRow] : leaf[write];
+            diskRow += order <= 0 ? 1 : 0;
+            write += order >= 0 ? 1 : 0;
+            if (order < 0 || !row.IsDeleted)
             {
-                var order = diskRows[diskRow].Key.Span.SequenceCompareTo(write.Key.Span);
-                if (order > 0)
-                {
-                    break;
-                }
-
-                if (order < 0)
-                {
-                    Builder.Add(diskRows[diskRow]);
-                }
+                Builder.Add(row);
             }
-
-            if (!write.IsDeleted)
-            {
-                Builder.Add(write);
-            }
-        }
-
-        for (; diskRow < _nextDiskRow; diskRow++)
-        {
-            Builder.Add(diskRows[diskRow]);
         }
     }
 }

@@ -188,25 +188,13 @@ public sealed class BackupValidator(long index, int chunkCount)
     {
         while (!block.IsEmpty)
         {
-            var key = ReadNext();
-            ValidateNextRow(StateRow.Decode(key, ReadNext()));
+            var key = SnapshotReader.ReadLengthPrefixed(ref block);
+            var row = StateRow.Decode(key, SnapshotReader.ReadLengthPrefixed(ref block));
+            Require(row.Index >= 0 && row.Index <= index, "a row is from no entry up to the snapshot");
+            Require(!row.IsDeleted, "it holds a deleted row");
+            ValidateRow(row, _previousKey.WrittenSpan);
+            _previousKey.ResetWrittenCount();
+            _previousKey.Write(key.Span);
         }
-
-        ReadOnlyMemory<byte> ReadNext()
-        {
-            var rest = block.Span;
-            var bytes = block.Slice(sizeof(int), SnapshotReader.ReadLengthPrefixed(ref rest).Length);
-            block = block[^rest.Length..];
-            return bytes;
-        }
-    }
-
-    private void ValidateNextRow(in StateRow row)
-    {
-        Require(row.Index >= 0 && row.Index <= index, "a row is from no entry up to the snapshot");
-        Require(!row.IsDeleted, "it holds a deleted row");
-        ValidateRow(row, _previousKey.WrittenSpan);
-        _previousKey.ResetWrittenCount();
-        _previousKey.Write(row.Key.Span);
     }
 }

@@ -107,7 +107,7 @@ public sealed class SnapshotInstaller
     {
         foreach (var block in chunk.RawBlocks)
         {
-            InstallBlock(block.Span);
+            InstallBlock(block.Memory);
         }
 
         if (!chunk.BlockFragment.IsEmpty)
@@ -116,28 +116,25 @@ public sealed class SnapshotInstaller
             _block.Write(chunk.BlockFragment.Span);
             if (_block.WrittenCount == chunk.FragmentedBlockBytes)
             {
-                InstallBlock(_block.WrittenSpan);
+                InstallBlock(_block.WrittenMemory);
                 _block = null;
             }
         }
     }
 
-    private void InstallBlock(ReadOnlySpan<byte> block)
+    private void InstallBlock(ReadOnlyMemory<byte> block)
     {
-        for (var rest = block; !rest.IsEmpty;)
+        while (!block.IsEmpty)
         {
-            var key = SnapshotReader.ReadLengthPrefixed(ref rest);
-            InstallRow(key, row: SnapshotReader.ReadLengthPrefixed(ref rest));
-        }
-    }
+            var key = SnapshotReader.ReadLengthPrefixed(ref block).Span;
+            var row = SnapshotReader.ReadLengthPrefixed(ref block).Span;
 
-    private void InstallRow(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
-    {
-        // The rows arrive in key order, so they are written only once, as SST files that the engine ingests.
-        _rows ??= CreateSortedBatch();
-        _rows.Put(_state.InactiveFamily, key, row);
-        _rowBytes += key.Length + row.Length;
-        _keys.Add(key, row);
+            // The rows arrive in key order, so they are written only once, as SST files that the engine ingests.
+            _rows ??= CreateSortedBatch();
+            _rows.Put(_state.InactiveFamily, key, row);
+            _rowBytes += key.Length + row.Length;
+            _keys.Add(key, row);
+        }
     }
 
     private void CommitRows()

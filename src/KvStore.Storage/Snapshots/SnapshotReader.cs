@@ -31,10 +31,10 @@ public sealed class SnapshotReader(
 
     private bool BlockHasRoom => _rawBlock.WrittenCount < Math.Min(chunkBytes, RawBlockBytes);
 
-    /// <summary>Reads the next key or value from a raw block and advances the span past it.</summary>
-    internal static ReadOnlySpan<byte> ReadLengthPrefixed(ref ReadOnlySpan<byte> block)
+    /// <summary>Reads the next key or value from a raw block and advances the block past it.</summary>
+    internal static ReadOnlyMemory<byte> ReadLengthPrefixed(ref ReadOnlyMemory<byte> block)
     {
-        var bytes = block.Slice(sizeof(int), BinaryPrimitives.ReadInt32LittleEndian(block));
+        var bytes = block.Slice(sizeof(int), BinaryPrimitives.ReadInt32LittleEndian(block.Span));
         block = block[(sizeof(int) + bytes.Length)..];
         return bytes;
     }

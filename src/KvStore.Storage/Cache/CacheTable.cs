@@ -48,12 +48,9 @@ internal sealed class CacheTable(CacheBudget budget, CacheCounters counters)
     /// <summary>Whether keys that nobody has read may be added, which must not make the cache full.</summary>
     public bool HasSpareRoom => UsedBytes < BudgetBytes - (BudgetBytes / 12);
 
-    /// <summary>All items, for a caller that tolerates concurrent changes.</summary>
-    public IEnumerable<CacheItem> Items => _shards
-        .SelectMany(shard => shard.Slots)
-        .Select(slot => slot.Item)
-        .OfType<CacheItem>()
-        .Where(item => item != Tombstone);
+    /// <summary>All trees, for a caller that tolerates concurrent changes.</summary>
+    public IEnumerable<CachedTree> Trees =>
+        _shards.SelectMany(shard => shard.Slots).Select(slot => slot.Item).OfType<CachedTree>();
 
     private long SweepBytes => Math.Min(BudgetBytes / 32, MaxSweepBytes);
 

@@ -139,7 +139,10 @@ internal sealed class CacheWriter(StateCache cache)
         _entries.RemoveApplied(count);
         if (isFlushed)
         {
-            DropFlushedTrees();
+            foreach (var tree in _table.Trees.Where(cached => cached.Id is { IsCollection: true, IsReserved: false }))
+            {
+                tree.Drop(_table);
+            }
         }
 
         _table.Trim();
@@ -271,16 +274,5 @@ internal sealed class CacheWriter(StateCache cache)
         }
 
         _table.Remove(version);
-    }
-
-    private void DropFlushedTrees()
-    {
-        foreach (var item in _table.Items)
-        {
-            if (item is CachedTree { Id: { IsCollection: true, IsReserved: false } } tree)
-            {
-                tree.Drop(_table);
-            }
-        }
     }
 }

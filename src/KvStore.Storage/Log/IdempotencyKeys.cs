@@ -44,17 +44,22 @@ public sealed class IdempotencyKeys
     /// <summary>Reads the rows of the applied entries at startup.</summary>
     internal void Load(IStorageEngine engine) =>
         MetaRow.ReadAll(engine, MetaRow.IdempotencyKeyPrefix)
-            .ForEach(row => AddApplied(IdempotencyRow.Parser.ParseFrom(row)));
+            .ForEach(row => Apply(batch: null, IdempotencyRow.Parser.ParseFrom(row)));
 
     /// <summary>
     /// Stores the row of an entry that a batch applies, and deletes the oldest row if that makes room.
     /// </summary>
-    internal void Apply(IStorageBatch batch, IdempotencyRow row)
+    /// <param name="batch">Null for a row that is already stored.</param>
+    internal void Apply(IStorageBatch? batch, IdempotencyRow row)
     {
-        batch.Put(ColumnFamily.Meta, CreateRowKey(row), row.ToByteArray());
-        if (AddApplied(row) is { } evicted)
+        batch?.Put(ColumnFamily.Meta, CreateRowKey(row), row.ToByteArray());
+        _byKey[row.Key] = row;
+        _applied.Enqueue(row);
+        if (_applied.Count > MaxAppliedCount)
         {
-            batch.Delete(ColumnFamily.Meta, CreateRowKey(evicted));
+            var oldest = _applied.Dequeue();
+            Remove(oldest.Key, oldest.Index);
+            batch?.Delete(ColumnFamily.Meta, CreateRowKey(oldest));
         }
     }
 
@@ -68,19 +73,4 @@ public sealed class IdempotencyKeys
     }
 
     private static byte[] CreateRowKey(IdempotencyRow row) => BigEndian.Encode(row.Index, MetaRow.IdempotencyKeyPrefix);
-
-    // Returns the oldest row if it was evicted to make room.
-    private IdempotencyRow? AddApplied(IdempotencyRow row)
-    {
-        _byKey[row.Key] = row;
-        _applied.Enqueue(row);
-        if (_applied.Count <= MaxAppliedCount)
-        {
-            return null;
-        }
-
-        var oldest = _applied.Dequeue();
-        Remove(oldest.Key, oldest.Index);
-        return oldest;
-    }
 }

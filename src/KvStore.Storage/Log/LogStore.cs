@@ -27,25 +27,17 @@ public sealed class LogStore
         _engine = engine;
         _batch = batch;
         HardState = LoadHardState();
+        Terms = LogTerms.From(HardState.Terms);
         Lineage = MetaRow.ReadIndex(engine, MetaRow.AppliedIndexKey) == 0
             ? [new Baseline { StoreId = storeId }]
             : HardStateRow.DecodeLineage(engine.Get(ColumnFamily.Meta, MetaRow.HardStateKey));
     }
 
     /// <summary>The most recently saved Raft hard state.</summary>
-    public HardState HardState
-    {
-        get;
-        private set
-        {
-            var terms = LogTerms.From(value.Terms);
-            field = value;
-            Terms = terms;
-        }
-    }
+    public HardState HardState { get; private set; }
 
     /// <summary>The first index of each term in the saved hard state. Thread-safe.</summary>
-    public LogTerms Terms { get; private set; } = LogTerms.Empty;
+    public LogTerms Terms { get; private set; }
 
     /// <summary>
     /// The known earlier states of the state machine, oldest first, which are saved with the hard state. A snapshot
@@ -265,6 +257,7 @@ public sealed class LogStore
 
         var row = HardStateRow.Encode(state with { Terms = [] }, Lineage);
         _batch.Changes.Put(ColumnFamily.Meta, MetaRow.HardStateKey, row);
+        Terms = LogTerms.From(terms);
         HardState = state;
         _termRowCount = terms.Count;
     }

@@ -417,11 +417,27 @@ public sealed class StateMachine
         }
     }
 
-    /// <summary>Removes the entries after an index, and returns them.</summary>
+    /// <summary>Removes the entries after an index, and returns them. The others move to a new cache.</summary>
     internal List<Entry> Truncate(long lastIndex)
     {
         var truncated = Entries.Copy(entry => entry.Index > lastIndex);
-        RebuildCache(lastIndex, Entries.AppliedCounts);
+        var writer = CreateWriter(_writer.Cache.Family, AppliedIndex, Entries.AppliedCounts);
+        foreach (var entry in Entries.Items[..(int)(lastIndex - AppliedIndex)])
+        {
+            writer.Add(entry.Entry);
+            if (entry.IsVisible)
+            {
+                writer.MakeVisible(writer.Cache.Entries.Tail);
+            }
+        }
+
+        var isPublished = !HasPendingSnapshot;
+        _writer = writer;
+        if (isPublished)
+        {
+            PublishCache();
+        }
+
         _lastBulkIndex = Math.Min(_lastBulkIndex, lastIndex);
         truncated.ForEach(entry => Idempotency.Remove(entry.IdempotencyKey, entry.Index));
         return truncated;
@@ -617,27 +633,6 @@ public sealed class StateMachine
         var entries = new UnappliedEntries(appliedIndex, counts, catalog, () => _log.Terms);
         var table = new CacheTable(_cacheBudget, _cacheCounters);
         return new CacheWriter(new StateCache(_engine, family, entries, table, Changes));
-    }
-
-    // Replaces the cache with one that holds only the unapplied entries up to an index.
-    private void RebuildCache(long lastIndex, NamespaceCounts appliedCounts)
-    {
-        var writer = CreateWriter(_writer.Cache.Family, AppliedIndex, appliedCounts);
-        foreach (var entry in Entries.Items[..(int)(lastIndex - AppliedIndex)])
-        {
-            writer.Add(entry.Entry);
-            if (entry.IsVisible)
-            {
-                writer.MakeVisible(writer.Cache.Entries.Tail);
-            }
-        }
-
-        var isPublished = !HasPendingSnapshot;
-        _writer = writer;
-        if (isPublished)
-        {
-            PublishCache();
-        }
     }
 
     private void PublishCache(bool changesData = true)

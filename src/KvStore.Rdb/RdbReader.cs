@@ -8,7 +8,9 @@ namespace KvStore.Rdb;
 /// Reads the primitives of the RDB format (lengths, strings and numbers) from memory or from a stream. Buffers are
 /// never reused, so returned memory stays valid indefinitely.
 /// </summary>
-public sealed class RdbReader
+/// <param name="input">Input that is in memory.</param>
+/// <param name="maxBytes">The budget for <see cref="ChargeBytes"/>, which guards against compression bombs.</param>
+public sealed class RdbReader(ReadOnlyMemory<byte> input, long maxBytes = long.MaxValue)
 {
     /// <summary>The approximate cost of an element in memory and in the log, in addition to its bytes.</summary>
     internal const int ElementOverheadBytes = 24;
@@ -19,10 +21,10 @@ public sealed class RdbReader
     private const int BytesPerStep = 512;
     private const int NotCapturing = -1;
 
-    private readonly long _maxBytes = long.MaxValue;
+    private readonly long _maxBytes = maxBytes;
     private readonly Func<Span<byte>, int, int>? _readAtLeast; // Null if all input is in memory.
     private byte[] _buffer = []; // Backs _data when reading from a stream.
-    private ReadOnlyMemory<byte> _data; // The input that is in memory. The three offsets below are relative to it.
+    private ReadOnlyMemory<byte> _data = input; // What is in memory. The three offsets below are relative to it.
     private int _offset;
     private int _checksumOffset;
     private int _captureOffset = NotCapturing;
@@ -30,19 +32,13 @@ public sealed class RdbReader
     private long _chargedBytes;
     private Crc64? _checksum;
 
-    /// <summary>Creates a reader of input that is in memory.</summary>
-    /// <param name="maxBytes">The budget for <see cref="ChargeBytes"/>, which guards against compression bombs.</param>
-    public RdbReader(ReadOnlyMemory<byte> bytes, long maxBytes = long.MaxValue)
-    {
-        _data = bytes;
-        _maxBytes = maxBytes;
-    }
-
     /// <summary>Creates a reader that blocks on a stream, which the caller disposes.</summary>
-    public RdbReader(Stream stream) => _readAtLeast = (buffer, minBytes) => stream.ReadAtLeast(buffer, minBytes);
+    public RdbReader(Stream stream)
+        : this(ReadOnlyMemory<byte>.Empty) => _readAtLeast = (buffer, minBytes) => stream.ReadAtLeast(buffer, minBytes);
 
     /// <summary>Creates a reader that blocks on a function which works like <see cref="Stream.ReadAtLeast"/>.</summary>
-    public RdbReader(Func<Span<byte>, int, int> readAtLeast) => _readAtLeast = readAtLeast;
+    public RdbReader(Func<Span<byte>, int, int> readAtLeast)
+        : this(ReadOnlyMemory<byte>.Empty) => _readAtLeast = readAtLeast;
 
     /// <summary>The transaction that is charged for the parsing as it proceeds, or null.</summary>
     internal Transaction? Transaction { get; init; }

@@ -7,35 +7,23 @@ namespace KvStore.Storage;
 /// <see cref="CacheWriter"/>, and only it may look up entries. Any thread may ask for positions, catalogs and flushes.
 /// </summary>
 /// <remarks>A <i>flush</i> is an entry that deletes all keys (<see cref="Entry.DeletesAll"/>).</remarks>
-internal sealed class UnappliedEntries
+/// <param name="counts">The counts at the applied index.</param>
+/// <param name="catalog">The catalog at the applied index.</param>
+/// <param name="getTerms">Returns the terms of the applied entries.</param>
+internal sealed class UnappliedEntries(
+    long appliedIndex, NamespaceCounts counts, DatabaseCatalog catalog, Func<LogTerms> getTerms)
 {
     private readonly List<UnappliedEntry> _entries = []; // In log order, from the one after the applied index.
-    private readonly Func<LogTerms> _getTerms;
-    private DatabaseCatalog _appliedCatalog;
-    private volatile UnappliedEntry _tail;
-    private volatile UnappliedEntry _visiblePrefix;
+    private DatabaseCatalog _appliedCatalog = catalog;
+    private volatile UnappliedEntry _tail = CreatePlaceholder(appliedIndex, counts, catalog);
+    private volatile UnappliedEntry _visiblePrefix = CreatePlaceholder(appliedIndex, counts, catalog);
     private volatile UnappliedEntry? _lastFlush; // The latest flush in the log.
     private volatile UnappliedEntry? _lastVisibleFlush;
     private volatile UnappliedEntry? _nextVisibleFlush; // Replaces _lastVisibleFlush once it is visible.
-    private volatile DatabaseCatalog _lastVisibleCatalog;
+    private volatile DatabaseCatalog _lastVisibleCatalog = catalog;
     private volatile UnappliedEntry? _nextVisibleCatalog; // Replaces _lastVisibleCatalog once it is visible.
     private long _lastVisibleIndex;
-    private long _appliedIndex;
-
-    /// <param name="counts">The counts at the applied index.</param>
-    /// <param name="catalog">The catalog at the applied index.</param>
-    /// <param name="getTerms">Returns the terms of the applied entries.</param>
-    public UnappliedEntries(long appliedIndex, NamespaceCounts counts, DatabaseCatalog catalog, Func<LogTerms> getTerms)
-    {
-        _appliedIndex = appliedIndex;
-        AppliedCounts = counts;
-        _appliedCatalog = catalog;
-        _lastVisibleCatalog = catalog;
-        _getTerms = getTerms;
-        var placeholder = new Entry { Index = appliedIndex, IsConfig = true };
-        _tail = new UnappliedEntry(placeholder, previous: null, counts, catalog) { IsVisible = true };
-        _visiblePrefix = _tail;
-    }
+    private long _appliedIndex = appliedIndex;
 
     /// <summary>The last index that the state machine contains.</summary>
     public long AppliedIndex => Volatile.Read(ref _appliedIndex);
@@ -58,7 +46,7 @@ internal sealed class UnappliedEntries
     /// <summary>The total size of the entries.</summary>
     public long Bytes { get; private set; }
 
-    public NamespaceCounts AppliedCounts { get; private set; }
+    public NamespaceCounts AppliedCounts { get; private set; } = counts;
 
     public long LastIndex => AppliedIndex + _entries.Count;
 
@@ -101,7 +89,7 @@ internal sealed class UnappliedEntries
     /// <summary>
     /// Returns the position of an entry whose term has been saved, as that of every applied entry has.
     /// </summary>
-    public LogPosition GetPosition(long index) => _getTerms().PositionAt(index);
+    public LogPosition GetPosition(long index) => getTerms().PositionAt(index);
 
     /// <summary>Returns the position of the entry that wrote a catalog, or of an earlier one.</summary>
     public LogPosition GetPosition(DatabaseCatalog catalog, long index) =>
@@ -131,7 +119,7 @@ internal sealed class UnappliedEntries
             {
                 later.Reverse();
 
-                // The placeholder for the applied index, which the constructor creates, has no term.
+                // The placeholder for the applied index has no term.
                 var position = prefix.Entry.Term == 0 ? GetPosition(prefix.Index) : prefix.Position;
                 return new KeyspaceSnapshot(position, prefix.Counts, later);
             }
@@ -202,4 +190,7 @@ internal sealed class UnappliedEntries
 
         _entries.RemoveRange(0, count);
     }
+
+    private static UnappliedEntry CreatePlaceholder(long index, NamespaceCounts counts, DatabaseCatalog catalog) =>
+        new(new Entry { Index = index, IsConfig = true }, previous: null, counts, catalog) { IsVisible = true };
 }

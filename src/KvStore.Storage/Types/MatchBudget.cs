@@ -4,7 +4,8 @@ namespace KvStore.Storage;
 /// Accounts for the work of <see cref="Glob"/> for one request or message, in operations of a few nanoseconds each.
 /// A transaction is charged for the work. Work without one cannot leave its thread, so it has a limit instead.
 /// </summary>
-public sealed class MatchBudget
+/// <param name="maxOperations">That limit.</param>
+public sealed class MatchBudget(long maxOperations)
 {
     /// <summary>Some tens of milliseconds of work.</summary>
     public const long BaseOperations = 16_000_000;
@@ -17,22 +18,12 @@ public sealed class MatchBudget
     private const long OperationsPerStep = 400;
 
     private readonly Transaction? _txn;
-    private readonly long _maxOperations;
-    private long _remaining;
+    private readonly long _maxOperations = maxOperations;
+    private long _remaining = maxOperations;
 
     /// <summary>Creates a budget that charges a transaction, and is never exhausted.</summary>
     public MatchBudget(Transaction txn)
-    {
-        _txn = txn;
-        _remaining = OperationsPerStep;
-    }
-
-    /// <summary>Creates a budget with a limit.</summary>
-    public MatchBudget(long maxOperations)
-    {
-        _maxOperations = maxOperations;
-        _remaining = maxOperations;
-    }
+        : this(OperationsPerStep) => _txn = txn;
 
     /// <summary>The work done within a limit, in <see cref="ExecutionBudget.Steps"/>.</summary>
     public long SpentSteps => (_maxOperations - _remaining) / OperationsPerStep;

@@ -7,6 +7,7 @@ namespace KvStore.Rdb;
 internal static class CompactEncodings
 {
     private const byte Terminator = 0xFF;
+    private const int BacklenBitsPerByte = 7;
 
     /// <summary>Reads a listpack, which is used by streams and, since Redis 7, by the other types.</summary>
     public static IEnumerable<ReadOnlyMemory<byte>> ReadListPack(RdbReader input)
@@ -95,14 +96,7 @@ internal static class CompactEncodings
     }
 
     /// <summary>Returns the size of the "backlen" field that follows a listpack element of a given length.</summary>
-    public static int GetBacklenSize(int length) => length switch
-    {
-        <= 127 => 1,
-        <= 16_383 => 2,
-        <= 2_097_151 => 3,
-        <= 268_435_455 => 4,
-        _ => 5,
-    };
+    public static int GetBacklenSize(int length) => (int.Log2(length) / BacklenBitsPerByte) + 1;
 
     /// <summary>
     /// Returns whether servers disagree on the backlen of an element of a given length. Before Redis 8.8 and Valkey

@@ -143,19 +143,15 @@ public static class RdbPayload
         if (length < 64)
         {
             output.Write([(byte)length]);
+            return;
         }
-        else if (length <= uint.MaxValue)
-        {
-            Span<byte> bytes = [0x80, 0, 0, 0, 0];
-            BinaryPrimitives.WriteUInt32BigEndian(bytes[1..], (uint)length);
-            output.Write(bytes);
-        }
-        else
-        {
-            Span<byte> bytes = [0x81, 0, 0, 0, 0, 0, 0, 0, 0];
-            BinaryPrimitives.WriteUInt64BigEndian(bytes[1..], length);
-            output.Write(bytes);
-        }
+
+        // The first byte tells whether 32 or 64 bits follow.
+        var isShort = length <= uint.MaxValue;
+        Span<byte> bytes = stackalloc byte[sizeof(ulong)];
+        BinaryPrimitives.WriteUInt64BigEndian(bytes, length);
+        output.Write([(byte)(isShort ? 0x80 : 0x81)]);
+        output.Write(bytes[(isShort ? sizeof(uint) : 0)..]);
     }
 
     private static void WriteString(ArrayBufferWriter<byte> output, ReadOnlySpan<byte> text)

@@ -170,20 +170,15 @@ public sealed class RdbReader(ReadOnlyMemory<byte> input, long maxBytes = long.M
         };
     }
 
-    /// <summary>Lazily reads a number of strings, and charges each as an element.</summary>
-    internal IEnumerable<ReadOnlyMemory<byte>> ReadStrings(ulong count)
-    {
-        for (; count > 0; count--)
-        {
-            ChargeBytes(ElementOverheadBytes);
-            yield return ReadString();
-        }
-    }
+    /// <summary>Lazily reads strings as <see cref="ReadElements"/> does.</summary>
+    internal IEnumerable<ReadOnlyMemory<byte>> ReadStrings(ulong? count = null) =>
+        ReadElements(static reader => reader.ReadString(), count);
 
-    /// <summary>Lazily reads a count and then that many elements, and charges each.</summary>
-    internal IEnumerable<T> ReadElements<T>(Func<RdbReader, T> readElement)
+    /// <summary>Lazily reads elements, and charges each.</summary>
+    /// <param name="count">Their number; null if that precedes them in the input.</param>
+    internal IEnumerable<T> ReadElements<T>(Func<RdbReader, T> readElement, ulong? count = null)
     {
-        for (var count = ReadLength(); count > 0; count--)
+        for (var remaining = count ?? ReadLength(); remaining > 0; remaining--)
         {
             ChargeBytes(ElementOverheadBytes);
             yield return readElement(this);
@@ -224,7 +219,7 @@ public sealed class RdbReader(ReadOnlyMemory<byte> input, long maxBytes = long.M
         var length = ReadLength();
         RdbException.ThrowIf(compressedLength > MaxStringBytes || length > MaxStringBytes);
         ChargeBytes((long)length);
-        return Lzf.Decompress(Read((long)compressedLength).Span, (int)length);
+        return Lzf.Decompress(Read((long)compressedLength), (int)length);
     }
 
     private void UpdateChecksum()

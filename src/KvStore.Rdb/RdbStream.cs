@@ -173,9 +173,9 @@ public sealed record RdbStream(
         var durationSeconds = (long)input.ReadLength();
         var maxSize = (long)input.ReadLength();
         var ids = new List<IdempotentId>();
-        foreach (var producer in input.ReadElements(static input => input.ReadString()))
+        foreach (var producer in input.ReadStrings())
         {
-            foreach (var id in input.ReadElements(static input => input.ReadString()))
+            foreach (var id in input.ReadStrings())
             {
                 input.ChargeBytes(2L * producer.Length); // The name is encoded once, but stored twice with every ID.
                 ids.Add(new IdempotentId(producer, id, ReadId(input)));

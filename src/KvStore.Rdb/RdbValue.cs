@@ -29,12 +29,12 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
     {
         RdbType.String => new(DataType.String, [new(input.ReadString())]),
 
-        RdbType.List => CreateList(input.ReadStrings(input.ReadLength())),
+        RdbType.List => CreateList(input.ReadStrings()),
         RdbType.ListZipList => CreateList(CompactEncodings.ReadZipList(input)),
         RdbType.ListQuickList => CreateList(ReadNodes(input, CompactEncodings.ReadZipList)),
         RdbType.ListQuickList2 => CreateList(ReadNodes(input, ReadQuickListNode)),
 
-        RdbType.Set => CreateSet(input.ReadStrings(input.ReadLength())),
+        RdbType.Set => CreateSet(input.ReadStrings()),
         RdbType.SetIntSet => CreateSet(CompactEncodings.ReadIntSet(input)),
         RdbType.SetListPack => CreateSet(CompactEncodings.ReadListPack(input)),
 

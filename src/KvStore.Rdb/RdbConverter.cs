@@ -69,6 +69,8 @@ public static class RdbConverter
                 break;
         }
 
+        // A stream can be empty, and a hash whose fields have all expired must still delete the key.
+        collection.MarkModified();
         collection.Save();
     }
 
@@ -105,9 +107,6 @@ public static class RdbConverter
         {
             hash.AddNew(field.Name, field.Value, field.ExpiresAtMs);
         }
-
-        // If every field has expired, saving must still delete the key.
-        hash.Collection.MarkModified();
     }
 
     private static void RestoreStream(RedisStream stream, RdbStream value)
@@ -126,7 +125,6 @@ public static class RdbConverter
             new IdempotentProducers(stream).Restore(idempotency.Ids);
         }
 
-        stream.Collection.MarkModified();
         foreach (var (name, state, pending, consumers) in value.Groups)
         {
             var group = new ConsumerGroup(stream, name, state);

@@ -58,19 +58,14 @@ internal sealed class ReadSet(KeySource source)
         _hasKeyspaceAdvanced = false;
         _lastResult = default;
         IsIncomplete = false;
-        if (_reads.Capacity > MaxReusedReads || _keys.Length > MaxReusedKeyBytes)
-        {
-            _reads = [];
-            _keys = [];
-        }
-
+        TrimExcess(MaxReusedReads, MaxReusedKeyBytes);
         _reads.Clear();
     }
 
     /// <summary>Discards the reads and their buffers unless those are small. <see cref="Begin"/> must follow.</summary>
-    public void TrimExcess()
+    public void TrimExcess(int maxReads = MaxIdleReads, int maxKeyBytes = MaxIdleKeyBytes)
     {
-        if (_reads.Capacity > MaxIdleReads || _keys.Length > MaxIdleKeyBytes)
+        if (_reads.Capacity > maxReads || _keys.Length > maxKeyBytes)
         {
             (_reads, _keys) = ([], []);
         }

@@ -110,7 +110,9 @@ public sealed class HyperLogLog
     public bool Add(ReadOnlySpan<byte> element)
     {
         var (register, rank) = HashElement(element);
-        return UpdateRegister(register, rank);
+        var isHigher = rank > _registers[register];
+        Raise(register, rank);
+        return isHigher;
     }
 
     /// <summary>Merges a serialized HyperLogLog into this one.</summary>
@@ -137,15 +139,14 @@ public sealed class HyperLogLog
     /// <summary>Serializes the registers, in the sparse encoding if they fit and in the dense one otherwise.</summary>
     internal byte[] ToBytes()
     {
-        Span<byte> header = [.. SparseHeader];
         if (EncodeSparse() is { } sparse)
         {
-            return [.. header, .. sparse];
+            return [.. SparseHeader, .. sparse];
         }
 
-        header[EncodingOffset] = DenseEncoding;
         var bytes = new byte[HeaderBytes + DenseBytes];
-        header.CopyTo(bytes);
+        SparseHeader.CopyTo(bytes);
+        bytes[EncodingOffset] = DenseEncoding;
         for (var register = 0; register < RegisterCount; register++)
         {
             var offset = HeaderBytes + (register * RegisterBits / 8);
@@ -275,16 +276,7 @@ public sealed class HyperLogLog
         return summary;
     }
 
-    private bool UpdateRegister(int register, byte rank)
-    {
-        if (rank <= _registers[register])
-        {
-            return false;
-        }
-
-        _registers[register] = rank;
-        return true;
-    }
+    private void Raise(int register, byte rank) => _registers[register] = Math.Max(_registers[register], rank);
 
     private bool TryMergeDense(ReadOnlySpan<byte> body)
     {
@@ -298,7 +290,7 @@ public sealed class HyperLogLog
             var offset = register * RegisterBits / 8;
             var shift = register * RegisterBits % 8;
             var bits = (body[offset] >> shift) | (shift > 8 - RegisterBits ? body[offset + 1] << (8 - shift) : 0);
-            UpdateRegister(register, (byte)(bits & RegisterMask));
+            Raise(register, (byte)(bits & RegisterMask));
         }
 
         return true;
@@ -312,7 +304,7 @@ public sealed class HyperLogLog
             var run = ReadRun(body, offset);
             for (var i = 0; run.Rank > 0 && i < Math.Min(run.Length, RegisterCount - register); i++)
             {
-                UpdateRegister(register + i, run.Rank);
+                Raise(register + i, run.Rank);
             }
 
             offset += run.OpcodeBytes;

@@ -94,15 +94,14 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
             throw;
         }
 
-        if (rocksdb_get_latest_sequence_number(_database.Handle) < syncedSequence)
-        {
-            Dispose();
-            throw new CorruptionException(
-                $"The database in '{directory}' is corrupt: synced writes are missing from its write-ahead log.");
-        }
-
         try
         {
+            if (rocksdb_get_latest_sequence_number(_database.Handle) < syncedSequence)
+            {
+                throw new CorruptionException(
+                    $"The database in '{directory}' is corrupt: synced writes are missing from its write-ahead log.");
+            }
+
             DeleteIncomingFiles();
         }
         catch

@@ -34,7 +34,14 @@ public static class StreamRow
     internal static byte[] CreatePrefix(byte tag, ReadOnlySpan<byte> name) =>
         [tag, (byte)(name.Length >> 8), (byte)name.Length, .. name];
 
-    internal static byte[] CreateKey(ReadOnlySpan<byte> prefix, StreamId id) => CreateKey(prefix, id, padding: 0);
+    /// <param name="padding">The number of zero bytes to append. One turns a key into its successor.</param>
+    internal static byte[] CreateKey(ReadOnlySpan<byte> prefix, StreamId id, int padding = 0)
+    {
+        var key = new byte[prefix.Length + StreamId.Bytes + padding];
+        prefix.CopyTo(key);
+        id.WriteTo(key.AsSpan(prefix.Length));
+        return key;
+    }
 
     /// <summary>Returns the range of the keys made of a prefix and an ID between inclusive bounds.</summary>
     internal static KeyRange GetRange(ReadOnlySpan<byte> prefix, StreamId from, StreamId to) =>
@@ -42,13 +49,4 @@ public static class StreamRow
 
     /// <summary>Returns the ID with which a row's key ends.</summary>
     public static StreamId GetId(Row row) => StreamId.Read(row.Key.Span[^StreamId.Bytes..]);
-
-    // A trailing zero byte turns a key into its successor.
-    private static byte[] CreateKey(ReadOnlySpan<byte> prefix, StreamId id, int padding)
-    {
-        var key = new byte[prefix.Length + StreamId.Bytes + padding];
-        prefix.CopyTo(key);
-        id.WriteTo(key.AsSpan(prefix.Length));
-        return key;
-    }
 }

@@ -118,7 +118,7 @@ internal struct EncodedEntry
     {
         var position = 1;
         var end = (int)VarintReader.Read(batch, ref position) + position;
-        var rest = batch[end..];
+        var rest = batch[end..]; // It throws if the entry is cut off, at which the loop would not advance.
         ReadOnlySpan<byte> receipt = default;
         ReadOnlySpan<byte> encodedFragment = default;
         writeQuorum = 0;

@@ -94,15 +94,14 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
             throw;
         }
 
-        if (rocksdb_get_latest_sequence_number(_database.Handle) < syncedSequence)
-        {
-            Dispose();
-            throw new CorruptionException(
-                $"The database in '{directory}' is corrupt: synced writes are missing from its write-ahead log.");
-        }
-
         try
         {
+            if (rocksdb_get_latest_sequence_number(_database.Handle) < syncedSequence)
+            {
+                throw new CorruptionException(
+                    $"The database in '{directory}' is corrupt: synced writes are missing from its write-ahead log.");
+            }
+
             DeleteIncomingFiles();
         }
         catch
@@ -161,12 +160,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     }
 
     public void Scan(
-        ColumnFamily family,
-        ReadOnlySpan<byte> start,
-        ReadOnlySpan<byte> end,
-        bool isReverse,
-        bool cacheOnly,
-        Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit) =>
+        ColumnFamily family, byte[] start, byte[] end, bool isReverse, bool cacheOnly, RowVisitor visit) =>
         ScanCore(snapshot: 0, family, start, end, isReverse, cacheOnly, visit);
 
     public IStorageReader OpenReader() => new SnapshotRowReader(this, _database.AcquireLease());
@@ -227,13 +221,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     /// <param name="snapshot">A native snapshot, or 0 for the latest rows.</param>
     private void ScanCore(
-        nint snapshot,
-        ColumnFamily family,
-        ReadOnlySpan<byte> start,
-        ReadOnlySpan<byte> end,
-        bool isReverse,
-        bool cacheOnly,
-        Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
+        nint snapshot, ColumnFamily family, byte[] start, byte[] end, bool isReverse, bool cacheOnly, RowVisitor visit)
     {
         // Without bounds, the iterator would go on through the deleted rows of whatever follows the range. RocksDB
         // keeps the pointers to them.
@@ -281,12 +269,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         }
 
         public void Scan(
-            ColumnFamily family,
-            ReadOnlySpan<byte> start,
-            ReadOnlySpan<byte> end,
-            bool isReverse,
-            bool cacheOnly,
-            Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
+            ColumnFamily family, byte[] start, byte[] end, bool isReverse, bool cacheOnly, RowVisitor visit)
         {
             ThrowIfDisposed();
             engine.ScanCore(_snapshot, family, start, end, isReverse, cacheOnly, visit);

@@ -22,12 +22,9 @@ internal sealed class BackupCreateCommand : LeafCommand
             Examples:
               kvstore backup create
               kvstore backup create --node https://db1:8000 --json
-
-            Exit codes:
-              0  The snapshot is complete.
-              1  The snapshot failed, or backups are not configured.
-              2  Invalid usage.
             """;
+        ExitCodes[ExitCode.Success] = "The snapshot is complete.";
+        ExitCodes[ExitCode.Failure] = "The snapshot failed, or backups are not configured.";
         AddOptions(_connection.All);
     }
 

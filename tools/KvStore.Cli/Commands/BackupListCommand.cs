@@ -17,12 +17,9 @@ internal sealed class BackupListCommand : BackupCommand
             Examples:
               kvstore backup list
               kvstore backup list --url s3://bucket/shop --json
-
-            Exit codes:
-              0  The backups were listed.
-              1  There are no backups, or they cannot be read.
-              2  Invalid usage.
             """;
+        ExitCodes[ExitCode.Success] = "The backups were listed.";
+        ExitCodes[ExitCode.Failure] = "There are no backups, or they cannot be read.";
     }
 
     protected override async Task<ExitCode> ExecuteAsync(

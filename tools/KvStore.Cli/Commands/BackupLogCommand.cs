@@ -38,12 +38,9 @@ internal sealed class BackupLogCommand : BackupCommand
               kvstore backup log --flushes --limit 1
               kvstore backup log --key orders --since 2h
               kvstore backup log --until 2026-03-01T09:30:00Z
-
-            Exit codes:
-              0  The log was read.
-              1  There are no backups, or they cannot be read.
-              2  Invalid usage.
             """;
+        ExitCodes[ExitCode.Success] = "The log was read.";
+        ExitCodes[ExitCode.Failure] = "There are no backups, or they cannot be read.";
         AddOptions(_flushes, _key, _since, _until, _limit);
     }
 

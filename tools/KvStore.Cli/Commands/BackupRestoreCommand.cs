@@ -30,12 +30,9 @@ internal sealed class BackupRestoreCommand : BackupCommand
               kvstore backup restore --time 2026-03-01T09:30:00Z --data data/leader
               kvstore backup restore --index 48210 --data data/leader
               kvstore backup restore --url s3://bucket/shop --data data/leader
-
-            Exit codes:
-              0  The data directory was created.
-              1  Nothing was restored.
-              2  Invalid usage.
             """;
+        ExitCodes[ExitCode.Success] = "The data directory was created.";
+        ExitCodes[ExitCode.Failure] = "Nothing was restored.";
         AddOptions(_dataDirectory, _time, _index);
         Validators.Add(ValidatePoint);
     }

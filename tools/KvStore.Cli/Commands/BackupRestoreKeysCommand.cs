@@ -50,13 +50,10 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
               kvstore backup restore-keys --index 48210
               kvstore backup restore-keys --time 15m --match 'user:*' --replace --dry-run
               kvstore backup restore-keys --time 2h --database 0 --to-database 9
-
-            Exit codes:
-              0  The keys were restored.
-              1  The restore failed. Some keys may have been restored.
-              2  Invalid usage.
-              3  The cluster rejected some keys. The output lists them.
             """;
+        ExitCodes[ExitCode.Success] = "The keys were restored.";
+        ExitCodes[ExitCode.Failure] = "The restore failed. Some keys may have been restored.";
+        ExitCodes[ExitCode.ProblemsFound] = "The cluster rejected some keys. The output lists them.";
         AddOptions(_time, _index, _database, _match, _toDatabase, _replace, _dryRun, _temporaryDirectory);
         Validators.Add(Validate);
     }

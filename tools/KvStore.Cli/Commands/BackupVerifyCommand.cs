@@ -17,13 +17,10 @@ internal sealed class BackupVerifyCommand : BackupCommand
             Examples:
               kvstore backup verify
               kvstore backup verify --url /mnt/backups --json
-
-            Exit codes:
-              0  The backups are intact.
-              1  There are no backups, or they cannot be read.
-              2  Invalid usage.
-              3  An object is damaged, the log has a gap, or no snapshot is complete.
             """;
+        ExitCodes[ExitCode.Success] = "The backups are intact.";
+        ExitCodes[ExitCode.Failure] = "There are no backups, or they cannot be read.";
+        ExitCodes[ExitCode.ProblemsFound] = "An object is damaged, the log has a gap, or no snapshot is complete.";
     }
 
     protected override async Task<ExitCode> ExecuteAsync(

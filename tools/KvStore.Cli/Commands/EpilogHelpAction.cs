@@ -4,7 +4,7 @@ using System.CommandLine.Invocation;
 
 namespace KvStore.Cli.Commands;
 
-/// <summary>Prints the generated help followed by the command's <see cref="CliCommand.Epilog"/>.</summary>
+/// <summary>Prints the generated help followed by the command's <see cref="CliCommand.Epilog"/> and exit codes.</summary>
 internal sealed class EpilogHelpAction(HelpAction generatedHelp) : SynchronousCommandLineAction
 {
     /// <summary>True, so that <c>--help</c> works when required arguments are missing.</summary>
@@ -14,7 +14,14 @@ internal sealed class EpilogHelpAction(HelpAction generatedHelp) : SynchronousCo
     {
         var exitCode = generatedHelp.Invoke(parseResult);
         var command = (CliCommand)parseResult.CommandResult.Command;
-        parseResult.InvocationConfiguration.Output.WriteLine(command.Epilog);
+        var output = parseResult.InvocationConfiguration.Output;
+        output.WriteLine(command.Epilog);
+        if (command is LeafCommand leaf)
+        {
+            var lines = leaf.ExitCodes.Select(code => $"  {(int)code.Key}  {code.Value}");
+            output.WriteLine(string.Join(Environment.NewLine, ["", "Exit codes:", .. lines]));
+        }
+
         return exitCode;
     }
 }

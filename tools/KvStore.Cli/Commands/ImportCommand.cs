@@ -49,13 +49,10 @@ internal sealed class ImportCommand : LeafCommand
               kvstore import dump.rdb --to localhost:6380
               kvstore import dump.rdb --database 20 --to localhost:6380/5
               kvstore import localhost:6380 --to redis://old-redis:6379 --once
-
-            Exit codes:
-              0  The target has all of the source's data.
-              1  The import failed before it was verified.
-              2  Invalid usage.
-              3  Some data could not be imported. The output lists it.
             """;
+        ExitCodes[ExitCode.Success] = "The target has all of the source's data.";
+        ExitCodes[ExitCode.Failure] = "The import failed before it was verified.";
+        ExitCodes[ExitCode.ProblemsFound] = "Some data could not be imported. The output lists it.";
         _source.Validators.Add(ValidateSource);
         _target.Validators.Add(ValidateTarget);
         _database.Validators.Add(ValidateDatabase);

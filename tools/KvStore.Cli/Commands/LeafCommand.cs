@@ -16,6 +16,9 @@ internal abstract class LeafCommand : CliCommand
         SetAction(async (parseResult, cancellationToken) => (int)await ExecuteAsync(parseResult, cancellationToken));
     }
 
+    /// <summary>What the exit codes mean for this command. Its help ends with them.</summary>
+    public SortedDictionary<ExitCode, string> ExitCodes { get; } = new() { [ExitCode.Usage] = "Invalid usage." };
+
     protected CliContext Context { get; }
 
     protected abstract Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken);

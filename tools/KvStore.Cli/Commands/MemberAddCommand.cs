@@ -32,12 +32,9 @@ internal sealed class MemberAddCommand : MemberChangeCommand
             Examples:
               kvstore member add db4 http://db4:8000
               kvstore member add db4 http://db4:8000 --wait --max-time 600
-
-            Exit codes:
-              0  The node is a member; with --wait, a voter.
-              1  The cluster refused the change, or it did not finish in time.
-              2  Invalid usage.
             """;
+        ExitCodes[ExitCode.Success] = "The node is a member; with --wait, a voter.";
+        ExitCodes[ExitCode.Failure] = "The cluster refused the change, or it did not finish in time.";
         AddPositional(_id);
         AddPositional(_url);
         Options.Add(_wait);

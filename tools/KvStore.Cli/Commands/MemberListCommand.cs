@@ -16,13 +16,10 @@ internal sealed class MemberListCommand : LeafCommand
             Examples:
               kvstore member list
               kvstore member list --json | jq -r '.members[].id'
-
-            Exit codes:
-              0  The members are listed.
-              1  No node responded, or the secret is wrong.
-              2  Invalid usage.
-              3  The cluster has no leader, so the list may be out of date.
             """;
+        ExitCodes[ExitCode.Success] = "The members are listed.";
+        ExitCodes[ExitCode.Failure] = "No node responded, or the secret is wrong.";
+        ExitCodes[ExitCode.ProblemsFound] = "The cluster has no leader, so the list may be out of date.";
         AddOptions(_connection.All);
     }
 

@@ -18,12 +18,10 @@ internal sealed class MemberRemoveCommand : MemberChangeCommand
 
             Examples:
               kvstore member remove db4
-
-            Exit codes:
-              0  The node is removed, and can be stopped.
-              1  It is not a member, the cluster refused the change, or that did not finish in time.
-              2  Invalid usage.
             """;
+        ExitCodes[ExitCode.Success] = "The node is removed, and can be stopped.";
+        ExitCodes[ExitCode.Failure] =
+            "It is not a member, the cluster refused the change, or that did not finish in time.";
         AddPositional(_id);
     }
 

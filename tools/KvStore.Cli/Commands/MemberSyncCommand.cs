@@ -38,12 +38,9 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
             Examples:
               kvstore member sync db1=http://db1:8000,db2=http://db2:8000,db4=http://db4:8000
               kvstore member sync db1=http://db1:8000 --write-quorum default
-
-            Exit codes:
-              0  The members match the list.
-              1  The cluster refused a change, or it did not finish in time.
-              2  Invalid usage.
             """;
+        ExitCodes[ExitCode.Success] = "The members match the list.";
+        ExitCodes[ExitCode.Failure] = "The cluster refused a change, or it did not finish in time.";
         AddPositional(_members);
         Options.Add(_writeQuorum);
         Options.Add(_skipCatchUp);

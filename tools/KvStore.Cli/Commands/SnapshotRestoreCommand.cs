@@ -19,12 +19,9 @@ internal sealed class SnapshotRestoreCommand : LeafCommand
 
             Examples:
               kvstore snapshot restore backup.snap --data data/leader
-
-            Exit codes:
-              0  The data directory was created.
-              1  Nothing was restored.
-              2  Invalid usage.
             """;
+        ExitCodes[ExitCode.Success] = "The data directory was created.";
+        ExitCodes[ExitCode.Failure] = "Nothing was restored.";
         AddPositional(_file);
         AddOptions(_dataDirectory);
     }

@@ -32,12 +32,9 @@ internal sealed class SnapshotSaveCommand : LeafCommand
               kvstore snapshot save backup.snap
               kvstore snapshot save --node http://localhost:8002 backup.snap
               kvstore snapshot save --data data/follower3 backup.snap
-
-            Exit codes:
-              0  The snapshot was saved.
-              1  The snapshot was not saved.
-              2  Invalid usage.
             """;
+        ExitCodes[ExitCode.Success] = "The snapshot was saved.";
+        ExitCodes[ExitCode.Failure] = "The snapshot was not saved.";
         AddPositional(_file);
         AddOptions([.. _connection.All, _dataDirectory]);
         Validators.Add(ValidateSource);

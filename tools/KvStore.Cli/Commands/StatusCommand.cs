@@ -22,13 +22,10 @@ internal sealed class StatusCommand : LeafCommand
               kvstore status
               kvstore status --node https://db1:8000,https://db2:8000
               kvstore status --json | jq -r .leader
-
-            Exit codes:
-              0  The cluster has a leader and no node has a problem or an alarm.
-              1  No node responded.
-              2  Invalid usage.
-              3  The cluster has no leader, or a node has a problem or an alarm.
             """;
+        ExitCodes[ExitCode.Success] = "The cluster has a leader and no node has a problem or an alarm.";
+        ExitCodes[ExitCode.Failure] = "No node responded.";
+        ExitCodes[ExitCode.ProblemsFound] = "The cluster has no leader, or a node has a problem or an alarm.";
         AddOptions(_connection.All);
     }
 

@@ -26,12 +26,9 @@ internal sealed class TransferLeaderCommand : LeafCommand
             Examples:
               kvstore transfer-leader follower2
               kvstore transfer-leader --node https://db1:8000
-
-            Exit codes:
-              0  The node is the leader.
-              1  The transfer failed or did not finish in time.
-              2  Invalid usage.
             """;
+        ExitCodes[ExitCode.Success] = "The node is the leader.";
+        ExitCodes[ExitCode.Failure] = "The transfer failed or did not finish in time.";
         AddPositional(_target);
         AddOptions(_connection.All);
     }

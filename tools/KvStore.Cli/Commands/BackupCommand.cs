@@ -28,25 +28,6 @@ internal abstract class BackupCommand : LeafCommand
         AddOptions([_url, _clusterId, .. _connection.All]);
     }
 
-    /// <summary>Creates an option that takes a positive integer.</summary>
-    protected static Option<long?> CreateNumberOption(string name, string description) => new(name)
-    {
-        Description = description,
-        HelpName = "number",
-        Arity = ArgumentArity.ExactlyOne,
-        CustomParser = result =>
-        {
-            var text = result.Tokens[0].Value;
-            if (long.TryParse(text, CultureInfo.InvariantCulture, out var number) && number > 0)
-            {
-                return number;
-            }
-
-            result.AddError($"{name} must be a whole number from 1, not '{text}'.");
-            return null;
-        },
-    };
-
     protected static string FormatKeys(long count) => count == 1 ? "1 key" : $"{count:N0} keys";
 
     protected static object ToJson(BackupRange range) => new

@@ -25,7 +25,7 @@ internal sealed class BackupLogCommand : BackupCommand
     private readonly TimeOption _until = new("--until", "Show no later writes.");
 
     private readonly Option<long?> _limit =
-        CreateNumberOption("--limit", $"Stop after this many writes. Default: {DefaultLimit}.");
+        NumberOption.CreatePositive("--limit", $"Stop after this many writes. Default: {DefaultLimit}.");
 
     public BackupLogCommand(CliContext context)
         : base("log", "Show the archived writes, newest first, to find the point before a mistake.", context)

@@ -12,7 +12,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
     private readonly TimeOption _time = new("--time", "Restore the writes up to and including this time.");
 
     private readonly Option<long?> _index =
-        CreateNumberOption("--index", "Restore the writes up to and including this log index.");
+        NumberOption.CreatePositive("--index", "Restore the writes up to and including this log index.");
 
     public BackupRestoreCommand(CliContext context)
         : base("restore", "Create a data directory for a new cluster from a point in time.", context)

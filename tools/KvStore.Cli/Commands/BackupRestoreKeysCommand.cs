@@ -15,11 +15,14 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
     private const long CacheBytes = 16 << 20; // The tool may share a container's memory with a node.
 
     private readonly TimeOption _time = new("--time", "Restore the keys as of this time.");
-    private readonly Option<long?> _index = CreateNumberOption("--index", "Restore the keys as of this log index.");
-    private readonly Option<int?> _database = CreateDatabaseOption("--database", "Restore only this database.");
+
+    private readonly Option<long?> _index =
+        NumberOption.CreatePositive("--index", "Restore the keys as of this log index.");
+
+    private readonly Option<int?> _database = NumberOption.CreateDatabase("--database", "Restore only this database.");
 
     private readonly Option<int?> _toDatabase =
-        CreateDatabaseOption("--to-database", "Write the keys of --database into this one.");
+        NumberOption.CreateDatabase("--to-database", "Write the keys of --database into this one.");
 
     private readonly Option<string> _match = new("--match")
     {
@@ -99,25 +102,6 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
             throw new CliException($"{e.InnerException.Message.TrimEnd('.')}. {resumeHint}", e);
         }
     }
-
-    private static Option<int?> CreateDatabaseOption(string name, string description) => new(name)
-    {
-        Description = description,
-        HelpName = "number",
-        Arity = ArgumentArity.ExactlyOne,
-        CustomParser = result =>
-        {
-            var text = result.Tokens[0].Value;
-            if (byte.TryParse(text, CultureInfo.InvariantCulture, out var number)
-                && number < DatabaseCatalog.DatabaseCount)
-            {
-                return number;
-            }
-
-            result.AddError($"{name} must be a number from 0 to {DatabaseCatalog.DatabaseCount - 1}, not '{text}'.");
-            return null;
-        },
-    };
 
     private static void WriteText(TextWriter output, Report report)
     {

@@ -13,8 +13,6 @@ internal sealed class ConnectionOptions
     private const int FirstLocalPort = 8000;
     private const int LocalNodeCount = 6;
 
-    private const int MaxTimeoutSeconds = 3600;
-
     private const string SeedsHint =
         "Start the cluster, or pass a node's HTTP address with --node (https:// if it uses TLS).";
 
@@ -33,30 +31,10 @@ internal sealed class ConnectionOptions
         CustomParser = ParseAddresses,
     };
 
-    private readonly Option<TimeSpan?> _timeout = new("--timeout")
-    {
-        Description = "How long to wait before treating a node as unreachable. Default: 5.",
-        HelpName = "seconds",
-        Arity = ArgumentArity.ExactlyOne,
-        CustomParser = result => ParseSeconds(result, "--timeout", MaxTimeoutSeconds),
-    };
+    private readonly Option<double?> _timeout = NumberOption.CreateSeconds(
+        "--timeout", "How long to wait before treating a node as unreachable. Default: 5.", max: 3600);
 
     public Option[] All => [_nodes, _timeout];
-
-    /// <summary>Parses the value of an option that is a positive number of seconds.</summary>
-    public static TimeSpan? ParseSeconds(ArgumentResult result, string option, int maxSeconds)
-    {
-        var text = result.Tokens[0].Value;
-        if (double.TryParse(text, CultureInfo.InvariantCulture, out var seconds)
-            && seconds > 0
-            && seconds <= maxSeconds)
-        {
-            return TimeSpan.FromSeconds(seconds);
-        }
-
-        result.AddError($"{option} must be a positive number of seconds up to {maxSeconds}, not '{text}'.");
-        return null;
-    }
 
     /// <summary>Whether <c>--node</c> appears on the command line.</summary>
     public bool HasNodes(CommandResult result) => result.GetResult(_nodes) is not null;
@@ -69,7 +47,9 @@ internal sealed class ConnectionOptions
             ? specified
             : context.GetNodeAddresses()
                 ?? (context.GetContainerAddress() is { } own ? [own, .. GetLocalAddresses()] : GetLocalAddresses());
-        var timeout = parseResult.GetValue(_timeout) ?? context.DefaultTimeout;
+        var timeout = parseResult.GetValue(_timeout) is { } seconds
+            ? TimeSpan.FromSeconds(seconds)
+            : context.DefaultTimeout;
         var nodes = new NodeClient(context.GetHttp())
         {
             Credentials = credentials,

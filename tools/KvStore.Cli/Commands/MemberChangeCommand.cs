@@ -7,17 +7,12 @@ namespace KvStore.Cli.Commands;
 /// <summary>What the commands that change the members share: the time limit, progress and the result.</summary>
 internal abstract class MemberChangeCommand : LeafCommand
 {
-    private static readonly TimeSpan DefaultMaxTime = TimeSpan.FromMinutes(1);
+    private const int DefaultMaxSeconds = 60;
 
     private readonly ConnectionOptions _connection = new();
 
-    private readonly Option<TimeSpan?> _maxTime = new("--max-time")
-    {
-        Description = "How long to keep trying, through failovers and other changes. Default: 60.",
-        HelpName = "seconds",
-        Arity = ArgumentArity.ExactlyOne,
-        CustomParser = result => ConnectionOptions.ParseSeconds(result, "--max-time", maxSeconds: 7 * 24 * 3600),
-    };
+    private readonly Option<double?> _maxTime = NumberOption.CreateSeconds(
+        "--max-time", "How long to keep trying, through failovers and other changes. Default: 60.", max: 7 * 24 * 3600);
 
     protected MemberChangeCommand(CliContext context, string name, string description)
         : base(name, description, context)
@@ -48,9 +43,9 @@ internal abstract class MemberChangeCommand : LeafCommand
     {
         var client = _connection.CreateClient(parseResult, Context, Context.GetAdminCredentials());
         client.OnWaiting = reason => Context.Error.WriteLine($"Waiting: {reason}");
-        var maxTime = parseResult.GetValue(_maxTime);
+        var maxSeconds = parseResult.GetValue(_maxTime);
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        deadline.CancelAfter(maxTime ?? DefaultMaxTime);
+        deadline.CancelAfter(TimeSpan.FromSeconds(maxSeconds ?? DefaultMaxSeconds));
         try
         {
             var (members, outcome) = await ChangeAsync(client, parseResult, LiftDefaultLimit, deadline.Token);
@@ -61,14 +56,14 @@ internal abstract class MemberChangeCommand : LeafCommand
         {
             var reason = client.WaitReason ?? "The node did not respond.";
             throw new CliException(
-                $"Gave up after {(maxTime ?? DefaultMaxTime).TotalSeconds} s. {reason} "
+                $"Gave up after {maxSeconds ?? DefaultMaxSeconds} s. {reason} "
                 + "The change may still complete. Run 'kvstore member list' to check, or repeat the command.",
                 e);
         }
 
         void LiftDefaultLimit()
         {
-            if (maxTime is null)
+            if (maxSeconds is null)
             {
                 deadline.CancelAfter(Timeout.InfiniteTimeSpan);
             }

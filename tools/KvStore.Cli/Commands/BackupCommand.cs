@@ -6,7 +6,7 @@ using KvStore.Client;
 namespace KvStore.Cli.Commands;
 
 /// <summary>A command that reads the backups directly, and so works while the cluster is down.</summary>
-internal abstract class BackupCommand : LeafCommand
+internal abstract class BackupCommand : ClusterCommand
 {
     private readonly Option<string> _url = new("--url")
     {
@@ -20,12 +20,10 @@ internal abstract class BackupCommand : LeafCommand
         HelpName = "id",
     };
 
-    private readonly ConnectionOptions _connection = new();
-
     protected BackupCommand(string name, string description, CliContext context)
         : base(name, description, context)
     {
-        AddOptions([_url, _clusterId, .. _connection.All]);
+        AddOptions(_url, _clusterId);
     }
 
     protected static string FormatKeys(long count) => count == 1 ? "1 key" : $"{count:N0} keys";
@@ -38,27 +36,22 @@ internal abstract class BackupCommand : LeafCommand
         LastTime = BackupRange.Format(range.LastTimeMs),
     };
 
-    protected sealed override async Task<ExitCode> ExecuteAsync(
-        ParseResult parseResult, CancellationToken cancellationToken)
+    protected sealed override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
-        var url = parseResult.GetValue(_url)
-            ?? (Context.HasBackupUrl ? null : await AskClusterForUrlAsync(parseResult, cancellationToken));
+        var url = Parsed.GetValue(_url)
+            ?? (Context.HasBackupUrl ? null : await AskClusterForUrlAsync(cancellationToken));
         using var target = Context.CreateBackupTarget(url);
-        return await ExecuteAsync(parseResult, target, cancellationToken);
+        return await ExecuteAsync(target, cancellationToken);
     }
 
-    protected abstract Task<ExitCode> ExecuteAsync(
-        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken);
+    protected abstract Task<ExitCode> ExecuteAsync(IBackupTarget target, CancellationToken cancellationToken);
 
-    protected string? GetClusterId(ParseResult parseResult) => parseResult.GetValue(_clusterId);
-
-    protected ClusterClient CreateClient(ParseResult parseResult) =>
-        _connection.CreateClient(parseResult, Context, Context.GetAdminCredentials());
+    protected string? ClusterId => Parsed.GetValue(_clusterId);
 
     /// <summary>Returns the given options that locate the backups and the cluster, quoted for a shell.</summary>
-    protected IEnumerable<string> FormatLocationOptions(ParseResult parseResult) =>
-        from option in _connection.All.Prepend(_url)
-        from token in parseResult.GetResult(option)?.Tokens ?? []
+    protected IEnumerable<string> FormatLocationOptions() =>
+        from option in ConnectionOptions.Prepend(_url)
+        from token in Parsed.GetResult(option)?.Tokens ?? []
         let isPlain = token.Value.All(letter => char.IsAsciiLetterOrDigit(letter) || ":/.,_-".Contains(letter))
         select isPlain ? $"{option.Name} {token.Value}" : $"{option.Name} '{token.Value.Replace("'", @"'\''")}'";
 
@@ -73,8 +66,8 @@ internal abstract class BackupCommand : LeafCommand
     /// <summary>Lists the backups of the chosen cluster, or of all clusters. The most recent one is last.</summary>
     /// <exception cref="BackupException">There are none.</exception>
     protected async Task<IReadOnlyList<BackupHistory>> LoadHistoriesAsync(
-        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken) =>
-        (await BackupCatalog.LoadAsync(target, cancellationToken)).GetHistories(GetClusterId(parseResult));
+        IBackupTarget target, CancellationToken cancellationToken) =>
+        (await BackupCatalog.LoadAsync(target, cancellationToken)).GetHistories(ClusterId);
 
     /// <summary>Prints what can and cannot be restored, in the order of the log.</summary>
     protected void WriteRanges(BackupHistory history)
@@ -100,11 +93,11 @@ internal abstract class BackupCommand : LeafCommand
         }
     }
 
-    private async Task<string> AskClusterForUrlAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    private async Task<string> AskClusterForUrlAsync(CancellationToken cancellationToken)
     {
         try
         {
-            var cluster = CreateClient(parseResult);
+            var cluster = CreateClient();
             var node = NodeResponse.FindBestInformed(await cluster.PollSeedsAsync(cancellationToken))!;
             return (await cluster.Nodes.GetLocationsAsync(node.Address, cancellationToken)).BackupUrl
                 ?? throw new CliException(

@@ -1,4 +1,3 @@
-using System.CommandLine;
 using KvStore.Backup;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client;
@@ -6,10 +5,8 @@ using KvStore.Client;
 namespace KvStore.Cli.Commands;
 
 /// <summary><c>kvstore backup create</c>: asks the leader for a snapshot ahead of its schedule.</summary>
-internal sealed class BackupCreateCommand : LeafCommand
+internal sealed class BackupCreateCommand : ClusterCommand
 {
-    private readonly ConnectionOptions _connection = new();
-
     public BackupCreateCommand(CliContext context)
         : base("create", "Ask the leader to add a snapshot to the backups now.", context)
     {
@@ -25,12 +22,11 @@ internal sealed class BackupCreateCommand : LeafCommand
             """;
         ExitCodes[ExitCode.Success] = "The snapshot is complete.";
         ExitCodes[ExitCode.Failure] = "The snapshot failed, or backups are not configured.";
-        AddOptions(_connection.All);
     }
 
-    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
-        var client = _connection.CreateClient(parseResult, Context, Context.GetAdminCredentials());
+        var client = CreateClient();
         var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader();
         Context.Error.WriteLine($"Waiting for {leader.Id} to write a snapshot.");
         BackupInfo snapshot;
@@ -46,7 +42,6 @@ internal sealed class BackupCreateCommand : LeafCommand
 
         var time = BackupRange.Format(snapshot.Time);
         WriteResult(
-            parseResult,
             new { snapshot.ClusterId, Index = snapshot.Version, Time = time, snapshot.SizeBytes },
             $"Backed up cluster {snapshot.ClusterId} at index {snapshot.Version} "
             + $"({time}, {ByteSize.Format(snapshot.SizeBytes)}).");

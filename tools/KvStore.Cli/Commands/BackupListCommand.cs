@@ -1,4 +1,3 @@
-using System.CommandLine;
 using KvStore.Backup;
 using KvStore.Cli.Infrastructure;
 
@@ -22,11 +21,10 @@ internal sealed class BackupListCommand : BackupCommand
         ExitCodes[ExitCode.Failure] = "There are no backups, or they cannot be read.";
     }
 
-    protected override async Task<ExitCode> ExecuteAsync(
-        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(IBackupTarget target, CancellationToken cancellationToken)
     {
-        var histories = await LoadHistoriesAsync(parseResult, target, cancellationToken);
-        if (IsJson(parseResult))
+        var histories = await LoadHistoriesAsync(target, cancellationToken);
+        if (IsJson)
         {
             Context.WriteJson(new { Url = target.Location, Clusters = histories.Select(ToJson) });
             return ExitCode.Success;

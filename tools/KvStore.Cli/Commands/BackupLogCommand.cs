@@ -44,30 +44,29 @@ internal sealed class BackupLogCommand : BackupCommand
         AddOptions(_flushes, _key, _since, _until, _limit);
     }
 
-    protected override async Task<ExitCode> ExecuteAsync(
-        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(IBackupTarget target, CancellationToken cancellationToken)
     {
-        var histories = await LoadHistoriesAsync(parseResult, target, cancellationToken);
+        var histories = await LoadHistoriesAsync(target, cancellationToken);
         WarnOfOtherClusters(histories);
         var history = histories[^1];
         var search = new LogSearch(target)
         {
-            OnlyFlushes = parseResult.GetValue(_flushes),
-            Key = parseResult.GetValue(_key) is { } key ? Encoding.UTF8.GetBytes(key) : null,
-            SinceMs = parseResult.GetValue(_since)?.ToUnixTimeMilliseconds() ?? long.MinValue,
-            UntilMs = parseResult.GetValue(_until)?.ToUnixTimeMilliseconds() ?? long.MaxValue,
+            OnlyFlushes = Parsed.GetValue(_flushes),
+            Key = Parsed.GetValue(_key) is { } key ? Encoding.UTF8.GetBytes(key) : null,
+            SinceMs = Parsed.GetValue(_since)?.ToUnixTimeMilliseconds() ?? long.MinValue,
+            UntilMs = Parsed.GetValue(_until)?.ToUnixTimeMilliseconds() ?? long.MaxValue,
             OnWarning = warning => Context.Error.WriteLine($"Warning: {warning}"),
         };
-        var limit = (int)Math.Min(parseResult.GetValue(_limit) ?? DefaultLimit, int.MaxValue);
+        var limit = (int)Math.Min(Parsed.GetValue(_limit) ?? DefaultLimit, int.MaxValue);
         var writes = search.FindAsync(history, cancellationToken).Take(limit);
-        if (IsJson(parseResult))
+        if (IsJson)
         {
             var items = await writes.Select(ToJson).ToListAsync(cancellationToken);
             Context.WriteJson(new { history.ClusterId, Writes = items });
         }
         else if (await WriteTableAsync(history, writes) is { } flush)
         {
-            WriteUndoCommand(parseResult, history, flush);
+            WriteUndoCommand(history, flush);
         }
 
         return ExitCode.Success;
@@ -102,9 +101,9 @@ internal sealed class BackupLogCommand : BackupCommand
         return latestFlush;
     }
 
-    private void WriteUndoCommand(ParseResult parseResult, BackupHistory history, ArchivedWrite flush)
+    private void WriteUndoCommand(BackupHistory history, ArchivedWrite flush)
     {
-        var location = FormatLocationOptions(parseResult).Prepend($"--cluster {history.ClusterId}");
+        var location = FormatLocationOptions().Prepend($"--cluster {history.ClusterId}");
         var command = $"  kvstore backup restore-keys --index {flush.Index - 1} {string.Join(' ', location)}";
         var isAll = flush.Databases.Count == DatabaseCatalog.DatabaseCount;
         Context.Output.WriteLine();

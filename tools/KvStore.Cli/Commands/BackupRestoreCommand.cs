@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.CommandLine.Parsing;
 using KvStore.Backup;
 using KvStore.Cli.Infrastructure;
 
@@ -34,19 +33,17 @@ internal sealed class BackupRestoreCommand : BackupCommand
         ExitCodes[ExitCode.Success] = "The data directory was created.";
         ExitCodes[ExitCode.Failure] = "Nothing was restored.";
         AddOptions(_dataDirectory, _time, _index);
-        Validators.Add(ValidatePoint);
+        RejectTogether(_time, _index);
     }
 
-    protected override async Task<ExitCode> ExecuteAsync(
-        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(IBackupTarget target, CancellationToken cancellationToken)
     {
-        var directory = parseResult.GetRequiredValue(_dataDirectory);
-        var point = new RestorePoint(
-            parseResult.GetValue(_time), parseResult.GetValue(_index), GetClusterId(parseResult));
+        var directory = Parsed.GetRequiredValue(_dataDirectory);
+        var point = new RestorePoint(Parsed.GetValue(_time), Parsed.GetValue(_index), ClusterId);
         if (point is { IsLatest: true, ClusterId: null })
         {
             // After the loss of all disks, the most recent cluster may be an empty one that started by itself.
-            WarnOfOtherClusters(await LoadHistoriesAsync(parseResult, target, cancellationToken));
+            WarnOfOtherClusters(await LoadHistoriesAsync(target, cancellationToken));
         }
 
         var (result, keyCount) = await RestoreDirectory.CreateAsync(directory, async store =>
@@ -72,15 +69,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
         };
         var keys = FormatKeys(keyCount);
         var text = $"Restored {keys} of cluster {result.ClusterId} at index {result.Index} ({time}) to {directory}.";
-        WriteResult(parseResult, json, text, RestoreDirectory.NextStep);
+        WriteResult(json, text, RestoreDirectory.NextStep);
         return ExitCode.Success;
-    }
-
-    private void ValidatePoint(CommandResult result)
-    {
-        if (result.GetResult(_time) is not null && result.GetResult(_index) is not null)
-        {
-            result.AddError("Specify either --time or --index, not both.");
-        }
     }
 }

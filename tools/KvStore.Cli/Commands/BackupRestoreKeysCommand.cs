@@ -61,14 +61,12 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
         Validators.Add(Validate);
     }
 
-    protected override async Task<ExitCode> ExecuteAsync(
-        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(IBackupTarget target, CancellationToken cancellationToken)
     {
-        var cluster = new ClusterTarget(CreateClient(parseResult), Context, cancellationToken);
+        var cluster = new ClusterTarget(CreateClient(), Context, cancellationToken);
         (await cluster.ConnectAsync()).Dispose(); // A wrong address or password shows before the download.
-        var point = new RestorePoint(
-            parseResult.GetValue(_time), parseResult.GetValue(_index), GetClusterId(parseResult) ?? cluster.ClusterId);
-        var parent = parseResult.GetValue(_temporaryDirectory) ?? Context.GetTemporaryDirectory();
+        var point = new RestorePoint(Parsed.GetValue(_time), Parsed.GetValue(_index), ClusterId ?? cluster.ClusterId);
+        var parent = Parsed.GetValue(_temporaryDirectory) ?? Context.GetTemporaryDirectory();
         using var directory = new ScratchDirectory(parent);
         Context.Error.WriteLine($"Unpacking the backup in {directory.FullName}, which is deleted afterwards.");
         using var store = NodeStore.Open(directory.FullName, nodeId: null, CacheBytes);
@@ -84,17 +82,16 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
 
         // A relative --time stands for another point in each run.
         var resumeHint = $"To resume, run the command again with --index {source.Index}"
-            + (parseResult.GetValue(_time) is null ? "." : " instead of --time.");
-        if (!parseResult.GetValue(_dryRun))
+            + (Parsed.GetValue(_time) is null ? "." : " instead of --time.");
+        if (!Parsed.GetValue(_dryRun))
         {
             Context.Error.WriteLine($"Restoring index {source.Index}. It is safe to interrupt. {resumeHint}");
         }
 
         try
         {
-            var report = await Task.Run(
-                () => CopyKeys(parseResult, store, source, cluster, cancellationToken), CancellationToken.None);
-            WriteResult(parseResult, report, WriteText);
+            var report = await Task.Run(() => CopyKeys(store, source, cluster, cancellationToken), CancellationToken.None);
+            WriteResult(report, WriteText);
             return report.Failed.Count == 0 ? ExitCode.Success : ExitCode.ProblemsFound;
         }
         catch (AggregateException e) when (e.InnerException is IOException or StorageException)
@@ -121,17 +118,13 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
     }
 
     private Report CopyKeys(
-        ParseResult parseResult,
-        NodeStore store,
-        RestoreResult source,
-        ClusterTarget cluster,
-        CancellationToken cancellationToken)
+        NodeStore store, RestoreResult source, ClusterTarget cluster, CancellationToken cancellationToken)
     {
-        var pattern = Encoding.UTF8.GetBytes(parseResult.GetValue(_match) ?? "*");
-        var toDatabase = parseResult.GetValue(_toDatabase);
-        var isDryRun = parseResult.GetValue(_dryRun);
-        var keys = new StoredKeys(store, parseResult.GetValue(_database), pattern);
-        var restorer = new KeyRestorer(parseResult.GetValue(_replace), isDryRun);
+        var pattern = Encoding.UTF8.GetBytes(Parsed.GetValue(_match) ?? "*");
+        var toDatabase = Parsed.GetValue(_toDatabase);
+        var isDryRun = Parsed.GetValue(_dryRun);
+        var keys = new StoredKeys(store, Parsed.GetValue(_database), pattern);
+        var restorer = new KeyRestorer(Parsed.GetValue(_replace), isDryRun);
         var total = keys.Count(cancellationToken);
         var expired = 0L;
         using var progress = new ProgressReporter(Context, count => $"{count:N0} of {FormatKeys(total)}", () => total);

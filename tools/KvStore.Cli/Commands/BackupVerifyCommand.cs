@@ -1,4 +1,3 @@
-using System.CommandLine;
 using KvStore.Backup;
 using KvStore.Cli.Infrastructure;
 
@@ -23,18 +22,17 @@ internal sealed class BackupVerifyCommand : BackupCommand
         ExitCodes[ExitCode.ProblemsFound] = "An object is damaged, the log has a gap, or no snapshot is complete.";
     }
 
-    protected override async Task<ExitCode> ExecuteAsync(
-        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(IBackupTarget target, CancellationToken cancellationToken)
     {
         var results = new List<VerifyResult>();
-        foreach (var history in await LoadHistoriesAsync(parseResult, target, cancellationToken))
+        foreach (var history in await LoadHistoriesAsync(target, cancellationToken))
         {
             using var progress = new BackupProgressReporter(Context, "verified");
             results.Add(await BackupVerifier.VerifyAsync(target, history, progress, cancellationToken));
         }
 
         var isIntact = results.TrueForAll(IsIntact);
-        if (IsJson(parseResult))
+        if (IsJson)
         {
             Context.WriteJson(new { Url = target.Location, Intact = isIntact, Clusters = results.Select(ToJson) });
         }

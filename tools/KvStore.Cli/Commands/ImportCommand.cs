@@ -105,41 +105,41 @@ internal sealed class ImportCommand : LeafCommand
         }
     }
 
-    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
         ImportReport report;
         try
         {
-            report = await ImportAsync(parseResult, cancellationToken);
+            report = await ImportAsync(cancellationToken);
         }
         catch (Exception e) when (Unwrap(e) is IOException or RdbException or UnauthorizedAccessException)
         {
             var cause = Unwrap(e);
             var reason = cause is EndOfStreamException ? "The source's data ended unexpectedly" : cause.Message;
-            var isTruncatedFile = cause is EndOfStreamException && File.Exists(parseResult.GetRequiredValue(_source));
+            var isTruncatedFile = cause is EndOfStreamException && File.Exists(Parsed.GetRequiredValue(_source));
             var advice = cause is RdbException || isTruncatedFile
                 ? "The source must be intact, and from a Redis or Valkey version that this tool supports."
                 : "It is safe to run the import again.";
             throw new CliException($"{reason.TrimEnd('.')}. {advice}", e);
         }
 
-        WriteResult(parseResult, report, WriteText);
+        WriteResult(report, WriteText);
         return report.Complete ? ExitCode.Success : ExitCode.ProblemsFound;
     }
 
-    private async Task<ImportReport> ImportAsync(ParseResult parseResult, CancellationToken interrupt)
+    private async Task<ImportReport> ImportAsync(CancellationToken interrupt)
     {
-        var source = parseResult.GetRequiredValue(_source);
-        var endpoint = CreateEndpoint(parseResult.GetRequiredValue(_target));
+        var source = Parsed.GetRequiredValue(_source);
+        var endpoint = CreateEndpoint(Parsed.GetRequiredValue(_target));
         var isFile = File.Exists(source);
 
         // While changes are streamed, Ctrl+C is the normal way to finish. In the other modes it aborts the import.
-        var streamsChanges = !isFile && !parseResult.GetValue(_once);
+        var streamsChanges = !isFile && !Parsed.GetValue(_once);
         var abort = streamsChanges ? CancellationToken.None : interrupt;
         var stopStreaming = streamsChanges ? interrupt : new CancellationToken(canceled: true);
         using var notice = streamsChanges ? interrupt.Register(AnnounceVerification) : default;
 
-        var database = parseResult.GetValue(_database) ?? GetNamedDatabase(source);
+        var database = Parsed.GetValue(_database) ?? GetNamedDatabase(source);
         var target = new ImportTarget(endpoint);
         var databases = new DatabaseMap(database, endpoint.Database, target, abort);
         var importer = new Importer(target, databases, Context, abort);

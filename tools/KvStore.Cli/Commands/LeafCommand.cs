@@ -13,7 +13,11 @@ internal abstract class LeafCommand : CliCommand
     {
         Context = context;
         Options.Add(_json);
-        SetAction(async (parseResult, cancellationToken) => (int)await ExecuteAsync(parseResult, cancellationToken));
+        SetAction(async (parsed, cancellationToken) =>
+        {
+            Parsed = parsed;
+            return (int)await ExecuteAsync(cancellationToken);
+        });
     }
 
     /// <summary>What the exit codes mean for this command. Its help ends with them.</summary>
@@ -21,7 +25,12 @@ internal abstract class LeafCommand : CliCommand
 
     protected CliContext Context { get; }
 
-    protected abstract Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken);
+    /// <summary>The command line, from the moment that the command executes. An instance serves a single run.</summary>
+    protected ParseResult Parsed { get; private set; } = null!;
+
+    protected bool IsJson => Parsed.GetValue(_json);
+
+    protected abstract Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken);
 
     /// <summary>Adds a command's own options, which its help lists before those of its base class.</summary>
     protected void AddOptions(params Option[] options)
@@ -45,15 +54,22 @@ internal abstract class LeafCommand : CliCommand
         Arguments.Add(argument);
     }
 
-    protected bool IsJson(ParseResult parseResult) => parseResult.GetValue(_json);
+    /// <summary>Makes it a usage error to give both options.</summary>
+    protected void RejectTogether(Option first, Option second) => Validators.Add(result =>
+    {
+        if (result.GetResult(first) is not null && result.GetResult(second) is not null)
+        {
+            result.AddError($"Specify either {first.Name} or {second.Name}, not both.");
+        }
+    });
 
     /// <summary>Prints a result as JSON if <c>--json</c> is given, and otherwise prints the lines of text.</summary>
-    protected void WriteResult<T>(ParseResult parseResult, T result, params string[] lines) =>
-        WriteResult(parseResult, result, (output, _) => Array.ForEach(lines, output.WriteLine));
+    protected void WriteResult<T>(T result, params string[] lines) =>
+        WriteResult(result, (output, _) => Array.ForEach(lines, output.WriteLine));
 
-    protected void WriteResult<T>(ParseResult parseResult, T result, Action<TextWriter, T> writeText)
+    protected void WriteResult<T>(T result, Action<TextWriter, T> writeText)
     {
-        if (IsJson(parseResult))
+        if (IsJson)
         {
             Context.WriteJson(result);
         }

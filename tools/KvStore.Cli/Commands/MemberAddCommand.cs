@@ -41,11 +41,11 @@ internal sealed class MemberAddCommand : MemberChangeCommand
     }
 
     protected override async Task<(MembersInfo Members, string Outcome)> ChangeAsync(
-        ClusterClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken)
+        ClusterClient client, Action liftDefaultLimit, CancellationToken cancellationToken)
     {
-        var id = parseResult.GetRequiredValue(_id);
-        var members = await client.AddMemberAsync(new NodeAddress(id, parseResult.GetValue(_url)!), cancellationToken);
-        if (parseResult.GetValue(_wait))
+        var id = Parsed.GetRequiredValue(_id);
+        var members = await client.AddMemberAsync(new NodeAddress(id, Parsed.GetValue(_url)!), cancellationToken);
+        if (Parsed.GetValue(_wait))
         {
             liftDefaultLimit();
             members = await client.WaitForVoterAsync(id, cancellationToken);

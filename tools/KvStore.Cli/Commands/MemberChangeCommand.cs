@@ -5,11 +5,9 @@ using KvStore.Client;
 namespace KvStore.Cli.Commands;
 
 /// <summary>What the commands that change the members share: the time limit, progress and the result.</summary>
-internal abstract class MemberChangeCommand : LeafCommand
+internal abstract class MemberChangeCommand : ClusterCommand
 {
     private const int DefaultMaxSeconds = 60;
-
-    private readonly ConnectionOptions _connection = new();
 
     private readonly Option<double?> _maxTime = NumberOption.CreateSeconds(
         "--max-time", "How long to keep trying, through failovers and other changes. Default: 60.", max: 7 * 24 * 3600);
@@ -17,7 +15,7 @@ internal abstract class MemberChangeCommand : LeafCommand
     protected MemberChangeCommand(CliContext context, string name, string description)
         : base(name, description, context)
     {
-        AddOptions([.. _connection.All, _maxTime]);
+        Options.Insert(ConnectionOptions.Length, _maxTime);
     }
 
     protected static Argument<string> CreateIdArgument()
@@ -37,19 +35,19 @@ internal abstract class MemberChangeCommand : LeafCommand
     /// <param name="liftDefaultLimit">Removes the time limit, unless <c>--max-time</c> has set it.</param>
     /// <returns>The members afterwards, and a sentence that says what was done.</returns>
     protected abstract Task<(MembersInfo Members, string Outcome)> ChangeAsync(
-        ClusterClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken);
+        ClusterClient client, Action liftDefaultLimit, CancellationToken cancellationToken);
 
-    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
-        var client = _connection.CreateClient(parseResult, Context, Context.GetAdminCredentials());
+        var client = CreateClient();
         client.OnWaiting = reason => Context.Error.WriteLine($"Waiting: {reason}");
-        var maxSeconds = parseResult.GetValue(_maxTime);
+        var maxSeconds = Parsed.GetValue(_maxTime);
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(TimeSpan.FromSeconds(maxSeconds ?? DefaultMaxSeconds));
         try
         {
-            var (members, outcome) = await ChangeAsync(client, parseResult, LiftDefaultLimit, deadline.Token);
-            WriteResult(parseResult, members, $"{outcome} {MemberListCommand.Summarize(members)}");
+            var (members, outcome) = await ChangeAsync(client, LiftDefaultLimit, deadline.Token);
+            WriteResult(members, $"{outcome} {MemberListCommand.Summarize(members)}");
             return ExitCode.Success;
         }
         catch (OperationCanceledException e) when (!cancellationToken.IsCancellationRequested)

@@ -1,14 +1,11 @@
-using System.CommandLine;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client;
 
 namespace KvStore.Cli.Commands;
 
 /// <summary><c>kvstore member list</c>: prints the ID, address and role of every member.</summary>
-internal sealed class MemberListCommand : LeafCommand
+internal sealed class MemberListCommand : ClusterCommand
 {
-    private readonly ConnectionOptions _connection = new();
-
     public MemberListCommand(CliContext context)
         : base("list", "Show the ID, address and role of every member.", context)
     {
@@ -20,7 +17,6 @@ internal sealed class MemberListCommand : LeafCommand
         ExitCodes[ExitCode.Success] = "The members are listed.";
         ExitCodes[ExitCode.Failure] = "No node responded, or the secret is wrong.";
         ExitCodes[ExitCode.ProblemsFound] = "The cluster has no leader, so the list may be out of date.";
-        AddOptions(_connection.All);
     }
 
     /// <summary>Describes the quorum in a sentence such as <c>The cluster has 3 voters. Write quorum: 1.</c></summary>
@@ -34,11 +30,11 @@ internal sealed class MemberListCommand : LeafCommand
         static string Count(int count, string noun) => count == 1 ? $"1 {noun}" : $"{count} {noun}s";
     }
 
-    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
-        var client = _connection.CreateClient(parseResult, Context, Context.GetAdminCredentials());
+        var client = CreateClient();
         var info = await client.GetMembersAsync(cancellationToken);
-        WriteResult(parseResult, info, WriteText);
+        WriteResult(info, WriteText);
         return info.Leader is null ? ExitCode.ProblemsFound : ExitCode.Success;
     }
 

@@ -26,9 +26,9 @@ internal sealed class MemberRemoveCommand : MemberChangeCommand
     }
 
     protected override async Task<(MembersInfo Members, string Outcome)> ChangeAsync(
-        ClusterClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken)
+        ClusterClient client, Action liftDefaultLimit, CancellationToken cancellationToken)
     {
-        var id = parseResult.GetRequiredValue(_id);
+        var id = Parsed.GetRequiredValue(_id);
         return (await client.RemoveMemberAsync(id, cancellationToken), $"Removed {id}.");
     }
 }

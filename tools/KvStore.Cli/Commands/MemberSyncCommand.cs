@@ -48,10 +48,10 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
     }
 
     protected override async Task<(MembersInfo Members, string Outcome)> ChangeAsync(
-        ClusterClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken)
+        ClusterClient client, Action liftDefaultLimit, CancellationToken cancellationToken)
     {
-        var wanted = NodeAddress.ParseList(parseResult.GetRequiredValue(_members))!;
-        var quorumText = parseResult.GetValue(_writeQuorum);
+        var wanted = NodeAddress.ParseList(Parsed.GetRequiredValue(_members))!;
+        var quorumText = Parsed.GetValue(_writeQuorum);
         int? writeQuorum = quorumText switch
         {
             null => null,
@@ -62,7 +62,7 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
         {
             UsesDefaultWriteQuorum = quorumText == DefaultWriteQuorum
                 || (quorumText is not null && Context.IsWriteQuorumDefault),
-            SkipsCatchUp = parseResult.GetValue(_skipCatchUp),
+            SkipsCatchUp = Parsed.GetValue(_skipCatchUp),
         };
         client.WaitsForStartup = true;
         var reconciler = new MembershipReconciler(client, Context.Error.WriteLine) { OnCatchingUp = liftDefaultLimit };

@@ -26,10 +26,10 @@ internal sealed class SnapshotRestoreCommand : LeafCommand
         AddOptions(_dataDirectory);
     }
 
-    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
-        var path = parseResult.GetRequiredValue(_file);
-        var directory = parseResult.GetRequiredValue(_dataDirectory);
+        var path = Parsed.GetRequiredValue(_file);
+        var directory = Parsed.GetRequiredValue(_dataDirectory);
         if (!File.Exists(path))
         {
             throw new CliException($"{path} does not exist. Pass a file from 'kvstore snapshot save'.");
@@ -42,7 +42,7 @@ internal sealed class SnapshotRestoreCommand : LeafCommand
             return (await BackupRestorer.RestoreAsync(file, latest, store, progress: null, cancellationToken)).Index;
         });
         var json = new { File = path, DataDirectory = directory, Index = index };
-        WriteResult(parseResult, json, $"Restored {path} at index {index} to {directory}.", RestoreDirectory.NextStep);
+        WriteResult(json, $"Restored {path} at index {index} to {directory}.", RestoreDirectory.NextStep);
         return ExitCode.Success;
     }
 }

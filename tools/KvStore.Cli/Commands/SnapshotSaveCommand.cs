@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.CommandLine.Parsing;
 using KvStore.Backup;
 using KvStore.Cli.Infrastructure;
 using KvStore.Storage;
@@ -9,9 +8,8 @@ namespace KvStore.Cli.Commands;
 /// <summary>
 /// <c>kvstore snapshot save</c>: writes a snapshot file from a running node or a stopped node's data directory.
 /// </summary>
-internal sealed class SnapshotSaveCommand : LeafCommand
+internal sealed class SnapshotSaveCommand : ClusterCommand
 {
-    private readonly ConnectionOptions _connection = new();
     private readonly Argument<string> _file = new("file") { Description = "The snapshot file to create." };
 
     private readonly Option<string> _dataDirectory = new("--data")
@@ -36,21 +34,13 @@ internal sealed class SnapshotSaveCommand : LeafCommand
         ExitCodes[ExitCode.Success] = "The snapshot was saved.";
         ExitCodes[ExitCode.Failure] = "The snapshot was not saved.";
         AddPositional(_file);
-        AddOptions([.. _connection.All, _dataDirectory]);
-        Validators.Add(ValidateSource);
+        Options.Insert(ConnectionOptions.Length, _dataDirectory);
+        RejectTogether(NodeOption, _dataDirectory);
     }
 
-    private void ValidateSource(CommandResult result)
+    protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
-        if (_connection.HasNodes(result) && result.GetResult(_dataDirectory) is not null)
-        {
-            result.AddError("Specify either --node or --data, not both.");
-        }
-    }
-
-    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
-    {
-        var path = parseResult.GetRequiredValue(_file);
+        var path = Parsed.GetRequiredValue(_file);
         if (Path.Exists(path))
         {
             throw new CliException($"{path} already exists. Delete it or choose another name.");
@@ -65,9 +55,9 @@ internal sealed class SnapshotSaveCommand : LeafCommand
         {
             await using (file)
             {
-                source = parseResult.GetValue(_dataDirectory) is { } directory
+                source = Parsed.GetValue(_dataDirectory) is { } directory
                     ? await ReadDataDirectoryAsync(directory, file, cancellationToken)
-                    : await DownloadAsync(parseResult, file, cancellationToken);
+                    : await DownloadAsync(file, cancellationToken);
                 file.Flush(flushToDisk: true);
             }
 
@@ -81,7 +71,6 @@ internal sealed class SnapshotSaveCommand : LeafCommand
 
         var sizeBytes = new FileInfo(path).Length;
         WriteResult(
-            parseResult,
             new { File = path, Source = source, Index = index, SizeBytes = sizeBytes },
             $"Saved a snapshot of {source} at index {index} to {path} ({sizeBytes:N0} bytes).");
         return ExitCode.Success;
@@ -102,9 +91,9 @@ internal sealed class SnapshotSaveCommand : LeafCommand
     }
 
     /// <returns>The ID of the node that sent the snapshot.</returns>
-    private async Task<string> DownloadAsync(ParseResult parseResult, Stream file, CancellationToken cancellationToken)
+    private async Task<string> DownloadAsync(Stream file, CancellationToken cancellationToken)
     {
-        var client = _connection.CreateClient(parseResult, Context, Context.GetAdminCredentials());
+        var client = CreateClient();
         var responses = await client.PollSeedsAsync(cancellationToken);
         var node = responses.FirstOrDefault(response => response.IsVoter) ?? responses[0];
         await client.Nodes.DownloadSnapshotAsync(node.Address, file, cancellationToken);

@@ -1,15 +1,12 @@
-using System.CommandLine;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client;
 
 namespace KvStore.Cli.Commands;
 
 /// <summary><c>kvstore status</c>: prints the role, log position, health and alarms of every node.</summary>
-internal sealed class StatusCommand : LeafCommand
+internal sealed class StatusCommand : ClusterCommand
 {
     private const string NoValue = "-";
-
-    private readonly ConnectionOptions _connection = new();
 
     public StatusCommand(CliContext context)
         : base("status", "Show the role, term, log index, lag and health of every node.", context)
@@ -26,14 +23,13 @@ internal sealed class StatusCommand : LeafCommand
         ExitCodes[ExitCode.Success] = "The cluster has a leader and no node has a problem or an alarm.";
         ExitCodes[ExitCode.Failure] = "No node responded.";
         ExitCodes[ExitCode.ProblemsFound] = "The cluster has no leader, or a node has a problem or an alarm.";
-        AddOptions(_connection.All);
     }
 
-    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
-        var client = _connection.CreateClient(parseResult, Context, credentials: null);
+        var client = CreateClient(credentials: null);
         var status = await client.GetStatusAsync(cancellationToken);
-        WriteResult(parseResult, ToJson(status), (output, _) => WriteText(output, status));
+        WriteResult(ToJson(status), (output, _) => WriteText(output, status));
         return status.IsHealthy ? ExitCode.Success : ExitCode.ProblemsFound;
     }
 

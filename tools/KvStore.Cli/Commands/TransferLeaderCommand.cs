@@ -5,10 +5,8 @@ using KvStore.Client;
 namespace KvStore.Cli.Commands;
 
 /// <summary><c>kvstore transfer-leader</c>: finds the leader and asks it to transfer leadership.</summary>
-internal sealed class TransferLeaderCommand : LeafCommand
+internal sealed class TransferLeaderCommand : ClusterCommand
 {
-    private readonly ConnectionOptions _connection = new();
-
     private readonly Argument<string?> _target = new("node-id")
     {
         Description = "The new leader. Default: the healthy follower with the longest log.",
@@ -30,15 +28,14 @@ internal sealed class TransferLeaderCommand : LeafCommand
         ExitCodes[ExitCode.Success] = "The node is the leader.";
         ExitCodes[ExitCode.Failure] = "The transfer failed or did not finish in time.";
         AddPositional(_target);
-        AddOptions(_connection.All);
     }
 
-    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
-        var client = _connection.CreateClient(parseResult, Context, Context.GetAdminCredentials());
+        var client = CreateClient();
         var status = await client.GetStatusAsync(cancellationToken);
         var leader = status.GetReachableLeader();
-        var target = parseResult.GetValue(_target) is { } id ? FindTarget(status, id) : ChooseTarget(status);
+        var target = Parsed.GetValue(_target) is { } id ? FindTarget(status, id) : ChooseTarget(status);
 
         // The request is sent even if the target already leads, because it also sets the preferred leader.
         try
@@ -54,19 +51,15 @@ internal sealed class TransferLeaderCommand : LeafCommand
         var text = target.Id == leader.Id
             ? $"{target.Id} is already the leader. It is also the preferred leader."
             : $"Transferred leadership from {leader.Id} to {target.Id} ({address}).";
-        WriteResult(parseResult, new { PreviousLeader = leader.Id, Leader = target.Id, Address = address }, text);
+        WriteResult(new { PreviousLeader = leader.Id, Leader = target.Id, Address = address }, text);
         return ExitCode.Success;
     }
 
     private static PolledNode FindTarget(ClusterStatus status, string id)
     {
-        var target = status.Find(id);
-        if (target is null)
-        {
-            var ids = string.Join(", ", status.Nodes.Select(node => node.Id));
-            throw new CliException($"The cluster has no node named '{id}'. Its nodes are: {ids}.");
-        }
-
+        var ids = string.Join(", ", status.Nodes.Select(node => node.Id));
+        var target = status.Find(id)
+            ?? throw new CliException($"The cluster has no node named '{id}'. Its nodes are: {ids}.");
         if (target.Member.Role != MemberInfo.Voter)
         {
             var state = target.IsLearner ? "a learner" : target.Member.Role;

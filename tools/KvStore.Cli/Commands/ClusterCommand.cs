@@ -6,8 +6,8 @@ using KvStore.Client;
 
 namespace KvStore.Cli.Commands;
 
-/// <summary>The <c>--node</c> and <c>--timeout</c> options of the commands that call a cluster's HTTP API.</summary>
-internal sealed class ConnectionOptions
+/// <summary>A command that calls a cluster's HTTP API, and so has <c>--node</c> and <c>--timeout</c>.</summary>
+internal abstract class ClusterCommand : LeafCommand
 {
     // The AppHost and docker-compose.yml both expose their six nodes on consecutive ports of localhost.
     private const int FirstLocalPort = 8000;
@@ -23,7 +23,16 @@ internal sealed class ConnectionOptions
         If the nodes have a password but no secret, set REDIS_PASSWORD instead.
         """;
 
-    private readonly Option<Uri[]> _nodes = new("--node")
+    private readonly Option<double?> _timeout = NumberOption.CreateSeconds(
+        "--timeout", "How long to wait before treating a node as unreachable. Default: 5.", max: 3600);
+
+    protected ClusterCommand(string name, string description, CliContext context)
+        : base(name, description, context)
+    {
+        AddOptions(ConnectionOptions);
+    }
+
+    protected Option<Uri[]> NodeOption { get; } = new("--node")
     {
         Description = "HTTP address of any node. Repeat the option or separate addresses with commas to add fallbacks. "
             + "Default: the addresses in NODES or JOIN, or else localhost:8000 to localhost:8005.",
@@ -31,26 +40,22 @@ internal sealed class ConnectionOptions
         CustomParser = ParseAddresses,
     };
 
-    private readonly Option<double?> _timeout = NumberOption.CreateSeconds(
-        "--timeout", "How long to wait before treating a node as unreachable. Default: 5.", max: 3600);
+    protected Option[] ConnectionOptions => [NodeOption, _timeout];
 
-    public Option[] All => [_nodes, _timeout];
-
-    /// <summary>Whether <c>--node</c> appears on the command line.</summary>
-    public bool HasNodes(CommandResult result) => result.GetResult(_nodes) is not null;
+    /// <summary>Creates a client with the credentials for administration.</summary>
+    protected ClusterClient CreateClient() => CreateClient(Context.GetAdminCredentials());
 
     /// <param name="credentials">Null for a command that only reads the nodes' status.</param>
-    public ClusterClient CreateClient(
-        ParseResult parseResult, CliContext context, AuthenticationHeaderValue? credentials)
+    protected ClusterClient CreateClient(AuthenticationHeaderValue? credentials)
     {
-        var addresses = parseResult.GetValue(_nodes) is { Length: > 0 } specified
+        var addresses = Parsed.GetValue(NodeOption) is { Length: > 0 } specified
             ? specified
-            : context.GetNodeAddresses()
-                ?? (context.GetContainerAddress() is { } own ? [own, .. GetLocalAddresses()] : GetLocalAddresses());
-        var timeout = parseResult.GetValue(_timeout) is { } seconds
+            : Context.GetNodeAddresses()
+                ?? (Context.GetContainerAddress() is { } own ? [own, .. GetLocalAddresses()] : GetLocalAddresses());
+        var timeout = Parsed.GetValue(_timeout) is { } seconds
             ? TimeSpan.FromSeconds(seconds)
-            : context.DefaultTimeout;
-        var nodes = new NodeClient(context.GetHttp())
+            : Context.DefaultTimeout;
+        var nodes = new NodeClient(Context.GetHttp())
         {
             Credentials = credentials,
             CredentialsHint = CredentialsHint,

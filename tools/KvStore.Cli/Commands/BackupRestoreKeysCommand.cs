@@ -4,7 +4,6 @@ using KvStore.Backup;
 using KvStore.Cli.Import;
 using KvStore.Cli.Infrastructure;
 using KvStore.Cli.Restore;
-using KvStore.Rdb;
 using KvStore.Storage;
 
 namespace KvStore.Cli.Commands;
@@ -128,7 +127,8 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
         var total = keys.Count(cancellationToken);
         var expired = 0L;
         using var progress = new ProgressReporter(Context, count => $"{count:N0} of {FormatKeys(total)}", () => total);
-        KeyBatches.ForEach(keys.Read(OnExpired, cancellationToken), cluster, RestoreBatch, cancellationToken);
+        var live = keys.Read(OnExpired, cancellationToken);
+        KeyBatches.ForEach(live, cluster, own => toDatabase ?? own, progress, restorer.Restore, cancellationToken);
         var time = BackupRange.Format(source.Time);
         return new Report(
             source.Index, time, isDryRun, restorer.RestoredCount, restorer.KeptCount, expired, restorer.Failed);
@@ -137,13 +137,6 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
         {
             expired++;
             progress.Add(1);
-        }
-
-        void RestoreBatch(TargetConnection connection, List<RdbKey> batch)
-        {
-            connection.Database = toDatabase ?? batch[0].Database;
-            restorer.Restore(connection, batch);
-            progress.Add(batch.Count);
         }
     }
 

@@ -109,6 +109,8 @@ internal sealed class Importer(
 
     private bool IsCopied(int database) => databases.ToTarget(database) is not null;
 
+    private int ToTarget(int copiedDatabase) => databases.ToTarget(copiedDatabase)!.Value;
+
     private IEnumerable<RdbKey> Scan(RedisEndpoint source, SortedDictionary<int, long> sizes) =>
         KeyReader.ReadAll(source, sizes.Keys.Where(IsCopied));
 
@@ -162,21 +164,25 @@ internal sealed class Importer(
         }
     }
 
+    /// <summary>Writes keys to the target. Rejected keys are ignored here; <see cref="Verify"/> reports them.</summary>
     /// <returns>The number of keys sent.</returns>
     private long Copy(IEnumerable<RdbKey> keys, Func<long> getTotal)
     {
         using var progress = new ProgressReporter(context, count => $"{count:N0} keys copied", getTotal);
-        new KeyCopier(target, databases, progress, cancellationToken)
-            .Copy(keys.Where(key => IsCopied(key.Database) && key.Problem is null));
+        var readable = keys.Where(key => IsCopied(key.Database) && key.Problem is null);
+        KeyBatches.ForEach(
+            readable, target, ToTarget, progress, (leader, batch) => KeyWriter.Write(leader, batch), cancellationToken);
         return progress.Count;
     }
 
     /// <returns>The number of keys compared.</returns>
-    private long Verify(IEnumerable<RdbKey> keys, KeyCopier.Reread reread, Func<long> getTotal)
+    private long Verify(IEnumerable<RdbKey> keys, KeyVerifier.Reread reread, Func<long> getTotal)
     {
         using var progress = new ProgressReporter(context, count => $"{count:N0} keys verified", getTotal);
-        var copier = new KeyCopier(target, databases, progress, cancellationToken);
-        _missing.AddRange(copier.Verify(SkipEmpty(keys.Where(key => IsCopied(key.Database))), reread));
+        var expected = SkipEmpty(keys.Where(key => IsCopied(key.Database)));
+        var verifier = new KeyVerifier(reread);
+        KeyBatches.ForEach(expected, target, ToTarget, progress, verifier.Verify, cancellationToken);
+        _missing.AddRange(verifier.Missing);
         return progress.Count;
     }
 

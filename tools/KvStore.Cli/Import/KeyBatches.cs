@@ -1,3 +1,4 @@
+using KvStore.Cli.Infrastructure;
 using KvStore.Rdb;
 
 namespace KvStore.Cli.Import;
@@ -9,10 +10,14 @@ internal static class KeyBatches
     private const int MaxBatchKeys = 1_500; // With larger batches, the leader spends half its time in the GC.
     private const int MaxBatchBytes = 1 << 20;
 
+    /// <param name="toTarget">Returns the target's database for that of a key. The connection selects it.</param>
+    /// <param name="progress">Counts the keys of each finished batch.</param>
     /// <exception cref="AggregateException">The action or the enumeration has failed.</exception>
     public static void ForEach(
         IEnumerable<RdbKey> keys,
         IWriteTarget target,
+        Func<int, int> toTarget,
+        ProgressReporter progress,
         Action<TargetConnection, List<RdbKey>> action,
         CancellationToken cancellationToken)
     {
@@ -22,7 +27,9 @@ internal static class KeyBatches
             localInit: () => new TargetConnection(target, cancellationToken),
             body: (batch, _, connection) =>
             {
+                connection.Database = toTarget(batch[0].Database);
                 action(connection, batch);
+                progress.Add(batch.Count);
                 return connection;
             },
             localFinally: connection => connection.Dispose());

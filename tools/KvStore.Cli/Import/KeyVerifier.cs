@@ -1,16 +1,14 @@
-using KvStore.Cli.Infrastructure;
 using KvStore.Rdb;
 using KvStore.Storage;
 
 namespace KvStore.Cli.Import;
 
-/// <summary>Copies keys to the target and verifies them, in batches over several parallel connections.</summary>
-/// <param name="databases">Must have a target database for every key that is passed in.</param>
-/// <param name="progress">Counts the keys of each finished batch.</param>
-internal sealed class KeyCopier(
-    ImportTarget target, DatabaseMap databases, ProgressReporter progress, CancellationToken cancellationToken)
+/// <summary>Compares batches of keys with the target, and rewrites the keys that differ. Thread-safe.</summary>
+internal sealed class KeyVerifier(KeyVerifier.Reread reread)
 {
     private const int MaxRepairAttempts = 10;
+
+    private readonly ConcurrentQueue<ReportItem> _missing = [];
 
     /// <summary>
     /// Reads keys of one database from the source again, after the target has received the source's writes up to now.
@@ -18,22 +16,10 @@ internal sealed class KeyCopier(
     /// </summary>
     public delegate IReadOnlyList<RdbKey?> Reread(IReadOnlyList<RdbKey> keys);
 
-    /// <summary>Writes keys to the target. Rejected keys are ignored here; <see cref="Verify"/> reports them.</summary>
-    public void Copy(IEnumerable<RdbKey> keys) =>
-        ForEachBatch(keys, static (connection, batch) => KeyWriter.Write(connection, batch));
+    /// <summary>The keys that the target rejects, or that differ after the last attempt.</summary>
+    public IReadOnlyList<ReportItem> Missing => ReportItem.Sort(_missing);
 
-    /// <summary>Compares every key with the target and rewrites the keys that differ.</summary>
-    /// <returns>The data that the target is still missing.</returns>
-    public List<ReportItem> Verify(IEnumerable<RdbKey> keys, Reread reread)
-    {
-        var missing = new ConcurrentQueue<ReportItem>();
-        ForEachBatch(keys, (connection, batch) => VerifyBatch(connection, batch, reread, missing));
-        return ReportItem.Sort(missing);
-    }
-
-    /// <param name="missing">Receives the keys that the target rejects, or that differ after the last attempt.</param>
-    private static void VerifyBatch(
-        TargetConnection connection, IReadOnlyList<RdbKey> batch, Reread reread, ConcurrentQueue<ReportItem> missing)
+    public void Verify(TargetConnection connection, IReadOnlyList<RdbKey> batch)
     {
         var different = KeyComparison.FindDifferent(connection, batch);
         var changedNames = new HashSet<ByteString>(KeyComparer.Instance);
@@ -52,7 +38,7 @@ internal sealed class KeyCopier(
             {
                 if (error is not null)
                 {
-                    missing.Enqueue(ReportItem.ForKey(key, error));
+                    _missing.Enqueue(ReportItem.ForKey(key, error));
                     different.Remove(key);
                 }
             }
@@ -63,21 +49,9 @@ internal sealed class KeyCopier(
             var reason = changedNames.Contains(GetName(key))
                 ? "it kept changing; stop writing to the source and run the import again"
                 : "the target accepts it, but then returns another value or expiry time";
-            missing.Enqueue(ReportItem.ForKey(key, reason));
+            _missing.Enqueue(ReportItem.ForKey(key, reason));
         }
     }
 
     private static ByteString GetName(RdbKey key) => UnsafeByteOperations.UnsafeWrap(key.Name);
-
-    private void ForEachBatch(IEnumerable<RdbKey> keys, Action<TargetConnection, IReadOnlyList<RdbKey>> action)
-    {
-        KeyBatches.ForEach(keys, target, Process, cancellationToken);
-
-        void Process(TargetConnection connection, List<RdbKey> batch)
-        {
-            connection.Database = databases.ToTarget(batch[0].Database)!.Value;
-            action(connection, batch);
-            progress.Add(batch.Count);
-        }
-    }
 }

@@ -26,6 +26,8 @@ internal abstract class BackupCommand : ClusterCommand
         AddOptions(_url, _clusterId);
     }
 
+    protected string? ClusterId => Parsed.GetValue(_clusterId);
+
     protected static string FormatKeys(long count) => count == 1 ? "1 key" : $"{count:N0} keys";
 
     protected static object ToJson(BackupRange range) => new
@@ -45,8 +47,6 @@ internal abstract class BackupCommand : ClusterCommand
     }
 
     protected abstract Task<ExitCode> ExecuteAsync(IBackupTarget target, CancellationToken cancellationToken);
-
-    protected string? ClusterId => Parsed.GetValue(_clusterId);
 
     /// <summary>Returns the given options that locate the backups and the cluster, quoted for a shell.</summary>
     protected IEnumerable<string> FormatLocationOptions() =>

@@ -89,7 +89,8 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
 
         try
         {
-            var report = await Task.Run(() => CopyKeys(store, source, cluster, cancellationToken), CancellationToken.None);
+            var report = await Task.Run(
+                () => CopyKeys(store, source, cluster, cancellationToken), CancellationToken.None);
             WriteResult(report, WriteText);
             return report.Failed.Count == 0 ? ExitCode.Success : ExitCode.ProblemsFound;
         }

@@ -4,7 +4,7 @@ using System.CommandLine.Invocation;
 
 namespace KvStore.Cli.Commands;
 
-/// <summary>Prints the generated help followed by the command's <see cref="CliCommand.Epilog"/> and exit codes.</summary>
+/// <summary>Prints the generated help, then the command's <see cref="CliCommand.Epilog"/> and exit codes.</summary>
 internal sealed class EpilogHelpAction(HelpAction generatedHelp) : SynchronousCommandLineAction
 {
     /// <summary>True, so that <c>--help</c> works when required arguments are missing.</summary>

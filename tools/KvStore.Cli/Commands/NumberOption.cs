@@ -24,7 +24,9 @@ internal static class NumberOption
     /// <param name="expected">A phrase that describes the valid values, for the error message.</param>
     private static Option<T?> Create<T>(
         string name, string description, string helpName, string expected, Func<T, bool> isValid)
-        where T : struct, IParsable<T> => new(name)
+        where T : struct, IParsable<T>
+    {
+        return new Option<T?>(name)
         {
             Description = description,
             HelpName = helpName,
@@ -41,4 +43,5 @@ internal static class NumberOption
                 return null;
             },
         };
+    }
 }

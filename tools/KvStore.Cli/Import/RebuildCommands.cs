@@ -26,7 +26,7 @@ internal static class RebuildCommands
     public static IEnumerable<ReadOnlyMemory<byte>[]> Create(ReadOnlyMemory<byte> key, RdbValue value)
     {
         var commands = value.Stream is { } stream ? CreateForStream(key, stream) : CreateForElements(key, value);
-        return commands.Prepend([Encode("DEL"), key]);
+        return commands.Prepend(Command("DEL", key));
     }
 
     private static bool IsTooLarge(RdbElement element) =>
@@ -61,8 +61,7 @@ internal static class RebuildCommands
 
         foreach (var field in value.Elements.Where(field => field.ExpiresAtMs > 0))
         {
-            var expiresAtMs = Encode(field.ExpiresAtMs);
-            yield return [Encode("HPEXPIREAT"), key, expiresAtMs, Encode("FIELDS"), Encode(1), field.Name];
+            yield return Command("HPEXPIREAT", key, field.ExpiresAtMs, "FIELDS", 1, field.Name);
         }
     }
 
@@ -94,32 +93,25 @@ internal static class RebuildCommands
         var length = entryIds.Count + placeholderIds.Count;
         if (length > 0 && stream.EntriesAdded is { } added)
         {
-            yield return SetEntriesAdded(key, stream, Math.Max(added, length));
+            yield return Command("XSETID", key, stream.LastId, "ENTRIESADDED", Math.Max(added, length));
         }
 
         foreach (var group in stream.Groups)
         {
-            var lastDeliveredId = StreamId.Read(group.State.LastDeliveredId.Span);
-            yield return
-            [
-                Encode("XGROUP"), Encode("CREATE"), key, group.Name, Encode(lastDeliveredId),
-                Encode("MKSTREAM"), Encode("ENTRIESREAD"), Encode(group.State.EntriesRead),
-            ];
+            var lastId = StreamId.Read(group.State.LastDeliveredId.Span);
+            yield return Command(
+                "XGROUP", "CREATE", key, group.Name, lastId, "MKSTREAM", "ENTRIESREAD", group.State.EntriesRead);
 
             foreach (var (consumer, _) in group.Consumers)
             {
-                yield return [Encode("XGROUP"), Encode("CREATECONSUMER"), key, group.Name, consumer];
+                yield return Command("XGROUP", "CREATECONSUMER", key, group.Name, consumer);
             }
 
             foreach (var (id, pending) in group.PendingEntries)
             {
-                yield return
-                [
-                    Encode("XCLAIM"), key, group.Name, pending.Consumer.Memory, Encode(0), Encode(id),
-                    Encode("TIME"), Encode(pending.DeliveryTimeMs),
-                    Encode("RETRYCOUNT"), Encode(pending.DeliveryCount),
-                    Encode("FORCE"), Encode("JUSTID"),
-                ];
+                yield return Command(
+                    "XCLAIM", key, group.Name, pending.Consumer.Memory, 0, id,
+                    "TIME", pending.DeliveryTimeMs, "RETRYCOUNT", pending.DeliveryCount, "FORCE", "JUSTID");
             }
         }
 
@@ -128,43 +120,41 @@ internal static class RebuildCommands
             // Those before the first entry are trimmed, which unlike XDEL leaves max-deleted-entry-id alone.
             foreach (var id in placeholderIds.Where(id => stream.Entries.Count > 0 && id > stream.Entries[0].Id))
             {
-                yield return [Encode("XDEL"), key, Encode(id)];
+                yield return Command("XDEL", key, id);
             }
 
-            yield return [Encode("XTRIM"), key, Encode("MAXLEN"), Encode(stream.Entries.Count)];
-            yield return SetEntriesAdded(key, stream, stream.EntriesAdded ?? stream.Entries.Count);
+            yield return Command("XTRIM", key, "MAXLEN", stream.Entries.Count);
+            yield return Command(
+                "XSETID", key, stream.LastId, "ENTRIESADDED", stream.EntriesAdded ?? stream.Entries.Count);
         }
 
         if (stream is { Entries.Count: 0, Groups.Count: 0 })
         {
             // No other command creates a stream without using up an ID.
-            yield return [Encode("XGROUP"), Encode("CREATE"), key, Encode("import"), Encode(0), Encode("MKSTREAM")];
-            yield return [Encode("XGROUP"), Encode("DESTROY"), key, Encode("import")];
+            yield return Command("XGROUP", "CREATE", key, "import", 0, "MKSTREAM");
+            yield return Command("XGROUP", "DESTROY", key, "import");
         }
 
-        yield return [Encode("XSETID"), key, Encode(stream.LastId)];
+        yield return Command("XSETID", key, stream.LastId);
         if (stream.Idempotency is not { } idempotency)
         {
             yield break;
         }
 
-        yield return
-        [
-            Encode("XCFGSET"), key,
-            Encode("IDMP-DURATION"), Encode(idempotency.DurationSeconds),
-            Encode("IDMP-MAXSIZE"), Encode(idempotency.MaxSize),
-        ];
+        yield return Command(
+            "XCFGSET", key, "IDMP-DURATION", idempotency.DurationSeconds, "IDMP-MAXSIZE", idempotency.MaxSize);
 
         // XIDMPRECORD refuses an ID whose entry has been deleted.
         foreach (var id in idempotency.Ids.Where(id => entryIds.Contains(id.EntryId)))
         {
-            yield return [Encode("XIDMPRECORD"), key, id.Producer, id.Id, Encode(id.EntryId)];
+            yield return Command("XIDMPRECORD", key, id.Producer, id.Id, id.EntryId);
         }
     }
 
-    private static ReadOnlyMemory<byte>[] SetEntriesAdded(ReadOnlyMemory<byte> key, RdbStream stream, long count) =>
-        [Encode("XSETID"), key, Encode(stream.LastId), Encode("ENTRIESADDED"), Encode(count)];
+    private static ReadOnlyMemory<byte>[] Command(params object[] arguments) => Array.ConvertAll(arguments, Encode);
 
-    private static ReadOnlyMemory<byte> Encode(object argument) =>
-        Encoding.UTF8.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{argument}"));
+    // Anything other than a ReadOnlyMemory<byte> is formatted as text.
+    private static ReadOnlyMemory<byte> Encode(object argument) => argument is ReadOnlyMemory<byte> bytes
+        ? bytes
+        : Encoding.UTF8.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{argument}"));
 }

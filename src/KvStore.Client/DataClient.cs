@@ -1,6 +1,5 @@
 using System.Buffers.Text;
 using System.Net;
-using System.Text.Json;
 
 namespace KvStore.Client;
 
@@ -14,14 +13,12 @@ public sealed class DataClient(NodeClient nodes, int database)
 {
     private static readonly TimeSpan ReadTimeout = TimeSpan.FromSeconds(15);
 
-    private static ClientJsonContext Json => ClientJsonContext.Default;
-
     /// <summary>Lists the keys that have a prefix and follow a key, or the first ones if that is null.</summary>
     public Task<KeyPage> ListAsync(Uri node, byte[] prefix, byte[]? after, CancellationToken cancellationToken)
     {
         var path = $"/admin/data?db={database}&prefix_base64={Encode(prefix)}";
         var request = nodes.Get(node, after is null ? path : $"{path}&after_base64={Encode(after)}");
-        return nodes.SendAsync(request, ReadTimeout, Json.KeyPage, cancellationToken);
+        return nodes.SendAsync<KeyPage>(request, ReadTimeout, cancellationToken);
     }
 
     /// <summary>Reads 1 to 50 elements of a key, from a <see cref="ValuePage.Next"/> or else the start.</summary>
@@ -29,14 +26,13 @@ public sealed class DataClient(NodeClient nodes, int database)
         Uri node, byte[] key, string? cursor, int limit, CancellationToken cancellationToken)
     {
         var path = $"/admin/data/value?db={database}&key_base64={Encode(key)}&cursor={cursor ?? "0"}&limit={limit}";
-        return nodes.SendAsync(nodes.Get(node, path), ReadTimeout, Json.ValuePage, cancellationToken);
+        return nodes.SendAsync<ValuePage>(nodes.Get(node, path), ReadTimeout, cancellationToken);
     }
 
     /// <summary>Changes a key, and waits for the write quorum. A condition that fails is a 412.</summary>
     public Task EditAsync(Uri leader, DataEdit edit, CancellationToken cancellationToken)
     {
-        var body = JsonSerializer.Serialize(edit, Json.DataEdit);
-        var request = nodes.Post(leader, $"/admin/data/value?db={database}", body);
+        var request = nodes.Post(leader, $"/admin/data/value?db={database}", edit);
         request.Headers.Remove("traceparent"); // Unlike a poll, an edit is worth a trace.
         return nodes.SendAsync(request, nodes.OperationTimeout, (_, _) => Task.FromResult(true), cancellationToken);
     }

@@ -4,7 +4,6 @@ using System.Net.Mime;
 using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Text.Json;
-using System.Text.Json.Serialization.Metadata;
 
 namespace KvStore.Client;
 
@@ -32,8 +31,6 @@ public sealed class NodeClient(HttpMessageInvoker http)
 
     /// <summary>Whether to ask the nodes not to trace the requests, as a program that polls should.</summary>
     public bool SuppressesTracing { get; init; }
-
-    private static ClientJsonContext Json => ClientJsonContext.Default;
 
     /// <summary>Creates a handler for requests to nodes.</summary>
     /// <param name="certificates">The TLS configuration, or null to use the system's trust store.</param>
@@ -64,7 +61,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
 
         static async Task<NodeInfo?> ReadAsync(HttpResponseMessage response, CancellationToken token)
         {
-            var info = await ClientJsonContext.ReadAsync(response, Json.NodeInfo, token);
+            var info = await ClientJsonContext.ReadAsync<NodeInfo>(response, token);
             info?.RedisListener = RedisListenerInfo.Parse(response.Headers);
             info?.HasReceipts = response.Headers.Contains(NodeInfo.ReceiptsHeaderName);
             info?.WriteTimeout = response.Headers.NonValidated.TryGetValues(NodeInfo.WriteTimeoutHeaderName, out var ms)
@@ -85,7 +82,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
 
         static async Task<ReplicationInfo?> ReadAsync(HttpResponseMessage response, CancellationToken token)
         {
-            var info = await ClientJsonContext.ReadAsync(response, Json.ReplicationInfo, token);
+            var info = await ClientJsonContext.ReadAsync<ReplicationInfo>(response, token);
             return info is { Id: not null, Role: not null, Members: not null } ? info : null;
         }
     }
@@ -99,18 +96,18 @@ public sealed class NodeClient(HttpMessageInvoker http)
 
     /// <summary>Gets a digest of a node's data. The node scans its whole store to compute it.</summary>
     public Task<DigestInfo> GetDigestAsync(Uri node, CancellationToken cancellationToken) =>
-        SendAsync(Get(node, "/replication/digest"), OperationTimeout, Json.DigestInfo, cancellationToken);
+        SendAsync<DigestInfo>(Get(node, "/replication/digest"), OperationTimeout, cancellationToken);
 
     /// <summary>Gets the statistics of the writes that a node has handled as leader.</summary>
     public Task<WriteStatisticsInfo> GetWriteStatisticsAsync(Uri leader, CancellationToken cancellationToken) =>
-        SendAsync(Get(leader, "/replication/writes"), StatusTimeout, Json.WriteStatisticsInfo, cancellationToken);
+        SendAsync<WriteStatisticsInfo>(Get(leader, "/replication/writes"), StatusTimeout, cancellationToken);
 
     /// <summary>Gets the timeline of the write at a log index. It fails if the entry has another term.</summary>
     public Task<WriteStatusInfo> GetWriteStatusAsync(
         Uri leader, long index, long? term, CancellationToken cancellationToken)
     {
         var path = term is null ? $"/writes/{index}" : $"/writes/{index}?term={term}";
-        return SendAsync(Get(leader, path), StatusTimeout, Json.WriteStatusInfo, cancellationToken);
+        return SendAsync<WriteStatusInfo>(Get(leader, path), StatusTimeout, cancellationToken);
     }
 
     /// <summary>Reads a value from one node. A key that does not exist there is a 404.</summary>
@@ -121,7 +118,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
     public async Task<TextValue> ReadAsync(Uri node, string key, string query, CancellationToken cancellationToken)
     {
         var request = Get(node, $"/keys/{Uri.EscapeDataString(key)}{query}");
-        var value = await SendAsync(request, OperationTimeout, Json.TextValue, cancellationToken);
+        var value = await SendAsync<TextValue>(request, OperationTimeout, cancellationToken);
         return value.Key == key
             ? value
             : throw new NodeException("The keys '.' and '..' cannot be read, because a URL's path cannot hold them.");
@@ -135,85 +132,77 @@ public sealed class NodeClient(HttpMessageInvoker http)
     public Task<WriteInfo> WriteAsync(
         Uri leader, WriteBody write, ActivityTraceId? traceId, CancellationToken cancellationToken)
     {
-        var request = Create(HttpMethod.Post, leader, "/keys", JsonSerializer.Serialize(write, Json.WriteBody));
+        var request = Post(leader, "/keys", write);
         if (traceId is { } id)
         {
             SetTraceParent(request, id, ActivityTraceFlags.Recorded);
         }
 
-        return SendAsync(request, OperationTimeout, Json.WriteInfo, cancellationToken);
+        return SendAsync<WriteInfo>(request, OperationTimeout, cancellationToken);
     }
 
     /// <summary>Deletes a key, and waits for the write quorum. A key that does not exist is a 404.</summary>
     public Task<WriteInfo> DeleteAsync(Uri leader, string key, CancellationToken cancellationToken) =>
-        SendAsync(Delete(leader, "/keys", key), OperationTimeout, Json.WriteInfo, cancellationToken);
+        SendAsync<WriteInfo>(Delete(leader, "/keys", key), OperationTimeout, cancellationToken);
 
     /// <summary>Gets the write quorum. A node that is not the leader responds with 404.</summary>
     public Task<QuorumInfo> GetWriteQuorumAsync(Uri leader, CancellationToken cancellationToken) =>
-        SendAsync(Get(leader, "/config/quorum"), StatusTimeout, Json.QuorumInfo, cancellationToken);
+        SendAsync<QuorumInfo>(Get(leader, "/config/quorum"), StatusTimeout, cancellationToken);
 
     /// <summary>Sets the write quorum, and waits until that is committed.</summary>
-    public Task<QuorumChange> SetWriteQuorumAsync(Uri leader, int quorum, CancellationToken cancellationToken)
-    {
-        var request = Post(leader, "/config/quorum", JsonSerializer.Serialize(new(quorum), Json.QuorumBody));
-        return SendAsync(request, OperationTimeout, Json.QuorumChange, cancellationToken);
-    }
+    public Task<QuorumChange> SetWriteQuorumAsync(Uri leader, int quorum, CancellationToken cancellationToken) =>
+        SendAsync<QuorumChange>(
+            Post(leader, "/config/quorum", new QuorumBody(quorum)), OperationTimeout, cancellationToken);
 
     /// <summary>Returns to the default write quorum, and waits until that is committed.</summary>
-    public Task<QuorumChange> ResetWriteQuorumAsync(Uri leader, CancellationToken cancellationToken) => SendAsync(
-        Delete(leader, "/config/quorum", "override"), OperationTimeout, Json.QuorumChange, cancellationToken);
+    public Task<QuorumChange> ResetWriteQuorumAsync(Uri leader, CancellationToken cancellationToken) =>
+        SendAsync<QuorumChange>(Delete(leader, "/config/quorum", "override"), OperationTimeout, cancellationToken);
 
     /// <summary>Gets the range of the simulated lag.</summary>
     public Task<LagInfo> GetLagAsync(Uri leader, CancellationToken cancellationToken) =>
-        SendAsync(Get(leader, "/config/lag"), StatusTimeout, Json.LagInfo, cancellationToken);
+        SendAsync<LagInfo>(Get(leader, "/config/lag"), StatusTimeout, cancellationToken);
 
     /// <summary>Sets the range of the simulated lag, and waits until that is committed.</summary>
-    public Task<LagInfo> SetLagAsync(Uri leader, LagInfo lag, CancellationToken cancellationToken)
-    {
-        var request = Post(leader, "/config/lag", JsonSerializer.Serialize(lag, Json.LagInfo));
-        return SendAsync(request, OperationTimeout, Json.LagInfo, cancellationToken);
-    }
+    public Task<LagInfo> SetLagAsync(Uri leader, LagInfo lag, CancellationToken cancellationToken) =>
+        SendAsync<LagInfo>(Post(leader, "/config/lag", lag), OperationTimeout, cancellationToken);
 
     /// <summary>Gets where a node's backups and its Redis listener are.</summary>
     public Task<LocationsInfo> GetLocationsAsync(Uri node, CancellationToken cancellationToken) =>
-        SendAsync(Get(node, "/config/locations"), StatusTimeout, Json.LocationsInfo, cancellationToken);
+        SendAsync<LocationsInfo>(Get(node, "/config/locations"), StatusTimeout, cancellationToken);
 
     /// <summary>Gets the members as one node knows them.</summary>
     public Task<MembersInfo> GetMembersAsync(Uri node, CancellationToken cancellationToken) =>
-        SendAsync(Get(node, "/admin/members"), StatusTimeout, Json.MembersInfo, cancellationToken);
+        SendAsync<MembersInfo>(Get(node, "/admin/members"), StatusTimeout, cancellationToken);
 
     /// <summary>Adds a learner, and waits until that is committed. A follower forwards the request.</summary>
-    public Task<MembersInfo> AddMemberAsync(Uri node, MemberBody member, CancellationToken cancellationToken)
-    {
-        var request = Post(node, "/admin/members", JsonSerializer.Serialize(member, Json.MemberBody));
-        return SendAsync(request, OperationTimeout, Json.MembersInfo, cancellationToken);
-    }
+    public Task<MembersInfo> AddMemberAsync(Uri node, MemberBody member, CancellationToken cancellationToken) =>
+        SendAsync<MembersInfo>(Post(node, "/admin/members", member), OperationTimeout, cancellationToken);
 
     /// <summary>Removes a member, and waits until that is complete. A follower forwards the request.</summary>
     public Task<MembersInfo> RemoveMemberAsync(Uri node, string id, CancellationToken cancellationToken) =>
-        SendAsync(Delete(node, "/admin/members", id), OperationTimeout, Json.MembersInfo, cancellationToken);
+        SendAsync<MembersInfo>(Delete(node, "/admin/members", id), OperationTimeout, cancellationToken);
 
     /// <summary>Makes a member the preferred leader, and waits up to a minute until it leads.</summary>
     public Task<AdminInfo> TransferLeadershipAsync(Uri leader, string id, CancellationToken cancellationToken)
     {
         var request = Post(leader, $"/admin/handover/{Uri.EscapeDataString(id)}");
-        return SendAsync(request, TransferTimeout, Json.AdminInfo, cancellationToken);
+        return SendAsync<AdminInfo>(request, TransferTimeout, cancellationToken);
     }
 
     /// <summary>Pauses or resumes the replication to a follower.</summary>
     public Task<AdminInfo> SetPausedAsync(Uri leader, string id, bool isPaused, CancellationToken cancellationToken)
     {
         var request = Post(leader, $"/admin/replication/{Uri.EscapeDataString(id)}/{(isPaused ? "pause" : "resume")}");
-        return SendAsync(request, OperationTimeout, Json.AdminInfo, cancellationToken);
+        return SendAsync<AdminInfo>(request, OperationTimeout, cancellationToken);
     }
 
     /// <summary>Partitions a node from its peers for 1 to 600 seconds.</summary>
     public Task<AdminInfo> IsolateAsync(Uri node, int seconds, CancellationToken cancellationToken) =>
-        SendAsync(Post(node, $"/admin/cut/{seconds}"), OperationTimeout, Json.AdminInfo, cancellationToken);
+        SendAsync<AdminInfo>(Post(node, $"/admin/cut/{seconds}"), OperationTimeout, cancellationToken);
 
     /// <summary>Has the leader add a snapshot to its backups. There is no timeout: the size is unbounded.</summary>
     public Task<BackupInfo> CreateBackupAsync(Uri leader, CancellationToken cancellationToken) =>
-        SendAsync(Post(leader, "/admin/backup"), Timeout.InfiniteTimeSpan, Json.BackupInfo, cancellationToken);
+        SendAsync<BackupInfo>(Post(leader, "/admin/backup"), Timeout.InfiniteTimeSpan, cancellationToken);
 
     /// <summary>Copies a node's snapshot to a stream. There is no timeout: the size is unbounded.</summary>
     public Task DownloadSnapshotAsync(Uri node, Stream destination, CancellationToken cancellationToken)
@@ -266,8 +255,11 @@ public sealed class NodeClient(HttpMessageInvoker http)
     internal HttpRequestMessage Get(Uri node, string path) => Create(HttpMethod.Get, node, path, json: null);
 
     // A change always has a body: HttpClient silently resends a request without one, which hides the first attempt.
-    internal HttpRequestMessage Post(Uri node, string path, string json = "{}") =>
-        Create(HttpMethod.Post, node, path, json);
+    internal HttpRequestMessage Post(Uri node, string path, object? body = null)
+    {
+        var json = body is null ? "{}" : JsonSerializer.Serialize(body, body.GetType(), ClientJsonContext.Default);
+        return Create(HttpMethod.Post, node, path, json);
+    }
 
     private HttpRequestMessage Delete(Uri node, string collection, string name) =>
         Create(HttpMethod.Delete, node, $"{collection}/{Uri.EscapeDataString(name)}", json: "{}");
@@ -288,10 +280,8 @@ public sealed class NodeClient(HttpMessageInvoker http)
         return request;
     }
 
-    internal Task<T> SendAsync<T>(
-        HttpRequestMessage request, TimeSpan timeout, JsonTypeInfo<T> type, CancellationToken cancellationToken) =>
-        SendAsync(
-            request, timeout, (reply, token) => ClientJsonContext.ReadAsync(reply, type, token), cancellationToken);
+    internal Task<T> SendAsync<T>(HttpRequestMessage request, TimeSpan timeout, CancellationToken cancellationToken) =>
+        SendAsync<T>(request, timeout, ClientJsonContext.ReadAsync<T>, cancellationToken);
 
     // Disposes the request. The function that reads a successful response returns null if that is not a node's.
     internal async Task<T> SendAsync<T>(
@@ -300,6 +290,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
         Func<HttpResponseMessage, CancellationToken, Task<T?>> read,
         CancellationToken cancellationToken)
     {
+        using var owned = request;
         var node = request.RequestUri!.GetLeftPart(UriPartial.Authority);
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(timeout);
@@ -326,10 +317,6 @@ public sealed class NodeClient(HttpMessageInvoker http)
         catch (Exception e) when (e is JsonException || IsNetworkFailure(e))
         {
             throw new NodeException(DescribeFailure(e, node), e);
-        }
-        finally
-        {
-            request.Dispose();
         }
     }
 

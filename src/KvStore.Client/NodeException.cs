@@ -29,8 +29,7 @@ public sealed class NodeException(string message, Exception? innerException = nu
         ProblemInfo? problem = null;
         try
         {
-            var type = ClientJsonContext.Default.ProblemInfo;
-            problem = await ClientJsonContext.ReadAsync(response, type, cancellationToken);
+            problem = await ClientJsonContext.ReadAsync<ProblemInfo>(response, cancellationToken);
         }
         catch (JsonException)
         {

@@ -1,6 +1,5 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using System.Text.Json.Serialization.Metadata;
 
 namespace KvStore.Client;
 
@@ -37,10 +36,9 @@ internal sealed partial class ClientJsonContext : JsonSerializerContext
 {
     /// <summary>Reads a body as UTF-8. Another server may name a character set that .NET cannot decode.</summary>
     /// <exception cref="JsonException">The body is not of this type.</exception>
-    public static async Task<T?> ReadAsync<T>(
-        HttpResponseMessage response, JsonTypeInfo<T> type, CancellationToken cancellationToken)
+    public static async Task<T?> ReadAsync<T>(HttpResponseMessage response, CancellationToken cancellationToken)
     {
         var body = await response.Content.ReadAsStreamAsync(cancellationToken);
-        return await JsonSerializer.DeserializeAsync(body, type, cancellationToken);
+        return await JsonSerializer.DeserializeAsync<T>(body, Default.Options, cancellationToken);
     }
 }

@@ -69,23 +69,10 @@ internal sealed record WebOptions(
             PublicUrl = settings.GetHttpUrl("PUBLIC_URL"),
             PrimaryUrl = settings.GetString("PRIMARY_URL"),
             PrimaryRedisUrl = settings.GetString("PRIMARY_REDIS_URL"),
-            DashboardToken = ReadDashboardToken(settings),
+            DashboardToken = settings.GetSecretFromFile(
+                "ASPIRE_DASHBOARD_TOKEN_FILE", "a file that the page can create and read"),
         };
         settings.ThrowIfInvalid();
         return options;
-    }
-
-    private static string? ReadDashboardToken(SettingsReader settings)
-    {
-        const string Name = "ASPIRE_DASHBOARD_TOKEN_FILE";
-        try
-        {
-            return settings.GetString(Name) is { } path ? ClusterSecretFile.ReadOrCreate(path) : null;
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
-        {
-            settings.AddError(Name, $"a file that the page can create and read. {e.Message}");
-            return null;
-        }
     }
 }

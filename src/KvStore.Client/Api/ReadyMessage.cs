@@ -14,19 +14,12 @@ public sealed record ReadyMessage(string RedisUrl, string HttpUrl, string PageLi
     /// <see cref="RedisUrl"/> as a connection string for StackExchange.Redis, which accepts no URL. It is unchanged if
     /// the operator has configured something other than a Redis URL.
     /// </summary>
-    public string ConnectionString
+    public string ConnectionString => (Uri.TryCreate(RedisUrl, UriKind.Absolute, out var url) ? url : null) switch
     {
-        get
-        {
-            if (!Uri.TryCreate(RedisUrl, UriKind.Absolute, out var url)
-                || url is not { Scheme: "redis" or "rediss", Host.Length: > 0 })
-            {
-                return RedisUrl;
-            }
-
-            return url.Scheme == "rediss" ? $"{url.Authority},ssl=true" : url.Authority;
-        }
-    }
+        { Scheme: "redis", Host.Length: > 0 } plain => plain.Authority,
+        { Scheme: "rediss", Host.Length: > 0 } secure => $"{secure.Authority},ssl=true",
+        _ => RedisUrl,
+    };
 
     /// <summary>Returns the message as a block of lines, with an empty one before and after it.</summary>
     public override string ToString()

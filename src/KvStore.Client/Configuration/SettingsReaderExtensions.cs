@@ -48,19 +48,8 @@ public static class SettingsReaderExtensions
     /// <returns>The secret, or null if neither setting is present.</returns>
     public static string? GetClusterSecret(this SettingsReader settings)
     {
-        var secret = settings.GetString("CLUSTER_SECRET");
-        if (secret is null && settings.GetString("CLUSTER_SECRET_FILE") is { } path)
-        {
-            try
-            {
-                secret = ClusterSecretFile.ReadOrCreate(path);
-            }
-            catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
-            {
-                settings.AddError("CLUSTER_SECRET_FILE", $"a file that can be read or created. {e.Message}");
-            }
-        }
-
+        var secret = settings.GetString("CLUSTER_SECRET")
+            ?? settings.GetSecretFromFile("CLUSTER_SECRET_FILE", "a file that can be read or created");
         if (secret is not null && secret.AsSpan().ContainsAnyExceptInRange(' ', '~'))
         {
             settings.AddError(
@@ -68,6 +57,24 @@ public static class SettingsReaderExtensions
         }
 
         return secret;
+    }
+
+    /// <summary>Reads the secret in the file that a setting names, which is created if it does not exist.</summary>
+    /// <param name="settings">The settings. A file that cannot be used records an error.</param>
+    /// <param name="name">The setting's name.</param>
+    /// <param name="expected">A phrase that describes the valid values, for the error message.</param>
+    /// <returns>Null if the setting is unset or invalid.</returns>
+    public static string? GetSecretFromFile(this SettingsReader settings, string name, string expected)
+    {
+        try
+        {
+            return settings.GetString(name) is { } path ? ClusterSecretFile.ReadOrCreate(path) : null;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
+        {
+            settings.AddError(name, $"{expected}. {e.Message}");
+            return null;
+        }
     }
 
     /// <summary>

@@ -15,6 +15,10 @@ public abstract class ClusterPanel : ComponentBase, IDisposable
     [Parameter]
     public ClusterStatus View { get; set; } = default!;
 
+    /// <summary>Sends the requests.</summary>
+    [Inject]
+    protected NodeClient Client { get; set; } = default!;
+
     /// <summary>The error message of the latest operation, or null if it succeeded.</summary>
     protected string? Error { get; private set; }
 

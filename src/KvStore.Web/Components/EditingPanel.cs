@@ -25,11 +25,19 @@ public abstract class EditingPanel : ClusterPanel
     [Parameter, EditorRequired]
     public EventCallback<string> OnFailedAfterClose { get; set; }
 
+    /// <summary>The element that gets the focus when the form opens.</summary>
+    protected abstract ElementReference FirstElement { get; }
+
     [Inject]
     private ClusterMonitor Monitor { get; set; } = default!;
 
-    [Inject]
-    private NodeClient Client { get; set; } = default!;
+    protected override async Task OnAfterRenderAsync(bool firstRender)
+    {
+        if (firstRender)
+        {
+            await FirstElement.FocusAsync();
+        }
+    }
 
     /// <summary>Abandons the form, unless its edit has been sent and cannot be taken back.</summary>
     protected Task CancelAsync() => IsBusy ? Task.CompletedTask : OnCanceled.InvokeAsync();

@@ -7,8 +7,6 @@ namespace KvStore.Hosting;
 /// <summary>Connects the clients of KvStore.Client to the endpoints and the secret that Aspire has allocated.</summary>
 internal static class ClusterAccess
 {
-    private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(10);
-
     private static readonly HttpMessageInvoker Http = new(NodeClient.CreateHandler(certificates: null));
 
     // Tracing is off, or the dashboard would list a trace for every health check.
@@ -63,23 +61,6 @@ internal static class ClusterAccess
     internal static async Task<ReplicationInfo?> PollAsync(
         this KvStoreNodeResource node, CancellationToken cancellationToken) =>
         await PollAsync(GetAddresses([node]), cancellationToken) is [var response] ? response.Info : null;
-
-    /// <summary>Sends a request to the leader, and waits up to 10 s for each election.</summary>
-    /// <exception cref="NodeException">There is no leader, or the request has failed.</exception>
-    internal static async Task<T> SendToLeaderAsync<T>(
-        this KvStoreResource cluster, Func<NodeClient, NodeResponse, Task<T>> send, CancellationToken cancellationToken)
-    {
-        var client = await cluster.CreateClientAsync(cancellationToken);
-        try
-        {
-            return await client.FollowLeaderAsync(
-                leader => send(client.Nodes, leader), LeaderTimeout, cancellationToken);
-        }
-        catch (TimeoutException)
-        {
-            throw new NodeException($"{await cluster.PollAsync(cancellationToken)}.");
-        }
-    }
 
     private static Task<IReadOnlyList<NodeResponse>> PollAsync(
         IEnumerable<Uri> addresses, CancellationToken cancellationToken) =>

@@ -1,5 +1,3 @@
-using System.Text.Json;
-using System.Text.Json.Serialization;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using KvStore.Client;
@@ -20,12 +18,6 @@ internal static class ResourceCommands
 
     private const string RemoveDescription = "Removes the node from the cluster's members. Its data stays on disk.";
 
-    private static readonly JsonSerializerOptions Json = new()
-    {
-        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
-        DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull,
-    };
-
     /// <summary>Adds the cluster-wide commands, replacing any that were added for an earlier set of nodes.</summary>
     internal static IResourceBuilder<KvStoreResource> WithClusterCommands(
         this IResourceBuilder<KvStoreResource> builder)
@@ -39,55 +31,56 @@ internal static class ResourceCommands
                 displayName: "Back up now",
                 icon: "CloudArrowUp",
                 description: "Adds a snapshot to the backups that WithBackup enables.",
-                arguments: [],
-                context => BackUpAsync(cluster, context))
+                context => new CommandRunner(cluster, context).BackUpAsync())
             .WithApiCommand(
                 name: "set-quorum",
                 displayName: "Set write quorum",
                 icon: "PeopleTeam",
                 description: "Sets how many followers must acknowledge a write before it succeeds.",
-                arguments: [CreateNumberInput("quorum", "Number of followers", placeholder: "3")],
-                context => SetQuorumAsync(cluster, context),
-                RequireFollowers)
+                context => new CommandRunner(cluster, context).SetQuorumAsync(),
+                RequireFollowers,
+                arguments: [CreateNumberInput("quorum", "Number of followers", placeholder: "3")])
             .WithApiCommand(
                 name: "set-lag",
                 displayName: "Set simulated lag",
                 icon: "Timer",
                 description: "Each follower makes a write visible and acknowledges it after a random delay.",
+                context => new CommandRunner(cluster, context).SetLagAsync(),
+                RequireFollowers,
                 arguments:
                 [
                     CreateNumberInput("min", "Minimum delay (ms)", placeholder: "0"),
                     CreateNumberInput("max", "Maximum delay (ms)", placeholder: "1000"),
-                ],
-                context => SetLagAsync(cluster, context),
-                RequireFollowers)
+                ])
             .WithApiCommand(
                 name: "hand-over",
                 displayName: "Transfer leadership",
                 icon: "Crown",
                 TransferLeadershipDescription,
-                arguments: [memberInput],
-                context => TransferLeadershipAsync(cluster, context.Arguments.GetString("node")!, context),
-                RequireFollowers)
+                context => new CommandRunner(cluster, context).TransferLeadershipAsync(GetNodeId(context)),
+                RequireFollowers,
+                arguments: [memberInput])
             .WithApiCommand(
                 name: "cut-off",
                 displayName: "Isolate a node",
                 icon: "PlugDisconnected",
                 IsolateDescription,
-                arguments: [ownNodeInput, CreateDurationInput()],
-                context => IsolateAsync(GetSelectedNode(context), context),
-                RequireFollowers)
+                context => new CommandRunner(cluster, context).IsolateAsync(GetSelectedNode(context)),
+                RequireFollowers,
+                arguments: [ownNodeInput, CreateDurationInput()])
             .WithApiCommand(
                 name: "remove-member",
                 displayName: "Remove a member",
                 icon: "SubtractCircle",
                 RemoveDescription,
-                arguments: [memberInput],
-                context => RemoveMemberAsync(cluster, context.Arguments.GetString("node")!, context),
-                RequireFollowers);
+                context => new CommandRunner(cluster, context).RemoveMemberAsync(GetNodeId(context)),
+                RequireFollowers,
+                arguments: [memberInput]);
+
+        static string GetNodeId(ExecuteCommandContext context) => context.Arguments.GetString("node")!;
 
         KvStoreNodeResource GetSelectedNode(ExecuteCommandContext context) =>
-            cluster.Nodes.Single(node => node.Id == context.Arguments.GetString("node"));
+            cluster.Nodes.Single(node => node.Id == GetNodeId(context));
 
         ResourceCommandState RequireFollowers(CustomResourceSnapshot snapshot) =>
             cluster.Status.Nodes.Count == 1 ? ResourceCommandState.Disabled : RequireRunning(snapshot);
@@ -103,43 +96,38 @@ internal static class ResourceCommands
                 displayName: "Make leader",
                 icon: "Crown",
                 TransferLeadershipDescription,
-                arguments: [],
-                context => TransferLeadershipAsync(node.Cluster, node.Id, context))
+                context => new CommandRunner(node.Cluster, context).TransferLeadershipAsync(node.Id))
             .WithApiCommand(
                 name: "pause",
                 displayName: "Pause replication",
                 icon: "Pause",
                 description: "Stops replication to this follower until it is resumed.",
-                arguments: [],
-                context => SetPausedAsync(node, isPaused: true, context))
+                context => new CommandRunner(node.Cluster, context).SetPausedAsync(node.Id, isPaused: true))
             .WithApiCommand(
                 name: "resume",
                 displayName: "Resume replication",
                 icon: "Play",
                 description: "Resumes replication to this follower, which then catches up.",
-                arguments: [],
-                context => SetPausedAsync(node, isPaused: false, context))
+                context => new CommandRunner(node.Cluster, context).SetPausedAsync(node.Id, isPaused: false))
             .WithApiCommand(
                 name: "cut-off",
                 displayName: "Isolate",
                 icon: "PlugDisconnected",
                 IsolateDescription,
-                arguments: [CreateDurationInput()],
-                context => IsolateAsync(node, context))
+                context => new CommandRunner(node.Cluster, context).IsolateAsync(node),
+                arguments: [CreateDurationInput()])
             .WithApiCommand(
                 name: "crash",
                 displayName: "Crash",
                 icon: "Flash",
                 description: "Kills the process, like kill -9. Start restarts the node with its data.",
-                arguments: [],
-                context => CrashAsync(node, context))
+                context => new CommandRunner(node.Cluster, context).CrashAsync(node))
             .WithApiCommand(
                 name: "remove-member",
                 displayName: "Remove from cluster",
                 icon: "SubtractCircle",
                 RemoveDescription,
-                arguments: [],
-                context => RemoveMemberAsync(node.Cluster, node.Id, context),
+                context => new CommandRunner(node.Cluster, context).RemoveMemberAsync(node.Id),
                 _ => GetRemoveState(node),
                 confirmation: $"Remove {node.Id} from the cluster? You can add it back later.")
             .WithApiCommand(
@@ -147,8 +135,7 @@ internal static class ResourceCommands
                 displayName: "Add to cluster",
                 icon: "AddCircle",
                 description: "Makes the node a member again. It catches up, and then votes.",
-                arguments: [],
-                context => AddMemberAsync(node, context),
+                context => new CommandRunner(node.Cluster, context).AddMemberAsync(node.Id),
                 snapshot => GetAddState(node, snapshot));
     }
 
@@ -173,96 +160,6 @@ internal static class ResourceCommands
                 "Open this link to log in.", link!, CommandResultFormat.Text, displayImmediately: true);
         }
     }
-
-    private static async Task<ExecuteCommandResult> SetQuorumAsync(
-        KvStoreResource cluster, ExecuteCommandContext context)
-    {
-        var quorum = context.Arguments.GetInt32("quorum");
-        var token = context.CancellationToken;
-        var change = await cluster.SendToLeaderAsync(
-            (client, leader) => client.SetWriteQuorumAsync(leader.Address, quorum, token), token);
-        return Success($"{change.NewQuorum} of {change.TotalFollowers} followers must acknowledge a write.", change);
-    }
-
-    private static async Task<ExecuteCommandResult> SetLagAsync(KvStoreResource cluster, ExecuteCommandContext context)
-    {
-        var wanted = new LagInfo(context.Arguments.GetInt32("min"), context.Arguments.GetInt32("max"));
-        var token = context.CancellationToken;
-        var lag = await cluster.SendToLeaderAsync(
-            (client, leader) => client.SetLagAsync(leader.Address, wanted, token), token);
-        return Success($"The simulated lag is {lag.MinDelayMs} to {lag.MaxDelayMs} ms.", lag);
-    }
-
-    private static async Task<ExecuteCommandResult> BackUpAsync(KvStoreResource cluster, ExecuteCommandContext context)
-    {
-        var token = context.CancellationToken;
-        var backup = await cluster.SendToLeaderAsync(
-            (client, leader) => client.CreateBackupAsync(leader.Address, token), token);
-        return Success($"Backed up the cluster at index {backup.Version}.", backup);
-    }
-
-    private static async Task<ExecuteCommandResult> RemoveMemberAsync(
-        KvStoreResource cluster, string id, ExecuteCommandContext context)
-    {
-        var token = context.CancellationToken;
-        var removal = new MemberRemoval(id);
-        var members = await cluster.SendToLeaderAsync(
-            (client, leader) => removal.SendAsync(client, leader, token), token);
-        await ClusterMonitor.RefreshAsync(cluster, context.Services, token);
-        return Success($"{id} was removed from the cluster.", members);
-    }
-
-    private static async Task<ExecuteCommandResult> AddMemberAsync(
-        KvStoreNodeResource node, ExecuteCommandContext context)
-    {
-        var member = new MemberBody(node.Id, KvStoreNodeResource.GetPeerUrl(node.Id));
-        var token = context.CancellationToken;
-        var members = await node.Cluster.SendToLeaderAsync(
-            (client, leader) => client.AddMemberAsync(leader.Address, member, token), token);
-        await ClusterMonitor.RefreshAsync(node.Cluster, context.Services, token);
-        return Success($"{node.Id} was added, and becomes a voter once it has caught up.", members);
-    }
-
-    private static async Task<ExecuteCommandResult> TransferLeadershipAsync(
-        KvStoreResource cluster, string id, ExecuteCommandContext context)
-    {
-        var token = context.CancellationToken;
-        var response = await cluster.SendToLeaderAsync(
-            (client, leader) => client.TransferLeadershipAsync(leader.Address, id, token), token);
-        return Success($"{id} is now the leader.", response);
-    }
-
-    private static async Task<ExecuteCommandResult> SetPausedAsync(
-        KvStoreNodeResource node, bool isPaused, ExecuteCommandContext context)
-    {
-        var token = context.CancellationToken;
-        var response = await node.Cluster.SendToLeaderAsync(
-            (client, leader) => client.SetPausedAsync(leader.Address, node.Id, isPaused, token), token);
-        return Success($"Replication to {node.Id} {(isPaused ? "is paused" : "has resumed")}.", response);
-    }
-
-    private static async Task<ExecuteCommandResult> IsolateAsync(
-        KvStoreNodeResource node, ExecuteCommandContext context)
-    {
-        var seconds = context.Arguments.GetInt32("seconds");
-        var token = context.CancellationToken;
-        var client = (await node.Cluster.CreateClientAsync(token)).Nodes;
-        var response = await client.IsolateAsync(await node.HttpEndpoint.GetUrlAsync(token), seconds, token);
-        return Success($"{node.Id} is isolated for {seconds} s.", response);
-    }
-
-    private static async Task<ExecuteCommandResult> CrashAsync(KvStoreNodeResource node, ExecuteCommandContext context)
-    {
-        var token = context.CancellationToken;
-        var client = (await node.Cluster.CreateClientAsync(token)).Nodes;
-        var info = await client.GetInfoAsync(await node.HttpEndpoint.GetUrlAsync(token), isLoadBalancer: false, token);
-        using var process = Process.GetProcessById(info.Pid);
-        process.Kill();
-        return Success($"{node.Id} was killed. Use Start to restart it.", info);
-    }
-
-    private static ExecuteCommandResult Success<T>(string message, T response) =>
-        CommandResults.Success(message, JsonSerializer.Serialize(response, Json), CommandResultFormat.Json);
 
     // A stopped node can be removed too: that is how a cluster gives up a node that will not come back.
     private static ResourceCommandState GetRemoveState(KvStoreNodeResource node) => node.Cluster.Status switch
@@ -321,9 +218,9 @@ internal static class ResourceCommands
         string displayName,
         string icon,
         string description,
-        InteractionInput[] arguments,
         Func<ExecuteCommandContext, Task<ExecuteCommandResult>> execute,
         Func<CustomResourceSnapshot, ResourceCommandState>? getState = null,
+        InteractionInput[]? arguments = null,
         string? confirmation = null)
         where T : IResource
     {
@@ -331,7 +228,7 @@ internal static class ResourceCommands
         {
             Description = description,
             IconName = icon,
-            Arguments = arguments,
+            Arguments = arguments ?? [],
             ConfirmationMessage = confirmation,
             UpdateState = context => (getState ?? RequireRunning)(context.ResourceSnapshot),
         });

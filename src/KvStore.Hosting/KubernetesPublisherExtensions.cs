@@ -11,14 +11,7 @@ namespace KvStore.Hosting;
 internal static class KubernetesPublisherExtensions
 {
     /// <summary>Makes publishing fail before anything is written if a node would be deployed to Kubernetes.</summary>
-    internal static void RejectKubernetesPublisher(this IResourceBuilder<KvStoreResource> cluster) =>
-        cluster.ApplicationBuilder.Eventing.Subscribe<BeforeStartEvent>((start, _) =>
-        {
-            ThrowIfDeployedToKubernetes(cluster.Resource, start.Model);
-            return Task.CompletedTask;
-        });
-
-    private static void ThrowIfDeployedToKubernetes(KvStoreResource cluster, DistributedApplicationModel model)
+    internal static void ThrowIfDeployedToKubernetes(this KvStoreResource cluster, DistributedApplicationModel model)
     {
         // A resource that is not assigned to an environment is deployed to the application's only one.
         var environments = model.Resources.OfType<IComputeEnvironmentResource>().ToList();

@@ -54,14 +54,15 @@ public static class KvStoreBuilderExtensions
             builder.Services.AddSingleton<IHostedService>(services => new ClusterMonitor(resource, services));
             builder.Services.AddSingleton<IHostedService>(services => new ClusterResizer(resource, services));
         }
-        else
-        {
-            cluster.RejectKubernetesPublisher();
-        }
 
         // Validated at startup, because WithWriteQuorum and WithFollowers can be called in either order.
-        builder.Eventing.Subscribe<BeforeStartEvent>((_, _) =>
+        builder.Eventing.Subscribe<BeforeStartEvent>((start, _) =>
         {
+            if (builder.ExecutionContext.IsPublishMode)
+            {
+                resource.ThrowIfDeployedToKubernetes(start.Model);
+            }
+
             ValidateWriteQuorum(resource);
             return Task.CompletedTask;
         });

@@ -7,11 +7,9 @@ namespace KvStore.Hosting;
 /// <summary>Locates the binaries of the node and the cluster page.</summary>
 internal static class Programs
 {
-    private static readonly Lazy<string> LazyDirectory = new(FindDirectory);
-
     /// <summary>The directory with the binaries for this platform.</summary>
     /// <exception cref="DistributedApplicationException">There is no such directory.</exception>
-    public static string Directory => LazyDirectory.Value;
+    public static string Directory => field ??= FindDirectory();
 
     private static string FindDirectory()
     {

@@ -24,14 +24,14 @@ internal sealed class MemoryBackupTarget : IBackupTarget
 
     public Task PutAsync(string name, ReadOnlyMemory<byte> content, CancellationToken cancellationToken)
     {
-        ObjectName.ThrowIfInvalid(name);
+        ObjectName.Validate(name);
         Objects[name] = content.ToArray();
         return Task.CompletedTask;
     }
 
     public Task<byte[]?> GetAsync(string name, CancellationToken cancellationToken)
     {
-        ObjectName.ThrowIfInvalid(name);
+        ObjectName.Validate(name);
         OnGet(name);
         return Task.FromResult(Objects.GetValueOrDefault(name));
     }

@@ -49,8 +49,26 @@ public static class VerifiedObjects
     /// <exception cref="BackupException">A newer release wrote the object.</exception>
     /// <exception cref="BackupTargetException">The target failed.</exception>
     public static async Task<byte[]> ReadVerifiedAsync(
-        this IBackupTarget target, string name, CancellationToken cancellationToken) =>
-        Unpack(name, await target.GetIntactAsync(name, cancellationToken));
+        this IBackupTarget target, string name, CancellationToken cancellationToken)
+    {
+        var stored = await target.GetIntactAsync(name, cancellationToken);
+        if (stored is not [Version, _, _, _, _, ..])
+        {
+            throw new BackupException($"The backup object {name} was written by a newer release. Use that release.");
+        }
+
+        var length = BinaryPrimitives.ReadInt32LittleEndian(stored.AsSpan(1));
+        if (length is < 0 or > BackupValidator.MaxBufferBytes)
+        {
+            throw new DamagedObjectException(name, $"claims a length of {length} bytes");
+        }
+
+        var content = GC.AllocateUninitializedArray<byte>(length);
+        var isDecoded = BrotliDecoder.TryDecompress(stored.AsSpan(HeaderBytes), content, out var bytes);
+        return isDecoded && bytes == content.Length
+            ? content
+            : throw new DamagedObjectException(name, "cannot be decompressed");
+    }
 
     /// <summary>Returns the contents of several objects in order, and downloads a few ahead.</summary>
     /// <inheritdoc cref="ReadVerifiedAsync" path="/exception"/>
@@ -171,24 +189,4 @@ public static class VerifiedObjects
 
     private static bool MatchesName(byte[] stored, string name) =>
         name.EndsWith(ComputeHash(stored), StringComparison.Ordinal);
-
-    private static byte[] Unpack(string name, byte[] stored)
-    {
-        if (stored is not [Version, _, _, _, _, ..])
-        {
-            throw new BackupException($"The backup object {name} was written by a newer release. Use that release.");
-        }
-
-        var length = BinaryPrimitives.ReadInt32LittleEndian(stored.AsSpan(1));
-        if (length is < 0 or > BackupValidator.MaxBufferBytes)
-        {
-            throw new DamagedObjectException(name, $"claims a length of {length} bytes");
-        }
-
-        var content = GC.AllocateUninitializedArray<byte>(length);
-        var isDecoded = BrotliDecoder.TryDecompress(stored.AsSpan(HeaderBytes), content, out var bytes);
-        return isDecoded && bytes == content.Length
-            ? content
-            : throw new DamagedObjectException(name, "cannot be decompressed");
-    }
 }

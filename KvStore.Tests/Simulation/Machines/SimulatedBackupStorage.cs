@@ -135,7 +135,7 @@ internal sealed class SimulatedBackupStorage(World world)
 
         public Task PutAsync(string name, ReadOnlyMemory<byte> content, CancellationToken cancellationToken)
         {
-            ObjectName.ThrowIfInvalid(name);
+            ObjectName.Validate(name);
             var copy = content.ToArray();
             return storage.Request($"put {name}", Put, onResponse, cancellationToken);
 

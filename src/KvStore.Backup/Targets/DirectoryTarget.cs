@@ -67,11 +67,8 @@ internal sealed partial class DirectoryTarget(string path) : IBackupTarget
     {
     }
 
-    private string GetPath(string name)
-    {
-        ObjectName.ThrowIfInvalid(name);
-        return Path.Combine(Location, name.Replace('/', Path.DirectorySeparatorChar));
-    }
+    private string GetPath(string name) =>
+        Path.Combine(Location, ObjectName.Validate(name).Replace('/', Path.DirectorySeparatorChar));
 
     // A call to a dead network file system blocks and cannot be canceled. On the thread pool it would starve the
     // node's commands, so each operation gets a thread of its own, and the caller can stop waiting for it.

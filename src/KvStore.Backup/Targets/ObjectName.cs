@@ -15,14 +15,11 @@ internal static class ObjectName
 
     public static bool IsValid(string name) => name is [.., not '/'] && IsValidPrefix(name);
 
+    /// <summary>Returns the name if it is valid.</summary>
     /// <exception cref="ArgumentException">The name is invalid.</exception>
-    public static void ThrowIfInvalid(string name)
-    {
-        if (!IsValid(name))
-        {
-            throw new ArgumentException($"'{name}' is not a valid name for a backup object.", nameof(name));
-        }
-    }
+    public static string Validate(string name) => IsValid(name)
+        ? name
+        : throw new ArgumentException($"'{name}' is not a valid name for a backup object.", nameof(name));
 
     /// <exception cref="ArgumentException">No valid name starts with the prefix.</exception>
     public static void ThrowIfInvalidPrefix(string prefix)

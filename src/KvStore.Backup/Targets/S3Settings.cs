@@ -48,18 +48,13 @@ internal sealed partial record S3Settings(string Bucket, string Prefix)
         };
     }
 
-    private static Uri? ReadEndpoint(string name, Func<string, string?> getSetting)
+    private static Uri? ReadEndpoint(string name, Func<string, string?> getSetting) => getSetting(name) switch
     {
-        if (getSetting(name) is not { } text)
-        {
-            return null;
-        }
-
-        return Uri.TryCreate(text, UriKind.Absolute, out var url)
-            && url is { Scheme: "http" or "https", UserInfo: "", Query: "" }
-            ? url
-            : throw new BackupSettingException(name, "a URL such as https://s3.example.com:9000, without credentials");
-    }
+        null => null,
+        var text when Uri.TryCreate(text, UriKind.Absolute, out var url)
+            && url is { Scheme: "http" or "https", UserInfo: "", Query: "" } => url,
+        _ => throw new BackupSettingException(name, "a URL such as https://s3.example.com:9000, without credentials"),
+    };
 
     private static string? ReadRegion(string name, Func<string, string?> getSetting) => getSetting(name) switch
     {

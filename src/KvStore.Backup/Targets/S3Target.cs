@@ -119,11 +119,7 @@ internal sealed class S3Target(S3Settings settings) : IBackupTarget
         }
     }
 
-    private string GetKey(string name)
-    {
-        ObjectName.ThrowIfInvalid(name);
-        return settings.Prefix + name;
-    }
+    private string GetKey(string name) => settings.Prefix + ObjectName.Validate(name);
 
     [SuppressMessage("Security", "CA5351", Justification = "Buckets with Object Lock require the Content-MD5 header.")]
     private static string ComputeContentMd5(ReadOnlySpan<byte> content) =>

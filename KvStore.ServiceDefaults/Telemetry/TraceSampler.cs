@@ -14,7 +14,12 @@ namespace KvStore.ServiceDefaults;
 /// <see cref="ShouldSampleCurrentRequest"/> before anything has been recorded.
 /// </para>
 /// </remarks>
-internal sealed class TraceSampler : Sampler
+/// <param name="tracesPerSecond">
+/// The rate limit, greater than 0. A rate of 0.1 allows one trace in 10 s. The burst size is a tenth of the rate, and
+/// at least one trace.
+/// </param>
+/// <param name="time">The clock.</param>
+internal sealed class TraceSampler(double tracesPerSecond, TimeProvider time) : Sampler
 {
     private const string IncomingRequest = "Microsoft.AspNetCore.Hosting.HttpRequestIn";
     private const string OutgoingRequest = "System.Net.Http.HttpRequestOut";
@@ -26,20 +31,9 @@ internal sealed class TraceSampler : Sampler
     private static readonly string[] UntracedPaths =
         ["/health", "/alive", "/ready", "/metrics", "/login", "/watch", "/replication", "/replication/writes"];
 
-    private readonly TimeProvider _time;
-    private readonly long _ticksPerTrace;
-    private readonly long _burstTicks;
+    private readonly long _ticksPerTrace = Math.Max(1, (long)(time.TimestampFrequency / tracesPerSecond));
+    private readonly long _burstSize = (long)Math.Max(1, tracesPerSecond / 10);
     private long _bucketFullAt = long.MinValue;
-
-    /// <summary>Creates a sampler whose burst size is a tenth of the rate, and at least one trace.</summary>
-    /// <param name="tracesPerSecond">The rate limit, greater than 0. A rate of 0.1 allows one trace in 10 s.</param>
-    /// <param name="time">The clock.</param>
-    public TraceSampler(double tracesPerSecond, TimeProvider time)
-    {
-        _time = time;
-        _ticksPerTrace = Math.Max(1, (long)(time.TimestampFrequency / tracesPerSecond));
-        _burstTicks = (long)(Math.Max(1, tracesPerSecond / 10) - 1) * _ticksPerTrace;
-    }
 
     /// <summary>Returns whether requests to <paramref name="path"/> are eligible for tracing.</summary>
     public static bool IsTraceablePath(string? path) =>
@@ -66,9 +60,9 @@ internal sealed class TraceSampler : Sampler
     // the compare-and-swap starts no trace.
     private bool TryAcquireToken()
     {
-        var now = _time.GetTimestamp();
+        var now = time.GetTimestamp();
         var fullAt = Volatile.Read(ref _bucketFullAt);
-        return fullAt <= now + _burstTicks
+        return fullAt <= now + ((_burstSize - 1) * _ticksPerTrace)
             && Interlocked.CompareExchange(ref _bucketFullAt, Math.Max(fullAt, now) + _ticksPerTrace, fullAt) == fullAt;
     }
 }

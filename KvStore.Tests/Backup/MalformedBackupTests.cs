@@ -84,6 +84,6 @@ public sealed class MalformedBackupTests
     private static async Task RestoreAsync(MemoryBackupTarget target)
     {
         using var store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), nodeId: null, new Random(1));
-        await BackupRestorer.RestoreAsync(target, new RestorePoint(), store, progress: null, default);
+        await new BackupRestorer(target, new RestorePoint(), store).RunAsync(default);
     }
 }

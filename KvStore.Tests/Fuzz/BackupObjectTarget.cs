@@ -79,7 +79,7 @@ internal sealed class BackupObjectTarget : FuzzTarget
         using var store = NodeStore.Open(new MemoryEngine(disk), nodeId: null, new Random(1), cacheBytes: 1 << 20);
         try
         {
-            await BackupRestorer.RestoreAsync(target, new RestorePoint(), store, progress: null, default);
+            await new BackupRestorer(target, new RestorePoint(), store).RunAsync(default);
             return disk;
         }
         catch (Exception e) when (e is BackupException or StorageException)

@@ -12,54 +12,33 @@ public sealed record RestoreResult(
     string ClusterId, long Index, DateTimeOffset Time, long SnapshotIndex, IReadOnlyList<string> Warnings);
 
 /// <summary>Restores a point in time: installs the last intact snapshot before it, and replays the log.</summary>
-public sealed class BackupRestorer
+/// <param name="store">An empty store, which can afterwards bootstrap a new cluster.</param>
+public sealed class BackupRestorer(
+    IBackupTarget target, RestorePoint point, NodeStore store, IProgress<BackupProgress>? progress = null)
 {
-    private readonly IBackupTarget _target;
-    private readonly RestorePoint _point;
-    private readonly BackupRange _range;
-    private readonly StoreRestorer _store;
-    private readonly IProgress<BackupProgress>? _progress;
+    private readonly StoreRestorer _store = new(store);
     private readonly List<string> _warnings = [];
     private readonly HashSet<string> _unusableSegments = [];
-    private BackupHistory _history;
+
+    // Where the point is in the backups. RunAsync finds that out first.
+    private BackupHistory _history = null!;
+    private BackupRange _range = null!;
+
     private long _doneBytes;
     private long _totalBytes;
 
-    private BackupRestorer(
-        IBackupTarget target,
-        BackupCatalog catalog,
-        RestorePoint point,
-        NodeStore store,
-        IProgress<BackupProgress>? progress)
-    {
-        _target = target;
-        _point = point;
-        (_history, _range) = catalog.Locate(point);
-        _store = new StoreRestorer(store);
-        _progress = progress;
-    }
+    private long LastIndex => point.Index ?? _range.LastIndex;
 
-    private long LastIndex => _point.Index ?? _range.LastIndex;
-
-    /// <summary>Restores a point into an empty store, which can then bootstrap a new cluster.</summary>
+    /// <summary>Restores the point. Call it only once.</summary>
     /// <remarks>After an exception, the store is unusable and the caller should delete it.</remarks>
     /// <exception cref="BackupException">The backups lack the point, or what it needs is damaged.</exception>
     /// <exception cref="BackupTargetException">The target failed.</exception>
     /// <exception cref="StorageException">The store failed, or the backups have an unsupported format.</exception>
-    public static async Task<RestoreResult> RestoreAsync(
-        IBackupTarget target,
-        RestorePoint point,
-        NodeStore store,
-        IProgress<BackupProgress>? progress,
-        CancellationToken cancellationToken)
+    public async Task<RestoreResult> RunAsync(CancellationToken cancellationToken)
     {
         var catalog = await BackupCatalog.LoadAsync(target, cancellationToken);
-        return await new BackupRestorer(target, catalog, point, store, progress).RunAsync(cancellationToken);
-    }
-
-    private async Task<RestoreResult> RunAsync(CancellationToken cancellationToken)
-    {
-        if (_point.IsLatest && _history.Gaps is [.., var gap] && gap.FirstIndex > _range.LastIndex)
+        (_history, _range) = catalog.Locate(point);
+        if (point.IsLatest && _history.Gaps is [.., var gap] && gap.FirstIndex > _range.LastIndex)
         {
             _warnings.Add($"Later writes cannot be restored, because the backups have a gap from {gap}.");
         }
@@ -75,7 +54,7 @@ public sealed class BackupRestorer
     {
         var candidates = _history.Snapshots.Where(snapshot => snapshot.Index >= _range.FirstIndex
             && snapshot.Index <= _range.LastIndex
-            && !_point.IsBefore(snapshot.Index, snapshot.TimeMs));
+            && !point.IsBefore(snapshot.Index, snapshot.TimeMs));
         foreach (var snapshot in candidates.Reverse())
         {
             try
@@ -90,7 +69,7 @@ public sealed class BackupRestorer
         }
 
         throw new BackupException(
-            $"Cannot restore to {_point}: no snapshot before it is intact. {string.Join(' ', _warnings)} "
+            $"Cannot restore to {point}: no snapshot before it is intact. {string.Join(' ', _warnings)} "
             + "Verify the backups to see which points can be restored.");
     }
 
@@ -98,9 +77,9 @@ public sealed class BackupRestorer
     {
         var snapshotBytes = snapshot.SizeBytes;
         _totalBytes = snapshotBytes + PlanReplay(snapshot.Index).Sum(segment => segment.Source.SizeBytes);
-        var parts = await snapshot.ReadPartNamesAsync(_target, cancellationToken);
+        var parts = await snapshot.ReadPartNamesAsync(target, cancellationToken);
         var validator = new BackupValidator(snapshot.Index, parts.Count);
-        await foreach (var (position, content) in _target.ReadAllVerifiedAsync(parts, cancellationToken).Index())
+        await foreach (var (position, content) in target.ReadAllVerifiedAsync(parts, cancellationToken).Index())
         {
             var chunk = VerifiedObjects.Decode(parts[position], () => validator.ReadChunk(content));
             _store.AddChunk(chunk);
@@ -117,7 +96,7 @@ public sealed class BackupRestorer
             if (segments.Count == 0)
             {
                 throw new BackupException(
-                    $"Cannot restore to {_point}: the log after index {_store.Index} is damaged. "
+                    $"Cannot restore to {point}: the log after index {_store.Index} is damaged. "
                     + string.Concat(damage.Select(message => $"{message} "))
                     + $"Restore to index {_store.Index}, or verify the backups to see which points can be restored.");
             }
@@ -135,7 +114,7 @@ public sealed class BackupRestorer
                 // small segments with larger ones.
                 damage.Add(e.Message);
                 _unusableSegments.Add(e.Name);
-                _history = await BackupHistory.LoadAsync(_target, _history.ClusterId, cancellationToken);
+                _history = await BackupHistory.LoadAsync(target, _history.ClusterId, cancellationToken);
             }
         }
     }
@@ -145,12 +124,12 @@ public sealed class BackupRestorer
     {
         _totalBytes = _doneBytes + segments.Sum(segment => segment.Source.SizeBytes);
         var names = segments.ConvertAll(segment => segment.Name);
-        await foreach (var (position, content) in _target.ReadAllVerifiedAsync(names, cancellationToken).Index())
+        await foreach (var (position, content) in target.ReadAllVerifiedAsync(names, cancellationToken).Index())
         {
             var segment = segments[position];
             foreach (var entry in segment.Decode(content).Skip((int)(_store.Index + 1 - segment.FirstIndex)))
             {
-                if (entry.Index > LastIndex || _point.IsBefore(entry.Index, entry.TimeMs))
+                if (entry.Index > LastIndex || point.IsBefore(entry.Index, entry.TimeMs))
                 {
                     ReportProgress(_totalBytes);
                     return true;
@@ -168,14 +147,14 @@ public sealed class BackupRestorer
     private void ReportProgress(long doneBytes)
     {
         _doneBytes = doneBytes;
-        _progress?.Report(new BackupProgress(doneBytes, _totalBytes));
+        progress?.Report(new BackupProgress(doneBytes, _totalBytes));
     }
 
     // Returns the segments after an index, up to the first that extends beyond the point.
     private List<LogSegment> PlanReplay(long afterIndex)
     {
         var segments = afterIndex < LastIndex ? _history.FindSegmentsAfter(afterIndex, _unusableSegments) : [];
-        var last = segments.FindIndex(segment => segment.LastIndex >= LastIndex || segment.TimeMs > _point.TimeMs);
+        var last = segments.FindIndex(segment => segment.LastIndex >= LastIndex || segment.TimeMs > point.TimeMs);
         return last < 0 ? segments : segments[..(last + 1)];
     }
 }

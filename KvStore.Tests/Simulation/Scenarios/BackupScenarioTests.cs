@@ -722,7 +722,7 @@ public sealed class BackupScenarioTests
         using var store = NodeStore.Open(new MemoryEngine(disk), nodeId: null, new Random(1));
 
         Assert.Throws<BackupException>(
-            () => Complete(BackupRestorer.RestoreAsync(Target, new RestorePoint(), store, progress: null, default)));
+            () => Complete(new BackupRestorer(Target, new RestorePoint(), store).RunAsync(default)));
 
         var error = Assert.Throws<StorageException>(() => NodeStore.Open(new MemoryEngine(disk), "a", new Random(1)));
         Assert.Contains("did not finish", error.Message);

@@ -93,7 +93,7 @@ internal sealed class BackupWorkload
         using (var store = OpenStore(disk))
         {
             store.State.MinIngestRows = 3;
-            var restore = BackupRestorer.RestoreAsync(Storage.Contents, point, store, progress: null, default);
+            var restore = new BackupRestorer(Storage.Contents, point, store).RunAsync(default);
             Assert.True(restore.IsCompleted);
             result = restore.GetAwaiter().GetResult();
         }

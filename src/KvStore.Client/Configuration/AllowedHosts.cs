@@ -6,7 +6,9 @@ namespace KvStore.Client;
 /// The host names and origins from which a server accepts a browser's requests. A web page can point a name of its own
 /// at a private address (DNS rebinding), so a name is allowed only if it is configured or not in the public DNS.
 /// </summary>
-public sealed class AllowedHosts
+/// <param name="listed">The allowed hosts and origins: names, <c>*.domain</c> or <c>*</c>.</param>
+/// <param name="ownHosts">Further names that are allowed as hosts, but not as origins.</param>
+public sealed class AllowedHosts(string[] listed, IEnumerable<string> ownHosts)
 {
     /// <summary>
     /// The header in which a proxy reports its own check of a request, and with which the project's programs skip the
@@ -21,14 +23,7 @@ public sealed class AllowedHosts
 
     private static readonly string[] PrivateDomains = ["*.localhost", "*.local", "*.internal", "*.svc"];
 
-    private readonly string[] _listed;
-    private readonly string[] _patterns;
-
-    private AllowedHosts(string[] listed, IEnumerable<string> ownHosts)
-    {
-        _listed = listed;
-        _patterns = [.. listed, .. PrivateDomains, .. ownHosts];
-    }
+    private readonly string[] _patterns = [.. listed, .. PrivateDomains, .. ownHosts];
 
     /// <summary>The hosts that need no configuration.</summary>
     public static AllowedHosts Default { get; } = new([], []);
@@ -38,14 +33,14 @@ public sealed class AllowedHosts
     /// <param name="ownUrls">The cluster's addresses in other settings, whose hosts are allowed too.</param>
     public static AllowedHosts Read(SettingsReader settings, params IEnumerable<Uri?> ownUrls)
     {
-        var listed = (settings.GetString(Setting) ?? "")
+        var names = (settings.GetString(Setting) ?? "")
             .Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
-        if (!listed.All(IsValidPattern))
+        if (!names.All(IsValidPattern))
         {
             settings.AddError(Setting, "host names without ports, separated by commas: db.example.com,*.example.org");
         }
 
-        return new AllowedHosts(listed, ownUrls.OfType<Uri>().Select(url => url.IdnHost).Append(Dns.GetHostName()));
+        return new AllowedHosts(names, ownUrls.OfType<Uri>().Select(url => url.IdnHost).Append(Dns.GetHostName()));
     }
 
     /// <summary>Returns whether the host of a request, without its port, is allowed.</summary>
@@ -71,7 +66,7 @@ public sealed class AllowedHosts
         }
 
         // A page cannot add a header to a request for another origin, so the forwarded host is a reverse proxy's.
-        return IsOrigin(getHeader("Host")) || IsOrigin(getHeader("X-Forwarded-Host")) || IsMatch(_listed, url.IdnHost);
+        return IsOrigin(getHeader("Host")) || IsOrigin(getHeader("X-Forwarded-Host")) || IsMatch(listed, url.IdnHost);
 
         bool IsOrigin(string? host) =>
             Uri.TryCreate($"{url.Scheme}://{host}", UriKind.Absolute, out var own) && own.Authority == url.Authority;

@@ -49,7 +49,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
         var (result, keyCount) = await RestoreDirectory.CreateAsync(directory, async store =>
         {
             using var progress = new BackupProgressReporter(Context, "restored");
-            var restored = await BackupRestorer.RestoreAsync(target, point, store, progress, cancellationToken);
+            var restored = await new BackupRestorer(target, point, store, progress).RunAsync(cancellationToken);
 
             // The count tells the operator at once whether the point lies before or after a flush.
             return (restored, store.State.CountKeys());

@@ -74,7 +74,7 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
         {
             var guard = new FreeSpaceGuard(Context, parent, progress);
             guard.ThrowIfLow();
-            source = await BackupRestorer.RestoreAsync(target, point, store, guard, cancellationToken);
+            source = await new BackupRestorer(target, point, store, guard).RunAsync(cancellationToken);
         }
 
         WriteWarnings(source);

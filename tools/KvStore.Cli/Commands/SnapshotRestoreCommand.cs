@@ -38,8 +38,7 @@ internal sealed class SnapshotRestoreCommand : LeafCommand
         var index = await RestoreDirectory.CreateAsync(directory, async store =>
         {
             using var file = BackupFile.Open(path);
-            var latest = new RestorePoint();
-            return (await BackupRestorer.RestoreAsync(file, latest, store, progress: null, cancellationToken)).Index;
+            return (await new BackupRestorer(file, new RestorePoint(), store).RunAsync(cancellationToken)).Index;
         });
         var json = new { File = path, DataDirectory = directory, Index = index };
         WriteResult(json, $"Restored {path} at index {index} to {directory}.", RestoreDirectory.NextStep);

@@ -46,18 +46,14 @@ internal static class CliApplication
         }
         catch (SettingsException e)
         {
-            foreach (var failure in e.Errors)
-            {
-                context.WriteError(failure);
-            }
-
+            context.WriteErrors(e.Errors);
             return ExitCode.Usage;
         }
         catch (Exception e)
         {
             var isExpected = e is CliException or NodeException or StorageException or IOException
                 or UnauthorizedAccessException;
-            context.WriteError(isExpected ? e.Message : $"Unexpected {e.GetType().Name}: {e.Message}");
+            context.WriteErrors(isExpected ? e.Message : $"Unexpected {e.GetType().Name}: {e.Message}");
             return ExitCode.Failure;
         }
     }
@@ -160,18 +156,10 @@ internal static class CliApplication
         }
 
         // An unknown word causes follow-on errors, such as a missing command, that would only distract from it.
-        if (parseResult.UnmatchedTokens is [var unknown, ..])
-        {
-            context.WriteError($"Unrecognized command or argument '{unknown}'.");
-        }
-        else
-        {
-            foreach (var error in parseResult.Errors)
-            {
-                context.WriteError(error.Message);
-            }
-        }
-
+        var errors = parseResult.UnmatchedTokens is [var unknown, ..]
+            ? new[] { $"Unrecognized command or argument '{unknown}'." }
+            : parseResult.Errors.Select(error => error.Message);
+        context.WriteErrors(errors);
         context.Error.WriteLine($"Run '{GetCommandPath(parseResult.CommandResult)} --help' for usage.");
     }
 

@@ -55,14 +55,6 @@ internal abstract class BackupCommand : ClusterCommand
         let isPlain = token.Value.All(letter => char.IsAsciiLetterOrDigit(letter) || ":/.,_-".Contains(letter))
         select isPlain ? $"{option.Name} {token.Value}" : $"{option.Name} '{token.Value.Replace("'", @"'\''")}'";
 
-    protected void WriteWarnings(RestoreResult result)
-    {
-        foreach (var warning in result.Warnings)
-        {
-            Context.Error.WriteLine($"Warning: {warning}");
-        }
-    }
-
     /// <summary>Lists the backups of the chosen cluster, or of all clusters. The most recent one is last.</summary>
     /// <exception cref="BackupException">There are none.</exception>
     protected async Task<IReadOnlyList<BackupHistory>> LoadHistoriesAsync(
@@ -87,8 +79,8 @@ internal abstract class BackupCommand : ClusterCommand
     {
         if (histories.Count > 1)
         {
-            Context.Error.WriteLine(
-                $"Warning: There are backups of {histories.Count} clusters. Using the most recent one, "
+            Context.WriteWarnings(
+                $"There are backups of {histories.Count} clusters. Using the most recent one, "
                 + $"{histories[^1].ClusterId}. 'kvstore backup list' shows the others, and --cluster chooses one.");
         }
     }

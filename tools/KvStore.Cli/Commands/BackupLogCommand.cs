@@ -55,7 +55,7 @@ internal sealed class BackupLogCommand : BackupCommand
             Key = Parsed.GetValue(_key) is { } key ? Encoding.UTF8.GetBytes(key) : null,
             SinceMs = Parsed.GetValue(_since)?.ToUnixTimeMilliseconds() ?? long.MinValue,
             UntilMs = Parsed.GetValue(_until)?.ToUnixTimeMilliseconds() ?? long.MaxValue,
-            OnWarning = warning => Context.Error.WriteLine($"Warning: {warning}"),
+            OnWarning = warning => Context.WriteWarnings(warning),
         };
         var limit = (int)Math.Min(Parsed.GetValue(_limit) ?? DefaultLimit, int.MaxValue);
         var writes = search.FindAsync(history, cancellationToken).Take(limit);

@@ -55,7 +55,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
             return (restored, store.State.CountKeys());
         });
 
-        WriteWarnings(result);
+        Context.WriteWarnings(result.Warnings);
         var time = BackupRange.Format(result.Time);
         var json = new
         {

@@ -77,7 +77,7 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
             source = await new BackupRestorer(target, point, store, guard).RunAsync(cancellationToken);
         }
 
-        WriteWarnings(source);
+        Context.WriteWarnings(source.Warnings);
 
         // A relative --time stands for another point in each run.
         var resumeHint = $"To resume, run the command again with --index {source.Index}"

@@ -52,7 +52,9 @@ internal sealed class CliContext(Func<string, string?> environment, TextWriter o
 
     public void WriteJson<T>(T value) => output.WriteLine(JsonSerializer.Serialize(value, JsonOptions));
 
-    public void WriteError(string message) => error.WriteLine($"Error: {message}");
+    public void WriteErrors(params IEnumerable<string> messages) => WriteMessages("Error", messages);
+
+    public void WriteWarnings(params IEnumerable<string> messages) => WriteMessages("Warning", messages);
 
     /// <summary>Returns the addresses in <c>NODES</c> and <c>JOIN</c>, or null if no variable names a node.</summary>
     /// <exception cref="SettingsException">A variable is invalid.</exception>
@@ -133,6 +135,14 @@ internal sealed class CliContext(Func<string, string?> environment, TextWriter o
     }
 
     public void Dispose() => _http?.Dispose();
+
+    private void WriteMessages(string severity, IEnumerable<string> messages)
+    {
+        foreach (var message in messages)
+        {
+            error.WriteLine($"{severity}: {message}");
+        }
+    }
 
     private T Read<T>(Func<SettingsReader, T> read)
     {

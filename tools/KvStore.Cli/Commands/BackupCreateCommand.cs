@@ -1,4 +1,3 @@
-using System.CommandLine;
 using KvStore.Backup;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client;
@@ -6,10 +5,8 @@ using KvStore.Client;
 namespace KvStore.Cli.Commands;
 
 /// <summary><c>kvstore backup create</c>: asks the leader for a snapshot ahead of its schedule.</summary>
-internal sealed class BackupCreateCommand : LeafCommand
+internal sealed class BackupCreateCommand : ClusterCommand
 {
-    private readonly ConnectionOptions _connection = new();
-
     public BackupCreateCommand(CliContext context)
         : base("create", "Ask the leader to add a snapshot to the backups now.", context)
     {
@@ -22,18 +19,14 @@ internal sealed class BackupCreateCommand : LeafCommand
             Examples:
               kvstore backup create
               kvstore backup create --node https://db1:8000 --json
-
-            Exit codes:
-              0  The snapshot is complete.
-              1  The snapshot failed, or backups are not configured.
-              2  Invalid usage.
             """;
-        AddOptions(_connection.All);
+        ExitCodes[ExitCode.Success] = "The snapshot is complete.";
+        ExitCodes[ExitCode.Failure] = "The snapshot failed, or backups are not configured.";
     }
 
-    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
-        var client = _connection.CreateClient(parseResult, Context, Context.GetAdminCredentials());
+        var client = CreateClient();
         var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader();
         Context.Error.WriteLine($"Waiting for {leader.Id} to write a snapshot.");
         BackupInfo snapshot;
@@ -49,7 +42,6 @@ internal sealed class BackupCreateCommand : LeafCommand
 
         var time = BackupRange.Format(snapshot.Time);
         WriteResult(
-            parseResult,
             new { snapshot.ClusterId, Index = snapshot.Version, Time = time, snapshot.SizeBytes },
             $"Backed up cluster {snapshot.ClusterId} at index {snapshot.Version} "
             + $"({time}, {ByteSize.Format(snapshot.SizeBytes)}).");

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.CommandLine.Parsing;
 using KvStore.Backup;
 using KvStore.Cli.Infrastructure;
 
@@ -12,7 +11,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
     private readonly TimeOption _time = new("--time", "Restore the writes up to and including this time.");
 
     private readonly Option<long?> _index =
-        CreateNumberOption("--index", "Restore the writes up to and including this log index.");
+        NumberOption.CreatePositive("--index", "Restore the writes up to and including this log index.");
 
     public BackupRestoreCommand(CliContext context)
         : base("restore", "Create a data directory for a new cluster from a point in time.", context)
@@ -30,38 +29,33 @@ internal sealed class BackupRestoreCommand : BackupCommand
               kvstore backup restore --time 2026-03-01T09:30:00Z --data data/leader
               kvstore backup restore --index 48210 --data data/leader
               kvstore backup restore --url s3://bucket/shop --data data/leader
-
-            Exit codes:
-              0  The data directory was created.
-              1  Nothing was restored.
-              2  Invalid usage.
             """;
+        ExitCodes[ExitCode.Success] = "The data directory was created.";
+        ExitCodes[ExitCode.Failure] = "Nothing was restored.";
         AddOptions(_dataDirectory, _time, _index);
-        Validators.Add(ValidatePoint);
+        RejectTogether(_time, _index);
     }
 
-    protected override async Task<ExitCode> ExecuteAsync(
-        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(IBackupTarget target, CancellationToken cancellationToken)
     {
-        var directory = parseResult.GetRequiredValue(_dataDirectory);
-        var point = new RestorePoint(
-            parseResult.GetValue(_time), parseResult.GetValue(_index), GetClusterId(parseResult));
+        var directory = Parsed.GetRequiredValue(_dataDirectory);
+        var point = new RestorePoint(Parsed.GetValue(_time), Parsed.GetValue(_index), ClusterId);
         if (point is { IsLatest: true, ClusterId: null })
         {
             // After the loss of all disks, the most recent cluster may be an empty one that started by itself.
-            WarnOfOtherClusters(await LoadHistoriesAsync(parseResult, target, cancellationToken));
+            WarnOfOtherClusters(await LoadHistoriesAsync(target, cancellationToken));
         }
 
         var (result, keyCount) = await RestoreDirectory.CreateAsync(directory, async store =>
         {
             using var progress = new BackupProgressReporter(Context, "restored");
-            var restored = await BackupRestorer.RestoreAsync(target, point, store, progress, cancellationToken);
+            var restored = await new BackupRestorer(target, point, store, progress).RunAsync(cancellationToken);
 
             // The count tells the operator at once whether the point lies before or after a flush.
             return (restored, store.State.CountKeys());
         });
 
-        WriteWarnings(result);
+        Context.WriteWarnings(result.Warnings);
         var time = BackupRange.Format(result.Time);
         var json = new
         {
@@ -75,15 +69,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
         };
         var keys = FormatKeys(keyCount);
         var text = $"Restored {keys} of cluster {result.ClusterId} at index {result.Index} ({time}) to {directory}.";
-        WriteResult(parseResult, json, text, RestoreDirectory.NextStep);
+        WriteResult(json, text, RestoreDirectory.NextStep);
         return ExitCode.Success;
-    }
-
-    private void ValidatePoint(CommandResult result)
-    {
-        if (result.GetResult(_time) is not null && result.GetResult(_index) is not null)
-        {
-            result.AddError("Specify either --time or --index, not both.");
-        }
     }
 }

@@ -4,7 +4,6 @@ using KvStore.Backup;
 using KvStore.Cli.Import;
 using KvStore.Cli.Infrastructure;
 using KvStore.Cli.Restore;
-using KvStore.Rdb;
 using KvStore.Storage;
 
 namespace KvStore.Cli.Commands;
@@ -15,11 +14,14 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
     private const long CacheBytes = 16 << 20; // The tool may share a container's memory with a node.
 
     private readonly TimeOption _time = new("--time", "Restore the keys as of this time.");
-    private readonly Option<long?> _index = CreateNumberOption("--index", "Restore the keys as of this log index.");
-    private readonly Option<int?> _database = CreateDatabaseOption("--database", "Restore only this database.");
+
+    private readonly Option<long?> _index =
+        NumberOption.CreatePositive("--index", "Restore the keys as of this log index.");
+
+    private readonly Option<int?> _database = NumberOption.CreateDatabase("--database", "Restore only this database.");
 
     private readonly Option<int?> _toDatabase =
-        CreateDatabaseOption("--to-database", "Write the keys of --database into this one.");
+        NumberOption.CreateDatabase("--to-database", "Write the keys of --database into this one.");
 
     private readonly Option<string> _match = new("--match")
     {
@@ -50,25 +52,20 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
               kvstore backup restore-keys --index 48210
               kvstore backup restore-keys --time 15m --match 'user:*' --replace --dry-run
               kvstore backup restore-keys --time 2h --database 0 --to-database 9
-
-            Exit codes:
-              0  The keys were restored.
-              1  The restore failed. Some keys may have been restored.
-              2  Invalid usage.
-              3  The cluster rejected some keys. The output lists them.
             """;
+        ExitCodes[ExitCode.Success] = "The keys were restored.";
+        ExitCodes[ExitCode.Failure] = "The restore failed. Some keys may have been restored.";
+        ExitCodes[ExitCode.ProblemsFound] = "The cluster rejected some keys. The output lists them.";
         AddOptions(_time, _index, _database, _match, _toDatabase, _replace, _dryRun, _temporaryDirectory);
         Validators.Add(Validate);
     }
 
-    protected override async Task<ExitCode> ExecuteAsync(
-        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(IBackupTarget target, CancellationToken cancellationToken)
     {
-        var cluster = new ClusterTarget(CreateClient(parseResult), Context, cancellationToken);
+        var cluster = new ClusterTarget(CreateClient(), Context, cancellationToken);
         (await cluster.ConnectAsync()).Dispose(); // A wrong address or password shows before the download.
-        var point = new RestorePoint(
-            parseResult.GetValue(_time), parseResult.GetValue(_index), GetClusterId(parseResult) ?? cluster.ClusterId);
-        var parent = parseResult.GetValue(_temporaryDirectory) ?? Context.GetTemporaryDirectory();
+        var point = new RestorePoint(Parsed.GetValue(_time), Parsed.GetValue(_index), ClusterId ?? cluster.ClusterId);
+        var parent = Parsed.GetValue(_temporaryDirectory) ?? Context.GetTemporaryDirectory();
         using var directory = new ScratchDirectory(parent);
         Context.Error.WriteLine($"Unpacking the backup in {directory.FullName}, which is deleted afterwards.");
         using var store = NodeStore.Open(directory.FullName, nodeId: null, CacheBytes);
@@ -77,15 +74,15 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
         {
             var guard = new FreeSpaceGuard(Context, parent, progress);
             guard.ThrowIfLow();
-            source = await BackupRestorer.RestoreAsync(target, point, store, guard, cancellationToken);
+            source = await new BackupRestorer(target, point, store, guard).RunAsync(cancellationToken);
         }
 
-        WriteWarnings(source);
+        Context.WriteWarnings(source.Warnings);
 
         // A relative --time stands for another point in each run.
         var resumeHint = $"To resume, run the command again with --index {source.Index}"
-            + (parseResult.GetValue(_time) is null ? "." : " instead of --time.");
-        if (!parseResult.GetValue(_dryRun))
+            + (Parsed.GetValue(_time) is null ? "." : " instead of --time.");
+        if (!Parsed.GetValue(_dryRun))
         {
             Context.Error.WriteLine($"Restoring index {source.Index}. It is safe to interrupt. {resumeHint}");
         }
@@ -93,8 +90,8 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
         try
         {
             var report = await Task.Run(
-                () => CopyKeys(parseResult, store, source, cluster, cancellationToken), CancellationToken.None);
-            WriteResult(parseResult, report, WriteText);
+                () => CopyKeys(store, source, cluster, cancellationToken), CancellationToken.None);
+            WriteResult(report, WriteText);
             return report.Failed.Count == 0 ? ExitCode.Success : ExitCode.ProblemsFound;
         }
         catch (AggregateException e) when (e.InnerException is IOException or StorageException)
@@ -102,25 +99,6 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
             throw new CliException($"{e.InnerException.Message.TrimEnd('.')}. {resumeHint}", e);
         }
     }
-
-    private static Option<int?> CreateDatabaseOption(string name, string description) => new(name)
-    {
-        Description = description,
-        HelpName = "number",
-        Arity = ArgumentArity.ExactlyOne,
-        CustomParser = result =>
-        {
-            var text = result.Tokens[0].Value;
-            if (byte.TryParse(text, CultureInfo.InvariantCulture, out var number)
-                && number < DatabaseCatalog.DatabaseCount)
-            {
-                return number;
-            }
-
-            result.AddError($"{name} must be a number from 0 to {DatabaseCatalog.DatabaseCount - 1}, not '{text}'.");
-            return null;
-        },
-    };
 
     private static void WriteText(TextWriter output, Report report)
     {
@@ -140,21 +118,18 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
     }
 
     private Report CopyKeys(
-        ParseResult parseResult,
-        NodeStore store,
-        RestoreResult source,
-        ClusterTarget cluster,
-        CancellationToken cancellationToken)
+        NodeStore store, RestoreResult source, ClusterTarget cluster, CancellationToken cancellationToken)
     {
-        var pattern = Encoding.UTF8.GetBytes(parseResult.GetValue(_match) ?? "*");
-        var toDatabase = parseResult.GetValue(_toDatabase);
-        var isDryRun = parseResult.GetValue(_dryRun);
-        var keys = new StoredKeys(store, parseResult.GetValue(_database), pattern);
-        var restorer = new KeyRestorer(parseResult.GetValue(_replace), isDryRun);
+        var pattern = Encoding.UTF8.GetBytes(Parsed.GetValue(_match) ?? "*");
+        var toDatabase = Parsed.GetValue(_toDatabase);
+        var isDryRun = Parsed.GetValue(_dryRun);
+        var keys = new StoredKeys(store, Parsed.GetValue(_database), pattern);
+        var restorer = new KeyRestorer(Parsed.GetValue(_replace), isDryRun);
         var total = keys.Count(cancellationToken);
         var expired = 0L;
         using var progress = new ProgressReporter(Context, count => $"{count:N0} of {FormatKeys(total)}", () => total);
-        KeyBatches.ForEach(keys.Read(OnExpired, cancellationToken), cluster, RestoreBatch, cancellationToken);
+        var live = keys.Read(OnExpired, cancellationToken);
+        KeyBatches.ForEach(live, cluster, own => toDatabase ?? own, progress, restorer.Restore, cancellationToken);
         var time = BackupRange.Format(source.Time);
         return new Report(
             source.Index, time, isDryRun, restorer.RestoredCount, restorer.KeptCount, expired, restorer.Failed);
@@ -163,13 +138,6 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
         {
             expired++;
             progress.Add(1);
-        }
-
-        void RestoreBatch(TargetConnection connection, List<RdbKey> batch)
-        {
-            connection.Database = toDatabase ?? batch[0].Database;
-            restorer.Restore(connection, batch);
-            progress.Add(batch.Count);
         }
     }
 

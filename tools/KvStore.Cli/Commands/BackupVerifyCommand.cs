@@ -1,4 +1,3 @@
-using System.CommandLine;
 using KvStore.Backup;
 using KvStore.Cli.Infrastructure;
 
@@ -17,27 +16,23 @@ internal sealed class BackupVerifyCommand : BackupCommand
             Examples:
               kvstore backup verify
               kvstore backup verify --url /mnt/backups --json
-
-            Exit codes:
-              0  The backups are intact.
-              1  There are no backups, or they cannot be read.
-              2  Invalid usage.
-              3  An object is damaged, the log has a gap, or no snapshot is complete.
             """;
+        ExitCodes[ExitCode.Success] = "The backups are intact.";
+        ExitCodes[ExitCode.Failure] = "There are no backups, or they cannot be read.";
+        ExitCodes[ExitCode.ProblemsFound] = "An object is damaged, the log has a gap, or no snapshot is complete.";
     }
 
-    protected override async Task<ExitCode> ExecuteAsync(
-        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(IBackupTarget target, CancellationToken cancellationToken)
     {
         var results = new List<VerifyResult>();
-        foreach (var history in await LoadHistoriesAsync(parseResult, target, cancellationToken))
+        foreach (var history in await LoadHistoriesAsync(target, cancellationToken))
         {
             using var progress = new BackupProgressReporter(Context, "verified");
             results.Add(await BackupVerifier.VerifyAsync(target, history, progress, cancellationToken));
         }
 
         var isIntact = results.TrueForAll(IsIntact);
-        if (IsJson(parseResult))
+        if (IsJson)
         {
             Context.WriteJson(new { Url = target.Location, Intact = isIntact, Clusters = results.Select(ToJson) });
         }

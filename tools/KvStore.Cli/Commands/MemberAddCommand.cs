@@ -32,23 +32,20 @@ internal sealed class MemberAddCommand : MemberChangeCommand
             Examples:
               kvstore member add db4 http://db4:8000
               kvstore member add db4 http://db4:8000 --wait --max-time 600
-
-            Exit codes:
-              0  The node is a member; with --wait, a voter.
-              1  The cluster refused the change, or it did not finish in time.
-              2  Invalid usage.
             """;
+        ExitCodes[ExitCode.Success] = "The node is a member; with --wait, a voter.";
+        ExitCodes[ExitCode.Failure] = "The cluster refused the change, or it did not finish in time.";
         AddPositional(_id);
         AddPositional(_url);
         Options.Add(_wait);
     }
 
     protected override async Task<(MembersInfo Members, string Outcome)> ChangeAsync(
-        ClusterClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken)
+        ClusterClient client, Action liftDefaultLimit, CancellationToken cancellationToken)
     {
-        var id = parseResult.GetRequiredValue(_id);
-        var members = await client.AddMemberAsync(new NodeAddress(id, parseResult.GetValue(_url)!), cancellationToken);
-        if (parseResult.GetValue(_wait))
+        var id = Parsed.GetRequiredValue(_id);
+        var members = await client.AddMemberAsync(new NodeAddress(id, Parsed.GetValue(_url)!), cancellationToken);
+        if (Parsed.GetValue(_wait))
         {
             liftDefaultLimit();
             members = await client.WaitForVoterAsync(id, cancellationToken);

@@ -18,19 +18,17 @@ internal sealed class MemberRemoveCommand : MemberChangeCommand
 
             Examples:
               kvstore member remove db4
-
-            Exit codes:
-              0  The node is removed, and can be stopped.
-              1  It is not a member, the cluster refused the change, or that did not finish in time.
-              2  Invalid usage.
             """;
+        ExitCodes[ExitCode.Success] = "The node is removed, and can be stopped.";
+        ExitCodes[ExitCode.Failure] =
+            "It is not a member, the cluster refused the change, or that did not finish in time.";
         AddPositional(_id);
     }
 
     protected override async Task<(MembersInfo Members, string Outcome)> ChangeAsync(
-        ClusterClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken)
+        ClusterClient client, Action liftDefaultLimit, CancellationToken cancellationToken)
     {
-        var id = parseResult.GetRequiredValue(_id);
+        var id = Parsed.GetRequiredValue(_id);
         return (await client.RemoveMemberAsync(id, cancellationToken), $"Removed {id}.");
     }
 }

@@ -38,12 +38,9 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
             Examples:
               kvstore member sync db1=http://db1:8000,db2=http://db2:8000,db4=http://db4:8000
               kvstore member sync db1=http://db1:8000 --write-quorum default
-
-            Exit codes:
-              0  The members match the list.
-              1  The cluster refused a change, or it did not finish in time.
-              2  Invalid usage.
             """;
+        ExitCodes[ExitCode.Success] = "The members match the list.";
+        ExitCodes[ExitCode.Failure] = "The cluster refused a change, or it did not finish in time.";
         AddPositional(_members);
         Options.Add(_writeQuorum);
         Options.Add(_skipCatchUp);
@@ -51,10 +48,10 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
     }
 
     protected override async Task<(MembersInfo Members, string Outcome)> ChangeAsync(
-        ClusterClient client, ParseResult parseResult, Action liftDefaultLimit, CancellationToken cancellationToken)
+        ClusterClient client, Action liftDefaultLimit, CancellationToken cancellationToken)
     {
-        var wanted = NodeAddress.ParseList(parseResult.GetRequiredValue(_members))!;
-        var quorumText = parseResult.GetValue(_writeQuorum);
+        var wanted = NodeAddress.ParseList(Parsed.GetRequiredValue(_members))!;
+        var quorumText = Parsed.GetValue(_writeQuorum);
         int? writeQuorum = quorumText switch
         {
             null => null,
@@ -65,7 +62,7 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
         {
             UsesDefaultWriteQuorum = quorumText == DefaultWriteQuorum
                 || (quorumText is not null && Context.IsWriteQuorumDefault),
-            SkipsCatchUp = parseResult.GetValue(_skipCatchUp),
+            SkipsCatchUp = Parsed.GetValue(_skipCatchUp),
         };
         client.WaitsForStartup = true;
         var reconciler = new MembershipReconciler(client, Context.Error.WriteLine) { OnCatchingUp = liftDefaultLimit };

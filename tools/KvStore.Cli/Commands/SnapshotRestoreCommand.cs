@@ -19,20 +19,17 @@ internal sealed class SnapshotRestoreCommand : LeafCommand
 
             Examples:
               kvstore snapshot restore backup.snap --data data/leader
-
-            Exit codes:
-              0  The data directory was created.
-              1  Nothing was restored.
-              2  Invalid usage.
             """;
+        ExitCodes[ExitCode.Success] = "The data directory was created.";
+        ExitCodes[ExitCode.Failure] = "Nothing was restored.";
         AddPositional(_file);
         AddOptions(_dataDirectory);
     }
 
-    protected override async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
-        var path = parseResult.GetRequiredValue(_file);
-        var directory = parseResult.GetRequiredValue(_dataDirectory);
+        var path = Parsed.GetRequiredValue(_file);
+        var directory = Parsed.GetRequiredValue(_dataDirectory);
         if (!File.Exists(path))
         {
             throw new CliException($"{path} does not exist. Pass a file from 'kvstore snapshot save'.");
@@ -41,11 +38,10 @@ internal sealed class SnapshotRestoreCommand : LeafCommand
         var index = await RestoreDirectory.CreateAsync(directory, async store =>
         {
             using var file = BackupFile.Open(path);
-            var latest = new RestorePoint();
-            return (await BackupRestorer.RestoreAsync(file, latest, store, progress: null, cancellationToken)).Index;
+            return (await new BackupRestorer(file, new RestorePoint(), store).RunAsync(cancellationToken)).Index;
         });
         var json = new { File = path, DataDirectory = directory, Index = index };
-        WriteResult(parseResult, json, $"Restored {path} at index {index} to {directory}.", RestoreDirectory.NextStep);
+        WriteResult(json, $"Restored {path} at index {index} to {directory}.", RestoreDirectory.NextStep);
         return ExitCode.Success;
     }
 }

@@ -18,7 +18,7 @@ public sealed class AcceptTests
         var served = new List<string>();
         var listener = new FakeListener([new("first"), new(FailsToAccept), new(FailsToServe), new("last")]);
 
-        await RedisBinding.AcceptAsync(listener, Serve, NullLogger.Instance, CancellationToken.None);
+        await new MultiAddressListener([listener]).AcceptAsync(Serve, NullLogger.Instance, CancellationToken.None);
 
         Assert.Equal(["first", "last"], served);
 

@@ -1,4 +1,3 @@
-using KvStore.Node.Configuration;
 using KvStore.Node.ExactlyOnce;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
@@ -9,11 +8,8 @@ namespace KvStore.Node.Redis;
 /// Accepts Redis clients on <c>REDIS_PORT</c>, runs a <see cref="RequestLoop"/> for each, and owns the background tasks
 /// for pub/sub, client-side caching and failovers.
 /// </summary>
-internal sealed class RedisListener(
-    RedisServer server,
-    NodeOptions options,
-    RedisBinding binding,
-    ILogger<RedisListener> logger) : IHostedService
+internal sealed class RedisListener(RedisServer server, ListenerFactory listeners, ILogger<RedisListener> logger)
+    : IHostedService
 {
     // A send never waits. The request loop applies backpressure, in a way that lets a client finish its pipeline.
     private const int MaxUnsentBytes = int.MaxValue;
@@ -36,16 +32,13 @@ internal sealed class RedisListener(
             server.Statistics.GetCallsSinceStart,
             "{command}",
             "Commands that were executed for Redis clients.");
-        if (options.RedisPort is not { } port)
+        if (server.Options.RedisPort is not { } port)
         {
             return;
         }
 
-        var listener = await binding.BindAsync(
-            port,
-            MaxUnsentBytes,
-            () => options.Certificates?.LocalCertificate,
-            cancellationToken);
+        var listener =
+            await listeners.BindRedisAsync(port, MaxUnsentBytes, server.Options.Certificates, cancellationToken);
         logger.ListeningForRedis($"{listener.EndPoint}");
         server.Addresses.RedisPort = listener.EndPoint.Port;
         _runTask = RunAsync(listener);
@@ -88,7 +81,7 @@ internal sealed class RedisListener(
         }
 
         await Task.WhenAll(server.ServingTasks.Values)
-            .WaitAsync(options.WriteTimeout)
+            .WaitAsync(server.Options.WriteTimeout)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
         foreach (var tunnel in _tunnels.Keys)
@@ -164,7 +157,7 @@ internal sealed class RedisListener(
     private async Task ServeTunnelAsync(RedisConnection connection, ConnectionContext transport)
     {
         var link = TunnelLink.FromAccepted(transport);
-        var tunnel = new Tunnel(link, MaxUnsentBytes, Accept, server.Memory);
+        var tunnel = new Tunnel(link, MaxUnsentBytes, stream => OnStreamOpened(stream, connection.Ticket), server.Memory);
         server.ServingTasks.TryRemove(connection, out _);
         try
         {
@@ -178,8 +171,6 @@ internal sealed class RedisListener(
         {
             _tunnels.TryRemove(tunnel, out _);
         }
-
-        void Accept(TunnelStream stream) => OnStreamOpened(stream, connection.Ticket);
     }
 
     // A client that needs no password may stay silent, and must not be closed for having connected too early.

@@ -7,7 +7,7 @@ namespace KvStore.Proxy;
 internal sealed class RedisEndpoint(
     ProxyOptions options,
     LeaderTracker tracker,
-    RedisBinding binding,
+    ListenerFactory listeners,
     Admission admission,
     CommandClassifier commands,
     ProxyMetrics metrics,
@@ -66,11 +66,8 @@ internal sealed class RedisEndpoint(
     /// <exception cref="IOException">The port cannot be bound.</exception>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        var listener = await binding.BindAsync(
-            options.RedisPort,
-            MaxUnsentBytes,
-            () => options.Certificates?.LocalCertificate,
-            cancellationToken);
+        var listener =
+            await listeners.BindRedisAsync(options.RedisPort, MaxUnsentBytes, options.Certificates, cancellationToken);
         logger.ListeningForRedis($"{listener.EndPoint}");
         logger.ClientLimit(admission.MaxClients, ClientLimits.MaxOpenFiles);
         _runTask = RunAsync(listener);

@@ -74,8 +74,8 @@ public static class ServerApplication
             provider => ActivatorUtilities.CreateInstance<Admission>(provider, options.LoginTimeout, time));
         services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
         services.AddSingleton(new TcpKeepAlive(options.KeepAliveSeconds));
-        services.AddSingleton<IConnectionListenerFactory, HttpTransport>();
-        services.AddSingleton<RedisBinding>();
+        services.AddSingleton<IConnectionListenerFactory, ListenerFactory>();
+        services.AddSingleton<ListenerFactory>();
     }
 
     /// <summary>Adds the middleware of <see cref="HttpMemory"/>, which must precede all that serves requests.</summary>

@@ -15,9 +15,6 @@ namespace KvStore.Transport;
 internal sealed class LayeredConnection
     : DefaultConnectionContext, IDuplexPipe, INonBlockingSocket, IThreadPoolWorkItem, ISendProgress
 {
-    /// <summary>The most that the connection beneath should buffer in each direction.</summary>
-    public const int InnerBufferBytes = 32 << 10;
-
     private const int RecordBytes = 16 << 10; // The most that one TLS record holds.
 
     private static readonly byte[] PlaintextError =

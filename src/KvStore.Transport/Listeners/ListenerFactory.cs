@@ -1,14 +1,15 @@
 using System.Net;
-using System.Net.Security;
 using System.Net.Sockets;
+using KvStore.Client;
 using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.Options;
 
 namespace KvStore.Transport;
 
-/// <summary>Opens the port for Redis clients, on a node or on a proxy.</summary>
-public sealed class RedisBinding(
+/// <summary>Opens the ports for HTTP and Redis clients, on a node or on a proxy.</summary>
+public sealed class ListenerFactory(
     ConnectionOptions options,
     SocketThreads socketThreads,
     IMemoryPoolFactory<byte> memoryPools,
@@ -16,60 +17,49 @@ public sealed class RedisBinding(
     Admission admission,
     TcpKeepAlive keepAlive,
     IConfiguration configuration,
-    ILoggerFactory loggerFactory)
+    ILoggerFactory loggerFactory) : IConnectionListenerFactory
 {
-    private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(10);
+    // The most that the connection beneath a LayeredConnection buffers in each direction.
+    private const int InnerBufferBytes = 32 << 10;
 
-    /// <summary>
-    /// Accepts connections until the listener is closed or <paramref name="stopping"/> is canceled. A failure affects
-    /// at most one connection.
-    /// </summary>
-    public static async Task AcceptAsync(
-        IConnectionListener listener, Action<ConnectionContext> serve, ILogger logger, CancellationToken stopping)
+    private const int MaxUnsentHttpBytes = 64 << 10;
+
+    /// <summary>Starts listening for Kestrel. Each connection has an <see cref="HttpMemory"/>.</summary>
+    public async ValueTask<IConnectionListener> BindAsync(
+        EndPoint endpoint, CancellationToken cancellationToken = default)
     {
-        while (true)
+        var isLayered = options.UsesRuntimeSockets || endpoint is not IPEndPoint;
+        var epoll = new SocketTransport(socketThreads, MaxUnsentHttpBytes, memoryPools, budget);
+        IConnectionListenerFactory transport = isLayered ? CreateRuntimeTransport() : epoll;
+        var listener = await transport.BindAsync(endpoint, cancellationToken);
+        return new LayeredListener(listener, admission, keepAlive, Prepare);
+
+        ConnectionContext Prepare(ConnectionContext connection)
         {
-            ConnectionContext? client = null;
-            try
+            if (isLayered)
             {
-                client = await listener.AcceptAsync(stopping);
-                if (client is null)
-                {
-                    return;
-                }
-
-                serve(client);
+                budget.Open(connection);
+                connection = new LayeredConnection(connection, certificate: null, MaxUnsentHttpBytes);
+                connection.Features.Set<IMemoryPoolFeature>(epoll); // Kestrel needs a pool of its own kind.
             }
-            catch (Exception e) when (!stopping.IsCancellationRequested)
-            {
-                logger.AcceptFailed(e);
-                client?.Abort();
-                client?.Features.Get<AdmissionTicket>()?.Dispose();
 
-                // The usual cause is a lack of file descriptors, which lasts until another client disconnects.
-                await Task.Delay(AcceptRetryDelay, stopping);
-            }
+            HttpMemory.Attach(connection);
+            return connection;
         }
     }
 
-    /// <summary>Starts listening on the interfaces that the HTTP listener uses.</summary>
+    /// <summary>Starts listening for Redis clients, on the interfaces that the HTTP listener uses.</summary>
     /// <param name="maxUnsentBytes">The number of unsent bytes on a connection above which a send waits.</param>
-    /// <param name="getCertificate">Returns the current TLS certificate; null if the port does not use TLS.</param>
+    /// <param name="certificates">The port uses TLS if they have a local certificate.</param>
     /// <returns>A listener whose connections each have a <see cref="MemoryAccount"/>.</returns>
     /// <exception cref="IOException">The port cannot be bound.</exception>
-    public async Task<MultiAddressListener> BindAsync(
-        int port,
-        int maxUnsentBytes,
-        Func<SslStreamCertificateContext?> getCertificate,
-        CancellationToken cancellationToken)
+    public async Task<MultiAddressListener> BindRedisAsync(
+        int port, int maxUnsentBytes, Certificates? certificates, CancellationToken cancellationToken)
     {
-        const int InnerBytes = LayeredConnection.InnerBufferBytes;
-        var isLayered = options.UsesRuntimeSockets || getCertificate() is not null;
-        var socketOptions =
-            new SocketTransportOptions { MaxReadBufferSize = InnerBytes, MaxWriteBufferSize = InnerBytes };
+        var isLayered = options.UsesRuntimeSockets || certificates?.LocalCertificate is not null;
         IConnectionListenerFactory transport = options.UsesRuntimeSockets
-            ? new SocketTransportFactory(new OptionsWrapper<SocketTransportOptions>(socketOptions), loggerFactory)
-            : new SocketTransport(socketThreads, isLayered ? InnerBytes : maxUnsentBytes, memoryPools, budget);
+            ? CreateRuntimeTransport()
+            : new SocketTransport(socketThreads, isLayered ? InnerBufferBytes : maxUnsentBytes, memoryPools, budget);
         var handshakeTurns = TlsHandshake.CreateTurns(budget);
         var listeners = new List<IConnectionListener>();
         foreach (var address in GetBindAddresses())
@@ -83,7 +73,7 @@ public sealed class RedisBinding(
             catch (SocketException e) when (listeners.Count > 0)
             {
                 // Usually the machine has no IPv6, or none on its loopback interface.
-                loggerFactory.CreateLogger<RedisBinding>().OptionalAddressSkipped(address, e.Message);
+                loggerFactory.CreateLogger<ListenerFactory>().OptionalAddressSkipped(address, e.Message);
             }
             catch (Exception e) when (e is AddressInUseException or SocketException)
             {
@@ -106,8 +96,15 @@ public sealed class RedisBinding(
                 budget.Open(inner);
             }
 
-            return new LayeredConnection(inner, getCertificate(), maxUnsentBytes, handshakeTurns);
+            return new LayeredConnection(inner, certificates?.LocalCertificate, maxUnsentBytes, handshakeTurns);
         }
+    }
+
+    private SocketTransportFactory CreateRuntimeTransport()
+    {
+        var socketOptions =
+            new SocketTransportOptions { MaxReadBufferSize = InnerBufferBytes, MaxWriteBufferSize = InnerBufferBytes };
+        return new SocketTransportFactory(new OptionsWrapper<SocketTransportOptions>(socketOptions), loggerFactory);
     }
 
     // Loopback by default, and typically all in a container. Only the first address is required.

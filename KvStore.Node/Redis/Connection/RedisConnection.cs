@@ -20,9 +20,6 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// </summary>
     public const int MaxKeysPerYield = 50;
 
-    // How long a client has to read its last replies.
-    private static readonly TimeSpan CloseTimeout = TimeSpan.FromMinutes(1);
-
     private readonly ConnectionContext _transport;
     private TaskCompletionSource? _wakeWhileBlocked;
     private TaskCompletionSource? _pauseInterrupted; // Null unless a request waits for the end of a pause.
@@ -549,12 +546,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         StopTracking();
 
         // A client that did not expect the close may be sending more.
-        var closing = IsCloseRequested && !IsKilled && _transport is not TunnelStream
-            ? _transport.DisposeAfterDeliveryAsync()
-            : _transport.DisposeAsync().AsTask();
-        await closing.WaitAsync(CloseTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        _transport.Abort();
-        await closing;
+        await _transport.CloseAsync(lingers: IsCloseRequested && !IsKilled && _transport is not TunnelStream);
     }
 
     /// <summary>Makes the request loop look for work. Thread-safe.</summary>

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Mime;
-using System.Net.Sockets;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.Net.Http.Headers;
@@ -186,10 +185,8 @@ internal sealed class HttpRelay(
         leader.WriteTimeout + StallMargin + (IsUpload(message) ? UploadSilenceTimeout : TimeSpan.Zero)
         ?? Timeout.InfiniteTimeSpan;
 
-    // HttpClient throws a bare SocketException if a connection is reset just after it was accepted.
-    private static bool IsConnectionFailure(Exception e) =>
-        e is HttpRequestException or IOException or SocketException or OperationCanceledException
-            or ObjectDisposedException;
+    // HttpClient also throws a bare SocketException, if a connection is reset just after it was accepted.
+    private static bool IsConnectionFailure(Exception e) => e is HttpRequestException || e.IsConnectionFailure();
 
     // A write whose response breaks off can be recovered only if the client has none of it. The response repeats the
     // request's value, and is streamed if there is no room for that.

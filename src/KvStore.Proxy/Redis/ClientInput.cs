@@ -1,5 +1,4 @@
 using System.IO.Pipelines;
-using System.Net.Sockets;
 
 namespace KvStore.Proxy;
 
@@ -26,10 +25,6 @@ internal sealed class ClientInput(PipeReader reader)
 
     /// <summary>Whether bytes have been discarded, so that the rest is not made of requests.</summary>
     public bool IsDiscarded { get; private set; }
-
-    /// <summary>Returns whether an exception means that a connection, to the client or the leader, has ended.</summary>
-    public static bool IsConnectionFailure(Exception e) =>
-        e is IOException or SocketException or ObjectDisposedException or OperationCanceledException;
 
     /// <summary>Lets the next task read. The previous one must have returned.</summary>
     public void Resume() => _isStopped = false;

@@ -14,7 +14,6 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         "UNKNOWN The leader was lost repeatedly with this request in flight, so it is not sent again. "
         + "It may or may not have taken effect.";
 
-    private static readonly TimeSpan SendTimeout = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan StuckClientTimeout = TimeSpan.FromMilliseconds(500);
 
     // How long a retired leader may stay silent. One that is reachable finishes its commands and says so sooner.
@@ -109,15 +108,12 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         _relayedStream?.Abort();
     }
 
-    /// <summary>Waits until the client has read its replies or the send timeout passes.</summary>
+    /// <summary>Waits until the client has read its replies or a minute has passed.</summary>
     public async ValueTask DisposeAsync()
     {
         endpoint.Subscribers.Remove(client);
         _state.Dispose();
-        var closing = _ticket.IsAdmitted ? client.DisposeAfterDeliveryAsync() : client.DisposeAsync().AsTask();
-        await closing.WaitAsync(SendTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        client.Abort();
-        await closing;
+        await client.CloseAsync(lingers: _ticket.IsAdmitted);
     }
 
     // Returns whether the session continues on another connection.
@@ -274,7 +270,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 _input.IsDone = received.IsCompleted;
             }
         }
-        catch (Exception e) when (ClientInput.IsConnectionFailure(e))
+        catch (Exception e) when (e.IsConnectionFailure())
         {
             // If it is the node's connection that failed, its final frames may still be readable.
             if (isReadingClient)
@@ -294,7 +290,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             {
                 received = await connection.Stream.Input.ReadAsync();
             }
-            catch (Exception e) when (ClientInput.IsConnectionFailure(e))
+            catch (Exception e) when (e.IsConnectionFailure())
             {
                 return null;
             }

@@ -30,8 +30,7 @@ internal sealed class SessionAttacher(
     private int _remainingRestoreAttempts = MaxRestoreAttempts;
     private UnknownOutcomeReason _refusal = UnknownOutcomeReason.Refused; // Once no attempts remain.
 
-    private static bool IsAttachFailure(Exception e) =>
-        ClientInput.IsConnectionFailure(e) || e is AuthenticationException;
+    private static bool IsAttachFailure(Exception e) => e.IsConnectionFailure() || e is AuthenticationException;
 
     /// <summary>Waits until a leader has accepted the session.</summary>
     /// <remarks>An idle client waits indefinitely, unless its cache may be going stale.</remarks>
@@ -297,7 +296,7 @@ internal sealed class SessionAttacher(
                 await urgent.CancelAsync();
             }
         }
-        catch (Exception e) when (ClientInput.IsConnectionFailure(e))
+        catch (Exception e) when (e.IsConnectionFailure())
         {
             input.IsDone = true;
             deadline.CancelAfter(TimeSpan.Zero);
@@ -322,7 +321,7 @@ internal sealed class SessionAttacher(
                 input.Reader.AdvanceTo(received.Buffer.Start);
             }
         }
-        catch (Exception e) when (ClientInput.IsConnectionFailure(e))
+        catch (Exception e) when (e.IsConnectionFailure())
         {
             // The next read reports it.
         }

@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http.Features;
 
@@ -49,6 +50,10 @@ public static class ConnectionExtensions
             ThreadPool.UnsafeQueueUserWorkItem(work, preferLocal: false);
         }
     }
+
+    /// <summary>Returns whether an exception from a read or a write means that its connection has ended.</summary>
+    public static bool IsConnectionFailure(this Exception exception) =>
+        exception is IOException or SocketException or ObjectDisposedException or OperationCanceledException;
 
     /// <summary>Sets the most that one turn of a poller receives while the connection has a backlog.</summary>
     internal static void SetTurnBytes(this ConnectionContext connection, int bytes)

@@ -20,11 +20,23 @@ public static class LingeringClose
     private const int FirstCheckMs = 5;
     private const int MaxCheckMs = 500;
 
+    // How long a client has to read its last replies.
+    private static readonly TimeSpan CloseTimeout = TimeSpan.FromMinutes(1);
+
     /// <summary>
-    /// Disposes a client's connection once the client's machine has acknowledged all output, or the connection has
-    /// ended or been aborted. Nothing else may be using it.
+    /// Disposes a Redis client's connection after its output has been sent, and aborts it if that takes a minute.
+    /// Nothing else may be using it.
     /// </summary>
-    public static async Task DisposeAfterDeliveryAsync(this ConnectionContext connection)
+    /// <param name="lingers">Whether to wait also until the client's machine has acknowledged the output.</param>
+    public static async Task CloseAsync(this ConnectionContext connection, bool lingers)
+    {
+        var closing = lingers ? DisposeAfterDeliveryAsync(connection) : connection.DisposeAsync().AsTask();
+        await closing.WaitAsync(CloseTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        connection.Abort();
+        await closing;
+    }
+
+    private static async Task DisposeAfterDeliveryAsync(ConnectionContext connection)
     {
         try
         {
@@ -34,8 +46,7 @@ public static class LingeringClose
                 await LingerAsync(connection);
             }
         }
-        catch (Exception e)
-            when (e is IOException or SocketException or ObjectDisposedException or OperationCanceledException)
+        catch (Exception e) when (e.IsConnectionFailure())
         {
             // The connection has failed, so there is nothing to wait for.
         }

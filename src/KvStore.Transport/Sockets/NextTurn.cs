@@ -24,14 +24,7 @@ public sealed class NextTurn : INotifyCompletion, IThreadPoolWorkItem
     public void OnCompleted(Action continuation)
     {
         _continuation = continuation;
-        if (Poller.Current is { } poller)
-        {
-            poller.Post(this);
-        }
-        else
-        {
-            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
-        }
+        Poller.Schedule(Poller.Current, this);
     }
 
     void IThreadPoolWorkItem.Execute() => _continuation!();

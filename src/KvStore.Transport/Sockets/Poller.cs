@@ -46,6 +46,19 @@ public sealed unsafe class Poller
     [field: ThreadStatic]
     public static Poller? Current { get; private set; }
 
+    /// <summary>Queues work for the thread of a poller or, without one, for the thread pool. Thread-safe.</summary>
+    public static void Schedule(Poller? poller, IThreadPoolWorkItem work)
+    {
+        if (poller is null)
+        {
+            ThreadPool.UnsafeQueueUserWorkItem(work, preferLocal: false);
+        }
+        else
+        {
+            poller.Post(work);
+        }
+    }
+
     /// <summary>
     /// Waits until a socket is ready, the poller is woken or the timeout elapses. Then handles the socket events and
     /// runs the posted work.

@@ -35,17 +35,7 @@ public sealed class SocketThreads : IDisposable
     public Poller NextPoller() => _pollers[(uint)Interlocked.Increment(ref _next) % (uint)_pollers.Length];
 
     /// <summary>Runs work on one of the socket threads, or on the thread pool if there are none.</summary>
-    public void Post(IThreadPoolWorkItem work)
-    {
-        if (_pollers.Length == 0)
-        {
-            ThreadPool.UnsafeQueueUserWorkItem(work, preferLocal: false);
-        }
-        else
-        {
-            NextPoller().Post(work);
-        }
-    }
+    public void Post(IThreadPoolWorkItem work) => Poller.Schedule(_pollers.Length == 0 ? null : NextPoller(), work);
 
     /// <summary>Signals the threads to exit. It does not join them, because the caller can be one of them.</summary>
     public void Dispose()

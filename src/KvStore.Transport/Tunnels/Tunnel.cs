@@ -1,5 +1,3 @@
-using System.Net.Sockets;
-
 namespace KvStore.Transport;
 
 /// <summary>
@@ -118,17 +116,7 @@ public sealed class Tunnel(
     }
 
     /// <summary>Queues work for the thread that reads the tunnel, or for the thread pool.</summary>
-    internal void Post(IThreadPoolWorkItem work)
-    {
-        if (link.Poller is { } poller)
-        {
-            poller.Post(work);
-        }
-        else
-        {
-            ThreadPool.UnsafeQueueUserWorkItem(work, preferLocal: false);
-        }
-    }
+    internal void Post(IThreadPoolWorkItem work) => Poller.Schedule(link.Poller, work);
 
     /// <summary>Adds a frame to the next batch. The caller holds <see cref="Gate"/>.</summary>
     internal void Write(TunnelFrame kind, int streamId, int count = 0)
@@ -199,8 +187,7 @@ public sealed class Tunnel(
         {
             await loop;
         }
-        catch (Exception e)
-            when (e is IOException or SocketException or ObjectDisposedException or OperationCanceledException)
+        catch (Exception e) when (e.IsConnectionFailure())
         {
             // The streams report the failure, by ending.
         }

@@ -8,7 +8,8 @@ namespace KvStore.Transport;
 /// Charges an HTTP connection's <see cref="MemoryAccount"/> for the head, the body and the response of its current
 /// request. HTTP/1.1 has one request at a time, and only that request may call the public methods.
 /// </summary>
-public sealed class HttpMemory
+/// <param name="input">The input of a connection from <c>ListenerFactory</c>.</param>
+public sealed class HttpMemory(MemoryAccount account, PipeReader input)
 {
     // A byte of the target is kept as UTF-16 up to three times: raw, as the path or query, and decoded or relayed.
     private const int HeadCopies = 6;
@@ -20,35 +21,25 @@ public sealed class HttpMemory
     // A body or a response of this size never waits.
     private const int SmallBytes = 64 << 10;
 
-    private readonly MemoryAccount _account;
-    private readonly SocketReader _input;
-    private MemoryCharge _body;
-    private MemoryCharge _response;
+    private readonly SocketReader _input = (SocketReader)input;
+    private MemoryCharge _body = new(account, MemoryUse.Request);
+    private MemoryCharge _response = new(account, MemoryUse.Commands);
     private int _lastRequestTurn;
 
     // Kestrel reads a chunked body on another thread, so these are protected by _gate.
     private readonly Lock _gate = new();
-    private MemoryCharge _heads;
+    private MemoryCharge _heads = new(account, MemoryUse.Input);
     private long _lastHeadBytes; // Kestrel keeps the strings of one request, to reuse them for the next.
     private long _nextHeadBytes; // Negative while the last request's body has yet to be consumed.
 
-    private HttpMemory(MemoryAccount account, SocketReader input)
-    {
-        _input = input;
-        _account = account;
-        _heads = new MemoryCharge(account, MemoryUse.Input);
-        _body = new MemoryCharge(account, MemoryUse.Request);
-        _response = new MemoryCharge(account, MemoryUse.Commands);
-    }
-
     /// <summary>The account of the connection.</summary>
-    public MemoryAccount Account => _account;
+    public MemoryAccount Account => account;
 
     /// <summary>The connection's TLS handshake, until the first request shows that it has ended.</summary>
     internal TlsHandshake? Handshake { get; set; }
 
     // The margin is for the connection's other buffers.
-    private long MaxUnauthenticatedBytes => _account.Budget.UnauthenticatedBytes - SmallBytes;
+    private long MaxUnauthenticatedBytes => account.Budget.UnauthenticatedBytes - SmallBytes;
 
     /// <summary>Returns the memory of a request's connection.</summary>
     public static HttpMemory Of(HttpContext context) => context.Features.GetRequiredFeature<HttpMemory>();
@@ -148,7 +139,7 @@ public sealed class HttpMemory
             return true;
         }
 
-        if (bytes > SmallBytes && _account.Budget.WouldBeScarce(missingBytes))
+        if (bytes > SmallBytes && account.Budget.WouldBeScarce(missingBytes))
         {
             return false;
         }
@@ -162,9 +153,9 @@ public sealed class HttpMemory
     public async Task ReserveResponseAsync(long bytes, CancellationToken aborted)
     {
         ReleaseResponse();
-        if (!await _account.TryReserveAsync(MemoryUse.Commands, bytes, aborted))
+        if (!await account.TryReserveAsync(MemoryUse.Commands, bytes, aborted))
         {
-            var shortage = _account.Budget.DescribeShortage("The response", bytes);
+            var shortage = account.Budget.DescribeShortage("The response", bytes);
             throw new ApiException(ApiProblem.Unavailable($"{shortage} Retry in a moment, or raise the limit."));
         }
 
@@ -185,14 +176,14 @@ public sealed class HttpMemory
     public void Detach()
     {
         _input.OnConsumed = null;
-        _account.Dispose();
+        account.Dispose();
     }
 
     /// <summary>Gives an accepted connection its instance, before Kestrel reads from it.</summary>
     internal static void Attach(ConnectionContext connection)
     {
-        var memory = new HttpMemory(connection.GetAccount(), (SocketReader)connection.Transport.Input);
-        memory._account.Describe = () => $"the HTTP client at {connection.RemoteEndPoint}";
+        var memory = new HttpMemory(connection.GetAccount(), connection.Transport.Input);
+        memory.Account.Describe = () => $"the HTTP client at {connection.RemoteEndPoint}";
         connection.Features.Set(memory);
 
         // Kestrel consumes a head line by line, and does not tell what it has parsed until the head is complete.
@@ -247,9 +238,9 @@ public sealed class HttpMemory
         else if (!_body.TrySet(bytes))
         {
             var missingBytes = bytes - _body.Bytes;
-            if (!await _account.TryReserveAsync(MemoryUse.Request, missingBytes, aborted))
+            if (!await account.TryReserveAsync(MemoryUse.Request, missingBytes, aborted))
             {
-                var shortage = _account.Budget.DescribeShortage("The request", bytes);
+                var shortage = account.Budget.DescribeShortage("The request", bytes);
                 throw new ApiException(ApiProblem.WriteRejected($"{shortage} Retry in a moment, or send less."));
             }
 
@@ -261,7 +252,7 @@ public sealed class HttpMemory
     // refused, or stalled clients could keep every new one from writing.
     private void ChargeUnauthenticatedBody(long bytes)
     {
-        var budget = _account.Budget;
+        var budget = account.Budget;
         var freeBytes = budget.MaxReservedBytes - budget.UsedBytes;
         if (bytes > SmallBytes && (bytes - _body.Bytes > freeBytes || bytes > MaxUnauthenticatedBytes))
         {

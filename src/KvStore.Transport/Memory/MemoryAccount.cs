@@ -115,9 +115,6 @@ public sealed class MemoryAccount : IDisposable
         Changed?.Invoke();
     }
 
-    internal void AddShared(MemoryUse use, long bytes, bool affectsTotal) =>
-        Budget.AddShared(this, use, bytes, affectsTotal);
-
     internal void Record(MemoryUse use, long bytes)
     {
         _bytesByUse[(int)use] += bytes;

@@ -10,9 +10,9 @@ public sealed class SharedCharge(long bytes)
 
     /// <summary>Charges a client for the objects. Each call needs one of <see cref="Release"/>.</summary>
     public void Retain(MemoryAccount account, MemoryUse use) =>
-        account.AddShared(use, bytes, affectsTotal: Interlocked.Increment(ref _holderCount) == 1);
+        account.Budget.AddShared(account, use, bytes, affectsTotal: Interlocked.Increment(ref _holderCount) == 1);
 
     /// <summary>Undoes <see cref="Retain"/>. This is necessary even after the account has been disposed.</summary>
     public void Release(MemoryAccount account, MemoryUse use) =>
-        account.AddShared(use, -bytes, affectsTotal: Interlocked.Decrement(ref _holderCount) == 0);
+        account.Budget.AddShared(account, use, -bytes, affectsTotal: Interlocked.Decrement(ref _holderCount) == 0);
 }

@@ -1,5 +1,4 @@
 using System.IO.Pipelines;
-using System.Net;
 using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Transport;
@@ -28,13 +27,8 @@ internal sealed class ConnectionStream(ConnectionContext connection) : Stream
         set => throw new NotSupportedException();
     }
 
-    public EndPoint? RemoteEndPoint => connection.RemoteEndPoint;
-
-    /// <summary>Makes the pending read and write complete. Unlike disposing, this is thread-safe.</summary>
-    public void Abort() => connection.Abort();
-
-    /// <inheritdoc cref="ConnectionExtensions.SetTurnBytes"/>
-    public void SetTurnBytes(int bytes) => connection.SetTurnBytes(bytes);
+    /// <summary>The connection beneath. Unlike disposing the stream, aborting it is thread-safe.</summary>
+    public ConnectionContext Connection => connection;
 
     /// <inheritdoc cref="TcpStreams.PrepareUpgrade"/>
     public IDuplexPipe PrepareUpgrade()

@@ -12,8 +12,7 @@ namespace KvStore.Transport;
 /// Input is read one chunk ahead. A Redis connection cancels its pending read whenever it has a reply to send, which
 /// would cost an exception on an <see cref="SslStream"/>.
 /// </remarks>
-internal sealed class LayeredConnection
-    : DefaultConnectionContext, IDuplexPipe, INonBlockingSocket, IThreadPoolWorkItem, ISendProgress
+internal sealed class LayeredConnection : DefaultConnectionContext, IDuplexPipe, INonBlockingSocket, IThreadPoolWorkItem
 {
     private const int RecordBytes = 16 << 10; // The most that one TLS record holds.
 
@@ -73,8 +72,6 @@ internal sealed class LayeredConnection
     public PipeReader Input => _input;
 
     public PipeWriter Output => _output;
-
-    public long SentBytes => _output.SentBytes;
 
     /// <summary>The connection beneath.</summary>
     public ConnectionContext Inner => _inner;

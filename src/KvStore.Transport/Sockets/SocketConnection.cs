@@ -9,8 +9,7 @@ namespace KvStore.Transport;
 /// A connection of the epoll transport. Its socket is read on its poller's thread and written on the thread that
 /// has output, without an intermediate pipe.
 /// </summary>
-internal sealed class SocketConnection
-    : DefaultConnectionContext, IDuplexPipe, INonBlockingSocket, IThreadPoolWorkItem, ISendProgress
+internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, INonBlockingSocket, IThreadPoolWorkItem
 {
     private static long _lastId;
 
@@ -53,8 +52,6 @@ internal sealed class SocketConnection
     public PipeReader Input => _input;
 
     public PipeWriter Output => _output;
-
-    public long SentBytes => _output.SentBytes;
 
     public Socket Socket => _socket;
 

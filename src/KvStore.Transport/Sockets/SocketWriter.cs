@@ -43,7 +43,7 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
     /// <summary>Completes when the writer is complete and all data is sent, or when the connection fails.</summary>
     public Task Drained => _drained.Task;
 
-    /// <inheritdoc cref="ISendProgress.SentBytes"/>
+    /// <summary>The number of bytes sent since the connection was opened. Thread-safe.</summary>
     public long SentBytes => Volatile.Read(ref _sentBytes);
 
     /// <summary>Whether flushed data is waiting for the socket.</summary>

@@ -71,7 +71,8 @@ public static class TcpStreams
     /// <summary>Returns the IP address at the other end of a stream from <see cref="ConnectAsync"/>.</summary>
     public static IPAddress? GetRemoteIp(Stream stream)
     {
-        var endpoint = (stream as NetworkStream)?.Socket.RemoteEndPoint ?? (stream as ConnectionStream)?.RemoteEndPoint;
+        var endpoint = (stream as NetworkStream)?.Socket.RemoteEndPoint
+            ?? (stream as ConnectionStream)?.Connection.RemoteEndPoint;
         return (endpoint as IPEndPoint)?.Address;
     }
 
@@ -80,7 +81,7 @@ public static class TcpStreams
     {
         if (stream is ConnectionStream polled)
         {
-            polled.Abort();
+            polled.Connection.Abort();
         }
         else
         {

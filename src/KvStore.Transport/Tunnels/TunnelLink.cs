@@ -24,7 +24,7 @@ public sealed class TunnelLink(Stream input, Stream output, Action abort)
 
     internal EndPoint? RemoteEndPoint { get; private init; }
 
-    private ISendProgress? Progress { get; init; }
+    private SocketWriter? Writer { get; init; }
 
     /// <summary>Uses a connection that a listener has accepted.</summary>
     /// <remarks>
@@ -41,7 +41,7 @@ public sealed class TunnelLink(Stream input, Stream output, Action abort)
             Poller = connection.GetPoller(),
             LocalEndPoint = connection.LocalEndPoint,
             RemoteEndPoint = connection.RemoteEndPoint,
-            Progress = connection as ISendProgress,
+            Writer = pipe.Output as SocketWriter,
         };
     }
 
@@ -50,7 +50,7 @@ public sealed class TunnelLink(Stream input, Stream output, Action abort)
     /// <param name="poller">The poller that serves the socket.</param>
     public static TunnelLink FromConnected(Stream socket, Stream stream, Poller? poller)
     {
-        (socket as ConnectionStream)?.SetTurnBytes(TurnBytes);
+        (socket as ConnectionStream)?.Connection.SetTurnBytes(TurnBytes);
         return new TunnelLink(stream, stream, () => TcpStreams.Abort(socket)) { Poller = poller };
     }
 
@@ -61,7 +61,7 @@ public sealed class TunnelLink(Stream input, Stream output, Action abort)
     {
         await output.WriteAsync(bytes);
         _writtenBytes += bytes.Length;
-        while (_writtenBytes - Progress?.SentBytes > MaxUnsentBytes && !_isAborted)
+        while (_writtenBytes - Writer?.SentBytes > MaxUnsentBytes && !_isAborted)
         {
             await Task.Delay(ProgressPollInterval);
         }

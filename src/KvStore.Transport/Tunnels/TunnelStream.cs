@@ -9,8 +9,7 @@ namespace KvStore.Transport;
 /// writer, so it has their threading, buffering and backpressure.
 /// </summary>
 [SuppressMessage("Naming", "CA1711", Justification = "A multiplexed connection is called a stream, as in HTTP/2.")]
-public sealed class TunnelStream
-    : DefaultConnectionContext, IDuplexPipe, INonBlockingSocket, IThreadPoolWorkItem, ISendProgress
+public sealed class TunnelStream : DefaultConnectionContext, IDuplexPipe, INonBlockingSocket, IThreadPoolWorkItem
 {
     /// <summary>The credit that each side starts with, and so the most that the receiver holds unread.</summary>
     internal const int WindowBytes = 256 << 10;
@@ -58,7 +57,7 @@ public sealed class TunnelStream
     /// <summary>What is sent to the other side, as far as its credit allows.</summary>
     public PipeWriter Output => _output;
 
-    /// <inheritdoc/>
+    /// <inheritdoc cref="SocketWriter.SentBytes"/>
     public long SentBytes => _output.SentBytes;
 
     /// <summary>The sum of what the other side has passed to <see cref="Acknowledge"/>.</summary>
@@ -134,29 +133,14 @@ public sealed class TunnelStream
     /// it counts is up to the protocol on the stream.
     /// </summary>
     /// <param name="count">A positive number.</param>
-    public void Acknowledge(int count)
-    {
-        lock (_tunnel.Gate)
-        {
-            if (!_isClosed)
-            {
-                _tunnel.Write(TunnelFrame.Acknowledge, Id, count);
-            }
-        }
-    }
+    public void Acknowledge(int count) => WriteUnlessClosed(TunnelFrame.Acknowledge, count);
 
     /// <summary>Sends the end of the stream after all written data. The input stays open.</summary>
     public async Task ShutdownSendAsync()
     {
         _output.Complete();
         await _output.Drained;
-        lock (_tunnel.Gate)
-        {
-            if (!_isClosed)
-            {
-                _tunnel.Write(TunnelFrame.End, Id);
-            }
-        }
+        WriteUnlessClosed(TunnelFrame.End);
     }
 
     /// <summary>Closes the stream and discards unsent data. Pending reads and sends complete later.</summary>
@@ -291,6 +275,17 @@ public sealed class TunnelStream
     {
         _output.OnWritable();
         _input.OnReadable(_isHungUp);
+    }
+
+    private void WriteUnlessClosed(TunnelFrame kind, int count = 0)
+    {
+        lock (_tunnel.Gate)
+        {
+            if (!_isClosed)
+            {
+                _tunnel.Write(kind, Id, count);
+            }
+        }
     }
 
     private bool TryClose()

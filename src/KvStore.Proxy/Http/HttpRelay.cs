@@ -153,7 +153,7 @@ internal sealed class HttpRelay(
 
         if (!isProbe)
         {
-            metrics.RecordHttpTimeout();
+            metrics.Http.RecordTimeout();
         }
 
         await (isProbe ? Unhealthy() : NoLeader()).ExecuteAsync(context);
@@ -182,7 +182,7 @@ internal sealed class HttpRelay(
         message.Content?.Headers.ContentLength > MaxSmallBodyBytes;
 
     private static TimeSpan GetStallTimeout(HttpRequestMessage message, Leader leader) =>
-        leader.WriteTimeout + StallMargin + (IsUpload(message) ? UploadSilenceTimeout : TimeSpan.Zero)
+        leader.Claim.WriteTimeout + StallMargin + (IsUpload(message) ? UploadSilenceTimeout : TimeSpan.Zero)
         ?? Timeout.InfiniteTimeSpan;
 
     // HttpClient also throws a bare SocketException, if a connection is reset just after it was accepted.
@@ -249,7 +249,7 @@ internal sealed class HttpRelay(
         const string Detail = "The leader was lost with the request in flight, and its outcome could not be "
             + "established. The write may or may not take effect; read the key with latest=true, "
             + $"or repeat the write if it has an {ApiHeaders.IdempotencyKey}.";
-        metrics.RecordHttpUnknownOutcome(reason);
+        metrics.Http.RecordUnknownOutcome(reason);
         return (ApiProblem.Unavailable(Detail) with { Outcome = ApiProblem.UnknownOutcome }).ExecuteAsync(context);
     }
 
@@ -324,13 +324,14 @@ internal sealed class HttpRelay(
                 && ticket.TryAdmit(isOperator: false);
         }
 
-        metrics.RecordHttpTimeout();
+        metrics.Http.RecordTimeout();
         throw new ApiException(NoLeader());
     }
 
     private async Task<HttpResponseMessage?> TrySendLoginAsync(HttpContext context, Leader leader)
     {
-        using var message = new HttpRequestMessage(HttpMethod.Get, new Uri(leader.Address, ApiHeaders.LoginPath));
+        var url = new Uri(leader.Claim.Address, ApiHeaders.LoginPath);
+        using var message = new HttpRequestMessage(HttpMethod.Get, url);
         RelayedHeaders.CopyRequest(context, message);
         using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, leader.Retired);
         abandon.CancelAfter(StallMargin); // A login waits for no quorum.
@@ -363,7 +364,7 @@ internal sealed class HttpRelay(
     private async Task<Attempt> TryRelayAsync(
         HttpContext context, RelayedRequest request, Leader leader, RelayAttempt? relayed, bool hasDeadline)
     {
-        using var message = request.CreateMessage(leader.Address, relayed);
+        using var message = request.CreateMessage(leader.Claim.Address, relayed);
         using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
         abandon.CancelAfter(hasDeadline ? GetStallTimeout(message, leader) : Timeout.InfiniteTimeSpan);
         ConnectionPool? pool = null;
@@ -392,7 +393,7 @@ internal sealed class HttpRelay(
 
             if (relayed is { NeedsRecovery: true })
             {
-                metrics.RecordHttpRecovery();
+                metrics.Http.RecordRecovery();
             }
 
             context.Response.StatusCode = (int)response.StatusCode;
@@ -432,7 +433,7 @@ internal sealed class HttpRelay(
         {
             if (isWrite && !context.RequestAborted.IsCancellationRequested)
             {
-                metrics.RecordHttpUnknownOutcome(UnknownOutcomeReason.PartialReply);
+                metrics.Http.RecordUnknownOutcome(UnknownOutcomeReason.PartialReply);
             }
 
             if (!isEventStream)

@@ -4,29 +4,22 @@ using KvStore.Transport;
 namespace KvStore.Proxy;
 
 /// <summary>A client's HTTP request, held in memory so that it can be offered to one leader after another.</summary>
-internal sealed class RelayedRequest
+internal sealed class RelayedRequest(HttpContext context)
 {
     // A key can be any text, so dot segments and escapes must stay as they are (see RequestTarget).
     private static readonly UriCreationOptions Verbatim = new() { DangerousDisablePathAndQueryCanonicalization = true };
 
-    private readonly HttpContext _context;
     private ReadOnlyMemory<byte> _body;
 
-    private RelayedRequest(HttpContext context)
-    {
-        _context = context;
-        Target = RequestTarget.GetPathAndQuery(context).ToString();
-    }
-
     /// <summary>The path and query, exactly as the client sent them.</summary>
-    public string Target { get; }
+    public string Target { get; } = RequestTarget.GetPathAndQuery(context).ToString();
 
-    public bool IsRead => HttpMethods.IsGet(_context.Request.Method) || HttpMethods.IsHead(_context.Request.Method);
+    public bool IsRead => HttpMethods.IsGet(context.Request.Method) || HttpMethods.IsHead(context.Request.Method);
 
     /// <summary>Whether the request reads or writes keys.</summary>
     public bool IsForKeys => Target.StartsWith(RequestTarget.KeyPathPrefix, StringComparison.Ordinal)
-        || _context.Request.Path == "/keys"
-        || _context.Request.Path == "/batch";
+        || context.Request.Path == "/keys"
+        || context.Request.Path == "/batch";
 
     /// <summary>Whether the request writes keys, for which a leader logs a receipt.</summary>
     public bool IsRecoverable => !IsRead && IsForKeys;
@@ -58,13 +51,13 @@ internal sealed class RelayedRequest
     public HttpRequestMessage CreateMessage(Uri node, RelayAttempt? attempt)
     {
         var url = new Uri($"{node.Scheme}://{node.Authority}{Target}", Verbatim);
-        var message = new HttpRequestMessage(HttpMethod.Parse(_context.Request.Method), url)
+        var message = new HttpRequestMessage(HttpMethod.Parse(context.Request.Method), url)
         {
             // Even a request without a body has content: HttpClient silently resends one that has none if its
             // connection breaks.
             Content = new TrackedContent(_body),
         };
-        RelayedHeaders.CopyRequest(_context, message);
+        RelayedHeaders.CopyRequest(context, message);
         if (attempt is not null)
         {
             message.Headers.TryAddWithoutValidation(ApiHeaders.Attempt, attempt.Format());

@@ -5,28 +5,17 @@ namespace KvStore.Proxy;
 /// <summary>A node that has reported itself as the leader of a term, with the addresses at which to reach it.</summary>
 internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
 {
-    private volatile bool _hasVanished;
-    private long _commitIndex;
-
     public LeaderClaim Claim => claim;
 
     public string NodeId => claim.NodeId;
 
     public long Term => claim.Term;
 
-    public Uri Address => claim.Address;
-
-    public DnsEndPoint? RedisEndPoint => claim.RedisEndPoint;
-
-    public bool RedisUsesTls => claim.RedisUsesTls;
-
-    public TimeSpan? WriteTimeout => claim.WriteTimeout;
-
     /// <summary>The commit index at the latest poll. What is sent from now on is logged after it.</summary>
     public long CommitIndex
     {
-        get => Volatile.Read(ref _commitIndex);
-        set => Volatile.Write(ref _commitIndex, value);
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
     }
 
     /// <summary>
@@ -41,8 +30,8 @@ internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
     /// </summary>
     public bool HasVanished
     {
-        get => _hasVanished;
-        set => _hasVanished = value;
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
     }
 }
 

@@ -84,7 +84,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
 
                 if (_state.Attempts.IsInDoubt)
                 {
-                    endpoint.Metrics.RecordRedisRecovery();
+                    endpoint.Metrics.Redis.RecordRecovery();
                 }
 
                 _hasBeenRelayed = true;
@@ -121,11 +121,11 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     {
         if (finalFrame is RelayFrame.ReplyNotLogged)
         {
-            endpoint.Metrics.RecordRedisUnknownOutcome(UnknownOutcomeReason.ReplyNotLogged);
+            endpoint.Metrics.Redis.RecordUnknownOutcome(UnknownOutcomeReason.ReplyNotLogged);
         }
         else if (finalFrame is RelayFrame.Closed && _state.HasPartialReply)
         {
-            endpoint.Metrics.RecordRedisUnknownOutcome(UnknownOutcomeReason.PartialReply);
+            endpoint.Metrics.Redis.RecordUnknownOutcome(UnknownOutcomeReason.PartialReply);
         }
 
         if (_isAborted || _input.IsDone || finalFrame is not (null or RelayFrame.Detached or RelayFrame.InDoubt))
@@ -134,7 +134,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         }
 
         // The node or this proxy has dropped this one client, for example because it does not read or log in.
-        if (finalFrame is null && !connection.Tunnel.IsClosed && !_hasAbandonedLeader)
+        if (finalFrame is null && !connection.Stream.Tunnel.IsClosed && !_hasAbandonedLeader)
         {
             return false;
         }
@@ -143,7 +143,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         endpoint.Tracker.ReportFailure(leader);
         if (_state.MoveObstacle is { } obstacle)
         {
-            endpoint.Metrics.RecordRedisUnknownOutcome(obstacle);
+            endpoint.Metrics.Redis.RecordUnknownOutcome(obstacle);
             return false;
         }
 
@@ -155,7 +155,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         if (isInDoubt && isLost && !_state.Attempts.TryRecordLoss(leader))
         {
             endpoint.Logger.RequestNotRepeated("Redis", $"{client.RemoteEndPoint}", leader.NodeId);
-            endpoint.Metrics.RecordRedisUnknownOutcome(UnknownOutcomeReason.RepeatedLoss);
+            endpoint.Metrics.Redis.RecordUnknownOutcome(UnknownOutcomeReason.RepeatedLoss);
             var rejected = _state.HasPartialReply ? default : _state.Requests.Unanswered;
             endpoint.Commands.Reject(rejected, NotRepeatedError, _output);
             return false;

@@ -3,7 +3,7 @@ using KvStore.Transport;
 namespace KvStore.Proxy;
 
 /// <summary>A stream to the leader's Redis listener, on behalf of one client.</summary>
-internal sealed record LeaderConnection(Leader Leader, Tunnel Tunnel, TunnelStream Stream) : IAsyncDisposable
+internal sealed record LeaderConnection(Leader Leader, TunnelStream Stream) : IAsyncDisposable
 {
     public ValueTask DisposeAsync()
     {

@@ -105,9 +105,9 @@ internal sealed class LeaderTunnels(Certificates certificates, string? token, IL
         try
         {
             using var timeout = new CancellationTokenSource(ConnectTimeout);
-            var endPoint = leader.RedisEndPoint!;
+            var endPoint = leader.Claim.RedisEndPoint!;
             await using var socket = await ConnectAsync(endPoint, poller, timeout.Token);
-            await using var stream = leader.RedisUsesTls
+            await using var stream = leader.Claim.RedisUsesTls
                 ? await certificates.ConnectAsync(socket, leader.NodeId, endPoint.Host, protocol: null, timeout.Token)
                 : socket;
             await RequestTunnelAsync(stream, timeout.Token);

@@ -22,8 +22,7 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
     private MemoryCharge _charge = new(account, MemoryUse.Request);
     private byte[] _buffer = [];
     private int _offset;
-    private int _count; // The log holds the last _count bytes before _endPosition.
-    private long _endPosition;
+    private int _count; // The log holds the last _count bytes before EndPosition.
     private long _acknowledgedPosition;
     private (long Position, long AfterIndex)? _next; // What AfterIndex becomes once that position is answered.
 
@@ -34,16 +33,16 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
     public long ReplayPosition { get; private set; }
 
     /// <summary>The position after the last byte that has been appended.</summary>
-    public long EndPosition => _endPosition;
+    public long EndPosition { get; private set; }
 
     /// <summary>A committed log index that precedes the receipts of all unanswered requests.</summary>
     public long AfterIndex { get; private set; }
 
     /// <summary>Whether no byte from <see cref="ReplayPosition"/> on has been dropped.</summary>
-    public bool IsComplete => _endPosition - _count <= ReplayPosition;
+    public bool IsComplete => EndPosition - _count <= ReplayPosition;
 
     /// <summary>Whether any byte follows <see cref="AnsweredPosition"/>, even one that has been dropped.</summary>
-    public bool HasUnanswered => _endPosition > AnsweredPosition;
+    public bool HasUnanswered => EndPosition > AnsweredPosition;
 
     /// <summary>The position that replies will reach or pass. Empty lines at the end are never answered.</summary>
     public long AwaitedPosition { get; private set; }
@@ -63,7 +62,7 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
         {
             if (AwaitsReply)
             {
-                _next ??= (_endPosition, commitIndex);
+                _next ??= (EndPosition, commitIndex);
             }
             else
             {
@@ -73,10 +72,10 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
 
             if (bytes.TrimEnd("\r\n"u8).Length is > 0 and var awaitedBytes)
             {
-                AwaitedPosition = _endPosition + awaitedBytes;
+                AwaitedPosition = EndPosition + awaitedBytes;
             }
 
-            _endPosition += bytes.Length;
+            EndPosition += bytes.Length;
             if (_buffer.Length - _offset - _count >= bytes.Length || TryMakeRoom(bytes.Length))
             {
                 bytes.CopyTo(_buffer.AsSpan(_offset + _count));
@@ -95,10 +94,10 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
     {
         lock (_gate)
         {
-            if (replayPosition < 0 || replayPosition > answeredPosition || answeredPosition > _endPosition)
+            if (replayPosition < 0 || replayPosition > answeredPosition || answeredPosition > EndPosition)
             {
                 throw new InvalidDataException(
-                    $"The node sent a checkpoint from {replayPosition} to {answeredPosition} in {_endPosition} bytes.");
+                    $"The node sent a checkpoint from {replayPosition} to {answeredPosition} in {EndPosition} bytes.");
             }
 
             if (_next is var (position, afterIndex) && position <= answeredPosition)
@@ -109,7 +108,7 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
 
             AnsweredPosition = answeredPosition;
             ReplayPosition = replayPosition;
-            var neededBytes = (int)Math.Min(_count, _endPosition - replayPosition);
+            var neededBytes = (int)Math.Min(_count, EndPosition - replayPosition);
             _offset += _count - neededBytes;
             _count = neededBytes;
             if (_count == 0)

@@ -75,13 +75,13 @@ internal sealed class SessionAttacher(
         if (state.Attempts.IsInDoubt || state.HasPartialReply)
         {
             var reason = _remainingRestoreAttempts > 0 ? UnknownOutcomeReason.NoLeader : _refusal;
-            endpoint.Metrics.RecordRedisUnknownOutcome(reason);
+            endpoint.Metrics.Redis.RecordUnknownOutcome(reason);
             return null;
         }
 
         if (deadline.IsCancellationRequested && !endpoint.Stopping.IsCancellationRequested && !input.IsDone)
         {
-            endpoint.Metrics.RecordRedisTimeout();
+            endpoint.Metrics.Redis.RecordTimeout();
         }
 
         RejectWaitingRequests(hasTimedOut: deadline.IsCancellationRequested);
@@ -129,7 +129,7 @@ internal sealed class SessionAttacher(
         using var attempt = CancellationTokenSource.CreateLinkedTokenSource(leader.Retired, cancellationToken);
         try
         {
-            if (leader.RedisEndPoint is not null)
+            if (leader.Claim.RedisEndPoint is not null)
             {
                 using var turn = state.Attempts.IsInDoubt
                     ? await endpoint.AttachQueue.WaitForRecoveryTurnAsync(attempt.Token)
@@ -176,7 +176,7 @@ internal sealed class SessionAttacher(
         timeout.CancelAfter(AttachTimeout);
         var poller = client.GetPoller();
         var tunnel = await endpoint.Tunnels.GetAsync(leader, poller).WaitAsync(timeout.Token);
-        var connection = new LeaderConnection(leader, tunnel, tunnel.Open(client.GetAccount()));
+        var connection = new LeaderConnection(leader, tunnel.Open(client.GetAccount()));
         var isAttached = false;
         try
         {
@@ -216,7 +216,7 @@ internal sealed class SessionAttacher(
         if (response.Length < RelayProtocol.HeaderBytes)
         {
             // A leader that has displaced one stream still works, and the other sessions must not lose it.
-            return connection.Tunnel.IsOpen ? false : throw new IOException("The node closed the connection.");
+            return connection.Stream.Tunnel.IsOpen ? false : throw new IOException("The node closed the connection.");
         }
 
         switch ((RelayFrame)response.FirstSpan[0])
@@ -364,7 +364,7 @@ internal sealed class SessionAttacher(
             return "The proxy is stopping.";
         }
 
-        if (endpoint.Tracker.Current is { RedisEndPoint: null, NodeId: var leaderId })
+        if (endpoint.Tracker.Current is { Claim.RedisEndPoint: null, NodeId: var leaderId })
         {
             return $"The leader, {leaderId}, has no REDIS_PORT.";
         }

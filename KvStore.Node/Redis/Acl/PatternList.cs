@@ -6,8 +6,7 @@ namespace KvStore.Node.Redis;
 /// <summary>The key or channel patterns of an ACL selector, each with the access that it grants.</summary>
 internal sealed class PatternList
 {
-    private readonly List<(byte[] Pattern, KeyAccess Access)> _entries = [];
-    private readonly Dictionary<string, int> _indexes = []; // Of _entries, by pattern.
+    private readonly OrderedDictionary<string, (byte[] Pattern, KeyAccess Access)> _entries = []; // By text.
 
     /// <summary>Whether the list grants full access to every name.</summary>
     public bool AllowsAll { get; private set; }
@@ -16,44 +15,31 @@ internal sealed class PatternList
     /// <returns>The error message, or null on success.</returns>
     public string? Add(string text, KeyAccess access = KeyAccess.ReadWrite)
     {
-        var pattern = Encoding.UTF8.GetBytes(text);
         if (text == "*" && access == KeyAccess.ReadWrite)
         {
             Clear();
-            _entries.Add((pattern, access));
             AllowsAll = true;
-            return null;
         }
-
-        if (AllowsAll)
+        else if (AllowsAll)
         {
             return "An earlier rule already allows all names. Start with 'resetkeys' or 'resetchannels'";
         }
 
-        if (_indexes.TryGetValue(text, out var index))
-        {
-            _entries[index] = (pattern, access | _entries[index].Access);
-        }
-        else
-        {
-            _indexes.Add(text, _entries.Count);
-            _entries.Add((pattern, access));
-        }
-
+        _entries.TryGetValue(text, out var earlier);
+        _entries[text] = (Encoding.UTF8.GetBytes(text), access | earlier.Access);
         return null;
     }
 
     public void Clear()
     {
         _entries.Clear();
-        _indexes.Clear();
         AllowsAll = false;
     }
 
     /// <summary>Returns whether the list has exactly this pattern, and the pattern grants the access.</summary>
     public bool Contains(ReadOnlySpan<byte> wanted, KeyAccess access)
     {
-        foreach (var (pattern, granted) in _entries)
+        foreach (var (pattern, granted) in _entries.Values)
         {
             if ((granted & access) == access && wanted.SequenceEqual(pattern))
             {
@@ -73,7 +59,7 @@ internal sealed class PatternList
             return budget.TryCharge(_entries.Count) && Contains(name, access);
         }
 
-        foreach (var (pattern, granted) in _entries)
+        foreach (var (pattern, granted) in _entries.Values)
         {
             if (budget.TryCharge(1) && (granted & access) == access && Glob.IsMatch(pattern, name, budget))
             {
@@ -87,7 +73,7 @@ internal sealed class PatternList
     /// <summary>Returns the ACL rules that recreate the list.</summary>
     /// <param name="marker"><c>~</c> for keys, <c>&amp;</c> for channels.</param>
     public string FormatRules(char marker) => string.Join(
-        ' ', _entries.Select(entry => $"{FormatAccess(entry.Access)}{marker}{Encoding.UTF8.GetString(entry.Pattern)}"));
+        ' ', _entries.Select(entry => $"{FormatAccess(entry.Value.Access)}{marker}{entry.Key}"));
 
     private static string FormatAccess(KeyAccess access) => access switch
     {

@@ -48,14 +48,9 @@ internal sealed class User(string name, ByteString id)
     public IReadOnlyList<string> PasswordHashes => _passwordHashes.Keys;
 
     /// <summary>The flags, as <c>ACL GETUSER</c> reports them.</summary>
-    public string[] Flags
-    {
-        get
-        {
-            var state = IsEnabled ? "on" : "off";
-            return HasNoPassword ? [state, "nopass", "sanitize-payload"] : [state, "sanitize-payload"];
-        }
-    }
+    public string[] Flags => HasNoPassword ? [State, "nopass", "sanitize-payload"] : [State, "sanitize-payload"];
+
+    private string State => IsEnabled ? "on" : "off";
 
     /// <summary>Joins the words of each parenthesized selector into one rule, and passes other rules through.</summary>
     /// <exception cref="CommandException">A parenthesis is not closed.</exception>
@@ -94,7 +89,7 @@ internal sealed class User(string name, ByteString id)
     /// <returns>The error message, or null on success.</returns>
     public string? Apply(string rule, CommandTable commands, Transaction? txn = null)
     {
-        Charge(txn);
+        txn?.Budget.Steps += StepsPerRule;
         var lowerCaseRule = rule.ToLowerInvariant();
         switch (lowerCaseRule)
         {
@@ -182,14 +177,6 @@ internal sealed class User(string name, ByteString id)
     private static string HashPassword(ReadOnlySpan<byte> password) =>
         Convert.ToHexStringLower(SHA256.HashData(password));
 
-    private static void Charge(Transaction? txn)
-    {
-        if (txn is not null)
-        {
-            txn.Budget.Steps += StepsPerRule;
-        }
-    }
-
     private void Reset()
     {
         IsEnabled = false;
@@ -227,7 +214,7 @@ internal sealed class User(string name, ByteString id)
 
         foreach (var rule in rules.Split(' ', StringSplitOptions.RemoveEmptyEntries))
         {
-            Charge(txn);
+            txn?.Budget.Steps += StepsPerRule;
             if (selector.Apply(rule, commands) is { } error)
             {
                 return error;

@@ -57,11 +57,7 @@ internal static class AclCommands
         {
             HasSecretArguments = true,
         };
-        return connection.Session.ChangeUsersAsync(async () =>
-        {
-            await write.SubmitAsync();
-            return await write.GetReplyAsync();
-        });
+        return connection.Session.ChangeUsersAsync(write.RunAsync);
     }
 
     private static string[] GetStrings(Arguments request, int start) =>

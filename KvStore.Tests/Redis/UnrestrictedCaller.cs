@@ -47,11 +47,7 @@ internal sealed class UnrestrictedCaller : IRedisCaller
 
     public bool CanReadAllKeys(Arguments request, Transaction txn) => true;
 
-    public void TrackKeys(Command command, Arguments request)
-    {
-    }
-
-    public void TrackPinnedKeys(Command command, Arguments request, Transaction txn)
+    public void TrackKeys(Command command, Arguments request, Transaction? pinned)
     {
     }
 

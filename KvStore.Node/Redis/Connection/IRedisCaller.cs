@@ -59,13 +59,11 @@ internal interface IRedisCaller : IDataCaller, IScriptCaller
     }
 
     /// <summary>Registers the keys that a command is about to read, if the client caches them.</summary>
-    void TrackKeys(Command command, Arguments request);
-
-    /// <summary>
-    /// Registers the keys that a command is about to read from a pinned state, if the client caches them. Those that
-    /// may have changed since the pin are invalidated, because their change may have found no registration.
-    /// </summary>
-    void TrackPinnedKeys(Command command, Arguments request, Transaction txn);
+    /// <param name="pinned">
+    /// The transaction, if it reads a pinned state. The keys that may have changed since the pin are then invalidated,
+    /// because their change may have found no registration.
+    /// </param>
+    void TrackKeys(Command command, Arguments request, Transaction? pinned = null);
 
     /// <summary>Reports a command that a script has executed to <c>MONITOR</c>, as a side effect.</summary>
     void OnScriptCall(Command command, Arguments request, Transaction txn);

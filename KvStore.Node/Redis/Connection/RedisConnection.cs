@@ -334,35 +334,20 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         }
     }
 
-    /// <summary>Registers the keys that a command is about to read, if the client caches them.</summary>
-    public void TrackKeys(Command command, Arguments request)
-    {
-        if (Tracking is { TracksReads: true } tracking && !command.IsWrite)
-        {
-            foreach (var key in command.Keys.GetKeys(request))
-            {
-                Server.Tracking.TrackKey(tracking, key, Invalidations.LastWriteNumber);
-            }
-        }
-    }
-
     /// <inheritdoc/>
-    public void TrackPinnedKeys(Command command, Arguments request, Transaction txn)
+    public void TrackKeys(Command command, Arguments request, Transaction? pinned = null)
     {
         if (Tracking is { TracksReads: true } tracking && !command.IsWrite)
         {
             foreach (var key in command.Keys.GetKeys(request))
             {
-                if (Server.Tracking.TrackKey(tracking, key, Invalidations.LastWriteNumber) && MayHaveChanged(key))
+                var isNew = Server.Tracking.TrackKey(tracking, key, Invalidations.LastWriteNumber);
+                if (isNew && pinned is not null && MayHaveChanged(pinned, key))
                 {
                     tracking.Invalidate(ByteString.CopyFrom(key.Span));
                 }
             }
         }
-
-        // One registration stands for the key in every database, and the script may select another one later.
-        bool MayHaveChanged(ReadOnlyMemory<byte> key) => Enumerable.Range(0, DatabaseCatalog.DatabaseCount)
-            .Any(database => txn.Source.WasWritten(txn.Catalog.GetNamespace(database), key.Span, txn.StartSequence));
     }
 
     /// <summary>Turns client-side caching off.</summary>
@@ -563,6 +548,11 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         endPoint is IPEndPoint { Address.IsIPv4MappedToIPv6: true } mapped
             ? $"{mapped.Address.MapToIPv4()}:{mapped.Port}"
             : $"{endPoint}";
+
+    // One registration stands for the key in every database, and the script may select another one later.
+    private static bool MayHaveChanged(Transaction txn, ReadOnlyMemory<byte> key) =>
+        Enumerable.Range(0, DatabaseCatalog.DatabaseCount)
+            .Any(database => txn.Source.WasWritten(txn.Catalog.GetNamespace(database), key.Span, txn.StartSequence));
 
     private ValueTask RunInOrderAsync(SubmittedCommand command) =>
         ExecuteInOrderAsync((_, _) => command.RunAsync(), request: default);

@@ -1,5 +1,3 @@
-using KvStore.Resp;
-
 namespace KvStore.Node.Redis;
 
 /// <summary>
@@ -12,9 +10,7 @@ internal sealed class FailoverNotifier(RedisServer server)
 {
     // StackExchange.Redis subscribes to this channel, and on a message asks every node for its role. If all its
     // connections were closed at once instead, it would subscribe to each of its channels several times.
-    private static readonly byte[] StackExchangeChannel = "__Booksleeve_MasterChanged"u8.ToArray();
-
-    private static readonly byte[] SentinelChannel = "+switch-master"u8.ToArray();
+    private const string StackExchangeChannel = "__Booksleeve_MasterChanged";
 
     private readonly string _nodeId = server.Options.NodeId;
     private string? _leaderId;
@@ -66,7 +62,7 @@ internal sealed class FailoverNotifier(RedisServer server)
         // closes those connections too, because reconnecting is faster.
         var isPreviousLeaderUp =
             server.Status.Peers.Any(peer => peer.NodeId == previousLeaderId && peer.IsConnected);
-        var subscribers = server.PubSub.GetSubscribers(StackExchangeChannel).ToHashSet();
+        var subscribers = server.PubSub.GetSubscribers(Encoding.UTF8.GetBytes(StackExchangeChannel)).ToHashSet();
         var exemptApplications = connections
             .Where(_ => !isLeader || isPreviousLeaderUp)
             .Where(connection => connection.Subscriber is { } subscriber && subscribers.Contains(subscriber))
@@ -103,7 +99,7 @@ internal sealed class FailoverNotifier(RedisServer server)
 
     private void AnnounceLeader()
     {
-        server.PubSub.DeliverLocally(new Publication(PublicationKind.Plain, StackExchangeChannel, "*"u8.ToArray()));
+        server.PubSub.Announce(StackExchangeChannel, "*");
 
         var to = _leaderId == _nodeId ? server.Url : server.Peers.Find(_leaderId)?.RedisUrl;
         if (to is null)
@@ -114,7 +110,6 @@ internal sealed class FailoverNotifier(RedisServer server)
         var from = _announcedUrl ?? server.Url;
         _announcedUrl = to;
         var message = $"{ReplicationView.MasterName} {from.IdnHost} {from.Port} {to.IdnHost} {to.Port}";
-        server.PubSub.DeliverLocally(
-            new Publication(PublicationKind.Plain, SentinelChannel, Encoding.UTF8.GetBytes(message)));
+        server.PubSub.Announce("+switch-master", message);
     }
 }

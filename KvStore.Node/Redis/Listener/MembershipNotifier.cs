@@ -1,5 +1,4 @@
 using KvStore.Node.Replication;
-using KvStore.Resp;
 
 namespace KvStore.Node.Redis;
 
@@ -90,8 +89,7 @@ internal sealed class MembershipNotifier(RedisServer server)
         {
             var message = $"{type} {name} {url.IdnHost} {url.Port} "
                 + $"@ {ReplicationView.MasterName} {leaderUrl.IdnHost} {leaderUrl.Port}";
-            server.PubSub.DeliverLocally(new Publication(
-                PublicationKind.Plain, Encoding.UTF8.GetBytes(channel), Encoding.UTF8.GetBytes(message)));
+            server.PubSub.Announce(channel, message);
         }
     }
 }

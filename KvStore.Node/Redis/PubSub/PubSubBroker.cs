@@ -75,7 +75,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     /// <summary>Adds a subscription, unless it exists.</summary>
     public void Subscribe(ChannelKind kind, ByteString name, Subscriber subscriber)
     {
-        if (subscriber.Add(kind, name))
+        if (subscriber.SetSubscribed(kind, name, isSubscribed: true))
         {
             var current = _subscribers[(int)kind]
                 .AddOrUpdate(name, [subscriber], (_, existing) => [.. existing, subscriber]);
@@ -86,7 +86,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     /// <summary>Removes a subscription, if it exists.</summary>
     public void Unsubscribe(ChannelKind kind, ByteString name, Subscriber subscriber)
     {
-        if (!subscriber.Remove(kind, name))
+        if (!subscriber.SetSubscribed(kind, name, isSubscribed: false))
         {
             return;
         }
@@ -201,6 +201,10 @@ internal sealed class PubSubBroker(PubSubRelay relay)
 
         return receiverCount;
     }
+
+    /// <summary>Delivers a message of the node's own to the subscribers on this node only.</summary>
+    public void Announce(string channel, string message) => DeliverLocally(
+        new Publication(PublicationKind.Plain, Encoding.UTF8.GetBytes(channel), Encoding.UTF8.GetBytes(message)));
 
     /// <summary>Sends serialized lines to every client of this node that is running <c>MONITOR</c>.</summary>
     public void FeedMonitors(ReadOnlyMemory<byte> lines)

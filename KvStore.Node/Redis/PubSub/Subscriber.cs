@@ -70,29 +70,18 @@ internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
         }
     }
 
-    /// <summary>Adds a subscription, and returns whether it is new.</summary>
-    public bool Add(ChannelKind kind, ByteString name)
+    /// <summary>Adds a subscription, or removes it so that no more of its messages are buffered.</summary>
+    /// <returns>False if that changes nothing.</returns>
+    public bool SetSubscribed(ChannelKind kind, ByteString name, bool isSubscribed)
     {
-        Changed?.Invoke(kind, name, true);
+        Changed?.Invoke(kind, name, isSubscribed);
         lock (_lock)
         {
-            var isAdded = _names[(int)kind].Add(name);
-            _nameBytes += isAdded ? name.Length + NameOverheadBytes : 0;
+            var isChanged = isSubscribed ? _names[(int)kind].Add(name) : _names[(int)kind].Remove(name);
+            var bytes = isChanged ? name.Length + NameOverheadBytes : 0;
+            _nameBytes += isSubscribed ? bytes : -bytes;
             _nameCharge.Set(_nameBytes);
-            return isAdded;
-        }
-    }
-
-    /// <summary>Removes a subscription, and returns whether it existed. No more of its messages are buffered.</summary>
-    public bool Remove(ChannelKind kind, ByteString name)
-    {
-        Changed?.Invoke(kind, name, false);
-        lock (_lock)
-        {
-            var isRemoved = _names[(int)kind].Remove(name);
-            _nameBytes -= isRemoved ? name.Length + NameOverheadBytes : 0;
-            _nameCharge.Set(_nameBytes);
-            return isRemoved;
+            return isChanged;
         }
     }
 

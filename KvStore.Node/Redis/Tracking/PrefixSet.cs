@@ -5,28 +5,21 @@ namespace KvStore.Node.Redis;
 /// <summary>
 /// The immutable key prefixes of a client in broadcast mode. None overlap, so that no change is reported twice.
 /// </summary>
-internal sealed class PrefixSet
+/// <param name="sorted">The prefixes, in byte order. Only <see cref="Add"/> checks them.</param>
+internal sealed class PrefixSet(ByteString[] sorted, long bytes)
 {
     private const int PrefixOverheadBytes = 128; // An estimate of the objects that surround a prefix.
 
     private static readonly Comparer<ByteString> ByteOrder =
         Comparer<ByteString>.Create(static (first, second) => first.Span.SequenceCompareTo(second.Span));
 
-    private readonly ByteString[] _sorted;
-
-    private PrefixSet(ByteString[] sorted, long bytes)
-    {
-        _sorted = sorted;
-        Bytes = bytes;
-    }
-
     public static PrefixSet Empty { get; } = new([], bytes: 0);
 
     /// <summary>The prefixes, in byte order.</summary>
-    public IReadOnlyList<ByteString> All => _sorted;
+    public IReadOnlyList<ByteString> All => sorted;
 
     /// <summary>The memory that the prefixes occupy.</summary>
-    public long Bytes { get; }
+    public long Bytes => bytes;
 
     /// <summary>Returns a set with further prefixes. It compares each with O(log n) others.</summary>
     /// <exception cref="CommandException">One prefix starts with another.</exception>
@@ -40,32 +33,32 @@ internal sealed class PrefixSet
             ThrowIfOverlapping(later.Item, earlier.Item);
         }
 
-        var merged = new List<ByteString>(_sorted.Length + added.Count);
+        var merged = new List<ByteString>(sorted.Length + added.Count);
         var copiedCount = 0;
         foreach (var (_, prefix) in added)
         {
-            var index = Array.BinarySearch(_sorted, prefix, ByteOrder);
+            var index = Array.BinarySearch(sorted, prefix, ByteOrder);
             index = index < 0 ? ~index : index;
-            foreach (var neighbor in _sorted[Math.Max(index - 1, 0)..Math.Min(index + 1, _sorted.Length)])
+            foreach (var neighbor in sorted[Math.Max(index - 1, 0)..Math.Min(index + 1, sorted.Length)])
             {
                 ThrowIfOverlapping(prefix, neighbor);
             }
 
-            merged.AddRange(_sorted.AsSpan(copiedCount..index));
+            merged.AddRange(sorted.AsSpan(copiedCount..index));
             merged.Add(prefix);
             copiedCount = index;
         }
 
-        var bytes = Bytes + prefixes.Sum(static prefix => (long)prefix.Length + PrefixOverheadBytes);
-        return added.Count == 0 ? this : new PrefixSet([.. merged, .. _sorted.AsSpan(copiedCount)], bytes);
+        var totalBytes = bytes + prefixes.Sum(static prefix => (long)prefix.Length + PrefixOverheadBytes);
+        return added.Count == 0 ? this : new PrefixSet([.. merged, .. sorted.AsSpan(copiedCount)], totalBytes);
     }
 
     /// <summary>Returns whether a key starts with one of the prefixes, in O(log n).</summary>
     public bool Matches(ByteString key)
     {
         // Only the last prefix that does not sort after the key can match.
-        var index = Array.BinarySearch(_sorted, key, ByteOrder);
-        return index >= 0 || (~index > 0 && key.Span.StartsWith(_sorted[~index - 1].Span));
+        var index = Array.BinarySearch(sorted, key, ByteOrder);
+        return index >= 0 || (~index > 0 && key.Span.StartsWith(sorted[~index - 1].Span));
     }
 
     private static void ThrowIfOverlapping(ByteString added, ByteString existing)

@@ -113,7 +113,7 @@ internal sealed class TrackingTable
 
             if (_account is null)
             {
-                _account = _budget.Open(static () => "the table of tracked keys", OnEvicted);
+                _account = _budget.Open(static () => "the table of tracked keys", InvalidateAll);
                 _charge = new MemoryCharge(_account, MemoryUse.State);
             }
 
@@ -273,25 +273,20 @@ internal sealed class TrackingTable
         }
     }
 
-    private void OnEvicted()
+    private void InvalidateAll()
     {
         lock (_lock)
         {
-            InvalidateAll();
-        }
-    }
-
-    private void InvalidateAll()
-    {
-        _clientsByKey.Clear();
-        _clientsByKey.TrimExcess();
-        _bytes = 0;
-        _registrationCount = 0;
-        _account?.Dispose();
-        _account = null;
-        foreach (var client in _clients)
-        {
-            client.Invalidate(null);
+            _clientsByKey.Clear();
+            _clientsByKey.TrimExcess();
+            _bytes = 0;
+            _registrationCount = 0;
+            _account?.Dispose();
+            _account = null;
+            foreach (var client in _clients)
+            {
+                client.Invalidate(null);
+            }
         }
     }
 }

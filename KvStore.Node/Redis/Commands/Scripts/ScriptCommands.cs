@@ -61,15 +61,7 @@ internal static class ScriptCommands
             throw new ScriptLimitException(error);
         }
 
-        if (txn.IsPinned)
-        {
-            caller.TrackPinnedKeys(command, request, txn);
-        }
-        else
-        {
-            caller.TrackKeys(command, request);
-        }
-
+        caller.TrackKeys(command, request, pinned: txn.IsPinned ? txn : null);
         var reply = command.ExecuteNested(txn, request);
         caller.OnScriptCall(command, request, txn);
         return reply is { Kind: ReplyKind.ReceiverCount, Publications: [var publication] }

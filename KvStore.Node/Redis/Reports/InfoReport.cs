@@ -12,20 +12,11 @@ namespace KvStore.Node.Redis;
 
 /// <summary>Builds the reply to <c>INFO</c>, with the field names of Redis that dashboards and tools expect.</summary>
 internal sealed class InfoReport(
-    NodeStatus nodeStatus,
-    NodeStore store,
     CommandQueue commands,
-    CommandExecutor executor,
     DiskQuota diskQuota,
     DirectorySize directorySize,
     Volume dataVolume,
     Alarms alarms,
-    AdvertisedAddresses addresses,
-    Admission admission,
-    PubSubBroker pubSub,
-    MemoryBudget memory,
-    ServerStatistics statistics,
-    ClusterTime clock,
     TimeProvider time) : IInfoReport
 {
     private const int Steps = 200; // Besides those for the clients.
@@ -40,23 +31,23 @@ internal sealed class InfoReport(
         var includesAll = requested.Contains("all") || requested.Contains("everything");
         var includesDefaults = requested.Count == 0 || requested.Contains("default");
         var text = new StringBuilder();
-        AppendSection("Server", () => GetServerSection(connection.Calls.IsSentinelClient == true));
-        AppendSection("Clients", () => GetClientsSection(connection.Server));
+        AppendSection("Server", server => GetServerSection(server, connection.Calls.IsSentinelClient == true));
+        AppendSection("Clients", GetClientsSection);
         AppendSection("Memory", GetMemorySection);
         AppendSection("Cache", GetCacheSection);
-        AppendSection("Disk", GetDiskSection);
+        AppendSection("Disk", _ => GetDiskSection());
         AppendSection("Persistence", GetPersistenceSection);
-        AppendSection("Stats", () => GetStatsSection(connection.Server.Tracking));
-        AppendSection("Replication", () => ReplicationView.GetInfoSection(connection));
-        AppendSection("CPU", GetCpuSection);
+        AppendSection("Stats", GetStatsSection);
+        AppendSection("Replication", _ => ReplicationView.GetInfoSection(connection));
+        AppendSection("CPU", _ => GetCpuSection());
         AppendSection("Commandstats", GetCommandStatsSection, isDefault: false);
         AppendSection("Errorstats", GetErrorStatsSection);
         AppendSection("Latencystats", GetLatencyStatsSection, isDefault: false);
-        AppendSection("Cluster", () => ["cluster_enabled:0"]);
-        AppendSection("Keyspace", () => GetKeyspaceSection(txn));
+        AppendSection("Cluster", _ => ["cluster_enabled:0"]);
+        AppendSection("Keyspace", _ => GetKeyspaceSection(txn));
         return text.ToString();
 
-        void AppendSection(string name, Func<IEnumerable<string>> getLines, bool isDefault = true)
+        void AppendSection(string name, Func<RedisServer, IEnumerable<string>> getLines, bool isDefault = true)
         {
             if (!includesAll && !(isDefault && includesDefaults) && !requested.Contains(name.ToLowerInvariant()))
             {
@@ -64,7 +55,7 @@ internal sealed class InfoReport(
             }
 
             text.Append(text.Length > 0 ? "\r\n# " : "# ").Append(name).Append("\r\n");
-            foreach (var line in getLines().Where(line => line.Length > 0))
+            foreach (var line in getLines(connection.Server).Where(line => line.Length > 0))
             {
                 text.Append(line).Append("\r\n");
             }
@@ -98,10 +89,10 @@ internal sealed class InfoReport(
             + $"subexpiry={counts.HashesWithFieldExpiry}";
     }
 
-    private IEnumerable<string> GetMemorySection()
+    private IEnumerable<string> GetMemorySection(RedisServer server)
     {
         using var process = Process.GetCurrentProcess();
-        var datasetBytes = store.State.CacheUsage.UsedBytes;
+        var datasetBytes = server.Store.State.CacheUsage.UsedBytes;
         return
         [
             .. FormatSize("used_memory", process.WorkingSet64),
@@ -114,8 +105,8 @@ internal sealed class InfoReport(
             "maxmemory:0",
             "maxmemory_human:0B",
             "maxmemory_policy:noeviction",
-            $"maxmemory_clients:{memory.LimitBytes}",
-            $"mem_clients_normal:{memory.UsedBytes}",
+            $"maxmemory_clients:{server.Memory.LimitBytes}",
+            $"mem_clients_normal:{server.Memory.UsedBytes}",
             "mem_fragmentation_ratio:1.00",
         ];
     }
@@ -143,7 +134,7 @@ internal sealed class InfoReport(
         return [$"{name}:{bytes}", $"{name}_human:{(double)bytes / unitBytes:0.##}{unit}"];
     }
 
-    private IEnumerable<string> GetServerSection(bool isSentinelClient)
+    private IEnumerable<string> GetServerSection(RedisServer server, bool isSentinelClient)
     {
         var uptime = time.GetElapsedTime(_startedAt);
         return
@@ -153,8 +144,8 @@ internal sealed class InfoReport(
             $"os:{RuntimeInformation.OSDescription}",
             "arch_bits:64",
             $"process_id:{Environment.ProcessId}",
-            $"run_id:{nodeStatus.Current.StoreId}",
-            $"tcp_port:{addresses.RedisPort}",
+            $"run_id:{server.Status.StoreId}",
+            $"tcp_port:{server.Addresses.RedisPort}",
             $"uptime_in_seconds:{uptime.TotalSeconds:0}",
             $"uptime_in_days:{uptime.Days}",
         ];
@@ -167,7 +158,7 @@ internal sealed class InfoReport(
         return
         [
             $"connected_clients:{connections.Count}",
-            $"maxclients:{admission.MaxClients}",
+            $"maxclients:{server.Admission.MaxClients}",
             $"client_recent_max_input_buffer:{GetMaxBytes(MemoryUse.Input, MemoryUse.ReadAhead, MemoryUse.Request)}",
             $"client_recent_max_output_buffer:{GetMaxBytes(MemoryUse.Output, MemoryUse.Messages)}",
             $"blocked_clients:{commands.Blocked.Count + pausedCount}",
@@ -180,9 +171,9 @@ internal sealed class InfoReport(
     }
 
     // Redis has no such section. An eviction only drops a copy of what is on disk, so evicted_keys stays 0.
-    private IEnumerable<string> GetCacheSection()
+    private static IEnumerable<string> GetCacheSection(RedisServer server)
     {
-        var cache = store.State.CacheUsage;
+        var cache = server.Store.State.CacheUsage;
         return
         [
             .. FormatSize("cache_budget", cache.BudgetBytes),
@@ -211,12 +202,12 @@ internal sealed class InfoReport(
     }
 
     // Every write is on disk before it is acknowledged, so there are never unsaved changes.
-    private IEnumerable<string> GetPersistenceSection() =>
+    private static IEnumerable<string> GetPersistenceSection(RedisServer server) =>
     [
         "loading:0",
         "rdb_changes_since_last_save:0",
         "rdb_bgsave_in_progress:0",
-        $"rdb_last_save_time:{clock.NowMs / 1000}",
+        $"rdb_last_save_time:{server.Clock.NowMs / 1000}",
         "rdb_last_bgsave_status:ok",
         "aof_enabled:1",
         "aof_rewrite_in_progress:0",
@@ -224,9 +215,10 @@ internal sealed class InfoReport(
         "aof_last_write_status:ok",
     ];
 
-    private IEnumerable<string> GetStatsSection(TrackingTable tracking)
+    private static IEnumerable<string> GetStatsSection(RedisServer server)
     {
-        var tracked = tracking.Count();
+        var statistics = server.Statistics;
+        var tracked = server.Tracking.Count();
         var rates = statistics.Rates;
         return
         [
@@ -238,14 +230,14 @@ internal sealed class InfoReport(
             $"instantaneous_input_kbps:{rates.BytesIn / 1024.0:0.00}",
             $"instantaneous_output_kbps:{rates.BytesOut / 1024.0:0.00}",
             $"rejected_connections:{statistics[Counter.RejectedConnections]}",
-            $"expired_keys:{store.State.ExpiredKeyCount}",
+            $"expired_keys:{server.Store.State.ExpiredKeyCount}",
             "evicted_keys:0",
-            $"evicted_clients:{memory.EvictionCount}",
+            $"evicted_clients:{server.Memory.EvictionCount}",
             $"keyspace_hits:{statistics[Counter.KeyspaceHits]}",
             $"keyspace_misses:{statistics[Counter.KeyspaceMisses]}",
-            $"pubsub_channels:{pubSub.GetActiveNames(ChannelKind.Plain).Count}",
-            $"pubsub_patterns:{pubSub.GetActiveNames(ChannelKind.Pattern).Count}",
-            $"pubsubshard_channels:{pubSub.GetActiveNames(ChannelKind.Sharded).Count}",
+            $"pubsub_channels:{server.PubSub.GetActiveNames(ChannelKind.Plain).Count}",
+            $"pubsub_patterns:{server.PubSub.GetActiveNames(ChannelKind.Pattern).Count}",
+            $"pubsubshard_channels:{server.PubSub.GetActiveNames(ChannelKind.Sharded).Count}",
             "latest_fork_usec:0",
             $"tracking_total_keys:{tracked.Keys}",
             $"tracking_total_items:{tracked.Registrations}",
@@ -253,14 +245,14 @@ internal sealed class InfoReport(
             $"total_reads_processed:{statistics[Counter.Reads]}",
             $"total_writes_processed:{statistics[Counter.Writes]}",
             $"total_error_replies:{statistics.Errors.Sum(error => error.Value)}",
-            $"total_write_executions:{executor.WriteExecutions}",
-            $"total_write_reexecutions:{executor.WriteReexecutions}",
+            $"total_write_executions:{server.Executor.WriteExecutions}",
+            $"total_write_reexecutions:{server.Executor.WriteReexecutions}",
         ];
     }
 
-    private IEnumerable<string> GetCommandStatsSection()
+    private IEnumerable<string> GetCommandStatsSection(RedisServer server)
     {
-        foreach (var (command, calls, ticks, rejected, failed) in statistics.GetCommandCalls())
+        foreach (var (command, calls, ticks, rejected, failed) in server.Statistics.GetCommandCalls())
         {
             var microseconds = time.GetElapsedTime(0, ticks).TotalMicroseconds;
             yield return $"cmdstat_{command.Name}:calls={calls},usec={microseconds:0},"
@@ -269,15 +261,15 @@ internal sealed class InfoReport(
         }
     }
 
-    private IEnumerable<string> GetLatencyStatsSection()
+    private static IEnumerable<string> GetLatencyStatsSection(RedisServer server)
     {
-        foreach (var (command, histogram) in statistics.GetLatencies())
+        foreach (var (command, histogram) in server.Statistics.GetLatencies())
         {
             yield return $"latency_percentiles_usec_{command.Name}:p50={histogram.GetPercentile(50):0.000},"
                 + $"p99={histogram.GetPercentile(99):0.000},p99.9={histogram.GetPercentile(99.9):0.000}";
         }
     }
 
-    private IEnumerable<string> GetErrorStatsSection() =>
-        statistics.Errors.Select(error => $"errorstat_{error.Key}:count={error.Value}");
+    private static IEnumerable<string> GetErrorStatsSection(RedisServer server) =>
+        server.Statistics.Errors.Select(error => $"errorstat_{error.Key}:count={error.Value}");
 }

@@ -341,9 +341,15 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     // A proxy's first request turns a connection into a tunnel, or a tunnel's stream into a relayed session.
     private async ValueTask<bool> TryAcceptProxyAsync(Arguments request)
     {
-        if (transport is TunnelStream && RelayHandshake.IsHandshake(request))
+        if (transport is TunnelStream stream && RelayHandshake.IsHandshake(request))
         {
-            await AcceptRelayAsync(request);
+            _relay = RelayAttachment.TryAccept(connection, stream, request, handover);
+            if (_relay is not null)
+            {
+                await _relay.RecoverAsync();
+                _relay.OnRequest(bytes: 0);
+            }
+
             return true;
         }
 
@@ -373,16 +379,6 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         return BecomesTunnel
             ? Reply.Ok
             : Reply.Error($"ERR The leader has too many tunnels: run fewer proxies, or raise {MemoryBudget.Setting}.");
-    }
-
-    private async ValueTask AcceptRelayAsync(Arguments request)
-    {
-        _relay = RelayAttachment.TryAccept(connection, (TunnelStream)transport, request, handover);
-        if (_relay is not null)
-        {
-            await _relay.RecoverAsync();
-            _relay.OnRequest(bytes: 0);
-        }
     }
 
     private void PrefetchKeysIfDue(in ReadOnlySequence<byte> unread, int requestCount)
@@ -428,15 +424,10 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             _unauthenticated is { Requests: >= MaxUnauthenticatedRequests } or { Bytes: > MaxUnauthenticatedBytes }
             && connection.IsUnauthenticated;
         connection.IsClosing |= isOverLimit;
-        if (!connection.HasSession && connection.TryStartSession() is { } unavailable)
+        var unavailable = connection.HasSession ? null : connection.TryStartSession();
+        if (unavailable is not null || isOverLimit)
         {
-            Reject(request, unavailable);
-            return ValueTask.CompletedTask;
-        }
-
-        if (isOverLimit)
-        {
-            Reject(request, connection.Session.DescribeMissingLogin(TooManyRequests));
+            Reject(request, unavailable ?? connection.Session.DescribeMissingLogin(TooManyRequests));
             return ValueTask.CompletedTask;
         }
 

@@ -26,10 +26,13 @@ internal static class IntrospectionCommands
     ];
 
     // A request can have a million keys, so their replies share these.
-    private static readonly Reply NoAccessFlags = CreateFlags("RO");
-    private static readonly Reply ReadFlags = CreateFlags("RO", "access");
-    private static readonly Reply WriteFlags = CreateFlags("OW", "update");
-    private static readonly Reply ReadWriteFlags = CreateFlags("RW", "access", "update");
+    private static readonly Dictionary<KeyAccess, Reply> AccessFlags = new()
+    {
+        [KeyAccess.None] = CreateFlags("RO"),
+        [KeyAccess.Read] = CreateFlags("RO", "access"),
+        [KeyAccess.Write] = CreateFlags("OW", "update"),
+        [KeyAccess.ReadWrite] = CreateFlags("RW", "access", "update"),
+    };
 
     public static ConnectionCommand[] All { get; } =
     [
@@ -97,7 +100,7 @@ internal static class IntrospectionCommands
 
     private static Reply GetKeysAndFlags(RedisConnection connection, Arguments request) =>
         FindKeys(connection, request.Slice(2))
-            .Select(found => (Reply)new Reply[] { found.Key.ToArray(), DescribeAccess(found.Access) })
+            .Select(found => (Reply)new Reply[] { found.Key.ToArray(), AccessFlags[found.Access] })
             .ToArray();
 
     private static List<(ReadOnlyMemory<byte> Key, KeyAccess Access)> FindKeys(
@@ -116,14 +119,6 @@ internal static class IntrospectionCommands
             keys.Count == 0 && !command.Keys.HasFinder, "ERR Invalid arguments specified for command");
         return keys;
     }
-
-    private static Reply DescribeAccess(KeyAccess access) => access switch
-    {
-        KeyAccess.None => NoAccessFlags,
-        KeyAccess.Read => ReadFlags,
-        KeyAccess.Write => WriteFlags,
-        _ => ReadWriteFlags,
-    };
 
     private static Reply CreateFlags(params string[] flags) => Reply.Set([.. flags.Select(Reply.Status)]);
 }

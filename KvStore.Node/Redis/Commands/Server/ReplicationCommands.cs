@@ -53,34 +53,28 @@ internal static class ReplicationCommands
         return ParseWait(request.Slice(1));
     }
 
-    // Replies with the number of followers that have acknowledged the connection's last write. In a transaction or a
-    // script it does not wait, and counts for the last write that had completed before.
-    private sealed class WaitCommand : DataCommand, IExecutableCommand
+    // In a transaction or a script, the command counts for the last write that had completed before.
+    private static DataHandler WithoutWaiting(WaitParser parse, Func<int, Reply> format) => (txn, request) =>
     {
-        private readonly WaitParser _parse;
-        private readonly Func<int, Reply> _format;
+        parse(request);
+        return format(IRedisCaller.Require(txn).CountAcknowledgements());
+    };
 
-        public WaitCommand(string name, int arity, WaitParser parse, Func<int, Reply> format)
-            : base(name, arity, Blocking, AclCategories.Connection, KeySpec.None, (txn, request) =>
-            {
-                parse(request);
-                return format(IRedisCaller.Require(txn).CountAcknowledgements());
-            })
-        {
-            _parse = parse;
-            _format = format;
-        }
-
+    // Replies with the number of followers that have acknowledged the connection's last write.
+    private sealed class WaitCommand(string name, int arity, WaitParser parse, Func<int, Reply> format)
+        : DataCommand(name, arity, Blocking, AclCategories.Connection, KeySpec.None, WithoutWaiting(parse, format)),
+            IExecutableCommand
+    {
         public ValueTask ExecuteAsync(RedisConnection connection, Arguments request) =>
             connection.ExecuteInOrderAsync(WaitAsync, request);
 
         private async Task<Reply> WaitAsync(RedisConnection connection, Arguments request)
         {
-            var (requiredFollowers, timeout) = _parse(request);
+            var (requiredFollowers, timeout) = parse(request);
             var replicatedTo = connection.CountAcknowledgements();
             if (replicatedTo >= requiredFollowers)
             {
-                return _format(replicatedTo); // The write itself has already waited for enough followers.
+                return format(replicatedTo); // The write itself has already waited for enough followers.
             }
 
             connection.Calls.RecordBlockingCall(request);
@@ -101,12 +95,12 @@ internal static class ReplicationCommands
 
             if (disconnected.IsCancellationRequested)
             {
-                return connection.CloseAfter(_format(count)); // The commands pipelined behind this one are dropped.
+                return connection.CloseAfter(format(count)); // The commands pipelined behind this one are dropped.
             }
 
             if (count >= requiredFollowers || !isInterrupted)
             {
-                return _format(count);
+                return format(count);
             }
 
             return connection.RequiresLeader

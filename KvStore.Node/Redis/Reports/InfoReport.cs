@@ -1,8 +1,6 @@
 using System.Runtime.InteropServices;
 using KvStore.Node.Execution;
-using KvStore.Node.Peers;
 using KvStore.Node.Replication;
-using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 using KvStore.Resp;
 using KvStore.Storage;

@@ -71,9 +71,7 @@ internal sealed class RelayedRequest(HttpContext context)
     /// </summary>
     private sealed class TrackedContent(ReadOnlyMemory<byte> body) : HttpContent
     {
-        private volatile bool _isSent;
-
-        public bool IsSent => _isSent;
+        public volatile bool IsSent;
 
         protected override Task SerializeToStreamAsync(Stream stream, TransportContext? context) =>
             SerializeToStreamAsync(stream, context, CancellationToken.None);
@@ -81,7 +79,7 @@ internal sealed class RelayedRequest(HttpContext context)
         protected override Task SerializeToStreamAsync(
             Stream stream, TransportContext? context, CancellationToken cancellationToken)
         {
-            _isSent = true;
+            IsSent = true;
             return stream.WriteAsync(body, cancellationToken).AsTask();
         }
 

@@ -5,6 +5,12 @@ namespace KvStore.Proxy;
 /// <summary>A node that has reported itself as the leader of a term, with the addresses at which to reach it.</summary>
 internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
 {
+    /// <summary>
+    /// Whether the node had stopped answering by the time its successor became known, so that waiting for its
+    /// responses is pointless. It is set before <see cref="Retired"/> is canceled.
+    /// </summary>
+    public volatile bool HasVanished;
+
     public LeaderClaim Claim => claim;
 
     public string NodeId => claim.NodeId;
@@ -23,16 +29,6 @@ internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
     /// <see cref="ProxyOptions.LeaderTimeout"/>. A request that is in flight then may never get a response.
     /// </summary>
     public CancellationToken Retired => retired;
-
-    /// <summary>
-    /// Whether the node had stopped answering by the time its successor became known, so that waiting for its
-    /// responses is pointless. It is set before <see cref="Retired"/> is canceled.
-    /// </summary>
-    public bool HasVanished
-    {
-        get => Volatile.Read(ref field);
-        set => Volatile.Write(ref field, value);
-    }
 }
 
 /// <summary>What a node that claims to lead has said about itself in one poll.</summary>

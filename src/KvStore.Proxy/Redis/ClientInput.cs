@@ -8,20 +8,15 @@ namespace KvStore.Proxy;
 /// </summary>
 internal sealed class ClientInput(PipeReader reader)
 {
+    /// <summary>Whether the client has disconnected, or has sent the end of its stream.</summary>
+    public volatile bool IsDone;
+
     private volatile bool _isStopped;
-    private volatile bool _isDone;
 
     public PipeReader Reader => reader;
 
     /// <summary>Whether the task that is reading must return, and leave the rest to the next one.</summary>
     public bool IsStopped => _isStopped;
-
-    /// <summary>Whether the client has disconnected, or has sent the end of its stream.</summary>
-    public bool IsDone
-    {
-        get => _isDone;
-        set => _isDone = value;
-    }
 
     /// <summary>Whether bytes have been discarded, so that the rest is not made of requests.</summary>
     public bool IsDiscarded { get; private set; }

@@ -24,6 +24,9 @@ internal sealed class RedisEndpoint(
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(5);
 
+    /// <summary>Whether the leader has asked the latest session to log in.</summary>
+    public volatile bool RequiresLogin;
+
     // Each open session, with the task that serves it.
     private readonly ConcurrentDictionary<ClientSession, Task> _sessions = [];
     private readonly Lock _gate = new();
@@ -45,13 +48,6 @@ internal sealed class RedisEndpoint(
     public ProxyMetrics Metrics => metrics;
 
     public ILogger Logger => logger;
-
-    /// <summary>Whether the leader has asked the latest session to log in. Thread-safe.</summary>
-    public bool RequiresLogin
-    {
-        get => Volatile.Read(ref field);
-        set => Volatile.Write(ref field, value);
-    }
 
     public AttachQueue AttachQueue { get; } = new();
 

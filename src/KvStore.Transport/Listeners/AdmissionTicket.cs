@@ -9,11 +9,13 @@ namespace KvStore.Transport;
 /// <summary>One connection's standing with <see cref="Admission"/>, and its logins. Thread-safe.</summary>
 public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
 {
+    /// <summary>Only <see cref="Admission"/> changes it, under its lock.</summary>
+    internal volatile AdmissionState State;
+
     private readonly Admission _admission;
     private readonly MemoryAccount? _account;
     private readonly ITimer _deadline;
     private readonly CancellationTokenSource _dropped = new();
-    private volatile AdmissionState _state;
     private int _throttleSlot;
     private int? _lastGuessHash;
 
@@ -35,7 +37,7 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     }
 
     /// <summary>Whether the connection has authenticated and found room, so that it cannot be displaced.</summary>
-    public bool IsAdmitted => _state is AdmissionState.Client or AdmissionState.Member;
+    public bool IsAdmitted => State is AdmissionState.Client or AdmissionState.Member;
 
     /// <summary>Whether <see cref="RestrictToOperator"/> has been called.</summary>
     public bool IsForOperatorOnly { get; private set; }
@@ -44,7 +46,7 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     public CancellationToken Dropped => _dropped.Token;
 
     /// <summary>Explains to the client why <see cref="TryAdmit"/> has failed.</summary>
-    public string RefusalMessage => _state == AdmissionState.Closed
+    public string RefusalMessage => State == AdmissionState.Closed
         ? $"This connection did not authenticate before {Admission.TimeoutSetting} had passed or newer connections "
             + "needed the room; connect again."
         : IsForOperatorOnly ? "The proxy has no room for more." : _admission.LimitMessage;
@@ -71,12 +73,6 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     internal int RejectedRequestCount { get; set; }
 
     // Admission changes the members below, under its lock.
-
-    internal AdmissionState State
-    {
-        get => _state;
-        set => _state = value;
-    }
 
     internal bool IsTunnel { get; set; }
 
@@ -107,7 +103,7 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     /// <summary>Gives an unauthenticated connection the whole time to authenticate again.</summary>
     public void RestartDeadline()
     {
-        if (_state == AdmissionState.Unauthenticated && !IsTunnel)
+        if (State == AdmissionState.Unauthenticated && !IsTunnel)
         {
             _deadline.Change(_admission.LoginTimeout, Timeout.InfiniteTimeSpan);
         }
@@ -116,7 +112,7 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     /// <summary>Stops the deadline while it is not the client's turn. The connection can still be displaced.</summary>
     public void SuspendDeadline()
     {
-        if (_state == AdmissionState.Unauthenticated)
+        if (State == AdmissionState.Unauthenticated)
         {
             _deadline.Change(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         }
@@ -200,7 +196,7 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     /// <summary>Counts all that an unauthenticated connection holds toward the share of such connections.</summary>
     internal void OnMemoryChanged()
     {
-        if (_state == AdmissionState.Unauthenticated && !IsTunnel && _account is not null)
+        if (State == AdmissionState.Unauthenticated && !IsTunnel && _account is not null)
         {
             var isBeingServed = _account.GetBytes(MemoryUse.Commands) > 0 && _account.GetBytes(MemoryUse.Output) == 0;
             var bytes = _account.Bytes - _account.GetBytes(MemoryUse.Connection);

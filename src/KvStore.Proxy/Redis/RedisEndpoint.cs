@@ -62,6 +62,8 @@ internal sealed class RedisEndpoint(
     /// <exception cref="IOException">The port cannot be bound.</exception>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
+        metrics.Meter.CreateObservableGauge<long>(
+            "kvstore.proxy.redis.clients", () => _sessions.Count, "{client}", "Redis clients that are connected.");
         var listener =
             await listeners.BindRedisAsync(options.RedisPort, MaxUnsentBytes, options.Certificates, cancellationToken);
         logger.ListeningForRedis($"{listener.EndPoint}");
@@ -137,7 +139,6 @@ internal sealed class RedisEndpoint(
     private async Task ServeAsync(ClientSession session, ConnectionContext client)
     {
         using var ticket = client.GetTicket();
-        metrics.AddRedisClients(1);
         await using (session)
         {
             try
@@ -156,6 +157,5 @@ internal sealed class RedisEndpoint(
         }
 
         _sessions.TryRemove(session, out _);
-        metrics.AddRedisClients(-1);
     }
 }

@@ -6,38 +6,35 @@ namespace KvStore.Proxy;
 /// <summary>A proxy's own metrics. The counters start at zero, so that an alert sees their first increase.</summary>
 internal sealed class ProxyMetrics
 {
-    private long _redisClients;
     private long _redisMoves;
 
     public ProxyMetrics(IMeterFactory factory)
     {
-        var meter = factory.Create("KvStore.Proxy");
-        meter.CreateObservableGauge(
-            "kvstore.proxy.redis.clients", () => _redisClients, "{client}", "Redis clients that are connected.");
-        meter.CreateObservableCounter(
+        Meter = factory.Create("KvStore.Proxy");
+        Meter.CreateObservableCounter(
             "kvstore.proxy.redis.moves", () => _redisMoves, "{move}", "Redis connections that moved to a new leader.");
-        meter.CreateObservableCounter(
+        Meter.CreateObservableCounter(
             "kvstore.proxy.recoveries",
             () => new[] { Redis.Recoveries, Http.Recoveries },
             "{recovery}",
             "Redis connections and HTTP writes whose requests in doubt a leader has looked up in its log.");
-        meter.CreateObservableCounter(
+        Meter.CreateObservableCounter(
             "kvstore.proxy.unknown_outcomes",
             () => Redis.UnknownOutcomes.Concat(Http.UnknownOutcomes),
             "{failure}",
             "Redis connections that were closed, and HTTP writes that failed, because the leader left them in doubt.");
-        meter.CreateObservableCounter(
+        Meter.CreateObservableCounter(
             "kvstore.proxy.leader_timeouts",
             () => new[] { Redis.Timeouts, Http.Timeouts },
             "{timeout}",
             "Redis connections and HTTP requests that were rejected because no leader was reachable in time.");
     }
 
+    public Meter Meter { get; }
+
     public ProtocolCounters Redis { get; } = new("redis");
 
     public ProtocolCounters Http { get; } = new("http");
-
-    public void AddRedisClients(int count) => Interlocked.Add(ref _redisClients, count);
 
     public void RecordRedisMove() => Interlocked.Increment(ref _redisMoves);
 

@@ -38,7 +38,10 @@ internal sealed class FailoverNotifier(RedisServer server)
 
             if (leaderId != _nodeId)
             {
-                DetachRelayedClients();
+                foreach (var relayed in server.Connections.Where(connection => connection.RequiresLeader))
+                {
+                    relayed.RequestClose();
+                }
             }
         }
     }
@@ -86,14 +89,6 @@ internal sealed class FailoverNotifier(RedisServer server)
             {
                 connection.RequestClose();
             }
-        }
-    }
-
-    private void DetachRelayedClients()
-    {
-        foreach (var connection in server.Connections.Where(connection => connection.RequiresLeader))
-        {
-            connection.RequestClose();
         }
     }
 

@@ -334,13 +334,10 @@ public sealed class MemoryBudget
         _wasScarce = IsScarce;
     }
 
-    private MemoryAccount? FindLargestHolder()
-    {
-        return FindIn(_largeHolders) ?? FindIn(_accounts);
+    private MemoryAccount? FindLargestHolder() => FindLargest(_largeHolders) ?? FindLargest(_accounts);
 
-        static MemoryAccount? FindIn(HashSet<MemoryAccount> accounts) =>
-            accounts.Where(static account => !account.IsEvicted).MaxBy(static account => account.Bytes);
-    }
+    private static MemoryAccount? FindLargest(HashSet<MemoryAccount> accounts) =>
+        accounts.Where(static account => !account.IsEvicted).MaxBy(static account => account.Bytes);
 
     private Reservation? FindGrantable() =>
         _reservations.GetCandidates().FirstOrDefault(candidate => GetMissingBytes(candidate) <= 0).Reservation;

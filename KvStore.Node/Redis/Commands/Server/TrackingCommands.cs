@@ -16,7 +16,10 @@ internal static class TrackingCommands
             return Reply.Ok;
         }
 
-        var redirect = FindRedirectTarget(connection, options);
+        var redirectId = options.GetInteger("REDIRECT");
+        var redirect = redirectId is null ? null : FindLatestConnection(connection, redirectId.Value);
+        CommandException.ThrowIf(
+            redirectId is not null && redirect is null, "ERR The client ID you want redirect to does not exist");
         ValidateModes(options, connection.Tracking);
         var existingPrefixes = connection.Tracking?.Prefixes ?? PrefixSet.Empty;
         var prefixes = options.Has("BCAST") ? MergePrefixes(request, options, existingPrefixes) : null;
@@ -81,17 +84,6 @@ internal static class TrackingCommands
     /// </summary>
     public static Reply GetRedirect(RedisConnection connection, Arguments request) =>
         connection.Tracking is { } tracking ? tracking.Redirect?.ClientId ?? 0 : -1;
-
-    private static RedisConnection? FindRedirectTarget(RedisConnection connection, RequestOptions options)
-    {
-        if (options.GetInteger("REDIRECT") is not { } id)
-        {
-            return null;
-        }
-
-        return FindLatestConnection(connection, id)
-            ?? throw new CommandException("ERR The client ID you want redirect to does not exist");
-    }
 
     // After a broken tunnel, a proxy's client has two connections until this node notices.
     private static RedisConnection? FindLatestConnection(RedisConnection connection, long id) =>

@@ -157,7 +157,8 @@ internal sealed class RedisListener(RedisServer server, ListenerFactory listener
     private async Task ServeTunnelAsync(RedisConnection connection, ConnectionContext transport)
     {
         var link = TunnelLink.FromAccepted(transport);
-        var tunnel = new Tunnel(link, MaxUnsentBytes, stream => OnStreamOpened(stream, connection.Ticket), server.Memory);
+        var tunnel = new Tunnel(
+            link, MaxUnsentBytes, stream => OnStreamOpened(stream, connection.Ticket), server.Memory);
         server.ServingTasks.TryRemove(connection, out _);
         try
         {

@@ -12,8 +12,8 @@ public sealed class LeaderTrackerTests
         await using var cluster = await TestCluster.StartAsync(new() { Size = 3 });
         await using var proxy = await cluster.StartProxyAsync();
         var first = await proxy.Tracker.WaitForLeaderAsync(Timeout, default);
-        Assert.Equal(cluster.Leader.Address, first!.Address);
-        Assert.Equal(cluster.GetRedisPort("leader"), first.RedisEndPoint!.Port);
+        Assert.Equal(cluster.Leader.Address, first!.Claim.Address);
+        Assert.Equal(cluster.GetRedisPort("leader"), first.Claim.RedisEndPoint!.Port);
 
         proxy.Tracker.ReportFailure(first);
         Assert.Same(first, await proxy.Tracker.WaitForLeaderAsync(Timeout, default));

@@ -358,7 +358,7 @@ public sealed class RedisFailoverTests
         await using var test = await RelayScenario.StartAsync(proxySettings: new() { ["LEADER_TIMEOUT_MS"] = "300" });
         test.HidesRedisListener = true;
         await Eventually.IsTrueAsync(
-            "the next poll", () => Task.FromResult(test.Proxy.Tracker.Current is { RedisEndPoint: null }));
+            "the next poll", () => Task.FromResult(test.Proxy.Tracker.Current is { Claim.RedisEndPoint: null }));
 
         var client = await test.ConnectAsync();
 

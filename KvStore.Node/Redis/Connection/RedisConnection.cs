@@ -20,9 +20,6 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// </summary>
     public const int MaxKeysPerYield = 50;
 
-    // How long a client has to read its last replies.
-    private static readonly TimeSpan CloseTimeout = TimeSpan.FromMinutes(1);
-
     private readonly ConnectionContext _transport;
     private TaskCompletionSource? _wakeWhileBlocked;
     private TaskCompletionSource? _pauseInterrupted; // Null unless a request waits for the end of a pause.
@@ -337,35 +334,20 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         }
     }
 
-    /// <summary>Registers the keys that a command is about to read, if the client caches them.</summary>
-    public void TrackKeys(Command command, Arguments request)
-    {
-        if (Tracking is { TracksReads: true } tracking && !command.IsWrite)
-        {
-            foreach (var key in command.Keys.GetKeys(request))
-            {
-                Server.Tracking.TrackKey(tracking, key, Invalidations.LastWriteNumber);
-            }
-        }
-    }
-
     /// <inheritdoc/>
-    public void TrackPinnedKeys(Command command, Arguments request, Transaction txn)
+    public void TrackKeys(Command command, Arguments request, Transaction? pinned = null)
     {
         if (Tracking is { TracksReads: true } tracking && !command.IsWrite)
         {
             foreach (var key in command.Keys.GetKeys(request))
             {
-                if (Server.Tracking.TrackKey(tracking, key, Invalidations.LastWriteNumber) && MayHaveChanged(key))
+                var isNew = Server.Tracking.TrackKey(tracking, key, Invalidations.LastWriteNumber);
+                if (isNew && pinned is not null && MayHaveChanged(pinned, key))
                 {
                     tracking.Invalidate(ByteString.CopyFrom(key.Span));
                 }
             }
         }
-
-        // One registration stands for the key in every database, and the script may select another one later.
-        bool MayHaveChanged(ReadOnlyMemory<byte> key) => Enumerable.Range(0, DatabaseCatalog.DatabaseCount)
-            .Any(database => txn.Source.WasWritten(txn.Catalog.GetNamespace(database), key.Span, txn.StartSequence));
     }
 
     /// <summary>Turns client-side caching off.</summary>
@@ -549,12 +531,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         StopTracking();
 
         // A client that did not expect the close may be sending more.
-        var closing = IsCloseRequested && !IsKilled && _transport is not TunnelStream
-            ? _transport.DisposeAfterDeliveryAsync()
-            : _transport.DisposeAsync().AsTask();
-        await closing.WaitAsync(CloseTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        _transport.Abort();
-        await closing;
+        await _transport.CloseAsync(lingers: IsCloseRequested && !IsKilled && _transport is not TunnelStream);
     }
 
     /// <summary>Makes the request loop look for work. Thread-safe.</summary>
@@ -571,6 +548,11 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         endPoint is IPEndPoint { Address.IsIPv4MappedToIPv6: true } mapped
             ? $"{mapped.Address.MapToIPv4()}:{mapped.Port}"
             : $"{endPoint}";
+
+    // One registration stands for the key in every database, and the script may select another one later.
+    private static bool MayHaveChanged(Transaction txn, ReadOnlyMemory<byte> key) =>
+        Enumerable.Range(0, DatabaseCatalog.DatabaseCount)
+            .Any(database => txn.Source.WasWritten(txn.Catalog.GetNamespace(database), key.Span, txn.StartSequence));
 
     private ValueTask RunInOrderAsync(SubmittedCommand command) =>
         ExecuteInOrderAsync((_, _) => command.RunAsync(), request: default);

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Mime;
-using System.Net.Sockets;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.Net.Http.Headers;
@@ -154,7 +153,7 @@ internal sealed class HttpRelay(
 
         if (!isProbe)
         {
-            metrics.RecordHttpTimeout();
+            metrics.Http.RecordTimeout();
         }
 
         await (isProbe ? Unhealthy() : NoLeader()).ExecuteAsync(context);
@@ -183,13 +182,11 @@ internal sealed class HttpRelay(
         message.Content?.Headers.ContentLength > MaxSmallBodyBytes;
 
     private static TimeSpan GetStallTimeout(HttpRequestMessage message, Leader leader) =>
-        leader.WriteTimeout + StallMargin + (IsUpload(message) ? UploadSilenceTimeout : TimeSpan.Zero)
+        leader.Claim.WriteTimeout + StallMargin + (IsUpload(message) ? UploadSilenceTimeout : TimeSpan.Zero)
         ?? Timeout.InfiniteTimeSpan;
 
-    // HttpClient throws a bare SocketException if a connection is reset just after it was accepted.
-    private static bool IsConnectionFailure(Exception e) =>
-        e is HttpRequestException or IOException or SocketException or OperationCanceledException
-            or ObjectDisposedException;
+    // HttpClient also throws a bare SocketException, if a connection is reset just after it was accepted.
+    private static bool IsConnectionFailure(Exception e) => e is HttpRequestException || e.IsConnectionFailure();
 
     // A write whose response breaks off can be recovered only if the client has none of it. The response repeats the
     // request's value, and is streamed if there is no room for that.
@@ -252,7 +249,7 @@ internal sealed class HttpRelay(
         const string Detail = "The leader was lost with the request in flight, and its outcome could not be "
             + "established. The write may or may not take effect; read the key with latest=true, "
             + $"or repeat the write if it has an {ApiHeaders.IdempotencyKey}.";
-        metrics.RecordHttpUnknownOutcome(reason);
+        metrics.Http.RecordUnknownOutcome(reason);
         return (ApiProblem.Unavailable(Detail) with { Outcome = ApiProblem.UnknownOutcome }).ExecuteAsync(context);
     }
 
@@ -327,13 +324,14 @@ internal sealed class HttpRelay(
                 && ticket.TryAdmit(isOperator: false);
         }
 
-        metrics.RecordHttpTimeout();
+        metrics.Http.RecordTimeout();
         throw new ApiException(NoLeader());
     }
 
     private async Task<HttpResponseMessage?> TrySendLoginAsync(HttpContext context, Leader leader)
     {
-        using var message = new HttpRequestMessage(HttpMethod.Get, new Uri(leader.Address, ApiHeaders.LoginPath));
+        var url = new Uri(leader.Claim.Address, ApiHeaders.LoginPath);
+        using var message = new HttpRequestMessage(HttpMethod.Get, url);
         RelayedHeaders.CopyRequest(context, message);
         using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, leader.Retired);
         abandon.CancelAfter(StallMargin); // A login waits for no quorum.
@@ -366,7 +364,7 @@ internal sealed class HttpRelay(
     private async Task<Attempt> TryRelayAsync(
         HttpContext context, RelayedRequest request, Leader leader, RelayAttempt? relayed, bool hasDeadline)
     {
-        using var message = request.CreateMessage(leader.Address, relayed);
+        using var message = request.CreateMessage(leader.Claim.Address, relayed);
         using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
         abandon.CancelAfter(hasDeadline ? GetStallTimeout(message, leader) : Timeout.InfiniteTimeSpan);
         ConnectionPool? pool = null;
@@ -395,7 +393,7 @@ internal sealed class HttpRelay(
 
             if (relayed is { NeedsRecovery: true })
             {
-                metrics.RecordHttpRecovery();
+                metrics.Http.RecordRecovery();
             }
 
             context.Response.StatusCode = (int)response.StatusCode;
@@ -435,7 +433,7 @@ internal sealed class HttpRelay(
         {
             if (isWrite && !context.RequestAborted.IsCancellationRequested)
             {
-                metrics.RecordHttpUnknownOutcome(UnknownOutcomeReason.PartialReply);
+                metrics.Http.RecordUnknownOutcome(UnknownOutcomeReason.PartialReply);
             }
 
             if (!isEventStream)

@@ -5,8 +5,11 @@ namespace KvStore.Proxy;
 /// <summary>A node that has reported itself as the leader of a term, with the addresses at which to reach it.</summary>
 internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
 {
-    private volatile bool _hasVanished;
-    private long _commitIndex;
+    /// <summary>
+    /// Whether the node had stopped answering by the time its successor became known, so that waiting for its
+    /// responses is pointless. It is set before <see cref="Retired"/> is canceled.
+    /// </summary>
+    public volatile bool HasVanished;
 
     public LeaderClaim Claim => claim;
 
@@ -14,19 +17,11 @@ internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
 
     public long Term => claim.Term;
 
-    public Uri Address => claim.Address;
-
-    public DnsEndPoint? RedisEndPoint => claim.RedisEndPoint;
-
-    public bool RedisUsesTls => claim.RedisUsesTls;
-
-    public TimeSpan? WriteTimeout => claim.WriteTimeout;
-
     /// <summary>The commit index at the latest poll. What is sent from now on is logged after it.</summary>
     public long CommitIndex
     {
-        get => Volatile.Read(ref _commitIndex);
-        set => Volatile.Write(ref _commitIndex, value);
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
     }
 
     /// <summary>
@@ -34,16 +29,6 @@ internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
     /// <see cref="ProxyOptions.LeaderTimeout"/>. A request that is in flight then may never get a response.
     /// </summary>
     public CancellationToken Retired => retired;
-
-    /// <summary>
-    /// Whether the node had stopped answering by the time its successor became known, so that waiting for its
-    /// responses is pointless. It is set before <see cref="Retired"/> is canceled.
-    /// </summary>
-    public bool HasVanished
-    {
-        get => _hasVanished;
-        set => _hasVanished = value;
-    }
 }
 
 /// <summary>What a node that claims to lead has said about itself in one poll.</summary>

@@ -14,7 +14,6 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         "UNKNOWN The leader was lost repeatedly with this request in flight, so it is not sent again. "
         + "It may or may not have taken effect.";
 
-    private static readonly TimeSpan SendTimeout = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan StuckClientTimeout = TimeSpan.FromMilliseconds(500);
 
     // How long a retired leader may stay silent. One that is reachable finishes its commands and says so sooner.
@@ -85,7 +84,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
 
                 if (_state.Attempts.IsInDoubt)
                 {
-                    endpoint.Metrics.RecordRedisRecovery();
+                    endpoint.Metrics.Redis.RecordRecovery();
                 }
 
                 _hasBeenRelayed = true;
@@ -109,15 +108,12 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         _relayedStream?.Abort();
     }
 
-    /// <summary>Waits until the client has read its replies or the send timeout passes.</summary>
+    /// <summary>Waits until the client has read its replies or a minute has passed.</summary>
     public async ValueTask DisposeAsync()
     {
         endpoint.Subscribers.Remove(client);
         _state.Dispose();
-        var closing = _ticket.IsAdmitted ? client.DisposeAfterDeliveryAsync() : client.DisposeAsync().AsTask();
-        await closing.WaitAsync(SendTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        client.Abort();
-        await closing;
+        await client.CloseAsync(lingers: _ticket.IsAdmitted);
     }
 
     // Returns whether the session continues on another connection.
@@ -125,11 +121,11 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     {
         if (finalFrame is RelayFrame.ReplyNotLogged)
         {
-            endpoint.Metrics.RecordRedisUnknownOutcome(UnknownOutcomeReason.ReplyNotLogged);
+            endpoint.Metrics.Redis.RecordUnknownOutcome(UnknownOutcomeReason.ReplyNotLogged);
         }
         else if (finalFrame is RelayFrame.Closed && _state.HasPartialReply)
         {
-            endpoint.Metrics.RecordRedisUnknownOutcome(UnknownOutcomeReason.PartialReply);
+            endpoint.Metrics.Redis.RecordUnknownOutcome(UnknownOutcomeReason.PartialReply);
         }
 
         if (_isAborted || _input.IsDone || finalFrame is not (null or RelayFrame.Detached or RelayFrame.InDoubt))
@@ -138,7 +134,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         }
 
         // The node or this proxy has dropped this one client, for example because it does not read or log in.
-        if (finalFrame is null && !connection.Tunnel.IsClosed && !_hasAbandonedLeader)
+        if (finalFrame is null && !connection.Stream.Tunnel.IsClosed && !_hasAbandonedLeader)
         {
             return false;
         }
@@ -147,7 +143,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         endpoint.Tracker.ReportFailure(leader);
         if (_state.MoveObstacle is { } obstacle)
         {
-            endpoint.Metrics.RecordRedisUnknownOutcome(obstacle);
+            endpoint.Metrics.Redis.RecordUnknownOutcome(obstacle);
             return false;
         }
 
@@ -159,7 +155,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         if (isInDoubt && isLost && !_state.Attempts.TryRecordLoss(leader))
         {
             endpoint.Logger.RequestNotRepeated("Redis", $"{client.RemoteEndPoint}", leader.NodeId);
-            endpoint.Metrics.RecordRedisUnknownOutcome(UnknownOutcomeReason.RepeatedLoss);
+            endpoint.Metrics.Redis.RecordUnknownOutcome(UnknownOutcomeReason.RepeatedLoss);
             var rejected = _state.HasPartialReply ? default : _state.Requests.Unanswered;
             endpoint.Commands.Reject(rejected, NotRepeatedError, _output);
             return false;
@@ -274,7 +270,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 _input.IsDone = received.IsCompleted;
             }
         }
-        catch (Exception e) when (ClientInput.IsConnectionFailure(e))
+        catch (Exception e) when (e.IsConnectionFailure())
         {
             // If it is the node's connection that failed, its final frames may still be readable.
             if (isReadingClient)
@@ -294,7 +290,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             {
                 received = await connection.Stream.Input.ReadAsync();
             }
-            catch (Exception e) when (ClientInput.IsConnectionFailure(e))
+            catch (Exception e) when (e.IsConnectionFailure())
             {
                 return null;
             }

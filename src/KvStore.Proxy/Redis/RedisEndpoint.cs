@@ -7,7 +7,7 @@ namespace KvStore.Proxy;
 internal sealed class RedisEndpoint(
     ProxyOptions options,
     LeaderTracker tracker,
-    RedisBinding binding,
+    ListenerFactory listeners,
     Admission admission,
     CommandClassifier commands,
     ProxyMetrics metrics,
@@ -23,6 +23,9 @@ internal sealed class RedisEndpoint(
     // Covers a failover with the default timeouts, and ends before Compose and Kubernetes kill the process.
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(5);
+
+    /// <summary>Whether the leader has asked the latest session to log in.</summary>
+    public volatile bool RequiresLogin;
 
     // Each open session, with the task that serves it.
     private readonly ConcurrentDictionary<ClientSession, Task> _sessions = [];
@@ -46,13 +49,6 @@ internal sealed class RedisEndpoint(
 
     public ILogger Logger => logger;
 
-    /// <summary>Whether the leader has asked the latest session to log in. Thread-safe.</summary>
-    public bool RequiresLogin
-    {
-        get => Volatile.Read(ref field);
-        set => Volatile.Write(ref field, value);
-    }
-
     public AttachQueue AttachQueue { get; } = new();
 
     public SubscriberGate Subscribers { get; } = new(time);
@@ -66,11 +62,10 @@ internal sealed class RedisEndpoint(
     /// <exception cref="IOException">The port cannot be bound.</exception>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        var listener = await binding.BindAsync(
-            options.RedisPort,
-            MaxUnsentBytes,
-            () => options.Certificates?.LocalCertificate,
-            cancellationToken);
+        metrics.Meter.CreateObservableGauge<long>(
+            "kvstore.proxy.redis.clients", () => _sessions.Count, "{client}", "Redis clients that are connected.");
+        var listener =
+            await listeners.BindRedisAsync(options.RedisPort, MaxUnsentBytes, options.Certificates, cancellationToken);
         logger.ListeningForRedis($"{listener.EndPoint}");
         logger.ClientLimit(admission.MaxClients, ClientLimits.MaxOpenFiles);
         _runTask = RunAsync(listener);
@@ -144,7 +139,6 @@ internal sealed class RedisEndpoint(
     private async Task ServeAsync(ClientSession session, ConnectionContext client)
     {
         using var ticket = client.GetTicket();
-        metrics.AddRedisClients(1);
         await using (session)
         {
             try
@@ -163,6 +157,5 @@ internal sealed class RedisEndpoint(
         }
 
         _sessions.TryRemove(session, out _);
-        metrics.AddRedisClients(-1);
     }
 }

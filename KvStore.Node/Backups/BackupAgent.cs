@@ -102,7 +102,8 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
             // Within the term, a task ends only with an unexpected exception, which is rethrown below.
             while (replica.Status is { IsLeader: true } status && status.Term == term && !tasks.Any(t => t.IsCompleted))
             {
-                UpdateAlarm(archiver, scheduler, termAge: time.GetElapsedTime(startedAt));
+                var termAge = time.GetElapsedTime(startedAt);
+                replica.Alarms.Set(AlarmKind.Backup, DescribeProblem(archiver, scheduler, termAge));
                 await Task.Delay(options.ArchiveInterval / 2, time, cancellationToken);
             }
         }
@@ -110,7 +111,7 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
         {
             _archiver = null;
             _scheduler = null;
-            replica.Alarms.Clear(AlarmKind.Backup);
+            replica.Alarms.Set(AlarmKind.Backup, message: null);
             termEnded.Cancel();
             foreach (var task in tasks)
             {
@@ -123,20 +124,10 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
         }
     }
 
-    private void UpdateAlarm(LogArchiver archiver, SnapshotScheduler scheduler, TimeSpan termAge)
-    {
-        // An inherited lag may be due to a long election, and says nothing about the target until an attempt fails.
-        var problem = archiver.Lag < options.AlarmDelay || (termAge < options.AlarmDelay && archiver.Failure is null)
+    // An inherited lag may be due to a long election, and says nothing about the target until an attempt fails.
+    private string? DescribeProblem(LogArchiver archiver, SnapshotScheduler scheduler, TimeSpan termAge) =>
+        archiver.Lag < options.AlarmDelay || (termAge < options.AlarmDelay && archiver.Failure is null)
             ? scheduler.Problem
             : "Committed writes are not being backed up. "
                 + (archiver.Failure ?? $"{options.Target.Location} is too slow, or does not respond.");
-        if (problem is null)
-        {
-            replica.Alarms.Clear(AlarmKind.Backup);
-        }
-        else
-        {
-            replica.Alarms.Raise(AlarmKind.Backup, problem);
-        }
-    }
 }

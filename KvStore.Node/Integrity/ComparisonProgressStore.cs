@@ -7,6 +7,10 @@ namespace KvStore.Node.Integrity;
 /// <summary>Keeps this node's <see cref="ComparisonProgress"/> on disk, and the divergence alarm in step.</summary>
 internal sealed class ComparisonProgressStore
 {
+    private const string DisputeMessage =
+        "The nodes hold different data, and cannot prove which is right, so nothing was deleted. The nodes "
+        + "that agree may be copies of a wrong one. See Divergence in the operations guide.";
+
     private readonly NodeStore _store;
     private readonly Alarms _alarms;
     private volatile ComparisonProgress _current;
@@ -44,18 +48,5 @@ internal sealed class ComparisonProgressStore
         UpdateAlarm();
     }
 
-    private void UpdateAlarm()
-    {
-        if (_current.IsDisputed)
-        {
-            _alarms.Raise(
-                AlarmKind.Divergence,
-                "The nodes hold different data, and cannot prove which is right, so nothing was deleted. The nodes "
-                + "that agree may be copies of a wrong one. See Divergence in the operations guide.");
-        }
-        else
-        {
-            _alarms.Clear(AlarmKind.Divergence);
-        }
-    }
+    private void UpdateAlarm() => _alarms.Set(AlarmKind.Divergence, _current.IsDisputed ? DisputeMessage : null);
 }

@@ -104,27 +104,16 @@ internal sealed class StoreHealth(ReplicaOptions options, string? damage = null,
         _storeState = raft.Status.StoreState;
         _mayRebuild = raft.Status.MayRebuild;
         var corruption = DescribeCorruption(raft.Status.Members);
-        var problem = DescribeFullDisk() ?? corruption;
+        var fullDisk = DescribeFullDisk();
+        var problem = fullDisk ?? corruption;
         if (problem == Problem)
         {
             return false;
         }
 
         Problem = problem;
-        if (_failure is DiskFullException)
-        {
-            alarms.Raise(AlarmKind.DiskFull, problem!);
-        }
-
-        if (corruption is null)
-        {
-            alarms.Clear(AlarmKind.Corruption);
-        }
-        else
-        {
-            alarms.Raise(AlarmKind.Corruption, corruption);
-        }
-
+        alarms.Set(AlarmKind.DiskFull, fullDisk);
+        alarms.Set(AlarmKind.Corruption, corruption);
         return true;
     }
 

@@ -37,31 +37,24 @@ internal sealed partial class Alarms(TimeProvider time, ILogger log)
     /// <summary>Returns whether an alarm is raised. It takes no lock.</summary>
     public bool IsActive(AlarmKind kind) => Volatile.Read(ref _alarms[(int)kind]) is not null;
 
-    /// <summary>Raises an alarm and logs it. If it is raised already, only its message changes.</summary>
-    /// <param name="message">What is wrong and what to do, in full sentences, without secrets or user data.</param>
-    public void Raise(AlarmKind kind, string message)
+    /// <summary>Raises or clears an alarm, and logs that. If it is raised already, only its message changes.</summary>
+    /// <param name="message">
+    /// What is wrong and what to do, in full sentences, without secrets or user data; null if nothing is wrong.
+    /// </param>
+    public void Set(AlarmKind kind, string? message)
     {
         var name = GetName(kind);
         lock (_lock)
         {
             var previous = _alarms[(int)kind];
-            _alarms[(int)kind] = new AlarmInfo(name, message, previous?.Since ?? time.GetUtcNow().UtcDateTime);
-            if (previous is null)
+            _alarms[(int)kind] =
+                message is null ? null : new AlarmInfo(name, message, previous?.Since ?? time.GetUtcNow().UtcDateTime);
+            if (previous is null && message is not null)
             {
                 LogRaised(log, name, message);
             }
-        }
-    }
-
-    /// <summary>Clears an alarm and logs it. Does nothing if the alarm is not raised.</summary>
-    public void Clear(AlarmKind kind)
-    {
-        var name = GetName(kind);
-        lock (_lock)
-        {
-            if (_alarms[(int)kind] is not null)
+            else if (previous is not null && message is null)
             {
-                _alarms[(int)kind] = null;
                 LogCleared(log, name);
             }
         }

@@ -24,9 +24,9 @@ public sealed class AlarmTests : IAsyncLifetime
     [Fact]
     public async Task A_node_reports_an_alarm_until_it_is_cleared()
     {
-        Alarms.Raise(Kind, "First.");
+        Alarms.Set(Kind, "First.");
         var since = Assert.Single(Alarms.Active).Since;
-        Alarms.Raise(Kind, "Second.");
+        Alarms.Set(Kind, "Second.");
 
         var alarm = Assert.Single((await Follower.Client.GetJsonAsync("/replication")).GetArray("alarms"));
         Assert.Equal(("disk_full", "Second."), (alarm.GetString("kind"), alarm.GetString("message")));
@@ -34,7 +34,7 @@ public sealed class AlarmTests : IAsyncLifetime
         Assert.Empty((await _cluster.Client.GetJsonAsync("/replication")).GetArray("alarms"));
         await Follower.WaitForMetricAsync("kvstore_alarm", "disk_full", 1);
 
-        Alarms.Clear(Kind);
+        Alarms.Set(Kind, message: null);
 
         Assert.Empty((await Follower.Client.GetJsonAsync("/replication")).GetArray("alarms"));
         await Follower.WaitForMetricAsync("kvstore_alarm", "disk_full", 0);
@@ -43,7 +43,7 @@ public sealed class AlarmTests : IAsyncLifetime
     [Fact]
     public async Task Kvstore_status_prints_the_alarm_and_exits_with_3()
     {
-        Alarms.Raise(Kind, "Free some space.");
+        Alarms.Set(Kind, "Free some space.");
 
         var text = await KvStoreCli.RunAsync("status", "--node", _cluster.Leader.Url);
         var json = await KvStoreCli.RunAsync("status", "--node", _cluster.Leader.Url, "--json");
@@ -59,7 +59,7 @@ public sealed class AlarmTests : IAsyncLifetime
     [Fact]
     public async Task The_cluster_page_shows_the_alarm_as_text()
     {
-        Alarms.Raise(Kind, "Free <some> space.");
+        Alarms.Set(Kind, "Free <some> space.");
         await using var web = await TestWebApp.StartAsync(_cluster);
         await web.WaitForViewAsync("the alarm", view => view.Nodes[1].Status?.Alarms is [_]);
         using var browser = new HttpClient { BaseAddress = web.Address };

@@ -80,7 +80,7 @@ internal sealed class DiskQuota(
             OnMeasured(usage, now);
         }
 
-        UpdateAlarm();
+        alarms.Set(AlarmKind.Quota, _shortage ?? DescribeQuorumShortage());
     }
 
     /// <summary>On the leader, returns the size of the further entries that it and a quorum have space for.</summary>
@@ -145,18 +145,6 @@ internal sealed class DiskQuota(
 
         var diskLimitBytes = usedBytes + Math.Clamp(spareBytes, 0, long.MaxValue - usedBytes);
         _status = new QuotaStatus(usedBytes, Math.Min(diskLimitBytes, options.QuotaBytes ?? long.MaxValue));
-    }
-
-    private void UpdateAlarm()
-    {
-        if ((_shortage ?? DescribeQuorumShortage()) is { } message)
-        {
-            alarms.Raise(AlarmKind.Quota, message);
-        }
-        else if (alarms.IsActive(AlarmKind.Quota))
-        {
-            alarms.Clear(AlarmKind.Quota);
-        }
     }
 
     private string? DescribeQuorumShortage()

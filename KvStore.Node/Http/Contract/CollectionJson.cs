@@ -9,7 +9,7 @@ namespace KvStore.Node.Http;
 /// Renders Redis collections as JSON. A hash becomes an object of fields, a sorted set an object of members and their
 /// scores, and a list, set or stream an array. A value that is not valid UTF-8 becomes <c>{"base64":"…"}</c>.
 /// </summary>
-internal sealed class CollectionJson
+internal sealed class CollectionJson(HttpMemory memory)
 {
     private const long MaxCollectionBytes = Limits.MaxRequestBytes;
     private const int ElementOverheadBytes = 128; // A node, its strings' headers, and its slot in the parent.
@@ -19,12 +19,9 @@ internal sealed class CollectionJson
     private const int LongNameBytes = 64 << 10;
     private const int LongNameCopies = 32;
 
-    private readonly HttpMemory _memory;
     private long _neededBytes;
     private long _heldBytes;
     private bool _hasRoom = true;
-
-    private CollectionJson(HttpMemory memory) => _memory = memory;
 
     /// <summary>Returns the snake_case name that the HTTP API uses for a data type.</summary>
     public static string GetTypeName(DataType type) => type switch
@@ -145,7 +142,7 @@ internal sealed class CollectionJson
         _neededBytes += bytes;
         if (_hasRoom && _neededBytes - _heldBytes > ChargeStepBytes)
         {
-            _hasRoom = _memory.TryHoldResponse(_neededBytes);
+            _hasRoom = memory.TryHoldResponse(_neededBytes);
             _heldBytes = _neededBytes;
         }
 

@@ -51,7 +51,7 @@ internal static class LargeValueJson
                 json.WriteBase64StringSegment(segment.Span, isFinalSegment: value.IsEmpty);
             }
 
-            await SendAsync(context, json, time);
+            await StreamingResponse.SendOrAbortAsync(context, time, json);
         }
     }
 
@@ -102,7 +102,7 @@ internal static class LargeValueJson
                 {
                     var length = Math.Min(SegmentBytes, text.Length - start);
                     json.WriteStringValueSegment(text.AsSpan(start, length), start + length == text.Length);
-                    await SendAsync(context, json, time);
+                    await StreamingResponse.SendOrAbortAsync(context, time, json);
                 }
 
                 break;
@@ -111,15 +111,6 @@ internal static class LargeValueJson
                 break;
         }
 
-        if (json.BytesPending + context.Response.BodyWriter.UnflushedBytes > StreamingResponse.SendThresholdBytes)
-        {
-            await SendAsync(context, json, time);
-        }
-    }
-
-    private static async Task SendAsync(HttpContext context, Utf8JsonWriter json, TimeProvider time)
-    {
-        await json.FlushAsync(context.RequestAborted);
-        await StreamingResponse.SendOrAbortAsync(context, time);
+        await StreamingResponse.SendIfFullAsync(context, time, json);
     }
 }

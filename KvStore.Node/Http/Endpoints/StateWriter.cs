@@ -147,7 +147,8 @@ internal sealed class StateWriter(
         var bytes = StateView.GetChunkedStringBytes(row);
         if (!memory.TryHoldResponse(bytes))
         {
-            await SendAsync(); // A failure then ends the connection, and is not appended to a part of the response.
+            // A failure then ends the connection, and is not appended to a part of the response.
+            await StreamingResponse.SendOrAbortAsync(context, time, json);
             await memory.ReserveResponseAsync(bytes, context.RequestAborted);
         }
 
@@ -169,20 +170,8 @@ internal sealed class StateWriter(
         foreach (var row in rows)
         {
             await writeRow(row);
-
-            // Utf8JsonWriter holds only a few KiB itself. The rest accumulates in the body writer until it is sent.
-            var bufferedBytes = json.BytesPending + context.Response.BodyWriter.UnflushedBytes;
-            if (bufferedBytes > StreamingResponse.SendThresholdBytes)
-            {
-                await SendAsync();
-            }
+            await StreamingResponse.SendIfFullAsync(context, time, json);
         }
-    }
-
-    private async Task SendAsync()
-    {
-        await json.FlushAsync(context.RequestAborted);
-        await StreamingResponse.SendOrAbortAsync(context, time);
     }
 
     /// <summary>Enumerates either the text keys or all others.</summary>

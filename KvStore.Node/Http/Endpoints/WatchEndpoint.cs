@@ -222,10 +222,7 @@ internal sealed class WatchEndpoint(
             hasNext = remaining.MoveNext();
             await LargeValueJson.WriteKeyInfoAsync(context, lines, largeValue, time);
             WriteText(body, hasNext ? "\n" : $"id: {shared.Entry.Position}\n\n");
-            if (body.UnflushedBytes > StreamingResponse.SendThresholdBytes)
-            {
-                await StreamingResponse.SendOrAbortAsync(context, time);
-            }
+            await StreamingResponse.SendIfFullAsync(context, time);
         }
     }
 

@@ -63,7 +63,7 @@ public sealed class ReadExecutorTests : IDisposable
         Task ScanAsync() => streamer.WithViewAsync(
             new DefaultHttpContext(),
             static (replica, _) => replica.Store.State.OpenAppliedView(),
-            (_, _) =>
+            _ =>
             {
                 scansOffPoller += Poller.Current is null ? 1 : 0;
                 return Task.CompletedTask;

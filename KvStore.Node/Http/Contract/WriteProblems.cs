@@ -9,20 +9,18 @@ namespace KvStore.Node.Http;
 /// </summary>
 internal static class WriteProblems
 {
-    /// <summary>Creates the 507 for a write that would exceed the quota.</summary>
-    public static ApiProblem OutOfSpace(string reason) =>
-        new(StatusCodes.Status507InsufficientStorage, $"{reason} Nothing was written.")
-        {
-            Outcome = ApiProblem.RejectedOutcome,
-        };
+    /// <summary>Creates the 503 for a refused write, or the 507 if it would exceed the quota.</summary>
+    public static ApiProblem Rejected(WriteResult.Rejected result) => result.IsOutOfSpace
+        ? ApiProblem.WriteRejected(result.Reason) with { Status = StatusCodes.Status507InsufficientStorage }
+        : ApiProblem.WriteRejected(result.Reason);
 
     /// <summary>Creates a 422 for a write that was rejected and cannot succeed if it is retried unchanged.</summary>
     public static ApiProblem Unprocessable(string reason) =>
         ApiProblem.Unprocessable($"{reason} Nothing was written.") with { Outcome = ApiProblem.RejectedOutcome };
 
     /// <summary>Creates the 503 for a write that is in the log but was not acknowledged or committed in time.</summary>
-    /// <param name="token">The session token for the client's next request.</param>
-    public static ApiProblem Unknown(WriteResult.Unknown result, string token)
+    /// <param name="session">The latest position that the client's session has seen.</param>
+    public static ApiProblem Unknown(WriteResult.Unknown result, LogPosition session)
     {
         var summary = result.ReplicatedTo < result.WriteQuorum
             ? "Write quorum not met."
@@ -37,7 +35,7 @@ internal static class WriteProblems
             WriteQuorum = result.WriteQuorum,
             Version = result.Index,
             Term = result.Term,
-            Token = token,
+            Token = session.Max(new LogPosition(result.Term, result.Index)).ToString(),
         };
     }
 }

@@ -73,11 +73,8 @@ internal static class ConfigEndpoints
             ? $"Quorum must be between 1 and {followerCount}"
             : "A single node has no followers, so its quorum is 0. Add a member first.";
         var quorum = await JsonBodyReader.ReadAsync(context, static body => body.ReadInteger("quorum"), detail);
-        if (caller.Refresh())
-        {
-            caller.Authorize("config", "SET"u8.ToArray());
-        }
-
+        _ = caller.Refresh();
+        caller.Authorize("config", "SET"u8.ToArray());
         if (quorum < 1 || quorum > followerCount)
         {
             return new ApiProblem(StatusCodes.Status400BadRequest, detail);

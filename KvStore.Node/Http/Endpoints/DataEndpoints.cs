@@ -63,9 +63,7 @@ internal static class DataEndpoints
         HttpContext context, [FromQuery(Name = "key_base64")] string? keyBase64, string? cursor, string? limit)
     {
         var key = KeyEncoding.ParseBase64("key_base64", keyBase64 ?? "");
-        var count = limit is null
-            ? DataPages.MaxCount
-            : (int)RequestParameter.ParseInteger("limit", limit, min: 1, DataPages.MaxCount);
+        var count = RequestParameter.ParseLimit(limit, DataPages.MaxCount);
         if (!UInt128.TryParse(cursor ?? "0", CultureInfo.InvariantCulture, out var start))
         {
             throw new ApiException(ApiProblem.Unprocessable("The parameter 'cursor' must be the 'next' of a page."));
@@ -104,10 +102,8 @@ internal static class DataEndpoints
         return result switch
         {
             WriteResult.Success or WriteResult.Unchanged => edit.Failure ?? Results.NoContent(),
-            WriteResult.Unknown unknown =>
-                WriteProblems.Unknown(unknown, new LogPosition(unknown.Term, unknown.Index).ToString()),
-            WriteResult.Rejected { IsOutOfSpace: true } rejected => WriteProblems.OutOfSpace(rejected.Reason),
-            WriteResult.Rejected rejected => ApiProblem.WriteRejected(rejected.Reason),
+            WriteResult.Unknown unknown => WriteProblems.Unknown(unknown, session: default),
+            WriteResult.Rejected rejected => WriteProblems.Rejected(rejected),
             _ => ApiProblem.WriteRejected("This node is no longer the leader.").AsNotLeader(),
         };
     }

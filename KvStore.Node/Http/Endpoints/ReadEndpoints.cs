@@ -156,9 +156,7 @@ internal static class ReadEndpoints
         caller.Authorize("scan");
         var session = SessionToken.Read(context, allowQuery: false); // Here the "after" parameter is the page cursor.
         RequestParameter.RejectLatest(context);
-        var pageSize = limit is null
-            ? MaxPageSize
-            : (int)RequestParameter.ParseInteger("limit", limit, min: 1, MaxPageSize);
+        var pageSize = RequestParameter.ParseLimit(limit, MaxPageSize);
         var database = caller.SelectDatabase();
         var prefixBytes = KeyEncoding.ParsePrefix(prefix, prefixBase64);
         var after = KeyEncoding.ParseCursor(context.Request.Query["after"].ToString());
@@ -238,21 +236,17 @@ internal static class ReadEndpoints
     {
         var caller = Caller.Authenticate(context);
         caller.Authorize("dbsize");
-        return streamer.WithViewAsync(context, static (replica, _) => replica.Store.State.OpenAppliedView(), Respond);
-
-        Task Respond(StateView view, HttpContext _)
-        {
-            if (caller.Refresh())
-            {
-                caller.Authorize("dbsize");
-            }
-
-            return WriteDigestAsync(view, context);
-        }
+        return streamer.WithViewAsync(
+            context,
+            static (replica, _) => replica.Store.State.OpenAppliedView(),
+            view => WriteDigestAsync(view, caller, context));
     }
 
-    private static Task WriteDigestAsync(StateView view, HttpContext context)
+    private static Task WriteDigestAsync(StateView view, Caller caller, HttpContext context)
     {
+        _ = caller.Refresh();
+        caller.Authorize("dbsize");
+
         var hash = new XxHash128();
         var keyCount = 0L;
         foreach (var row in view.AllRows())

@@ -15,12 +15,6 @@ internal sealed class StateStreamer(ReplicationLoop loop, NodeStatus nodeStatus,
 
     private readonly SemaphoreSlim _slots = new(MaxConcurrentStreams);
 
-    /// <summary>Opens a view of the store. Runs on the replication loop.</summary>
-    /// <param name="hasSession">
-    /// Whether the request has a session token, in which case the view must be a consistent prefix of the log.
-    /// </param>
-    public delegate StateView ViewFactory(Replica replica, bool hasSession);
-
     /// <summary>Streams all keys that the caller can read, in the shape of <see cref="KeysInfo"/>.</summary>
     public Task WriteKeysAsync(HttpContext context) => StreamObjectAsync(context, writer => writer.WriteKeysAsync());
 
@@ -32,9 +26,13 @@ internal sealed class StateStreamer(ReplicationLoop loop, NodeStatus nodeStatus,
     /// Takes a stream slot, waits until this node has caught up with the request's session token, opens a view, and
     /// runs <paramref name="writeResponse"/> on the thread pool.
     /// </summary>
+    /// <param name="openView">
+    /// Runs on the replication loop. Its second argument is whether the request has a session token, in which case the
+    /// view must be a consistent prefix of the log.
+    /// </param>
     /// <exception cref="ApiException">No slot is free, or the request's consistency level cannot be met.</exception>
     public async Task WithViewAsync(
-        HttpContext context, ViewFactory openView, Func<StateView, HttpContext, Task> writeResponse)
+        HttpContext context, Func<Replica, bool, StateView> openView, Func<StateView, Task> writeResponse)
     {
         var session = SessionToken.Read(context);
         RequestParameter.RejectLatest(context);
@@ -51,7 +49,7 @@ internal sealed class StateStreamer(ReplicationLoop loop, NodeStatus nodeStatus,
             using var view = openedView;
             SessionToken.ThrowIfReadFailed(outcome, session ?? default, context);
             await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
-            await writeResponse(view!, context);
+            await writeResponse(view!);
         }
         finally
         {
@@ -70,13 +68,11 @@ internal sealed class StateStreamer(ReplicationLoop loop, NodeStatus nodeStatus,
         return WithViewAsync(
             context, static (replica, hasSession) => replica.Views.OpenView(hasSession), WriteObjectAsync);
 
-        async Task WriteObjectAsync(StateView view, HttpContext _)
+        async Task WriteObjectAsync(StateView view)
         {
-            if (caller.Refresh())
-            {
-                caller.Authorize("scan");
-                caller.SelectDatabase();
-            }
+            _ = caller.Refresh();
+            caller.Authorize("scan");
+            _ = caller.SelectDatabase();
 
             var token = view.Token.ToString();
             var response = context.Response;

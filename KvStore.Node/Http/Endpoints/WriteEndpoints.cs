@@ -32,17 +32,13 @@ internal sealed class WriteEndpoints(
             .WithJsonBody<WriteBody>()
             .WithDatabase()
             .WithPreconditionHeaders()
-            .WithIdempotencyKey()
-            .WithSessionToken()
-            .Produces<WriteInfo>()
+            .AsWrite()
             .Produces<ApiProblem>(StatusCodes.Status507InsufficientStorage, ApiProblem.MediaType);
         app.MapPost("/batch", WriteBatchAsync)
             .WithSummary("Write and delete several keys atomically")
             .WithJsonBody<BatchBody>()
             .WithDatabase()
-            .WithIdempotencyKey()
-            .WithSessionToken()
-            .Produces<WriteInfo>()
+            .AsWrite()
             .Produces<ApiProblem>(StatusCodes.Status507InsufficientStorage, ApiProblem.MediaType);
         app.MapDelete("/keys/{key}", DeleteAsync)
             .WithSummary("Delete a key")
@@ -50,9 +46,7 @@ internal sealed class WriteEndpoints(
             .WithKeyInPath()
             .WithDatabase()
             .WithPreconditionHeaders()
-            .WithIdempotencyKey()
-            .WithSessionToken()
-            .Produces<WriteInfo>();
+            .AsWrite();
     }
 
     private static Task<IResult> PutAsync(HttpContext context, WriteEndpoints endpoints) =>
@@ -189,11 +183,8 @@ internal sealed class WriteEndpoints(
 
     private ApiProblem CreateProblem(WriteResult result, WriteRequest request, LogPosition session) => result switch
     {
-        WriteResult.Unknown unknown =>
-            WriteProblems.Unknown(unknown, CreateToken(session, new LogPosition(unknown.Term, unknown.Index))),
-        WriteResult.Rejected { IsOutOfSpace: true } rejected => WriteProblems.OutOfSpace(rejected.Reason),
-        WriteResult.Rejected rejected =>
-            ApiProblem.WriteRejected(rejected.Reason) with { IsNotLeader = rejected.IsFinal },
+        WriteResult.Unknown unknown => WriteProblems.Unknown(unknown, session),
+        WriteResult.Rejected rejected => WriteProblems.Rejected(rejected) with { IsNotLeader = rejected.IsFinal },
         WriteResult.NotLeader(var leaderId) =>
             ApiProblem.WriteRejected("This node is no longer the leader.").AsNotLeader(peers.Find(leaderId)?.Url),
 

@@ -1,3 +1,4 @@
+using KvStore.Client;
 using KvStore.Storage;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Mvc;
@@ -51,12 +52,15 @@ internal static class OpenApiExtensions
             ParameterLocation.Header,
             "The `token` of an earlier response, as an alternative to the `after` parameter.");
 
-    /// <summary>Declares the <c>Idempotency-Key</c> header.</summary>
-    public static RouteHandlerBuilder WithIdempotencyKey(this RouteHandlerBuilder endpoint) => endpoint.WithParameter(
-        ApiHeaders.IdempotencyKey,
-        ParameterLocation.Header,
-        $"A unique ID for this write, of 1 to {ApiLimits.MaxIdempotencyKeyLength} visible ASCII characters. "
-        + "A write that is retried with the same ID is applied only once.");
+    /// <summary>Declares what all writes of keys have: an idempotency key, a session token and the response.</summary>
+    public static RouteHandlerBuilder AsWrite(this RouteHandlerBuilder endpoint) => endpoint
+        .WithParameter(
+            ApiHeaders.IdempotencyKey,
+            ParameterLocation.Header,
+            $"A unique ID for this write, of 1 to {ApiLimits.MaxIdempotencyKeyLength} visible ASCII characters. "
+            + "A write that is retried with the same ID is applied only once.")
+        .WithSessionToken()
+        .Produces<WriteInfo>();
 
     /// <summary>Declares a JSON body that <see cref="JsonBodyReader"/> reads, and limits its size.</summary>
     /// <remarks>

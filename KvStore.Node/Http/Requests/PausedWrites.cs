@@ -18,8 +18,7 @@ internal static class PausedWrites
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            var problem = ApiProblem.WriteRejected(WriteResult.Rejected.Stopping.Reason);
-            throw new ApiException(problem with { IsNotLeader = true });
+            throw new ApiException(WriteProblems.Rejected(WriteResult.Rejected.Stopping).AsNotLeader());
         }
     }
 }

@@ -24,6 +24,11 @@ internal static class RequestParameter
         return number;
     }
 
+    /// <summary>Parses the parameter <c>limit</c>, the size of a page. The default is the maximum.</summary>
+    /// <exception cref="ApiException">422: it is not an integer from 1 to the maximum.</exception>
+    public static int ParseLimit(string? text, int max) =>
+        text is null ? max : (int)ParseInteger("limit", text, min: 1, max);
+
     /// <summary>Fails a request for many keys if it asks for a linearizable read, which it would not get.</summary>
     /// <exception cref="ApiException">422: the request has the parameter <c>latest</c>.</exception>
     public static void RejectLatest(HttpContext context)

@@ -62,12 +62,8 @@ internal static class LeaderRouting
             return ApiProblem.WriteRejected(NoLeader).AsNotLeader();
         }
 
-        return MethodNotAllowed with
-        {
-            Allow = GetFollowerMethods(context.Request.Path),
-            Leader = FindUrl(context, leaderId),
-            IsNotLeader = true,
-        };
+        var allowed = GetFollowerMethods(context.Request.Path);
+        return MethodNotAllowed.AsNotLeader(FindUrl(context, leaderId)) with { Allow = allowed };
     }
 
     /// <summary>Redirects a linearizable read (<c>?latest=true</c>) to the leader with a 307.</summary>

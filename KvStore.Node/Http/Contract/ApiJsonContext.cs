@@ -5,29 +5,23 @@ using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 
-/// <summary>Source-generated JSON metadata for every request and response body, which shortens startup.</summary>
+/// <summary>Source-generated JSON metadata for every body that the node serializes, which shortens startup.</summary>
 [JsonSerializable(typeof(NodeInfo))]
 [JsonSerializable(typeof(HealthInfo))]
 [JsonSerializable(typeof(KeyInfo))]
 [JsonSerializable(typeof(JsonNode))] // The runtime type of KeyInfo.Value for a collection.
 [JsonSerializable(typeof(KeysInfo))]
-[JsonSerializable(typeof(StateInfo))]
 [JsonSerializable(typeof(DigestInfo))]
-[JsonSerializable(typeof(WriteBody))]
-[JsonSerializable(typeof(BatchBody))]
 [JsonSerializable(typeof(WriteInfo))]
 [JsonSerializable(typeof(WriteStatusInfo))]
 [JsonSerializable(typeof(WriteStatisticsInfo))]
 [JsonSerializable(typeof(ReplicationInfo))]
-[JsonSerializable(typeof(QuorumBody))]
 [JsonSerializable(typeof(QuorumInfo))]
 [JsonSerializable(typeof(QuorumChange))]
 [JsonSerializable(typeof(LagInfo))]
 [JsonSerializable(typeof(AdminInfo))]
-[JsonSerializable(typeof(MemberBody))]
 [JsonSerializable(typeof(MembersInfo))]
 [JsonSerializable(typeof(BackupInfo))]
-[JsonSerializable(typeof(DataEdit))]
 [JsonSerializable(typeof(KeyPage))]
 [JsonSerializable(typeof(LocationsInfo))]
 [JsonSerializable(typeof(ValuePage))]

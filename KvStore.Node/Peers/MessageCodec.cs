@@ -68,20 +68,10 @@ internal static class MessageCodec
     {
         var start = output.WrittenCount;
         output.Write(stackalloc byte[HeaderBytes]);
-        var kind = WriteFields(message, output);
+        var kind = WriteFields(message, output, out var data);
         var fieldsLength = output.WrittenCount - start - HeaderBytes;
-        if (message is PublicationMessage(var publication))
-        {
-            output.Write(publication.Body.Span);
-        }
-        else if (message is PublicationFragment fragment)
-        {
-            output.Write(fragment.Data.Span);
-        }
-        else if (message.Payload is IMessage payload)
-        {
-            payload.WriteTo(output);
-        }
+        output.Write(data.Span);
+        (message.Payload as IMessage)?.WriteTo(output);
 
         // The header is filled in last, when the lengths are known.
         var frame = MemoryMarshal.AsMemory(output.WrittenMemory[start..]).Span;
@@ -151,12 +141,14 @@ internal static class MessageCodec
         buffer = buffer.Slice(segment.Length - rest.Length);
     }
 
+    /// <param name="data">The payload of a publication or a fragment; empty for any other message.</param>
     /// <returns>The message's kind.</returns>
-    private static int WriteFields(Message message, ArrayBufferWriter<byte> output)
+    private static int WriteFields(Message message, ArrayBufferWriter<byte> output, out ReadOnlyMemory<byte> data)
     {
         if (message is PublicationMessage(var publication))
         {
             output.Write(publication.Channel.Span);
+            data = publication.Body;
             return (int)publication.Kind;
         }
 
@@ -166,9 +158,11 @@ internal static class MessageCodec
             BinaryPrimitives.WriteInt32LittleEndian(fragmentFields, fragment.BatchBytes);
             BinaryPrimitives.WriteInt32LittleEndian(fragmentFields[sizeof(int)..], fragment.AcknowledgedBytes);
             output.Advance(2 * sizeof(int));
+            data = fragment.Data;
             return FragmentKind;
         }
 
+        data = default;
         var kind = GetKind(message.GetType());
         if (ToProtobuf(message) is { } fields)
         {

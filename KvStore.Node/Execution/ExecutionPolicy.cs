@@ -56,8 +56,9 @@ internal static class ExecutionPolicy
         bool isReadOnly, ExecutionMode mode, Interruption reason, int conflictCount) =>
         isReadOnly ? GetNextReadMode(mode, reason) : GetNextWriteMode(mode, reason, conflictCount);
 
-    // No write can interrupt a run on the loop or on a pinned state, so writes cannot starve a read.
-    private static ExecutionMode GetNextReadMode(ExecutionMode mode, Interruption reason) => reason switch
+    /// <summary>Returns the mode of a read's next run.</summary>
+    /// <remarks>No write can interrupt a run on the loop or on a pinned state, so none can starve a read.</remarks>
+    public static ExecutionMode GetNextReadMode(ExecutionMode mode, Interruption reason) => reason switch
     {
         Interruption.OverBudget => PinnedDedicated,
         Interruption.NeedsDisk => mode == Inline ? ExecutionMode.ThreadPool : PinnedThreadPool,

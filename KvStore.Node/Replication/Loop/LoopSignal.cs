@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using KvStore.Transport;
 
 namespace KvStore.Node.Replication;
@@ -6,10 +7,10 @@ namespace KvStore.Node.Replication;
 /// <param name="poller">
 /// The poller of the peer sockets, which the loop reads while it waits; null when the .NET runtime's sockets are used.
 /// </param>
+[SuppressMessage("Design", "CA1001", Justification = "The event never creates its wait handle.")]
 internal sealed class LoopSignal(Poller? poller = null)
 {
-    private readonly object _gate = new();
-    private bool _isSignaled;
+    private readonly ManualResetEventSlim _signaled = new(initialState: false, spinCount: 0);
     private Thread? _loopThread;
 
     /// <summary>The poller on which the loop reads peer sockets; null when the runtime's sockets are used.</summary>
@@ -20,11 +21,7 @@ internal sealed class LoopSignal(Poller? poller = null)
     {
         if (poller is null)
         {
-            lock (_gate)
-            {
-                _isSignaled = true;
-                Monitor.Pulse(_gate);
-            }
+            _signaled.Set();
         }
         else if (Thread.CurrentThread != _loopThread) // The loop checks for its own work before it sleeps.
         {
@@ -42,14 +39,7 @@ internal sealed class LoopSignal(Poller? poller = null)
             return;
         }
 
-        lock (_gate)
-        {
-            if (!_isSignaled)
-            {
-                Monitor.Wait(_gate, (int)Math.Ceiling(timeout.TotalMilliseconds));
-            }
-
-            _isSignaled = false;
-        }
+        _signaled.Wait((int)Math.Ceiling(timeout.TotalMilliseconds));
+        _signaled.Reset(); // The iteration that follows serves any wake-up that this discards.
     }
 }

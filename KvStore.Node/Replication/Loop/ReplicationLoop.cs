@@ -30,16 +30,9 @@ internal sealed class ReplicationLoop(Replica replica)
     /// <summary>Waits until a session's position is visible here, then evaluates a function on the loop.</summary>
     /// <param name="after">The latest position that the session has seen; <c>default</c> if it has seen none.</param>
     /// <returns>The outcome, and the function's result if the outcome is <see cref="ReadOutcome.Ready"/>.</returns>
-    public Task<(ReadOutcome Outcome, T? Result)> ReadAfterAsync<T>(LogPosition after, Func<Replica, T> read)
-    {
-        return RunOnLoopAsync<(ReadOutcome, T?)>(Start);
-
-        void Start(Replica replica, Action<Func<(ReadOutcome, T?)>> complete) =>
-            replica.Reads.ReadAfter(after, outcome => complete(() => GetResult(replica, outcome)));
-
-        (ReadOutcome, T?) GetResult(Replica replica, ReadOutcome outcome) =>
-            (outcome, outcome == ReadOutcome.Ready ? read(replica) : default);
-    }
+    public Task<(ReadOutcome Outcome, T? Result)> ReadAfterAsync<T>(LogPosition after, Func<Replica, T> read) =>
+        RunOnLoopAsync<(ReadOutcome, T?)>((replica, complete) => replica.Reads.ReadAfter(
+            after, outcome => complete(() => (outcome, outcome == ReadOutcome.Ready ? read(replica) : default))));
 
     /// <summary>Finds out which of a relayed session's unanswered requests have taken effect.</summary>
     /// <inheritdoc cref="SessionRecovery.Start" path="/param"/>
@@ -70,27 +63,17 @@ internal sealed class ReplicationLoop(Replica replica)
     private Task<T> RunOnLoopAsync<T>(Action<Replica, Action<Func<T>>> start)
     {
         var completion = new TaskCompletionSource<T>(TaskCreationOptions.RunContinuationsAsynchronously);
-        Post(Start);
+        Post(replica => Guard(() => start(replica, Complete)));
         return completion.Task;
 
-        // An exception fails the caller's task. If it escaped into the loop, it would kill the process.
-        void Start(Replica replica)
-        {
-            try
-            {
-                start(replica, Complete);
-            }
-            catch (Exception e)
-            {
-                completion.SetException(e);
-            }
-        }
+        void Complete(Func<T> getResult) => Guard(() => completion.SetResult(getResult()));
 
-        void Complete(Func<T> getResult)
+        // An exception fails the caller's task. If it escaped into the loop, it would kill the process.
+        void Guard(Action action)
         {
             try
             {
-                completion.SetResult(getResult());
+                action();
             }
             catch (Exception e)
             {

@@ -62,8 +62,7 @@ internal sealed class LateCommitDetector(RaftStatus raft, TimeSpan writeTimeout)
             return false;
         }
 
-        _sample = null;
-        _lateCount = 0;
+        Reset();
 
         // Another leader would have to start a snapshot again, and could not resume a paused follower either.
         if (raft.Followers.Any(follower => follower.IsPaused || IsReceivingSnapshot(follower))

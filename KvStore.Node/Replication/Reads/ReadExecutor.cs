@@ -95,7 +95,7 @@ internal sealed class ReadExecutor(
             return null;
         }
 
-        return GetNextMode(mode, result.Interruption ?? Interruption.Conflict);
+        return ExecutionPolicy.GetNextReadMode(mode, result.Interruption ?? Interruption.Conflict);
     }
 
     /// <summary>Runs a read-only handler against one point in time.</summary>
@@ -136,9 +136,6 @@ internal sealed class ReadExecutor(
     }
 
     private static Transaction CreateTransaction(KeySource source) => new(source) { ContinuesAfterCacheMiss = true };
-
-    private static ExecutionMode GetNextMode(ExecutionMode mode, Interruption reason) =>
-        ExecutionPolicy.GetNextMode(isReadOnly: true, mode, reason, conflictCount: 0)!.Value;
 
     // Checks a run of the visible state that writes could interleave with. What it has read must be of one point in
     // time. On the leader, which passes a safe time other than the maximum, it must also agree with the writes on what
@@ -218,7 +215,7 @@ internal sealed class ReadExecutor(
         }
         else
         {
-            Continue(read, GetNextMode(mode, Interruption.Conflict));
+            Continue(read, ExecutionPolicy.GetNextReadMode(mode, Interruption.Conflict));
         }
     }
 
@@ -233,7 +230,7 @@ internal sealed class ReadExecutor(
         }
         else
         {
-            Continue(read, GetNextMode(mode, Interruption.Conflict));
+            Continue(read, ExecutionPolicy.GetNextReadMode(mode, Interruption.Conflict));
         }
     }
 
@@ -313,7 +310,7 @@ internal sealed class ReadExecutor(
         }
         else if (result.Interruption is { } reason)
         {
-            Continue(read, GetNextMode(mode, reason));
+            Continue(read, ExecutionPolicy.GetNextReadMode(mode, reason));
         }
 
         return result is { Failure: null, Interruption: null };

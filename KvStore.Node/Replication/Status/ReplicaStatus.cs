@@ -20,6 +20,7 @@ namespace KvStore.Node.Replication;
 /// <param name="Members">The members of the latest configuration, committed or not.</param>
 /// <param name="FollowerCount">The number of members that can acknowledge a write.</param>
 /// <param name="HasRejoined">Whether the node is a voter that has caught up with a leader since it started.</param>
+/// <param name="CanCommit">Whether it leads and hears from a commit quorum. It ends before the quorum is lost.</param>
 internal sealed record ReplicaStatus(
     string NodeId,
     string Role,
@@ -40,11 +41,9 @@ internal sealed record ReplicaStatus(
     IReadOnlyList<Member> Members,
     bool IsChangingMembers,
     int FollowerCount,
-    bool HasRejoined)
+    bool HasRejoined,
+    bool CanCommit)
 {
-    /// <summary>Whether this node leads and hears from a commit quorum. It ends before the quorum is lost.</summary>
-    public bool CanCommit { get; init; }
-
     /// <summary>The lag that delays writes; null if it is off or there is no follower.</summary>
     public LagInfo? SimulatedLag =>
         Settings is { MaxDelayMs: > 0 } && FollowerCount > 0 ? new(Settings.MinDelayMs, Settings.MaxDelayMs) : null;

@@ -126,9 +126,7 @@ internal sealed class StatusPublisher(
             Members: raft.Members,
             IsChangingMembers: raft.IsChangingMembers,
             FollowerCount: raft.FollowerCount,
-            HasRejoined: membership.HasRejoined)
-        {
-            CanCommit = raft.CanCommit,
-        };
+            HasRejoined: membership.HasRejoined,
+            CanCommit: raft.CanCommit);
     }
 }

@@ -145,9 +145,10 @@ internal sealed class LargeWrites(
         return bytes;
     }
 
-    /// <summary>Gives the turn to the next large write, if the command that had it has been sequenced.</summary>
-    public void PassTurn(PendingCommand sequenced)
+    /// <summary>Records that any command is sequenced. If it had the turn, the next large write gets it.</summary>
+    public void OnSequenced(PendingCommand sequenced)
     {
+        scheduler.OnSequenced(sequenced);
         if (!_waiting.TryPeek(out var current) || current != sequenced)
         {
             return;
@@ -170,12 +171,6 @@ internal sealed class LargeWrites(
         appender.ProposeLastFragment(run.Command);
         EndRun();
         OnSequenced(run.Command);
-    }
-
-    private void OnSequenced(PendingCommand command)
-    {
-        scheduler.OnSequenced(command);
-        PassTurn(command);
     }
 
     private void RestartLargeWrite()

@@ -136,8 +136,6 @@ internal sealed class Proposer(
         _ => RetriedClockToleranceMs + (long)command.RunTime.TotalMilliseconds,
     };
 
-    private static Verdict.Respond Reject(string reason) => new(new WriteResult.Rejected(reason));
-
     private void ProposeBatch(TimeSpan deadline)
     {
         var batchBytes = 0;
@@ -185,8 +183,7 @@ internal sealed class Proposer(
                     break;
             }
 
-            scheduler.OnSequenced(command);
-            _largeWrites.PassTurn(command);
+            _largeWrites.OnSequenced(command);
         }
 
         appender.ProposeBatch();
@@ -293,7 +290,7 @@ internal sealed class Proposer(
 
         if (command.Failure is { } failure)
         {
-            return Reject(failure);
+            return new Verdict.Respond(new WriteResult.Rejected(failure));
         }
 
         return command.IsExecuted ? Accept(command, command.Transaction!) : Verdict.Offload.Instance;
@@ -402,40 +399,32 @@ internal sealed class Proposer(
     private abstract record Verdict
     {
         /// <summary>Append the command's writes or settings to the log.</summary>
-        public sealed record Append : Verdict
-        {
-            public static readonly Verdict Instance = new Append();
-        }
+        public sealed record Append : Singleton<Append>;
 
         /// <summary>Wait for the existing entry that has the command's idempotency key.</summary>
         public sealed record Duplicate(long Index) : Verdict;
 
         /// <summary>Block the command until one of its keys receives a value.</summary>
-        public sealed record Block : Verdict
-        {
-            public static readonly Verdict Instance = new Block();
-        }
+        public sealed record Block : Singleton<Block>;
 
         /// <summary>Execute the command on a worker thread, because it needs the disk or is too slow.</summary>
-        public sealed record Offload : Verdict
-        {
-            public static readonly Verdict Instance = new Offload();
-        }
+        public sealed record Offload : Singleton<Offload>;
 
         /// <summary>Validate the command again once no earlier leader can be serving reads.</summary>
-        public sealed record AwaitPreviousLease : Verdict
-        {
-            public static readonly Verdict Instance = new AwaitPreviousLease();
-        }
+        public sealed record AwaitPreviousLease : Singleton<AwaitPreviousLease>;
 
         /// <summary>Validate the command again once its proxy has the replies that no receipt holds.</summary>
-        public sealed record AwaitProxy : Verdict
-        {
-            public static readonly Verdict Instance = new AwaitProxy();
-        }
+        public sealed record AwaitProxy : Singleton<AwaitProxy>;
 
         /// <summary>Complete the command without logging it, so it never takes effect (Accurate Outcomes).</summary>
         /// <param name="ReadIndex">The index that must be committed for the result to be correct, if any.</param>
         public sealed record Respond(WriteResult Result, long? ReadIndex = null) : Verdict;
+
+        /// <summary>A verdict without data, whose one instance saves an allocation per command.</summary>
+        public abstract record Singleton<T> : Verdict
+            where T : Verdict, new()
+        {
+            public static readonly Verdict Instance = new T();
+        }
     }
 }

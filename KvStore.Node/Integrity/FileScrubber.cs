@@ -66,18 +66,6 @@ internal sealed partial class FileScrubber(
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        try
-        {
-            await RunAsync(stoppingToken);
-        }
-        catch (OperationCanceledException) when (stoppingToken.IsCancellationRequested)
-        {
-            // After a failed start, the host would log this as an error.
-        }
-    }
-
-    private async Task RunAsync(CancellationToken stoppingToken)
-    {
         while (!stoppingToken.IsCancellationRequested)
         {
             var pause = PollInterval;
@@ -89,6 +77,10 @@ internal sealed partial class FileScrubber(
                 {
                     await ScrubAsync(stoppingToken);
                 }
+            }
+            catch (OperationCanceledException) when (stoppingToken.IsCancellationRequested)
+            {
+                return; // After a failed start, the host would log this as an error.
             }
             catch (CorruptionException e)
             {
@@ -102,7 +94,7 @@ internal sealed partial class FileScrubber(
                 pause = RetryInterval;
             }
 
-            await Task.Delay(pause, time, stoppingToken);
+            await Task.Delay(pause, time, stoppingToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 

@@ -20,7 +20,14 @@ internal sealed class DirectorySize(string path, TimeProvider time)
             if (_measuredAt is not { } measuredAt || time.GetElapsedTime(measuredAt) >= MaxAge)
             {
                 _measuredAt = time.GetTimestamp();
-                _bytes = Measure() ?? _bytes;
+                try
+                {
+                    _bytes = new FileSystemEnumerable<long>(path, GetLength, Options).Sum();
+                }
+                catch (IOException)
+                {
+                    // The last known size stands.
+                }
             }
 
             return _bytes;
@@ -29,16 +36,4 @@ internal sealed class DirectorySize(string path, TimeProvider time)
 
     // A file that a compaction deletes meanwhile has the length 0.
     private static long GetLength(ref FileSystemEntry entry) => entry.IsDirectory ? 0 : entry.Length;
-
-    private long? Measure()
-    {
-        try
-        {
-            return new FileSystemEnumerable<long>(path, GetLength, Options).Sum();
-        }
-        catch (IOException)
-        {
-            return null;
-        }
-    }
 }

@@ -120,12 +120,8 @@ internal sealed class PeerConnection(
         {
             Volatile.Write(ref _lastReceivedAt, time.GetTimestamp());
         }
-        else if (time.GetElapsedTime(LastReceivedAt) > IdleTimeout)
-        {
-            Abort();
-        }
 
-        if (IsForeign())
+        if (time.GetElapsedTime(LastReceivedAt) > IdleTimeout || IsForeign())
         {
             Abort();
         }

@@ -261,6 +261,10 @@ internal sealed class LogArchiver(BackupContext context, long leaderTerm) : IDis
                 context.Log.BackupSegmentDamaged(segment.FirstIndex, e.Message);
                 await Target.DeleteIfDamagedAsync(segment.Name, cancellationToken);
             }
+            catch (DataTooOldException)
+            {
+                break; // An older build can still restore it. The archive continues as if it had no segments.
+            }
         }
 
         return null;

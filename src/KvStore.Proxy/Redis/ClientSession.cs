@@ -147,7 +147,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             return false;
         }
 
-        _state.Attempts.OnLeft(leader, isRefused: finalFrame is RelayFrame.Detached && _state.Requests.HasUnanswered);
+        _state.Attempts.OnLeft(leader, isRefused: finalFrame is RelayFrame.Detached && _state.Requests.AwaitsReply);
 
         // Without a final frame, the node may have executed any of the unanswered requests.
         var isLost = finalFrame is null;
@@ -253,7 +253,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                     return;
                 }
 
-                if (!_state.Requests.HasUnanswered)
+                if (!_state.Requests.AwaitsReply)
                 {
                     _state.WaitingSinceMs = Environment.TickCount64;
                 }
@@ -329,7 +329,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     // A write may be waiting for this. With nothing in flight, it can go with the next request and cost no packet.
     private void Acknowledge(LeaderConnection connection)
     {
-        if (_state.Requests.HasUnanswered && _state.Requests.TakeAnsweredBytes() is > 0 and var bytes)
+        if (_state.Requests.AwaitsReply && _state.Requests.TakeAnsweredBytes() is > 0 and var bytes)
         {
             connection.Stream.Acknowledge(bytes);
         }
@@ -381,7 +381,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             _isLeaderSilent = true;
             await Task.Delay(timeout, finished).ConfigureAwait(Quietly);
             timeout = RetirementTimeout;
-            var hasNothingToAwait = _state.HasSubscriptions || !_state.Requests.HasUnanswered;
+            var hasNothingToAwait = _state.HasSubscriptions || !_state.Requests.AwaitsReply;
             if (!_isWaitingForClient && (_isLeaderSilent || (isOverdue && hasNothingToAwait)))
             {
                 _hasAbandonedLeader = true;

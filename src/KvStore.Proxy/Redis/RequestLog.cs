@@ -41,9 +41,6 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
     /// <summary>Whether no byte from <see cref="ReplayPosition"/> on has been dropped.</summary>
     public bool IsComplete => EndPosition - _count <= ReplayPosition;
 
-    /// <summary>Whether any byte follows <see cref="AnsweredPosition"/>, even one that has been dropped.</summary>
-    public bool HasUnanswered => EndPosition > AnsweredPosition;
-
     /// <summary>The position that replies will reach or pass. Empty lines at the end are never answered.</summary>
     public long AwaitedPosition { get; private set; }
 

@@ -91,7 +91,7 @@ internal sealed class SessionAttacher(
     // A proxy that stops still answers what it has relayed. Only a leader can answer a request that is in doubt.
     private void Stop(CancellationTokenSource stopped)
     {
-        if (!state.Requests.HasUnanswered)
+        if (!state.Requests.AwaitsReply)
         {
             stopped.Cancel();
         }
@@ -268,7 +268,7 @@ internal sealed class SessionAttacher(
         // A client with a cache sends nothing while it reads from that, and only a close tells it to stop.
         var isCaching = state.IsCaching;
         deadline.CancelAfter(isCaching ? endpoint.Options.LeaderTimeout : Timeout.InfiniteTimeSpan);
-        var hasRequest = !state.Requests.Unanswered.IsEmpty;
+        var hasRequest = state.Requests.AwaitsReply;
         var timesFirstRequest = hasRequest || !isCaching;
         try
         {

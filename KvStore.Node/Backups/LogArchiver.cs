@@ -263,7 +263,10 @@ internal sealed class LogArchiver(BackupContext context, long leaderTerm) : IDis
             }
             catch (DataTooOldException)
             {
-                break; // An older build can still restore it. The archive continues as if it had no segments.
+                // New segments would depend on old ones, or on a snapshot, that this release cannot restore.
+                throw new BackupException(
+                    $"{Target.Location} ends in {segment.Name}, which was written by a build that is too old for this "
+                    + "release. The cluster itself is fine: choose a new BACKUP_URL.");
             }
         }
 

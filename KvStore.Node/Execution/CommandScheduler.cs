@@ -185,7 +185,7 @@ internal sealed class CommandScheduler(
     /// <summary>Starts a read that has reserved its thread: now if it can, or after the backdated command.</summary>
     /// <remarks>
     /// There are few dedicated threads, so a read that has to wait gives its thread to other reads meanwhile. It does
-    /// that only once. Otherwise it could starve: each time that it had a thread again, the next exclusive run might
+    /// that only once per run. Otherwise it could starve: whenever it had a thread again, the next exclusive run might
     /// have begun. A read that keeps its thread starts before the next exclusive run does.
     /// </remarks>
     /// <param name="canStart">Whether the read can start now. It must be true unless a command is backdated.</param>

@@ -263,6 +263,7 @@ public sealed class RedisFailoverTests
         await idle.SendAsync("PING\r\n\r\n"u8.ToArray()); // An empty line is not a request that waits.
         Assert.Equal("+PONG", await idle.ReadReplyAsync());
         await test.DisconnectLeaderAsync();
+        await idle.SendAsync("\r\n"u8.ToArray());
 
         var client = await test.ConnectAsync();
         await client.SendAsync("SELECT 1\r\nSET kept 2\r\nBRPOP jobs 0\r\n"u8.ToArray());

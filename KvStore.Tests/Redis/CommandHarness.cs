@@ -85,6 +85,9 @@ internal sealed class CommandHarness : IDisposable
     /// <summary>Whether commands are executed without logging their writes, so that the data stays as it is.</summary>
     public bool DiscardsWrites { get; set; }
 
+    /// <summary>Ends a script that has cost more. CPU time counts too, so a busy machine gets there sooner.</summary>
+    public long MaxScriptSteps { get; init; } = 1_000_000;
+
     /// <summary>The store, until <see cref="Reopen"/> replaces it.</summary>
     public NodeStore Store => _store;
 
@@ -259,9 +262,9 @@ internal sealed class CommandHarness : IDisposable
     }
 
     // Steps stand in for the deadline of a dedicated thread.
-    private static void EndScriptIfTooLong(Transaction txn)
+    private void EndScriptIfTooLong(Transaction txn)
     {
-        if (txn.Budget.Steps > 1_000_000)
+        if (txn.Budget.Steps > MaxScriptSteps)
         {
             throw new ExecutionAbortedException("ERR script exceeded the time limit. Nothing was changed.");
         }

@@ -11,18 +11,17 @@ internal static class Lzf
 
     /// <param name="length">The expected size of the output.</param>
     /// <exception cref="RdbException">The input is malformed or decompresses to a different size.</exception>
-    public static byte[] Decompress(ReadOnlyMemory<byte> compressed, int length)
+    public static byte[] Decompress(ReadOnlySpan<byte> input, int length)
     {
-        RdbException.ThrowIf(length > compressed.Length * MaxExpansion);
-        var input = new RdbReader(compressed);
+        RdbException.ThrowIf(length > input.Length * MaxExpansion);
         var output = new byte[length];
         var position = 0;
-        while (input.HasBufferedData)
+        while (!input.IsEmpty)
         {
-            var control = input.ReadByte();
+            var control = Read(ref input, 1)[0];
             if (control < MinBackReference)
             {
-                var literal = input.Read(control + 1).Span;
+                var literal = Read(ref input, control + 1);
                 RdbException.ThrowIf(literal.Length > length - position);
                 literal.CopyTo(output.AsSpan(position));
                 position += literal.Length;
@@ -30,8 +29,8 @@ internal static class Lzf
             }
 
             var lengthBits = control >> 5;
-            var count = 2 + lengthBits + (lengthBits == 7 ? input.ReadByte() : 0);
-            var distance = 1 + (((control & 0x1F) << 8) | input.ReadByte());
+            var count = 2 + lengthBits + (lengthBits == 7 ? Read(ref input, 1)[0] : 0);
+            var distance = 1 + (((control & 0x1F) << 8) | Read(ref input, 1)[0]);
             RdbException.ThrowIf(distance > position || count > length - position);
 
             // Copy byte by byte, because a back reference may overlap its own output.
@@ -43,5 +42,13 @@ internal static class Lzf
 
         RdbException.ThrowIf(position < length);
         return output;
+    }
+
+    private static ReadOnlySpan<byte> Read(ref ReadOnlySpan<byte> input, int count)
+    {
+        RdbException.ThrowIf(count > input.Length);
+        var bytes = input[..count];
+        input = input[count..];
+        return bytes;
     }
 }

@@ -219,7 +219,7 @@ public sealed class RdbReader(ReadOnlyMemory<byte> input, long maxBytes = long.M
         var length = ReadLength();
         RdbException.ThrowIf(compressedLength > MaxStringBytes || length > MaxStringBytes);
         ChargeBytes((long)length);
-        return Lzf.Decompress(Read((long)compressedLength), (int)length);
+        return Lzf.Decompress(Read((long)compressedLength).Span, (int)length);
     }
 
     private void UpdateChecksum()

@@ -30,7 +30,7 @@ internal sealed class RelayedSession(
 {
     private const int MaxUnreportedSettingsBytes = 64 << 10;
 
-    // The commands besides SELECT that a recovery executes again, because they change the state of the connection.
+    // The commands besides SELECT that run again while the session IsRecovering, because they change the connection.
     private static readonly FrozenSet<string> SessionCommands = FrozenSet.Create(
         "auth", "client", "discard", "hello", "monitor", "multi", "reset", "traceparent", "unwatch", "watch",
         "subscribe", "psubscribe", "ssubscribe", "unsubscribe", "punsubscribe", "sunsubscribe");
@@ -98,7 +98,7 @@ internal sealed class RelayedSession(
         set => Volatile.Write(ref field, value);
     }
 
-    /// <summary>Returns whether a recovery executes a command again, instead of finding its reply in the log.</summary>
+    /// <summary>Returns whether a recovering session runs a command again, instead of using a logged reply.</summary>
     public static bool IsSessionCommand(Command? command) => command is not null
         && (command.Has(CommandFlags.SelectsDatabase) || SessionCommands.Contains(command.Name));
 
@@ -130,7 +130,7 @@ internal sealed class RelayedSession(
             return;
         }
 
-        // A recovery executes only session commands, and only if no receipt has their reply. An error would normally
+        // Only session commands run again, and only if no receipt has their reply. An error would normally
         // have been logged, so the first execution probably succeeded. The client must not be told otherwise.
         var isError = reply.Kind == ReplyKind.Error;
         if (isError)
@@ -142,7 +142,7 @@ internal sealed class RelayedSession(
         var isLogged = _requestEnd == LoggedPosition
             && command?.Has(CommandFlags.Blocking) == true
             && reply.Kind is not (ReplyKind.Error or ReplyKind.Null or ReplyKind.NullArray);
-        // A recovery executes a successful session command again, so it needs no reply from the log.
+        // A recovering session runs a successful session command again, so it needs no reply from the log.
         var isRepeatable = !isError && !_isUnrepeatable && IsSessionCommand(command);
         if (_requestEnd <= RecoveredPosition || isLogged || (isRepeatable && !IsReplySecret))
         {

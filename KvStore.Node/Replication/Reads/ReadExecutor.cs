@@ -11,6 +11,10 @@ namespace KvStore.Node.Replication;
 /// </summary>
 /// <remarks>
 /// <para>
+/// A read that is pipelined behind its client's own write is normally submitted like that write instead: it reads the
+/// log tail, and <see cref="Proposer"/> validates it.
+/// </para>
+/// <para>
 /// <b>Expiry during a read.</b> A run takes the <see cref="ClusterTime"/> once, before it looks at any key, and treats
 /// a key or hash field as missing if its expiry is at or before that time. The run deletes nothing: the leader's
 /// <see cref="ExpirationSweeper"/> does that later, through the log. The run's <see cref="TransactionClock"/> records
@@ -50,7 +54,8 @@ namespace KvStore.Node.Replication;
 /// <para>
 /// <b>After a failover</b> the old leader may serve reads until its lease ends, so <see cref="Proposer"/> holds back a
 /// write that has found something alive which expires before then. The new leader continues the cluster time, but can
-/// be behind by the delay of a message, which extends TTLs by as much (Rule 15 in docs/replication.md).
+/// be behind by the delay of a message, which extends TTLs by as much (Rule 15 in docs/replication.md). If it takes
+/// over in less than that delay, it can find a key alive that its predecessor has just reported as expired.
 /// </para>
 /// </remarks>
 /// <param name="post">Runs an action on the replication loop.</param>

@@ -19,7 +19,7 @@ public abstract class ScriptConformance : IDisposable
     /// <summary>Executes a request on a server that was empty before the test, and returns the RESP2 reply.</summary>
     protected virtual byte[] Execute(params byte[][] request)
     {
-        _store ??= new CommandHarness(cacheBytes: 1 << 20);
+        _store ??= new CommandHarness(cacheBytes: 1 << 20) { MaxScriptSteps = 100_000_000 };
         var output = new ArrayBufferWriter<byte>();
         _store.Execute(request).WriteTo(output, isResp3: false);
         return output.WrittenSpan.ToArray();

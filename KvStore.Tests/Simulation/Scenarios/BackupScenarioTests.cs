@@ -407,7 +407,7 @@ public sealed class BackupScenarioTests
     }
 
     [Fact]
-    public void A_new_leader_goes_on_after_a_last_segment_that_is_too_old_to_read()
+    public void Archiving_asks_for_a_new_target_if_the_last_segment_is_too_old_to_read()
     {
         StartBackups();
         _cluster.Write("leader");
@@ -418,13 +418,13 @@ public sealed class BackupScenarioTests
         var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
         var old = Complete(LogSegment.WriteAsync(location, entries, last.TimeMs, FormatVersions.Oldest - 1, default));
         Target.Objects.Remove(last.Name);
+        Backups.Storage.Unreliable.Add(old.Name);
 
         _cluster.Crash("leader");
-        _cluster.Wait(15);
-        _cluster.Write(_cluster.Leader);
-        _cluster.Wait(2);
+        _cluster.Wait(30);
 
-        Assert.Equal(LastIndex, Backups.History.Segments.Max(segment => segment.LastIndex));
+        var alarm = Assert.Single(_cluster.World.Leader!.Replica!.Alarms.Active);
+        Assert.Contains("choose a new BACKUP_URL", alarm.Message);
         Assert.Contains(old.Name, Target.Objects.Keys);
     }
 

@@ -20,6 +20,9 @@ internal sealed class SessionAttacher(
     // How much of the waiting requests is searched for their trace contexts.
     private const int MaxTracedBytes = 32 << 10;
 
+    // So many bytes of empty lines are not a request that waits.
+    private const int MaxIdleBytes = 1 << 10;
+
     private static readonly TimeSpan AttachTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan StoppingTimeout = TimeSpan.FromSeconds(2); // Enough for a leadership transfer.
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(250);
@@ -276,8 +279,11 @@ internal sealed class SessionAttacher(
             {
                 var received = await input.Reader.ReadAsync();
                 state.WaitingSinceMs = Environment.TickCount64;
-                hasRequest = !received.Buffer.IsEmpty || received.IsCompleted;
-                input.Reader.AdvanceTo(received.Buffer.Start);
+                var bytes = received.Buffer;
+                hasRequest = received.IsCompleted
+                    || bytes.Length > MaxIdleBytes
+                    || bytes.ToArray().ContainsAnyExcept("\r\n"u8);
+                input.Reader.AdvanceTo(bytes.Start, hasRequest ? bytes.Start : bytes.End);
             }
 
             if (hasRequest)

@@ -37,13 +37,13 @@ internal struct EncodedEntry
         entry = default;
         var bytes = batch.Span;
         var position = 1; // After the tag of the batch's only field.
-        var end = (int)VarintReader.Read(bytes, ref position) + position;
+        var end = (int)ReadVarint(bytes, ref position) + position;
         ReadOnlyMemory<byte> key = default, value = default;
         var (expiresAtMs, type, isDelete, isExpiration) = (0L, DataType.String, false, false);
         while (position < end)
         {
-            var tag = (int)VarintReader.Read(bytes, ref position);
-            var number = (tag & 7) == Fixed64 ? sizeof(long) : VarintReader.Read(bytes, ref position);
+            var tag = (int)ReadVarint(bytes, ref position);
+            var number = (tag & 7) == Fixed64 ? sizeof(long) : ReadVarint(bytes, ref position);
             var (start, length) = (position, (tag & 7) is Fixed64 or LengthDelimited ? (int)number : 0);
             position += length;
             switch (tag)
@@ -117,15 +117,14 @@ internal struct EncodedEntry
         scoped ref ReadOnlySpan<byte> batch, out int writeQuorum, out Fragment? fragment)
     {
         var position = 1;
-        var end = (int)VarintReader.Read(batch, ref position) + position;
-        var rest = batch[end..]; // It throws if the entry is cut off, at which the loop would not advance.
+        var end = (int)ReadVarint(batch, ref position) + position;
         ReadOnlySpan<byte> receipt = default;
         ReadOnlySpan<byte> encodedFragment = default;
         writeQuorum = 0;
         while (position < end)
         {
-            var tag = (int)VarintReader.Read(batch, ref position);
-            var number = (tag & 7) == Fixed64 ? sizeof(long) : (int)VarintReader.Read(batch, ref position);
+            var tag = (int)ReadVarint(batch, ref position);
+            var number = (tag & 7) == Fixed64 ? sizeof(long) : (int)ReadVarint(batch, ref position);
             if (tag == ((Entry.ReceiptFieldNumber << 3) | LengthDelimited))
             {
                 receipt = batch.Slice(position, number);
@@ -143,7 +142,21 @@ internal struct EncodedEntry
         }
 
         fragment = receipt.IsEmpty || encodedFragment.IsEmpty ? null : Fragment.Parser.ParseFrom(encodedFragment);
-        batch = rest;
+        batch = batch[end..];
         return receipt;
+    }
+
+    private static long ReadVarint(ReadOnlySpan<byte> bytes, ref int position)
+    {
+        var number = 0L;
+        for (var shift = 0; ; shift += 7)
+        {
+            var next = bytes[position++];
+            number |= (long)(next & 0x7F) << shift;
+            if (next < 0x80)
+            {
+                return number;
+            }
+        }
     }
 }

@@ -67,7 +67,11 @@ public sealed class StateMachine
         Idempotency.Load(engine);
     }
 
-    /// <summary>The keyspace including all entries that have been made visible. Thread-safe.</summary>
+    /// <summary>The keyspace including all visible entries. Thread-safe.</summary>
+    /// <remarks>
+    /// An entry is visible once it is on this node's disk and any simulated lag has elapsed. It need not be committed,
+    /// so a linearizable read delays its reply until it is.
+    /// </remarks>
     public KeySource Visible { get; }
 
     /// <summary>The keyspace including every entry in the log, whether visible or not. Thread-safe.</summary>

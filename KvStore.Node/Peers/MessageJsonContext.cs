@@ -4,7 +4,9 @@ using KvStore.Node.Integrity;
 namespace KvStore.Node.Peers;
 
 /// <summary>Source-generated JSON serialization for Raft messages. Default values are omitted.</summary>
-[JsonSourceGenerationOptions(DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault)]
+[JsonSourceGenerationOptions(
+    DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault,
+    GenerationMode = JsonSourceGenerationMode.Metadata)]
 [JsonSerializable(typeof(PreVote))]
 [JsonSerializable(typeof(PreVoteResponse))]
 [JsonSerializable(typeof(RequestVote))]

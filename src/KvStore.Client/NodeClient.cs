@@ -61,7 +61,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
 
         static async Task<NodeInfo?> ReadAsync(HttpResponseMessage response, CancellationToken token)
         {
-            var info = await ClientJsonContext.ReadAsync<NodeInfo>(response, token);
+            var info = await ClientJson.ReadAsync<NodeInfo>(response, token);
             info?.RedisListener = RedisListenerInfo.Parse(response.Headers);
             info?.HasReceipts = response.Headers.Contains(NodeInfo.ReceiptsHeaderName);
             info?.WriteTimeout = response.Headers.NonValidated.TryGetValues(NodeInfo.WriteTimeoutHeaderName, out var ms)
@@ -82,7 +82,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
 
         static async Task<ReplicationInfo?> ReadAsync(HttpResponseMessage response, CancellationToken token)
         {
-            var info = await ClientJsonContext.ReadAsync<ReplicationInfo>(response, token);
+            var info = await ClientJson.ReadAsync<ReplicationInfo>(response, token);
             return info is { Id: not null, Role: not null, Members: not null } ? info : null;
         }
     }
@@ -257,7 +257,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
     // A change always has a body: HttpClient silently resends a request without one, which hides the first attempt.
     internal HttpRequestMessage Post(Uri node, string path, object? body = null)
     {
-        var json = body is null ? "{}" : JsonSerializer.Serialize(body, body.GetType(), ClientJsonContext.Default);
+        var json = body is null ? "{}" : JsonSerializer.Serialize(body, ClientJson.Options);
         return Create(HttpMethod.Post, node, path, json);
     }
 
@@ -281,7 +281,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
     }
 
     internal Task<T> SendAsync<T>(HttpRequestMessage request, TimeSpan timeout, CancellationToken cancellationToken) =>
-        SendAsync<T>(request, timeout, ClientJsonContext.ReadAsync<T>, cancellationToken);
+        SendAsync<T>(request, timeout, ClientJson.ReadAsync<T>, cancellationToken);
 
     // Disposes the request. The function that reads a successful response returns null if that is not a node's.
     internal async Task<T> SendAsync<T>(

@@ -29,7 +29,7 @@ public sealed class NodeException(string message, Exception? innerException = nu
         ProblemInfo? problem = null;
         try
         {
-            problem = await ClientJsonContext.ReadAsync<ProblemInfo>(response, cancellationToken);
+            problem = await ClientJson.ReadAsync<ProblemInfo>(response, cancellationToken);
         }
         catch (JsonException)
         {

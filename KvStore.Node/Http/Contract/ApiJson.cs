@@ -1,7 +1,6 @@
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using System.Text.Json.Serialization.Metadata;
 using System.Text.Unicode;
 
 namespace KvStore.Node.Http;
@@ -35,12 +34,10 @@ internal static class ApiJson
         options.PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower;
         options.DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull;
         options.Encoder = Encoder;
-        options.TypeInfoResolverChain.Insert(0, ApiJsonContext.Default);
         return options;
     }
 
     /// <summary>Serializes a response body or the data of a server-sent event to UTF-8.</summary>
-    /// <typeparam name="T">A type that is registered in <see cref="ApiJsonContext"/>.</typeparam>
     /// <remarks>
     /// By itself, the serializer rents many times the size of a string that needs escaping. The shared array pool
     /// would keep that for each thread, where no budget sees it.
@@ -49,7 +46,7 @@ internal static class ApiJson
     {
         var (buffer, writer) = _idle ?? CreateWriter();
         _idle = null;
-        JsonSerializer.Serialize(writer, value, (JsonTypeInfo<T>)Options.GetTypeInfo(typeof(T)));
+        JsonSerializer.Serialize(writer, value, Options);
         var json = buffer.WrittenSpan.ToArray();
         if (buffer.Capacity <= MaxIdleBytes)
         {

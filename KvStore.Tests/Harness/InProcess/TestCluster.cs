@@ -72,6 +72,12 @@ public sealed class TestCluster : Cluster<TestNode>, IAsyncLifetime
     {
         // Building a node opens its database synchronously, so each node starts on a thread of its own.
         await Task.WhenAll(NodeIds.Select(id => Task.Run(() => StartNodeAsync(id))));
+        if (Nodes is [{ IsLeader: false } single])
+        {
+            // A single new node would wait about 2 s for the members of a cluster that it may have forgotten.
+            await single.ExpireElectionTimerAsync();
+        }
+
         await WaitUntilHealthyAsync();
     }
 

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using KvStore.Node;
 using KvStore.Node.Replication;
 using Microsoft.AspNetCore.Builder;
@@ -55,4 +56,11 @@ public sealed class TestNode : InProcessHost
 
     /// <summary>Raises <c>ApplicationStopping</c>, as SIGTERM does, but leaves the node listening.</summary>
     public void BeginShutdown() => Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
+
+    /// <summary>Ends the wait of a node without a leader, which then seeks votes at once.</summary>
+    internal Task ExpireElectionTimerAsync() => Services.GetRequiredService<ReplicationLoop>()
+        .InvokeAsync(static replica => GetElectionTimer(replica.RaftNode).ExpireNow());
+
+    [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_timer")]
+    private static extern ref ElectionTimer GetElectionTimer(RaftNode node);
 }

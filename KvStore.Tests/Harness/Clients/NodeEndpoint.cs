@@ -1,8 +1,10 @@
+using System.Diagnostics.Metrics;
 using System.Net;
 using System.Net.Http.Json;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Text.Json;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Harness;
 
@@ -11,6 +13,10 @@ public class NodeEndpoint : IAsyncDisposable
 {
     private static readonly JsonSerializerOptions Json =
         new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
+
+    // Every node in this process would record each request of a client that uses the global meter.
+    private static readonly IMeterFactory UnobservedMeters =
+        new ServiceCollection().AddMetrics().BuildServiceProvider().GetRequiredService<IMeterFactory>();
 
     /// <param name="tls">How clients verify the node if the scheme of its address is <c>https</c>.</param>
     public NodeEndpoint(string id, Uri address, int redisPort, SslClientAuthenticationOptions? tls = null)
@@ -21,7 +27,13 @@ public class NodeEndpoint : IAsyncDisposable
         Tls = address.Scheme == Uri.UriSchemeHttps ? tls : null;
 
         // Trace propagation is off, so a request carries only the trace context that the test gives it.
-        var handler = new SocketsHttpHandler { UseProxy = false, ActivityHeadersPropagator = null, SslOptions = tls };
+        var handler = new SocketsHttpHandler
+        {
+            UseProxy = false,
+            ActivityHeadersPropagator = null,
+            MeterFactory = UnobservedMeters,
+            SslOptions = tls,
+        };
         Client = new HttpClient(handler) { BaseAddress = address, Timeout = TimeSpan.FromSeconds(60) };
     }
 

@@ -37,6 +37,10 @@ public sealed class OutdatedUsersTests : IAsyncLifetime
             Assert.StartsWith("-LOADING follower2 has not caught up", await early.ExecuteAsync(command));
         }
 
+        using var flooding = await node.ConnectRedisAsync();
+        await flooding.SendAsync(Encoding.ASCII.GetBytes(new string('\n', (64 << 10) + 1)));
+        Assert.StartsWith("-LOADING", await flooding.ReadReplyAsync());
+
         await AssertHttpIsUnavailableAsync(node);
         using var admin = await node.ConnectRedisAsync();
         Assert.Equal(["+OK", "+PONG"], await admin.ExecutePipelineAsync(AsOperator, "PING"));
@@ -49,50 +53,35 @@ public sealed class OutdatedUsersTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_refused_client_is_served_on_the_same_connection_once_its_node_has_caught_up()
+    public async Task Refused_clients_are_admitted_on_the_same_connections_once_their_node_has_caught_up()
     {
-        await AdministerAsync("SET k v");
         await _cluster.StopNodeAsync("follower2");
         await _cluster.PauseReplicationAsync("follower2");
+        await AdministerAsync("SET k v");
         var node = await _cluster.StartNodeAsync("follower2", wipeData: true);
         await node.WaitForStatusAsync("to know the leader", status => status.HasProperty("leader"));
+        using var busy = await node.ConnectRedisAsync();
+        using var idle = await node.ConnectRedisAsync();
 
-        using var client = await node.ConnectRedisAsync();
-        var replies = await client.ExecutePipelineAsync([.. Enumerable.Repeat("GET k", 1_000)]);
+        // Each batch waits 2 s for the node, so both clients wait at once. The limit before a login is 256 requests.
+        var ping = idle.ExecuteAsync("PING");
+        var replies = await busy.ExecutePipelineAsync([.. Enumerable.Repeat("PING", 270)]);
         Assert.All(replies, reply => Assert.StartsWith("-LOADING", reply));
-        using var flooding = await node.ConnectRedisAsync();
-        await flooding.SendAsync(Encoding.ASCII.GetBytes(new string('\n', (64 << 10) + 1)));
-        Assert.StartsWith("-LOADING", await flooding.ReadReplyAsync());
-
-        await _cluster.ResumeReplicationAsync("follower2");
-        await Eventually.IsTrueAsync("the node to serve", async () => await client.ExecuteAsync("GET k") == "$1 v");
-    }
-
-    [Fact]
-    public async Task Without_a_password_a_client_that_connected_early_is_admitted_once_its_node_has_caught_up()
-    {
-        await _cluster.StopNodeAsync("follower2");
-        await _cluster.PauseReplicationAsync("follower2");
-        await AdministerAsync("SET k v");
-        var node = await _cluster.StartNodeAsync("follower2", wipeData: true);
-        await node.WaitForStatusAsync("to know the leader", status => status.HasProperty("leader"));
-        using var client = await node.ConnectRedisAsync();
-        Assert.StartsWith("-LOADING", await client.ExecuteAsync("PING"));
+        Assert.StartsWith("-LOADING", await ping);
 
         await _cluster.ResumeReplicationAsync("follower2");
 
+        await Eventually.IsTrueAsync("the node to serve", async () => await busy.ExecuteAsync("GET k") == "$1 v");
         await Eventually.IsTrueAsync(
-            "the client to be admitted", async () => await AdmissionScenario.GetMetricAsync(node, "clients") > 0);
-        Assert.StartsWith("$20000", await client.ExecuteAsync($"ECHO {new string('a', 20_000)}"));
+            "both clients to be admitted", async () => await AdmissionScenario.GetMetricAsync(node, "clients") > 1);
+        Assert.StartsWith("$20000", await idle.ExecuteAsync($"ECHO {new string('a', 20_000)}"));
     }
 
+    // A node serves only two scans of its store at a time.
     [Theory]
-    [InlineData("/state")]
-    [InlineData("/keys")]
-    [InlineData("/keys?limit=10")]
-    [InlineData("/keys/k")]
-    [InlineData("/replication/digest")]
-    public async Task A_read_that_has_waited_for_its_session_is_checked_against_the_users_of_then(string path)
+    [InlineData("/state /keys /keys/k")]
+    [InlineData("/keys?limit=10 /replication/digest")]
+    public async Task A_read_that_has_waited_for_its_session_is_checked_against_the_users_of_then(string paths)
     {
         await _cluster.WaitForConvergenceAsync();
         await _cluster.PauseReplicationAsync("follower2");
@@ -100,16 +89,18 @@ public sealed class OutdatedUsersTests : IAsyncLifetime
         var token = (await _cluster.SendAdminAsync(_cluster.Leader, HttpMethod.Get, "/keys/k"))
             .AssertOk().GetString("token");
         var node = _cluster["follower2"];
-        using var request = new HttpRequestMessage(HttpMethod.Get, path);
-        request.Headers.Add(ApiHeaders.SessionToken, token);
 
-        var read = node.Client.RequestAsync(request);
+        var reads = paths.Split(' ')
+            .Select(path => node.Client.RequestAsync(HttpMethod.Get, path, header: (ApiHeaders.SessionToken, token)))
+            .ToList();
         await Eventually.IsTrueAsync(
-            "the read to be accepted", async () => await AdmissionScenario.GetMetricAsync(node, "clients") > 0);
+            "the reads to be accepted",
+            async () => await AdmissionScenario.GetMetricAsync(node, "clients") >= reads.Count);
         await _cluster.ResumeReplicationAsync("follower2");
 
-        // On a busy machine, the read can time out first.
-        Assert.Contains((await read).Status, new[] { HttpStatusCode.Unauthorized, HttpStatusCode.ServiceUnavailable });
+        // On a busy machine, a read can time out first.
+        HttpStatusCode[] refusals = [HttpStatusCode.Unauthorized, HttpStatusCode.ServiceUnavailable];
+        Assert.All(await Task.WhenAll(reads), read => Assert.Contains(read.Status, refusals));
     }
 
     [Fact]
@@ -133,11 +124,8 @@ public sealed class OutdatedUsersTests : IAsyncLifetime
         Assert.Equal("$1 v", await restored.Leader.ExecuteAsync("GET k"));
     }
 
-    [Theory]
-    [InlineData("PING")]
-    [InlineData("AUTH default any")]
-    [InlineData("ACL SETUSER fails-without-a-leader")]
-    public async Task A_restarted_node_without_users_serves_at_once_and_checks_its_sessions_later(string login)
+    [Fact]
+    public async Task A_restarted_node_without_users_serves_at_once_and_checks_its_sessions_later()
     {
         await AdministerAsync("SET k public");
         await _cluster.WaitForConvergenceAsync();
@@ -147,14 +135,24 @@ public sealed class OutdatedUsersTests : IAsyncLifetime
         var node = await _cluster.StartNodeAsync("follower2");
 
         Assert.Equal("public", await node.Client.GetValueAsync("k"));
-        using var client = await node.ConnectRedisAsync();
-        await client.ExecuteAsync(login);
-        Assert.Equal("$6 public", await client.ExecuteAsync("GET k"));
-        Assert.Equal(Subscribed, await client.ExecuteAsync("SUBSCRIBE news"));
+        using var anonymous = await SubscribeAfterAsync("PING");
+        using var loggedIn = await SubscribeAfterAsync("AUTH default any");
+        using var administering = await SubscribeAfterAsync("ACL SETUSER fails-without-a-leader");
 
         await StartAsync("leader", "follower1");
         await AdministerAsync("PUBLISH news protected");
-        Assert.Null(await client.ReadReplyAsync());
+        Assert.Null(await anonymous.ReadReplyAsync());
+        Assert.Null(await loggedIn.ReadReplyAsync());
+        Assert.Null(await administering.ReadReplyAsync());
+
+        async Task<RedisClient> SubscribeAfterAsync(string login)
+        {
+            var client = await node.ConnectRedisAsync();
+            await client.ExecuteAsync(login);
+            Assert.Equal("$6 public", await client.ExecuteAsync("GET k"));
+            Assert.Equal(Subscribed, await client.ExecuteAsync("SUBSCRIBE news"));
+            return client;
+        }
     }
 
     [Fact]

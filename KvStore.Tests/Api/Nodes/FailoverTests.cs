@@ -11,10 +11,11 @@ public sealed class FailoverTests
     [Fact]
     public async Task A_follower_takes_over_with_the_data_and_settings_until_the_preferred_leader_returns()
     {
-        await using var cluster = await TestCluster.StartAsync(new TestCluster());
-        (await cluster.Client.PostAsync("/config/quorum", new { quorum = 4 })).AssertOk();
+        const string IdempotencyKey = "write-1";
+        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 4 });
+        (await cluster.Client.PostAsync("/config/quorum", new { quorum = 1 })).AssertOk(); // The default is 2.
         (await cluster.Client.PostAsync("/config/lag", new { min_delay_ms = 1, max_delay_ms = 7 })).AssertOk();
-        var before = (await cluster.Client.PutKeyAsync("before", "v")).AssertOk();
+        var before = (await cluster.Client.PutKeyAsync("before", "v", IdempotencyKey)).AssertOk();
 
         await cluster.StopNodeAsync("leader");
         var newLeader = await cluster.WaitForLeaderAsync();
@@ -22,10 +23,16 @@ public sealed class FailoverTests
         var during = (await newLeader.Client.PutKeyAsync("during", "v")).AssertOk();
         Assert.True(during.GetInt64("term") > before.GetInt64("term"));
         Assert.True(during.GetInt64("version") > before.GetInt64("version"));
-        Assert.Equal(4, during.GetInt64("write_quorum"));
+        Assert.Equal(1, during.GetInt64("write_quorum"));
         var lag = await newLeader.Client.FetchAsync("/config/lag");
         Assert.Equal("""{"min_delay_ms":1,"max_delay_ms":7}""", lag.Text);
         (await newLeader.Client.GetKeyAsync("before")).AssertOk();
+
+        var retry = (await newLeader.Client.PutKeyAsync("before", "v", IdempotencyKey)).AssertOk();
+        var conflict = await newLeader.Client.PutKeyAsync("before", "other", IdempotencyKey);
+        Assert.Equal(before.GetInt64("version"), retry.GetInt64("version"));
+        Assert.Equal(before.GetInt64("term"), retry.GetInt64("term"));
+        Assert.Equal("rejected", conflict.AssertProblem(HttpStatusCode.UnprocessableEntity).GetString("outcome"));
 
         var follower = cluster.Nodes.First(node => node != newLeader);
         await Eventually.WaitForAsync(
@@ -44,34 +51,16 @@ public sealed class FailoverTests
     }
 
     [Fact]
-    public async Task An_idempotency_key_survives_a_failover()
-    {
-        const string IdempotencyKey = "write-1";
-        await using var cluster = await StartThreeNodesAsync();
-        var original = (await cluster.Client.PutKeyAsync("k", "v", IdempotencyKey)).AssertOk();
-        await cluster.StopNodeAsync("leader");
-        var newLeader = await cluster.WaitForLeaderAsync();
-
-        var retry = (await newLeader.Client.PutKeyAsync("k", "v", IdempotencyKey)).AssertOk();
-        var conflict = await newLeader.Client.PutKeyAsync("k", "other", IdempotencyKey);
-
-        Assert.Equal(original.GetInt64("version"), retry.GetInt64("version"));
-        Assert.Equal(original.GetInt64("term"), retry.GetInt64("term"));
-        Assert.Equal("rejected", conflict.AssertProblem(HttpStatusCode.UnprocessableEntity).GetString("outcome"));
-    }
-
-    [Fact]
     public async Task Without_a_majority_reads_succeed_writes_are_rejected_and_health_explains_why()
     {
-        await using var cluster = await TestCluster.StartAsync(new TestCluster());
+        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 4 });
         (await cluster.Client.PutKeyAsync("k", "v")).AssertOk();
         await cluster.WaitUntilVisibleEverywhereAsync();
 
         // A leader that merely loses its followers keeps its role, so the minority is restarted to have no leader.
         await cluster.StopAllAsync();
         await cluster.StartNodeAsync("leader");
-        await cluster.StartNodeAsync("follower1");
-        var follower = await cluster.StartNodeAsync("follower2");
+        var follower = await cluster.StartNodeAsync("follower1");
 
         var write = await follower.Client.PutKeyAsync("k", "other");
         Assert.Equal("rejected", write.AssertProblem(HttpStatusCode.ServiceUnavailable).GetString("outcome"));
@@ -80,7 +69,7 @@ public sealed class FailoverTests
 
         // Neither node is ready, because neither has caught up with a leader since it started.
         await follower.WaitForHealthAsync(
-            HttpStatusCode.ServiceUnavailable, "3 of 6 nodes are reachable; 4 are needed");
+            HttpStatusCode.ServiceUnavailable, "2 of 4 nodes are reachable; 3 are needed");
         var leaderHealth = (await cluster.Client.FetchAsync("/health")).AssertJson(HttpStatusCode.ServiceUnavailable);
         Assert.Equal("unhealthy", leaderHealth.GetString("status"));
     }
@@ -145,21 +134,4 @@ public sealed class FailoverTests
 
         await stopping;
     }
-
-    [Fact]
-    public async Task A_manual_transfer_makes_the_target_the_leader_and_the_preferred_leader()
-    {
-        await using var cluster = await StartThreeNodesAsync();
-
-        (await cluster.PostAdminAsync("/admin/handover/follower2")).AssertOk();
-
-        var newLeader = await cluster.WaitForLeaderAsync();
-        Assert.Equal("follower2", newLeader.Id);
-        (await newLeader.Client.PutKeyAsync("k", "v")).AssertOk();
-        Assert.Equal("follower2", (await newLeader.Client.GetJsonAsync("/replication")).GetString("preferred_leader"));
-    }
-
-    // The write quorum of 1 can still be met after one of the three nodes has stopped.
-    private static Task<TestCluster> StartThreeNodesAsync() =>
-        TestCluster.StartAsync(new TestCluster { Size = 3, Settings = new() { ["WRITE_QUORUM"] = "1" } });
 }

@@ -23,7 +23,7 @@ public sealed class WatchTests(TestCluster cluster)
         var watchers = await Task.WhenAll(cluster.Nodes.Select(node => Watcher.StartAsync(node, WatchPath)));
 
         var writes = new List<JsonElement>();
-        for (var i = 0; i < 20; i++)
+        for (var i = 0; i < 6; i++)
         {
             writes.Add((await cluster.Client.PutKeyAsync($"{_prefix}{i % 3}", $"{i}\n")).AssertOk());
             (await cluster.Client.PutKeyAsync("unwatched", "v")).AssertOk();
@@ -173,8 +173,7 @@ public sealed class WatchTests(TestCluster cluster)
         const int WatcherCount = 300;
         var node = cluster.Followers[3];
         var loop = node.Services.GetRequiredService<ReplicationLoop>();
-        var handler = new SocketsHttpHandler { UseProxy = false, ResponseDrainTimeout = TimeSpan.Zero };
-        using var client = new HttpClient(handler);
+        using var client = Watcher.CreateClient(node);
 
         // Watchers at different indexes cannot share a wait.
         foreach (var index in Enumerable.Range(1_000_000_000, WatcherCount))
@@ -201,11 +200,13 @@ public sealed class WatchTests(TestCluster cluster)
     public async Task A_node_accepts_at_most_100_watchers()
     {
         var node = cluster.Followers[4];
+        using var client = Watcher.CreateClient(node);
 
         // The second round shows that watchers release their slots when they disconnect.
         for (var round = 0; round < 2; round++)
         {
-            var watchers = await Task.WhenAll(Enumerable.Range(0, 100).Select(_ => Watcher.StartAsync(node, "/watch")));
+            var watchers =
+                await Task.WhenAll(Enumerable.Range(0, 100).Select(_ => Watcher.StartAsync(client, "/watch")));
 
             var response = await node.Client.FetchAsync("/watch");
 

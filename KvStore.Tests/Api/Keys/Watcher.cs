@@ -14,7 +14,17 @@ internal sealed class Watcher(HttpResponseMessage response, SseParser<string> pa
     /// <summary>The <c>Last-Event-ID</c> that the client would send if it reconnected now.</summary>
     public string LastEventId => parser.LastEventId;
 
-    public static async Task<Watcher> StartAsync(TestNode node, string path, string? lastEventId = null)
+    /// <summary>Creates a client that disconnects when a response is disposed, without draining it for 2 s.</summary>
+    public static HttpClient CreateClient(TestNode node) =>
+        new(new SocketsHttpHandler { UseProxy = false, ResponseDrainTimeout = TimeSpan.Zero })
+        {
+            BaseAddress = node.Address,
+        };
+
+    public static Task<Watcher> StartAsync(TestNode node, string path, string? lastEventId = null) =>
+        StartAsync(node.Client, path, lastEventId);
+
+    public static async Task<Watcher> StartAsync(HttpClient client, string path, string? lastEventId = null)
     {
         // A node notices disconnected watchers asynchronously, so earlier ones may still occupy every slot.
         var response = await Eventually.WaitForAsync(
@@ -34,7 +44,7 @@ internal sealed class Watcher(HttpResponseMessage response, SseParser<string> pa
                 request.Headers.Add("Last-Event-ID", lastEventId);
             }
 
-            return await node.Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
+            return await client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
         }
     }
 

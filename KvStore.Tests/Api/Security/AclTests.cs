@@ -231,7 +231,7 @@ public sealed class AclTests : IAsyncLifetime
     // The credentials have the form "name:password"; null sends none.
     private HttpClient CreateClient(string? credentials)
     {
-        var client = new HttpClient { BaseAddress = _cluster.Leader.Address };
+        var client = Watcher.CreateClient(_cluster.Leader);
         if (credentials is not null)
         {
             var encoded = Convert.ToBase64String(Encoding.UTF8.GetBytes(credentials));

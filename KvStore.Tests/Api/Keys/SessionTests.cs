@@ -111,6 +111,7 @@ public sealed class SessionTests(SessionTests.LaggingCluster fixture) : IClassFi
     {
         public TestCluster Cluster { get; } = new()
         {
+            Size = 4,
             Settings = new() { ["WRITE_QUORUM"] = "1", ["MAX_DELAY_MS"] = "600" },
         };
 

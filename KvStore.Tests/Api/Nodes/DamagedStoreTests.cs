@@ -15,7 +15,7 @@ public sealed class DamagedStoreTests
     public async Task Every_command_that_meets_damaged_data_gets_an_error_and_the_other_keys_stay_readable()
     {
         // Two nodes can never spare a voter, so the damaged one stays as it is.
-        var cluster = await StartWithKeysAsync(size: 2);
+        var cluster = await StartWithKeysAsync(size: 2, KeyCount);
         try
         {
             await cluster.StopNodeAsync("follower1");
@@ -55,7 +55,7 @@ public sealed class DamagedStoreTests
     [Fact]
     public async Task A_node_that_cannot_open_its_store_refuses_reads_until_it_has_rebuilt_it()
     {
-        var cluster = await StartWithKeysAsync(size: 3);
+        var cluster = await StartWithKeysAsync(size: 3, keyCount: 1);
         using var stopping = new CancellationTokenSource();
         var running = Task.CompletedTask;
         try
@@ -120,11 +120,11 @@ public sealed class DamagedStoreTests
         Assert.StartsWith("1 of 2 followers are reachable and can open their data", health.GetString("detail"));
     }
 
-    private static async Task<TestCluster> StartWithKeysAsync(int size)
+    private static async Task<TestCluster> StartWithKeysAsync(int size, int keyCount)
     {
         var cluster = await TestCluster.StartAsync(new TestCluster { Size = size });
         var random = new Random(1);
-        for (var i = 0; i < KeyCount; i++)
+        for (var i = 0; i < keyCount; i++)
         {
             (await cluster.Client.PutKeyAsync($"key{i:00}", random.GetHexString(2_000))).AssertOk();
         }

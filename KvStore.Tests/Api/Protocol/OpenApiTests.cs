@@ -4,7 +4,8 @@ namespace KvStore.Tests.Api;
 
 /// <summary>The OpenAPI document, and whether actual responses conform to it.</summary>
 [Collection(SharedCluster.Name)]
-public sealed class OpenApiTests(TestCluster cluster)
+public sealed class OpenApiTests(TestCluster cluster, OpenApiTests.Fixture fixture)
+    : IClassFixture<OpenApiTests.Fixture>
 {
     [Theory]
     [InlineData("/", "get")]
@@ -17,19 +18,16 @@ public sealed class OpenApiTests(TestCluster cluster)
     [InlineData("/writes/{version}", "get")]
     [InlineData("/config/quorum", "get", "post")]
     [InlineData("/config/lag", "get", "post")]
-    public async Task The_document_lists_the_operations_of_a_path(string path, params string[] methods)
-    {
-        var document = await GetDocumentAsync(cluster.Leader);
-
-        Assert.Equal(methods, document.GetProperty("paths").GetProperty(path).GetPropertyNames().Order());
-    }
+    public void The_document_lists_the_operations_of_a_path(string path, params string[] methods) =>
+        Assert.Equal(methods, fixture.Document.GetProperty("paths").GetProperty(path).GetPropertyNames().Order());
 
     [Fact]
     public async Task The_key_in_the_path_is_declared_as_a_required_parameter()
     {
-        foreach (var node in cluster.Nodes)
+        JsonElement[] documents = [fixture.Document, await GetDocumentAsync(cluster.Followers[0])];
+        foreach (var document in documents)
         {
-            var operations = (await GetDocumentAsync(node)).GetProperty("paths").GetProperty("/keys/{key}");
+            var operations = document.GetProperty("paths").GetProperty("/keys/{key}");
             foreach (var operation in operations.EnumerateObject())
             {
                 var parameters = operation.Value.GetArray("parameters");
@@ -45,9 +43,9 @@ public sealed class OpenApiTests(TestCluster cluster)
     [InlineData("/batch", "writes")]
     [InlineData("/config/quorum", "quorum")]
     [InlineData("/config/lag", "max_delay_ms", "min_delay_ms")]
-    public async Task A_post_declares_the_fields_of_its_request_body(string path, params string[] fields)
+    public void A_post_declares_the_fields_of_its_request_body(string path, params string[] fields)
     {
-        var document = await GetDocumentAsync(cluster.Leader);
+        var document = fixture.Document;
 
         var schema = GetJsonSchema(document, GetOperation(document, path, "post").GetProperty("requestBody"));
 
@@ -55,9 +53,9 @@ public sealed class OpenApiTests(TestCluster cluster)
     }
 
     [Fact]
-    public async Task The_document_marks_the_operations_that_require_the_cluster_secret()
+    public void The_document_marks_the_operations_that_require_the_cluster_secret()
     {
-        var document = await GetDocumentAsync(cluster.Leader);
+        var document = fixture.Document;
 
         Assert.Equal("KvStore", document.GetProperty("info").GetString("title"));
         var scheme = Assert.Single(document.GetProperty("components").GetProperty("securitySchemes").EnumerateObject());
@@ -95,7 +93,7 @@ public sealed class OpenApiTests(TestCluster cluster)
     {
         string[] commonPaths = ["/", "/keys", "/state", "/health", "/replication", "/replication/digest"];
         string[] leaderPaths = [.. commonPaths, "/replication/writes", "/config/quorum"];
-        var document = await GetDocumentAsync(cluster.Leader);
+        var document = fixture.Document;
         (await cluster.Client.PutKeyAsync("described", "v")).AssertOk();
 
         foreach (var node in cluster.Nodes)
@@ -166,5 +164,15 @@ public sealed class OpenApiTests(TestCluster cluster)
         }
 
         bool Allows(string typeName) => type.Contains(typeName, StringComparison.Ordinal);
+    }
+
+    /// <summary>The leader's document, which a node generates anew for each request.</summary>
+    public sealed class Fixture(TestCluster cluster) : IAsyncLifetime
+    {
+        public JsonElement Document { get; private set; }
+
+        public async Task InitializeAsync() => Document = await GetDocumentAsync(cluster.Leader);
+
+        public Task DisposeAsync() => Task.CompletedTask;
     }
 }

@@ -6,10 +6,11 @@ namespace KvStore.Tests.Api;
 /// <summary>
 /// The size limits of 1,024 bytes for a key and 1 MiB for a value, counted in UTF-8 after JSON unescaping.
 /// </summary>
-[Collection(SharedCluster.Name)]
-public sealed class SizeLimitTests(TestCluster cluster)
+public sealed class SizeLimitTests(TwoNodeCluster fixture) : IClassFixture<TwoNodeCluster>
 {
     private const int MiB = 1 << 20;
+
+    private readonly TestCluster _cluster = fixture.Nodes;
 
     public static TheoryData<string> LongestKeys =>
         [Repeat("k", 1024), Repeat("é", 512), Repeat("€", 341) + "k", Repeat("😀", 256)];
@@ -23,15 +24,15 @@ public sealed class SizeLimitTests(TestCluster cluster)
     {
         Assert.Equal(1024, Encoding.UTF8.GetByteCount(key));
 
-        (await cluster.Client.PutKeyAsync(key, "v")).AssertOk();
+        (await _cluster.Client.PutKeyAsync(key, "v")).AssertOk();
 
-        await cluster.WaitUntilVisibleEverywhereAsync();
-        foreach (var node in cluster.Nodes)
+        await _cluster.WaitUntilVisibleEverywhereAsync();
+        foreach (var node in _cluster.Nodes)
         {
             Assert.Equal(key, (await node.Client.GetKeyAsync(key)).AssertOk().GetString("key"));
         }
 
-        (await cluster.Client.DeleteKeyAsync(key)).AssertOk();
+        (await _cluster.Client.DeleteKeyAsync(key)).AssertOk();
     }
 
     [Theory]
@@ -40,12 +41,12 @@ public sealed class SizeLimitTests(TestCluster cluster)
     {
         var key = longest + "x";
 
-        var detail = (await cluster.Client.PutKeyAsync(key, "v")).AssertValidationProblem("key").GetString("detail");
+        var detail = (await _cluster.Client.PutKeyAsync(key, "v")).AssertValidationProblem("key").GetString("detail");
 
         Assert.Contains("1024", detail, StringComparison.Ordinal);
         Assert.Contains("1025", detail, StringComparison.Ordinal);
-        (await cluster.Client.GetKeyAsync(key)).AssertKeyNotFound();
-        (await cluster.Client.DeleteKeyAsync(key)).AssertKeyNotFound();
+        (await _cluster.Client.GetKeyAsync(key)).AssertKeyNotFound();
+        (await _cluster.Client.DeleteKeyAsync(key)).AssertKeyNotFound();
     }
 
     [Theory]
@@ -54,10 +55,9 @@ public sealed class SizeLimitTests(TestCluster cluster)
     {
         var value = Repeat(text, times);
 
-        Assert.Equal(value, (await cluster.Client.PutKeyAsync("large", value)).AssertOk().GetString("value"));
+        Assert.Equal(value, (await _cluster.Client.PutKeyAsync("large", value)).AssertOk().GetString("value"));
 
-        Assert.Equal(value, await cluster.Client.GetValueAsync("large"));
-        (await cluster.Client.DeleteKeyAsync("large")).AssertOk(); // Keeps the shared cluster's /state small.
+        Assert.Equal(value, await _cluster.Client.GetValueAsync("large"));
     }
 
     [Fact]
@@ -65,31 +65,30 @@ public sealed class SizeLimitTests(TestCluster cluster)
     {
         var body = $$"""{"key":"{{Repeat("\\u006b", 1024)}}","value":"{{Repeat("\\u0061", MiB)}}"}""";
 
-        (await cluster.Client.PostRawAsync("/keys", body)).AssertOk();
+        (await _cluster.Client.PostRawAsync("/keys", body)).AssertOk();
 
-        Assert.Equal(Repeat("a", MiB), await cluster.Client.GetValueAsync(Repeat("k", 1024)));
-        (await cluster.Client.DeleteKeyAsync(Repeat("k", 1024))).AssertOk();
+        Assert.Equal(Repeat("a", MiB), await _cluster.Client.GetValueAsync(Repeat("k", 1024)));
     }
 
     [Theory]
     [MemberData(nameof(LargestValues))]
     public async Task A_value_over_1_MiB_is_413_and_the_detail_states_the_limit_and_the_size(string text, int times)
     {
-        var lastIndex = await cluster.GetLastIndexAsync();
+        var lastIndex = await _cluster.GetLastIndexAsync();
 
-        var response = await cluster.Client.PutKeyAsync("too large", Repeat(text, times) + "x");
+        var response = await _cluster.Client.PutKeyAsync("too large", Repeat(text, times) + "x");
 
         var problem = response.AssertProblem(HttpStatusCode.RequestEntityTooLarge);
         Assert.Contains($"{MiB}", problem.GetString("detail"), StringComparison.Ordinal);
         Assert.Contains($"{MiB + 1}", problem.GetString("detail"), StringComparison.Ordinal);
         Assert.True(problem.GetProperty("errors").HasProperty("value"));
-        Assert.Equal(lastIndex, await cluster.GetLastIndexAsync());
+        Assert.Equal(lastIndex, await _cluster.GetLastIndexAsync());
     }
 
     [Fact]
     public async Task An_oversized_body_is_413_with_or_without_a_Content_Length()
     {
-        var lastIndex = await cluster.GetLastIndexAsync();
+        var lastIndex = await _cluster.GetLastIndexAsync();
         var body = JsonSerializer.SerializeToUtf8Bytes(new { key = "huge", value = Repeat("a", 9 * MiB) });
         foreach (var chunked in (bool[])[false, true])
         {
@@ -99,13 +98,13 @@ public sealed class SizeLimitTests(TestCluster cluster)
                 Headers = { TransferEncodingChunked = chunked, ExpectContinue = true },
             };
 
-            var response = await cluster.Client.RequestAsync(request);
+            var response = await _cluster.Client.RequestAsync(request);
 
             var problem = response.AssertProblem(HttpStatusCode.RequestEntityTooLarge);
             Assert.Contains($"{MiB}", problem.GetString("detail"), StringComparison.Ordinal);
         }
 
-        Assert.Equal(lastIndex, await cluster.GetLastIndexAsync());
+        Assert.Equal(lastIndex, await _cluster.GetLastIndexAsync());
     }
 
     // Many clients read the response only after sending the whole body, and would otherwise see a connection reset.
@@ -117,7 +116,7 @@ public sealed class SizeLimitTests(TestCluster cluster)
         var nextRequest = "GET /alive HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
         var requests = Encoding.ASCII.GetBytes($"{head}\r\n\r\n{Repeat("a", Length)}{nextRequest}");
 
-        var responses = Encoding.ASCII.GetString(await RawHttp.ExchangeAsync(cluster.Leader.Address, requests));
+        var responses = Encoding.ASCII.GetString(await RawHttp.ExchangeAsync(_cluster.Leader.Address, requests));
 
         Assert.StartsWith("HTTP/1.1 413 ", responses, StringComparison.Ordinal);
         Assert.Contains($"is {Length} bytes", responses, StringComparison.Ordinal);

@@ -153,7 +153,7 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
             ["REDIS_PASSWORD"] = "p@ss",
         };
         await using var other =
-            await TestCluster.StartAsync(new TestCluster { Size = 2, Scheme = "https", Settings = settings });
+            await TestCluster.StartAsync(new TestCluster { Size = 1, Scheme = "https", Settings = settings });
         other.Client.DefaultRequestHeaders.Authorization = new("Bearer", "p@ss");
         (await other.Client.PutKeyAsync("city", "Soroca")).AssertOk();
         await ExecuteOnTargetAsync("SET extra 1");

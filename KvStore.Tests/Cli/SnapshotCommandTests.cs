@@ -26,16 +26,16 @@ public sealed class SnapshotCommandTests : IDisposable
     public async Task A_new_cluster_bootstraps_from_the_snapshot_of_a_running_node()
     {
         long version;
-        await using (var cluster = await TestCluster.StartAsync(new TestCluster()))
+        await using (var cluster = await TestCluster.StartAsync(new TestCluster { Size = 2 }))
         {
             version = await WriteTestDataAsync(cluster);
-            var addresses = $"127.0.0.1:{FreePort.Next()},{cluster.Followers[2].Url}";
+            var addresses = $"127.0.0.1:{FreePort.Next()},{cluster.Followers[0].Url}";
 
             var result = await KvStoreCli.RunAsync("snapshot", "save", "--node", addresses, SnapshotPath, "--json");
 
             var saved = result.AssertSuccess().Json;
             Assert.Equal(SnapshotPath, saved.GetString("file"));
-            Assert.Equal("follower3", saved.GetString("source"));
+            Assert.Equal("follower1", saved.GetString("source"));
             Assert.InRange(saved.GetInt64("index"), version, await cluster.GetLastIndexAsync());
             Assert.Equal(new FileInfo(SnapshotPath).Length, saved.GetInt64("size_bytes"));
         }
@@ -47,13 +47,13 @@ public sealed class SnapshotCommandTests : IDisposable
     public async Task A_new_cluster_bootstraps_from_the_data_directory_of_a_stopped_node()
     {
         long version;
-        await using (var cluster = await TestCluster.StartAsync(new TestCluster()))
+        await using (var cluster = await TestCluster.StartAsync(new TestCluster { Size = 2 }))
         {
             version = await WriteTestDataAsync(cluster);
-            string[] save = ["snapshot", "save", "--data", cluster.GetDataDirectory("follower3"), SnapshotPath];
+            string[] save = ["snapshot", "save", "--data", cluster.GetDataDirectory("follower1"), SnapshotPath];
             (await KvStoreCli.RunAsync(save)).AssertExitCode(1); // The running node has locked its database.
 
-            await cluster.StopNodeAsync("follower3");
+            await cluster.StopNodeAsync("follower1");
             (await KvStoreCli.RunAsync(save)).AssertSuccess();
         }
 
@@ -64,7 +64,7 @@ public sealed class SnapshotCommandTests : IDisposable
     public async Task Saving_takes_the_password_of_a_cluster_without_a_secret()
     {
         await using var cluster = await TestCluster.StartAsync(
-            new TestCluster { Size = 2, Settings = { ["REDIS_PASSWORD"] = "pä:ss" } });
+            new TestCluster { Size = 1, Settings = { ["REDIS_PASSWORD"] = "pä:ss" } });
         string[] save = ["snapshot", "save", "--node", cluster.Leader.Url, SnapshotPath];
 
         (await KvStoreCli.RunAsync(save)).AssertError(1, "set REDIS_PASSWORD");
@@ -75,7 +75,7 @@ public sealed class SnapshotCommandTests : IDisposable
     [Fact]
     public async Task Saving_needs_the_cluster_secret_and_a_truncated_snapshot_is_not_restored()
     {
-        await using var cluster = await TestCluster.StartAsync(new() { Size = 2, Secret = "test cluster secret" });
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 1, Secret = "test cluster secret" });
         string[] save = ["snapshot", "save", "--node", cluster.Leader.Url, SnapshotPath];
 
         (await KvStoreCli.RunAsync(save)).AssertError(1, "Set CLUSTER_SECRET");
@@ -295,7 +295,7 @@ public sealed class SnapshotCommandTests : IDisposable
 
     private async Task AssertRestoresTestDataAsync(long version)
     {
-        var restored = new TestCluster();
+        var restored = new TestCluster { Size = 2 };
         var directory = restored.GetDataDirectory("leader");
         var result = await KvStoreCli.RunAsync("snapshot", "restore", SnapshotPath, "--data", directory, "--json");
         Assert.Equal(directory, result.AssertSuccess().Json.GetString("data_directory"));

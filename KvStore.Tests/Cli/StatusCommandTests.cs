@@ -164,7 +164,7 @@ public sealed class StatusCommandTests
     {
         using var authority = new TestCertificateAuthority("test authority");
         await using var cluster = await TestCluster.StartAsync(
-            new TestCluster { Size = 2, Scheme = "https", Settings = authority.IssueNodeSettings("127.0.0.1") });
+            new TestCluster { Size = 1, Scheme = "https", Settings = authority.IssueNodeSettings("127.0.0.1") });
         string[] command = ["status", "--node", cluster.Leader.Url];
 
         (await KvStoreCli.RunAsync(command)).AssertError(1, "TLS_CA_CERT_FILE");

@@ -12,8 +12,10 @@ public sealed class DataViewTests
     public async Task A_frozen_node_is_shown_as_not_answering()
     {
         using var nodes = new StubNodes((node, request) => node == "follower2" ? StubNodes.NoAnswer : Respond(request));
+        using var http = new HttpMessageInvoker(nodes, disposeHandler: false);
+        var client = new NodeClient(http) { SuppressesTracing = true, StatusTimeout = TimeSpan.FromMilliseconds(100) };
 
-        var view = await DataView.LoadAsync(nodes.Client, StubNodes.View, Query, default);
+        var view = await DataView.LoadAsync(client, StubNodes.View, Query, default);
 
         Assert.NotNull(view.Value);
         Assert.Equal("Not answering", view.Replicas[2].Error);

@@ -4,50 +4,51 @@ using KvStore.Web.Cluster;
 namespace KvStore.Tests.Web;
 
 /// <summary>Tests the cluster page's services against real nodes, without a browser.</summary>
-public sealed class LiveClusterTests : IAsyncLifetime
+public sealed class LiveClusterTests(LiveClusterTests.Fixture fixture)
+    : IClassFixture<LiveClusterTests.Fixture>, IAsyncLifetime
 {
-    private readonly TestCluster _cluster = new() { Secret = "a-secret-for-tests" };
-    private TestWebApp _web = null!;
+    private readonly TestCluster _cluster = fixture.Cluster;
+    private readonly TestWebApp _web = fixture.Web;
 
     private Uri LeaderUrl => new(_cluster.Leader.Url);
 
     public async Task InitializeAsync()
     {
-        await _cluster.InitializeAsync();
-        _web = await TestWebApp.StartAsync(_cluster);
+        await _cluster.SetQuorumAsync(2);
+        await _cluster.SetLagAsync(0, 0);
         await _web.WaitForHealthyClusterAsync();
     }
 
-    public async Task DisposeAsync()
-    {
-        await _web.DisposeAsync();
-        await _cluster.DisposeAsync();
-    }
+    public Task DisposeAsync() => Task.CompletedTask;
 
     [Fact]
     public async Task The_latest_write_and_its_timeline_agree_on_the_quorum()
     {
-        await _web.NodeClient.WriteAsync(LeaderUrl, new("a", "1"), traceId: null, default);
+        var write = await _web.NodeClient.WriteAsync(LeaderUrl, new("a", "1"), traceId: null, default);
 
-        var view = await _web.WaitForViewAsync("the write", view => view.Leader?.Writes?.Last is not null);
+        var view = await _web.WaitForViewAsync("the write", view => view.Leader?.Writes?.Last?.Version == write.Version);
         var latest = view.Leader!.Writes!.Last!;
         var status = await _web.NodeClient.GetWriteStatusAsync(LeaderUrl, latest.Version, term: null, default);
-        Assert.Equal(("a", 3), (status.Key, status.WriteQuorum));
-        Assert.InRange(latest.ConfirmedBy.Count, 3, 5);
-        Assert.Equal(latest.ConfirmedBy[2].Follower, new WriteTimeline(status).QuorumFollower!.Follower);
+        Assert.Equal(("a", 2), (status.Key, status.WriteQuorum));
+        Assert.InRange(latest.ConfirmedBy.Count, 2, 3);
+        Assert.Equal(latest.ConfirmedBy[1].Follower, new WriteTimeline(status).QuorumFollower!.Follower);
     }
 
     [Fact]
     public async Task A_stopped_leader_is_reported_as_unreachable_and_its_successor_is_found()
     {
-        await _cluster.StopNodeAsync("leader"); // A graceful shutdown transfers leadership.
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 3 });
+        await using var web = await TestWebApp.StartAsync(cluster);
+        await web.WaitForHealthyClusterAsync();
 
-        var view = await _web.WaitForViewAsync("a new leader and one unreachable node", view =>
+        await cluster.StopNodeAsync("leader"); // A graceful shutdown transfers leadership.
+
+        var view = await web.WaitForViewAsync("a new leader and one unreachable node", view =>
             view.Leader is { Writes: not null, Id: not "leader" }
             && view.Nodes[0].Error?.StartsWith("It cannot be reached", StringComparison.Ordinal) == true
             && view.Nodes.Skip(1).All(node => node.Error is null));
 
-        Assert.Equal(_cluster.FollowerUrls[0], view.FindPeerView(view.Nodes[1])?.Address);
+        Assert.Equal(cluster.FollowerUrls[0], view.FindPeerView(view.Nodes[1])?.Address);
     }
 
     [Fact]
@@ -79,18 +80,38 @@ public sealed class LiveClusterTests : IAsyncLifetime
     public async Task Settings_reach_the_leader_and_rejected_requests_have_readable_messages()
     {
         var client = _web.NodeClient;
-        await client.SetWriteQuorumAsync(LeaderUrl, 4, default);
+        await client.SetWriteQuorumAsync(LeaderUrl, 3, default);
         await client.SetLagAsync(LeaderUrl, new(MinDelayMs: 5, MaxDelayMs: 20), default);
         await _web.WaitForViewAsync(
-            "the new settings", view => view.Leader?.Writes is { WriteQuorum: 4, MinDelayMs: 5, MaxDelayMs: 20 });
+            "the new settings", view => view.Leader?.Writes is { WriteQuorum: 3, MinDelayMs: 5, MaxDelayMs: 20 });
 
         var invalidQuorum = await Assert.ThrowsAsync<NodeException>(
-            () => client.SetWriteQuorumAsync(LeaderUrl, 6, default));
-        Assert.Equal("Quorum must be between 1 and 5", invalidQuorum.Message);
+            () => client.SetWriteQuorumAsync(LeaderUrl, 4, default));
+        Assert.Equal("Quorum must be between 1 and 3", invalidQuorum.Message);
 
         await using var misconfigured = await TestWebApp.StartAsync(_cluster, secret: "the wrong secret");
         var unauthorized = await Assert.ThrowsAsync<NodeException>(
             () => misconfigured.NodeClient.IsolateAsync(LeaderUrl, seconds: 1, default));
         Assert.Contains("CLUSTER_SECRET", unauthorized.Message, StringComparison.Ordinal);
+    }
+
+    /// <summary>Four nodes, and the page that monitors them.</summary>
+    public sealed class Fixture : IAsyncLifetime
+    {
+        public TestCluster Cluster { get; } = new() { Size = 4, Secret = "a-secret-for-tests" };
+
+        internal TestWebApp Web { get; private set; } = null!;
+
+        public async Task InitializeAsync()
+        {
+            await Cluster.InitializeAsync();
+            Web = await TestWebApp.StartAsync(Cluster);
+        }
+
+        public async Task DisposeAsync()
+        {
+            await (Web?.DisposeAsync() ?? ValueTask.CompletedTask);
+            await Cluster.DisposeAsync();
+        }
     }
 }

@@ -4,22 +4,12 @@ using System.Net.WebSockets;
 namespace KvStore.Tests.Web;
 
 /// <summary>Tests that the cluster page reveals nothing and accepts no action without the token.</summary>
-public sealed class LoginTests : IAsyncLifetime
+public sealed class LoginTests(LoginTests.Fixture fixture) : IClassFixture<LoginTests.Fixture>, IDisposable
 {
-    private TestWebApp _web = null!;
-    private HttpClient _client = null!;
+    private readonly TestWebApp _web = fixture.Web;
+    private readonly HttpClient _client = fixture.Web.CreateClient();
 
-    public async Task InitializeAsync()
-    {
-        _web = await TestWebApp.StartAsync();
-        _client = _web.CreateClient();
-    }
-
-    public async Task DisposeAsync()
-    {
-        _client.Dispose();
-        await _web.DisposeAsync();
-    }
+    public void Dispose() => _client.Dispose();
 
     [Theory]
     [InlineData("GET", "/")]
@@ -41,6 +31,15 @@ public sealed class LoginTests : IAsyncLifetime
         Assert.Contains("Open the login link", page, StringComparison.Ordinal);
         var hasToken = path.Contains("t=", StringComparison.Ordinal);
         Assert.Equal(hasToken, page.Contains("The token is not valid", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task A_wrong_cookie_is_deleted()
+    {
+        using var response = await SendAsync("GET", "/", "kvstore-web=stale");
+
+        Assert.Equal(HttpStatusCode.Unauthorized, response.StatusCode);
+        Assert.Matches("^kvstore-web=; expires=.* 1970 ", response.Headers.GetValues("Set-Cookie").Single());
     }
 
     [Fact]
@@ -100,5 +99,15 @@ public sealed class LoginTests : IAsyncLifetime
         }
 
         return await _client.SendAsync(request);
+    }
+
+    /// <summary>One page for all tests. Their wrong guesses are too few to delay a login.</summary>
+    public sealed class Fixture : IAsyncLifetime
+    {
+        internal TestWebApp Web { get; private set; } = null!;
+
+        public async Task InitializeAsync() => Web = await TestWebApp.StartAsync();
+
+        public async Task DisposeAsync() => await (Web?.DisposeAsync() ?? ValueTask.CompletedTask);
     }
 }

@@ -4,6 +4,7 @@ using KvStore.Client;
 using KvStore.Tests.Telemetry;
 using KvStore.Web;
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 
@@ -100,10 +101,10 @@ public sealed class TokenProtectionTests
     [Fact]
     public async Task Parallel_guesses_wait_one_after_the_other_and_only_up_to_a_limit()
     {
-        await using var web = await TestWebApp.StartAsync();
+        var options = CreateOptions();
         var time = new StoppedTime();
         var throttle = new LoginThrottle(time);
-        using var login = new LoginMiddleware(web.Services.GetRequiredService<WebOptions>(), throttle, time);
+        using var login = new LoginMiddleware(options, throttle, time);
         using var abort = new CancellationTokenSource();
         var slot = LoginThrottle.GetSlot(address: null);
         while (throttle.GetDelay(slot) == TimeSpan.Zero)
@@ -135,12 +136,12 @@ public sealed class TokenProtectionTests
     [Fact]
     public async Task A_cookie_is_renewed_after_a_restart_and_then_does_not_wait_behind_guesses()
     {
-        await using var web = await TestWebApp.StartAsync();
+        var options = CreateOptions();
         var time = new StoppedTime();
         var throttle = new LoginThrottle(time);
-        using var login = new LoginMiddleware(web.Services.GetRequiredService<WebOptions>(), throttle, time);
-        var first = new DefaultHttpContext { Request = { Path = "/login", QueryString = new($"?t={web.LoginToken}") } };
-        using var earlier = new LoginMiddleware(web.Services.GetRequiredService<WebOptions>(), throttle, time);
+        using var login = new LoginMiddleware(options, throttle, time);
+        var first = new DefaultHttpContext { Request = { Path = "/login", QueryString = new($"?t={options.Token}") } };
+        using var earlier = new LoginMiddleware(options, throttle, time);
         await earlier.InvokeAsync(first, _ => Task.CompletedTask);
         var second = CreateNextRequest(first);
         await login.InvokeAsync(second, _ => Task.CompletedTask);
@@ -163,18 +164,8 @@ public sealed class TokenProtectionTests
         };
     }
 
-    [Fact]
-    public async Task A_wrong_cookie_is_deleted()
-    {
-        await using var web = await TestWebApp.StartAsync();
-        using var client = web.CreateClient();
-        client.DefaultRequestHeaders.Add("Cookie", "kvstore-web=stale");
-
-        using var response = await client.GetAsync("/");
-
-        Assert.Equal(HttpStatusCode.Unauthorized, response.StatusCode);
-        Assert.Matches("^kvstore-web=; expires=.* 1970 ", response.Headers.GetValues("Set-Cookie").Single());
-    }
+    private static WebOptions CreateOptions() => WebOptions.Read(
+        new ConfigurationBuilder().AddInMemoryCollection([new("NODES", "leader=http://leader")]).Build());
 
     private sealed class StoppedTime : TimeProvider
     {

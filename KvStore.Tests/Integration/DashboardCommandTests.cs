@@ -32,14 +32,6 @@ public sealed class DashboardCommandTests(AppHostFixture fixture, ITestOutputHel
     }
 
     [Fact]
-    public async Task A_command_waits_for_the_next_leader()
-    {
-        await Cluster.KillAsync(Cluster.Leader);
-
-        await Cluster.ExecuteAsync("kvstore", "set-lag", ("min", 1), ("max", 2));
-    }
-
-    [Fact]
     public async Task A_command_without_its_argument_changes_nothing()
     {
         Assert.False((await Cluster.TryExecuteAsync("kvstore", "set-quorum")).Success);
@@ -59,14 +51,17 @@ public sealed class DashboardCommandTests(AppHostFixture fixture, ITestOutputHel
     }
 
     [Fact]
-    public async Task A_crashed_node_can_be_restarted()
+    public async Task After_a_crash_of_the_leader_a_command_waits_for_the_next_one_and_the_node_can_be_restarted()
     {
-        var follower = Cluster.Followers[0];
-        await Cluster.ExecuteAsync(follower.Id, "crash");
-        await Cluster.WaitForExitAsync(follower);
+        var crashed = Cluster.Leader;
+        await Cluster.ExecuteAsync(crashed.Id, "crash");
+        await Cluster.WaitForExitAsync(crashed);
+
+        await Cluster.ExecuteAsync("kvstore", "set-lag", ("min", 1), ("max", 2));
+
         await Cluster.WaitForAsync("kvstore", row => row.Properties.Any(
-            property => $"{property.Value}".StartsWith($"Start {follower.Id}.", StringComparison.Ordinal)));
-        await Cluster.StartAsync(follower);
+            property => $"{property.Value}".StartsWith($"Start {crashed.Id}.", StringComparison.Ordinal)));
+        await Cluster.StartAsync(crashed);
         await Cluster.WaitForStableLeaderAsync();
     }
 

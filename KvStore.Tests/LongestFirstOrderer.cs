@@ -1,5 +1,4 @@
 using KvStore.Tests.Api;
-using KvStore.Tests.Web;
 using Xunit.Abstractions;
 
 [assembly: TestCollectionOrderer("KvStore.Tests.LongestFirstOrderer", "KvStore.Tests")]
@@ -7,13 +6,14 @@ using Xunit.Abstractions;
 namespace KvStore.Tests;
 
 /// <summary>
-/// Starts the test classes that spend the most time waiting first, so that CPU-bound tests overlap with them.
+/// Starts the long collections and the classes that mostly wait first, so that CPU-bound tests overlap with them.
 /// </summary>
 public sealed class LongestFirstOrderer : ITestCollectionOrderer
 {
-    private static readonly Type[] Longest = [typeof(FailoverTests), typeof(MembershipTests), typeof(LiveClusterTests)];
+    private static readonly string[] Longest =
+        [AppHostFixture.Name, FlushableCluster.Name, SharedCluster.Name, typeof(MembershipTests).FullName!];
 
     public IEnumerable<ITestCollection> OrderTestCollections(IEnumerable<ITestCollection> testCollections) =>
         testCollections.OrderByDescending(collection => Longest.Any(
-            type => collection.DisplayName.EndsWith(type.FullName!, StringComparison.Ordinal)));
+            name => collection.DisplayName.EndsWith(name, StringComparison.Ordinal)));
 }

@@ -25,7 +25,7 @@ public sealed class TransferLeaderCommandTests : IAsyncLifetime
         var replication = (await _cluster.Followers[1].Client.FetchAsync("/replication")).Json;
         Assert.Equal("leader", replication.GetString("role"));
         Assert.Equal("follower2", replication.GetString("preferred_leader"));
-        (await _cluster.Followers[1].Client.PutKeyAsync("k", "v")).AssertOk();
+        (await (await _cluster.WaitForLeaderAsync()).Client.PutKeyAsync("k", "v")).AssertOk();
 
         var repeated = (await TransferAsync("follower2")).AssertSuccess();
         Assert.StartsWith("follower2 is already the leader", repeated.Output, StringComparison.Ordinal);

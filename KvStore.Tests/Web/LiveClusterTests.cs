@@ -26,7 +26,8 @@ public sealed class LiveClusterTests(LiveClusterTests.Fixture fixture)
     {
         var write = await _web.NodeClient.WriteAsync(LeaderUrl, new("a", "1"), traceId: null, default);
 
-        var view = await _web.WaitForViewAsync("the write", view => view.Leader?.Writes?.Last?.Version == write.Version);
+        var view = await _web.WaitForViewAsync(
+            "the write", view => view.Leader?.Writes?.Last?.Version == write.Version);
         var latest = view.Leader!.Writes!.Last!;
         var status = await _web.NodeClient.GetWriteStatusAsync(LeaderUrl, latest.Version, term: null, default);
         Assert.Equal(("a", 2), (status.Key, status.WriteQuorum));

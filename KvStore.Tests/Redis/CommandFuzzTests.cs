@@ -29,11 +29,12 @@ public sealed class CommandFuzzTests
     [MemberData(nameof(ReplyTables))]
     public void A_command_with_a_random_argument_never_throws(string subject, string table)
     {
+        var rows = ReplyTable.Parse(table).ToList();
         for (var seed = 0; seed < 40; seed++)
         {
             var random = new Random(seed);
             using var store = new CommandHarness(seed);
-            foreach (var (command, _) in ReplyTable.Parse(table))
+            foreach (var (command, _) in rows)
             {
                 // A third of the commands run unchanged, so that the others find data to work on.
                 var arguments = RedisClient.SplitArguments(command);
@@ -43,11 +44,10 @@ public sealed class CommandFuzzTests
                     arguments[index] = random.GetItems(Replacements, 1)[0];
                 }
 
-                if (BuiltInCommands.Table.Find(Encoding.UTF8.GetBytes(arguments[0])) is DataCommand)
+                if (BuiltInCommands.Table.Find(Encoding.UTF8.GetBytes(arguments[0])) is DataCommand
+                    && Record.Exception(() => store.Run(arguments)) is { } exception)
                 {
-                    var exception = Record.Exception(() => store.Run(arguments));
-                    Assert.True(
-                        exception is null, $"{subject}, seed {seed}: {string.Join(' ', arguments)}: {exception}");
+                    Assert.Fail($"{subject}, seed {seed}: {string.Join(' ', arguments)}: {exception}");
                 }
             }
         }

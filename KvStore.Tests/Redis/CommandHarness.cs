@@ -19,7 +19,8 @@ internal sealed class CommandHarness : IDisposable
 {
     private const int MaxKeysPerSweep = 1_000;
 
-    private static readonly long[] CacheBytesBySeed = [32 << 10, 1 << 10, NodeStore.DefaultCacheBytes];
+    // The largest holds the data of most tests. One of the default size allocates megabytes even for a single key.
+    private static readonly long[] CacheBytesBySeed = [32 << 10, 1 << 10, 2 << 20];
 
     private readonly MemoryDisk _disk;
     private readonly Random _random;
@@ -96,24 +97,31 @@ internal sealed class CommandHarness : IDisposable
     /// <summary>Runs a <see cref="ReplyTable"/> with several seeds, and asserts every reply.</summary>
     public static void AssertReplies(string subject, string table)
     {
+        var rows = ReplyTable.Parse(table).ToList();
         for (var seed = 1; seed <= 3; seed++)
         {
             using var store = new CommandHarness(seed);
-            foreach (var (command, expected) in ReplyTable.Parse(table))
+            foreach (var (command, expected) in rows)
             {
                 var actual = store.Run(RedisClient.SplitArguments(command));
-                Assert.Equal($"{subject}: {command} → {expected}", $"{subject}: {command} → {actual}");
+                if (actual != expected)
+                {
+                    Assert.Equal($"{subject}: {command} → {expected}", $"{subject}: {command} → {actual}");
+                }
             }
         }
     }
 
-    /// <summary>Executes a command and returns its RESP2 reply with a space in place of every CRLF.</summary>
-    public string Run(params string[] arguments)
+    /// <summary>Returns a reply in RESP2, with a space in place of every CRLF.</summary>
+    public static string Format(Reply reply)
     {
         var output = new ArrayBufferWriter<byte>();
-        Execute(arguments).WriteTo(output, isResp3: false);
+        reply.WriteTo(output, isResp3: false);
         return Encoding.UTF8.GetString(output.WrittenSpan).TrimEnd().ReplaceLineEndings(" ");
     }
+
+    /// <summary>Executes a command and returns its reply as <see cref="Format"/> does.</summary>
+    public string Run(params string[] arguments) => Format(Execute(arguments));
 
     /// <summary>Executes a command and returns its reply.</summary>
     public Reply Execute(params string[] arguments) => Execute([.. arguments.Select(Encoding.UTF8.GetBytes)]);

@@ -97,11 +97,29 @@ public sealed class RequestReaderTests
     public static byte[] Encode(string[] words) => Encode([.. words.Select(Encoding.UTF8.GetBytes)]);
 
     /// <summary>Encodes a request as a RESP array of bulk strings.</summary>
-    public static byte[] Encode(byte[][] words) =>
-    [
-        .. Encoding.UTF8.GetBytes($"*{words.Length}\r\n"),
-        .. words.SelectMany(word => (byte[])[.. Encoding.UTF8.GetBytes($"${word.Length}\r\n"), .. word, .. "\r\n"u8]),
-    ];
+    public static byte[] Encode(byte[][] words)
+    {
+        const int MaxFramingBytes = 16;
+        var output = new ArrayBufferWriter<byte>(MaxFramingBytes + words.Sum(word => word.Length + MaxFramingBytes));
+        WriteHeader((byte)'*', words.Length);
+        foreach (var word in words)
+        {
+            WriteHeader((byte)'$', word.Length);
+            output.Write(new ReadOnlySpan<byte>(word));
+            output.Write("\r\n"u8);
+        }
+
+        return output.WrittenSpan.ToArray();
+
+        void WriteHeader(byte kind, int count)
+        {
+            var header = output.GetSpan(MaxFramingBytes);
+            header[0] = kind;
+            Assert.True(count.TryFormat(header[1..], out var digits, provider: CultureInfo.InvariantCulture));
+            output.Advance(1 + digits);
+            output.Write("\r\n"u8);
+        }
+    }
 
     private static string[] RandomWords(Random random, int maxCount) =>
         random.GetItems(Words, random.Next(maxCount + 1));

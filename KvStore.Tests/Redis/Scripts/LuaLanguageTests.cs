@@ -15,6 +15,9 @@ public class LuaLanguageTests : ScriptConformance
         end
         """;
 
+    // With these in its frame, 60,000 calls of a function exceed the 524,288 slots of the stack.
+    private const string Locals = "local _, _, _, _, _, _, _, _, _, _";
+
     private static readonly string[] Names = ["a", "b", "c", "d"];
 
     /// <summary>Statements that call <c>f</c> with two named tables, and the arguments that it receives.</summary>
@@ -85,16 +88,19 @@ public class LuaLanguageTests : ScriptConformance
         return (x:m(7))
         """);
 
+    // A script is stopped once one frame has more than 60,000 values.
     [Fact]
     public void A_loop_of_comparisons_does_not_fill_the_stack() =>
-        AssertResult("done", "meta.__lt = rawequal for i = 1, 6e5 do if x < x then end end return 'done'");
+        AssertResult("done", "meta.__lt = rawequal for i = 1, 7e4 do if x < x then end end return 'done'");
 
     [Theory]
-    [InlineData("local function f(n) if n > 0 then return f(n - 1) end end")]
-    [InlineData("local f, g function f(n) return g(n) end function g(n) if n > 0 then return f(n - 1) end end")]
-    [InlineData("local m = {} function m.f(n) if n > 0 then return m.f(n - 1) end end local f = m.f")]
+    [InlineData($"local function f(n) {Locals} if n > 0 then return f(n - 1) end end")]
+    [InlineData(
+        $"local f, g function f(n) {Locals} return g(n) end "
+            + $"function g(n) {Locals} if n > 0 then return f(n - 1) end end")]
+    [InlineData($"local m = {{}} function m.f(n) {Locals} if n > 0 then return m.f(n - 1) end end local f = m.f")]
     public void A_tail_call_of_a_local_function_needs_no_stack(string function) =>
-        AssertResult("done", $"{function} f(3e5) return 'done'");
+        AssertResult("done", $"{function} f(6e4) return 'done'");
 
     [Theory]
     [InlineData("1, 2, 0", "()")]

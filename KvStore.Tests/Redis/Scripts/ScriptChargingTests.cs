@@ -1,4 +1,5 @@
 using System.Reflection;
+using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Scripting;
 using KvStore.Storage;
@@ -21,7 +22,7 @@ public sealed class ScriptChargingTests
         { LongStrings, Repeat("_ = a == b", 40), 100 },
         { LongStrings, Repeat("_ = a < b", 40), 100 },
         { LongStrings, Repeat("_ = t[a]", 20), 100 },
-        { LongStrings, Repeat("_ = a + 1", 20), 100 },
+        { LongStrings, Repeat("_ = a + 1", 10), 100 },
         { LongStrings, Repeat("rawequal(a, b)", 40), 100 },
         { "local a, t = ARGV[1], {x = 1}", Repeat("_ = t[a]", 40), 100 },
         { "local a, t = redis.call('get'), {x = 1}", Repeat("_ = t[a]", 40), 100 },
@@ -89,8 +90,18 @@ public sealed class ScriptChargingTests
     public void A_script_that_is_charged_after_every_instruction_has_the_same_reply(string script, string reply)
     {
         using var store = new CommandHarness();
-        var withLongString = $"string.rep(('x'):rep(1e3), 17e3) {script}";
-        Assert.Equal(reply, store.Run("EVAL", withLongString, "2", "k1", "k2", "a", "2"));
+        var txn = store.BeginTransaction();
+        var request = Arguments.Create([.. "EVAL script 2 k1 k2 a 2".Split(' ').Select(Encoding.UTF8.GetBytes)]);
+
+        // Building a string charges the script, which finds its memory so large that it counts every instruction.
+        var compiled = Script.GetOrCompile(Encoding.UTF8.GetBytes($"string.rep('x', 2e3) {script}"), txn);
+        var memory = new ScriptMemory(txn);
+        memory.Hold(4L << 30);
+
+        var actual = ScriptEngine.Run(
+            compiled, ScriptCommands.ExecuteFromScript, txn, request, keyCount: 2, isReadOnly: false, memory: memory);
+
+        Assert.Equal(reply, CommandHarness.Format(actual));
     }
 
     [Fact]

@@ -68,9 +68,10 @@ public sealed class ScriptEngineTests
     public void A_list_that_is_too_long_for_a_call_is_an_error_and_not_truncated()
     {
         using var store = new CommandHarness();
-        const string Function = "local function f(n) if n > 0 then return n, f(n - 1) end end";
+        var twentyValues = string.Join(", ", Enumerable.Repeat("n", 20)); // Each return copies the whole list.
+        var function = $"local function f(n) if n > 0 then return {twentyValues}, f(n - 1) end end";
 
-        var reply = store.Run("EVAL", $"{Function} redis.call('rpush', 'l', f(66e3))", "0");
+        var reply = store.Run("EVAL", $"{function} redis.call('rpush', 'l', f(66e3 / 20))", "0");
 
         Assert.StartsWith("-ERR script passes or returns more than 60000 values", reply, StringComparison.Ordinal);
         Assert.Equal(":0", store.Run("EXISTS", "l"));
@@ -142,7 +143,7 @@ public sealed class ScriptEngineTests
         Assert.InRange(store.CountRows(), 1_000, 2 * 1_024);
     }
 
-    // Each way keeps 100 strings of 100,000 characters alive. Garbage of more than that size follows.
+    // Each way keeps 50 strings of 100,000 characters alive. Garbage of more than that size follows.
     [Theory]
     [InlineData("kept[i] = s")]
     [InlineData("kept[s] = true")]
@@ -157,8 +158,8 @@ public sealed class ScriptEngineTests
     public void A_script_is_charged_for_what_it_keeps_alive_and_not_for_its_garbage(string keep)
     {
         using var store = new CommandHarness();
-        var source = $"local kept = {{}} for i = 1, 100 do local s = ('x'):rep(1e5) .. i {keep} end "
-            + "for i = 1, 1000 do local garbage = ('y'):rep(1e5) end";
+        var source = $"local kept = {{}} for i = 1, 50 do local s = ('x'):rep(1e5) .. i {keep} end "
+            + "for i = 1, 100 do local garbage = ('y'):rep(1e5) end";
         var txn = store.BeginTransaction();
         var script = Script.GetOrCompile(Encoding.ASCII.GetBytes(source), txn);
         var memory = new ScriptMemory(txn);
@@ -168,7 +169,7 @@ public sealed class ScriptEngineTests
             script, ScriptCommands.ExecuteFromScript, txn, request, keyCount: 0, isReadOnly: false, memory: memory);
 
         Assert.Equal(ReplyKind.Null, reply.Kind);
-        Assert.InRange(memory.Bytes, 20_000_000, 35_000_000);
+        Assert.InRange(memory.Bytes, 10_000_000, 19_000_000);
     }
 
     [Fact]
@@ -294,9 +295,10 @@ public sealed class ScriptEngineTests
             store.Run("EVAL", "return math.random(1e9)", "0"), store.Run("EVAL", "return math.random(1e9)", "0"));
     }
 
+    // The conversions use up nine tenths of the time limit, and are charged far more than they take.
     [Theory]
     [InlineData("redis.call('SET', 'a', 1)", "while the library is loading")]
-    [InlineData("while true do end", "time limit")]
+    [InlineData("local a = ('x'):rep(5e4) for i = 1, 9e3 do tonumber(a) end while true do end", "time limit")]
     public void A_library_that_calls_a_command_or_never_ends_is_not_stored(string code, string expectedError)
     {
         using var store = new CommandHarness();

@@ -290,10 +290,13 @@ public class ScriptTests : ScriptConformance
         Run("HSET", "job", "data", new string('x', 1_000), "delay", "0", "name", "send", "priority", "0");
         const string Source = "local t = {} for i = 1, 30000 do t[i] = redis.call('hgetall', 'job') end return t";
 
-        var reply = Eval(Source);
+        var reply = Execute("EVAL"u8.ToArray(), Encoding.UTF8.GetBytes(Source), "0"u8.ToArray());
 
-        var job = Run("HGETALL", "job");
-        Assert.Equal($"*30000 {string.Join(' ', Enumerable.Repeat(job, 30_000))}", reply);
+        const string Header = "*30000\r\n";
+        var job = Execute("HGETALL"u8.ToArray(), "job"u8.ToArray());
+        Assert.StartsWith(Header, Encoding.UTF8.GetString(reply, 0, Math.Min(reply.Length, 200)));
+        Assert.Equal(Header.Length + (30_000 * job.Length), reply.Length);
+        Assert.Equal(30_000, reply.AsSpan().Count(new ReadOnlySpan<byte>(job)));
     }
 
     [Theory]

@@ -20,9 +20,11 @@ internal static class Handmade
     /// <summary>Returns one of <see cref="SnapshotChunk.RawBlocks"/>, which holds a string.</summary>
     public static ByteString Block(string key, byte[] value, long index = 0, long expiresAtMs = 0)
     {
-        var (keyBytes, row) = (Encoding.UTF8.GetBytes(key), new ArrayBufferWriter<byte>());
-        new StateRow(keyBytes, index, value, expiresAtMs).Encode(row);
-        var (keyLength, rowLength) = (BitConverter.GetBytes(keyBytes.Length), BitConverter.GetBytes(row.WrittenCount));
-        return ByteString.CopyFrom([.. keyLength, .. keyBytes, .. rowLength, .. row.WrittenSpan]);
+        var (keyBytes, rowLength) = (Encoding.UTF8.GetBytes(key), StateRow.HeaderBytes + value.Length);
+        byte[] prefix = [.. BitConverter.GetBytes(keyBytes.Length), .. keyBytes, .. BitConverter.GetBytes(rowLength)];
+        var block = new ArrayBufferWriter<byte>(prefix.Length + rowLength);
+        block.Write(new ReadOnlySpan<byte>(prefix));
+        new StateRow(keyBytes, index, value, expiresAtMs).Encode(block);
+        return UnsafeByteOperations.UnsafeWrap(block.WrittenMemory);
     }
 }

@@ -175,7 +175,7 @@ public sealed class NodeStoreTests : IDisposable
         using (var store = Open())
         {
             // The aborted snapshot is large enough that some of its rows are ingested and others are still buffered.
-            for (var number = 0; number < 40; number++)
+            for (var number = 0; number < 34; number++)
             {
                 var row = Handmade.Block($"aborted{number:00}", new byte[1 << 20]);
                 store.Snapshots.AddChunk(new SnapshotChunk { Index = 1, Number = number, RawBlocks = { row } });
@@ -198,7 +198,7 @@ public sealed class NodeStoreTests : IDisposable
     [Fact]
     public void The_expiry_index_of_a_snapshot_is_in_order_across_ingestions_and_omits_an_aborted_snapshot()
     {
-        const int KeyCount = 40;
+        const int KeyCount = 34; // The first 32 fill one ingestion.
         using (var store = Open())
         {
             store.State.MinIngestRows = 1;

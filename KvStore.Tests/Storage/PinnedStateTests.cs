@@ -5,29 +5,25 @@ namespace KvStore.Tests.Storage;
 /// <summary>Reads a <see cref="PinnedState"/> of RocksDB after the store has moved on.</summary>
 public sealed class PinnedStateTests : IDisposable
 {
-    private const int MemberCount = 40_000;
-
     private static readonly byte[] Key = "a set"u8.ToArray();
 
     private readonly TemporaryFolder _folder = new();
     private readonly NodeStore _store;
-    private readonly PinnedState _pinned;
     private readonly Transaction _read;
+    private PinnedState? _pinned;
 
     public PinnedStateTests()
     {
         _store = NodeStore.Open(new RocksDbEngine(_folder.Path), "node", Random.Shared, cacheBytes: 20_000);
         _store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
-        Apply(txn => AddMembers(txn, 0, MemberCount - 1));
-        Append(txn => AddMembers(txn, MemberCount - 1, 1));
-        _pinned = _store.State.Visible.Pin();
         _read = new Transaction(_store.State.Visible);
-        _read.BeginAt(nowUs: 1_000, _pinned);
     }
 
     [Fact]
     public void Later_writes_and_the_deletion_of_all_keys_are_invisible()
     {
+        const int MemberCount = 12_000; // More than the mebibyte that a scan retains.
+        PinSet(MemberCount);
         Apply(txn => AddMembers(txn, MemberCount, 1));
         Apply(txn => AddMembers(txn, MemberCount + 1, MemberCount));
         Apply(txn => txn.DeleteAll());
@@ -41,6 +37,8 @@ public sealed class PinnedStateTests : IDisposable
     [Fact]
     public void Ranks_are_counted_only_once()
     {
+        const int MemberCount = 40_000;
+        PinSet(MemberCount);
         Apply(txn => AddMembers(txn, MemberCount, 1));
         var rows = StoredCollection.Open(_read, Key, _read.Read(Key)).Rows;
         var random = new Random(1);
@@ -59,6 +57,8 @@ public sealed class PinnedStateTests : IDisposable
     [Fact]
     public void Closing_the_store_ends_the_read()
     {
+        const int MemberCount = 2_000; // More than the cache holds.
+        PinSet(MemberCount);
         Apply(txn => AddMembers(txn, MemberCount, 1));
 
         _store.Dispose();
@@ -68,7 +68,7 @@ public sealed class PinnedStateTests : IDisposable
 
     public void Dispose()
     {
-        _pinned.Dispose();
+        _pinned?.Dispose();
         _store.Dispose();
         _folder.Dispose();
     }
@@ -82,6 +82,15 @@ public sealed class PinnedStateTests : IDisposable
         {
             set.Add(CreateMember(number));
         }
+    }
+
+    // The last member is not applied yet.
+    private void PinSet(int memberCount)
+    {
+        Apply(txn => AddMembers(txn, 0, memberCount - 1));
+        Append(txn => AddMembers(txn, memberCount - 1, 1));
+        _pinned = _store.State.Visible.Pin();
+        _read.BeginAt(nowUs: 1_000, _pinned);
     }
 
     private void Apply(Action<Transaction> write)

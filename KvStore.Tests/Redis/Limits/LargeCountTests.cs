@@ -28,17 +28,17 @@ public sealed class LargeCountTests : IDisposable
     }
 
     [Theory]
-    [InlineData("XNACK s g FAIL IDS 1 50000")]
-    [InlineData("XTRIM s MINID 50000")]
+    [InlineData("XNACK s g FAIL IDS 1 33000")]
+    [InlineData("XTRIM s MINID 33000")]
     public void A_read_with_CLAIM_finds_the_longest_idle_entry_among_any_number_of_pending_ones(string setup)
     {
-        CreateStream(count: 60_000);
+        CreateStream(count: 40_000);
         ReadGroup("STREAMS", "s", ">");
         _store.Run(setup.Split(' '));
 
-        var reply = ExecuteWithLimit(4 << 20, "XREADGROUP GROUP g d COUNT 1 CLAIM 0 STREAMS s >".Split(' '));
+        var reply = ExecuteWithLimit(3 << 20, "XREADGROUP GROUP g d COUNT 1 CLAIM 0 STREAMS s >".Split(' '));
 
-        Assert.Equal("50000-0", Assert.Single(reply.Items![1].Items!).Items![0].ToText());
+        Assert.Equal("33000-0", Assert.Single(reply.Items![1].Items!).Items![0].ToText());
     }
 
     [Fact]
@@ -72,18 +72,18 @@ public sealed class LargeCountTests : IDisposable
     }
 
     [Theory]
-    [InlineData("KEEPREF", 6_000, 6_000, 6_000)]
-    [InlineData("KEEPREF", 12_000, 7_000, 11_999)]
-    [InlineData("DELREF", 12_000, 1_000, 11_999)]
+    [InlineData("KEEPREF", 1_500, 1_500, 1_500)]
+    [InlineData("KEEPREF", 3_000, 1_750, 2_999)]
+    [InlineData("DELREF", 3_000, 250, 2_999)]
     public void A_trim_deletes_as_much_as_fits_into_its_transaction(string policy, int excess, int min, int max)
     {
-        CreateStream(count: 30_000);
+        CreateStream(count: 7_500);
         ReadGroup("STREAMS", "s", ">");
 
-        var removed = ExecuteWithLimit(1 << 20, "XTRIM", "s", "MAXLEN", $"{30_000 - excess}", policy).Number;
+        var removed = ExecuteWithLimit(1 << 18, "XTRIM", "s", "MAXLEN", $"{7_500 - excess}", policy).Number;
 
         Assert.InRange(removed, min, max);
-        Assert.Equal($":{30_000 - removed}", _store.Run("XLEN", "s"));
+        Assert.Equal($":{7_500 - removed}", _store.Run("XLEN", "s"));
     }
 
     [Fact]
@@ -106,11 +106,11 @@ public sealed class LargeCountTests : IDisposable
     [Fact]
     public void A_trim_reaches_an_acknowledged_entry_behind_any_number_of_pending_ones()
     {
-        CreateStream(count: 30_000);
+        CreateStream(count: 11_000);
         ReadGroup("STREAMS", "s", ">");
-        _store.Run("XACK", "s", "g", "30000-0");
+        _store.Run("XACK", "s", "g", "11000-0");
 
-        Assert.Equal(1, ExecuteWithLimit(1 << 20, "XTRIM", "s", "MAXLEN", "0", "ACKED").Number);
+        Assert.Equal(1, ExecuteWithLimit(1 << 18, "XTRIM", "s", "MAXLEN", "0", "ACKED").Number);
     }
 
     [Fact]

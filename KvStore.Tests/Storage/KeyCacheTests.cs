@@ -23,7 +23,7 @@ public sealed class KeyCacheTests
                 case < 4:
                     var isCached = cache.TryRead(key, hash, out var row);
                     Assert.True(isCached == model.ContainsKey(number) || (!isCached && !holdsAll));
-                    Assert.Equal(Describe(isCached ? model[number] : default), Describe(row));
+                    AssertEqual(isCached ? model[number] : default, row);
                     break;
                 case < 9:
                     model[number] = random.Next(8) == 0
@@ -195,8 +195,13 @@ public sealed class KeyCacheTests
         return new ReadResult(value, new LogPosition(1, index), ExpiresAtMs: 2L * index, DataType.Hash);
     }
 
-    private static (string?, ReadResult) Describe(ReadResult row) =>
-        (row.Value is { } value ? Convert.ToHexString(value.Span) : null, row with { Value = null });
+    // Assert.Equal is too slow for so many rows.
+    private static void AssertEqual(ReadResult expected, ReadResult actual)
+    {
+        Assert.True((expected with { Value = null }).Equals(actual with { Value = null }));
+        Assert.True(expected.Value.HasValue == actual.Value.HasValue);
+        Assert.True(expected.Value.GetValueOrDefault().Span.SequenceEqual(actual.Value.GetValueOrDefault().Span));
+    }
 
     private static void Trim(KeyCache cache, int maxBytes)
     {

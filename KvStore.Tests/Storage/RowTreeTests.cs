@@ -265,7 +265,7 @@ public sealed class RowTreeTests
 
                 Assert.False(range.IsEmpty);
                 AssertEqual(expected, actual);
-                Assert.Contains(leaves[i].Count, new[] { expected.Count, RowTree.UnknownCount });
+                Assert.True(leaves[i].Count == expected.Count || leaves[i].Count == RowTree.UnknownCount);
                 Assert.True(leaf.Count <= 1 || leaf.Bytes <= RowLeaf.MaxBytes, $"A leaf has {leaf.Bytes} bytes.");
             }
 
@@ -275,8 +275,9 @@ public sealed class RowTreeTests
         private static void AssertEqual(List<Row> expected, List<Row> actual)
         {
             Assert.Equal(expected.Count, actual.Count);
-            foreach (var (a, b) in expected.Zip(actual))
+            for (var i = 0; i < expected.Count; i++)
             {
+                var (a, b) = (expected[i], actual[i]);
                 Assert.True(a.Key.Span.SequenceEqual(b.Key.Span) && a.Value.Span.SequenceEqual(b.Value.Span));
                 Assert.True(a.ExpiresAtMs == b.ExpiresAtMs);
             }
@@ -285,7 +286,17 @@ public sealed class RowTreeTests
         private List<Row> Select(Row?[] rows, KeyRange range)
         {
             var end = range.End is null ? rows.Length : CountBefore(range.End);
-            return [.. rows[CountBefore(range.Start)..end].OfType<Row>()];
+            var start = CountBefore(range.Start);
+            var selected = new List<Row>(end - start);
+            for (var i = start; i < end; i++)
+            {
+                if (rows[i] is { } row)
+                {
+                    selected.Add(row);
+                }
+            }
+
+            return selected;
         }
 
         private int CountBefore(ReadOnlyMemory<byte> key)

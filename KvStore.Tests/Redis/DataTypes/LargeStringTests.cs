@@ -239,6 +239,20 @@ public sealed class LargeStringTests
 
         private int GetBit(int position) => (_value[position / 8] >> (7 - (position % 8))) & 1;
 
+        private int FindBit(int bit, int firstBit, int lastBit)
+        {
+            var withoutBit = bit == 0 ? 0xFF : 0;
+            for (var at = firstBit; at <= lastBit; at = _value[at / 8] == withoutBit ? (at | 7) + 1 : at + 1)
+            {
+                if (GetBit(at) == bit)
+                {
+                    return at;
+                }
+            }
+
+            return -1;
+        }
+
         private void Grow(int length) => Array.Resize(ref _value, Math.Max(_value.Length, length));
 
         private void Overwrite(int offset, params string[] command)
@@ -278,7 +292,7 @@ public sealed class LargeStringTests
             var firstBit = (first * 8) + random.Next(4);
             var lastBit = (last * 8) + random.Next(4, 8);
             Assert.Equal(
-                Enumerable.Range(firstBit, lastBit - firstBit + 1).FirstOrDefault(at => GetBit(at) == bit, -1),
+                FindBit(bit, firstBit, lastBit),
                 store.Execute("BITPOS", "k", $"{bit}", $"{firstBit}", $"{lastBit}", "BIT").Number);
         }
     }

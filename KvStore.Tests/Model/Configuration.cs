@@ -24,8 +24,11 @@ internal sealed class Configuration
     public Configuration(ImmutableArray<Member> members)
     {
         Members = members;
-        OldHalf = NodeSet.Where(members.Length, node => members[node].Role is Role.Voter or Role.Outgoing);
-        NewHalf = NodeSet.Where(members.Length, node => members[node].Role is Role.Voter or Role.Incoming);
+        for (var node = 0; node < members.Length; node++)
+        {
+            OldHalf = members[node].Role is Role.Voter or Role.Outgoing ? OldHalf.With(node) : OldHalf;
+            NewHalf = members[node].Role is Role.Voter or Role.Incoming ? NewHalf.With(node) : NewHalf;
+        }
     }
 
     public ImmutableArray<Member> Members { get; }

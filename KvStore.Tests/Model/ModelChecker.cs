@@ -12,40 +12,46 @@ internal static class ModelChecker
     public static CheckResult Check(Bounds bounds, ModelBug bug = ModelBug.None, Guarantee? only = null)
     {
         var guarantees = only is null ? Enum.GetValues<Guarantee>() : [only.Value];
-        var protocol = new Protocol(bounds.Nodes, bug);
-        var initial = State.Initial(bounds);
-        HashSet<string> seen = [initial.ToKey()];
+        var protocol = new Protocol(bounds.Nodes, bug, describesSteps: false);
+        var initial = State.Initial(bounds); // It has no leader, and so violates nothing.
+        var seen = new StateSet(bounds.Nodes);
+        seen.Add(initial);
         SortedSet<int> sizes = [];
         var queue = new Queue<(State State, Path? Path)>([(initial, null)]);
         while (queue.TryDequeue(out var current))
         {
-            foreach (var guarantee in guarantees)
-            {
-                if (protocol.FindViolation(current.State, guarantee) is { } violation)
-                {
-                    var steps = Replay(protocol, initial, current.Path);
-                    return new CheckResult(seen.Count, sizes, $"{steps}{guarantee} is violated: {violation}");
-                }
-            }
-
             if (!current.State.Committed.Config.IsJoint)
             {
                 sizes.Add(current.State.Committed.Config.NewHalf.Count);
             }
 
-            foreach (var (number, step) in protocol.GetSteps(current.State).Index())
+            var number = -1;
+            foreach (var step in protocol.GetSteps(current.State))
             {
-                if (seen.Add(step.Next.ToKey()))
+                number++;
+                if (!seen.Add(step.Next))
                 {
-                    queue.Enqueue((step.Next, new Path(current.Path, number)));
+                    continue;
                 }
+
+                var path = new Path(current.Path, number);
+                foreach (var guarantee in guarantees)
+                {
+                    if (protocol.FindViolation(step.Next, guarantee) is not null)
+                    {
+                        var describing = new Protocol(bounds.Nodes, bug, describesSteps: true);
+                        return new CheckResult(seen.Count, sizes, Replay(describing, initial, path, guarantee));
+                    }
+                }
+
+                queue.Enqueue((step.Next, path));
             }
         }
 
         return new CheckResult(seen.Count, sizes, Counterexample: null);
     }
 
-    private static string Replay(Protocol protocol, State state, Path? path)
+    private static string Replay(Protocol protocol, State state, Path? path, Guarantee violated)
     {
         var numbers = new Stack<int>();
         for (; path is not null; path = path.Previous)
@@ -61,7 +67,9 @@ internal static class ModelChecker
             state = step.Next;
         }
 
-        return text;
+        var violation = protocol.FindViolation(state, violated)
+            ?? throw new UnreachableException("The steps do not lead to the violation again.");
+        return $"{text}{violated} is violated: {violation}";
     }
 
     // The steps that lead to a state, as their positions in the lists of possible steps.

@@ -42,7 +42,7 @@ internal readonly record struct NodeSet(uint Bits)
         {
             // Subsets are visited in ascending order, so every set comes after those that it contains.
             var candidate = new NodeSet(subset).With(including);
-            if (isQuorum(candidate) && !quorums.Exists(quorum => quorum.Union(candidate) == candidate))
+            if (!candidate.ContainsAnyOf(quorums) && isQuorum(candidate))
             {
                 quorums.Add(candidate);
             }
@@ -55,4 +55,17 @@ internal readonly record struct NodeSet(uint Bits)
 
     public override string ToString() =>
         $"{{{string.Join(", ", Enumerable.Range(0, 32).Where(Contains).Select(Name))}}}";
+
+    private bool ContainsAnyOf(List<NodeSet> sets)
+    {
+        foreach (var set in sets)
+        {
+            if (Union(set) == this)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
 }

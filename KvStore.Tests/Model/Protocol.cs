@@ -1,7 +1,10 @@
+using System.Collections.Immutable;
+using System.Runtime.InteropServices;
+
 namespace KvStore.Tests.Model;
 
-/// <summary>One step of the model. Its description is formatted only if it is part of a counterexample.</summary>
-internal readonly record struct Step(State Next, FormattableString Description);
+/// <summary>One step of the model. Its description is empty unless the protocol describes its steps.</summary>
+internal readonly record struct Step(State Next, string Description);
 
 /// <summary>
 /// The rules for elections, commits, reads and membership (Rules 3, 5, 9, 11, 14 and 22 of docs/replication.md),
@@ -25,7 +28,8 @@ internal readonly record struct Step(State Next, FormattableString Description);
 /// </item>
 /// </list>
 /// </remarks>
-internal sealed class Protocol(int nodeCount, ModelBug bug)
+/// <param name="describesSteps">Whether steps get descriptions, which only a counterexample needs.</param>
+internal sealed class Protocol(int nodeCount, ModelBug bug, bool describesSteps)
 {
     /// <summary>Lists everything that can happen next.</summary>
     public IEnumerable<Step> GetSteps(State state)
@@ -50,7 +54,7 @@ internal sealed class Protocol(int nodeCount, ModelBug bug)
         switch (guarantee)
         {
             case Guarantee.ElectionSafety:
-                return Elect(state, current.Term).Select(second => $"{second.Description}").FirstOrDefault();
+                return Elect(state, current.Term).Select(second => second.Description).FirstOrDefault();
             case Guarantee.LeaderCompleteness:
                 return current.Last.Contains(state.Committed) ? null : $"The leader lacks {state.Committed}.";
             default:
@@ -62,13 +66,30 @@ internal sealed class Protocol(int nodeCount, ModelBug bug)
     // A term's first entry is a configuration, so this implies that the leader has committed in its term.
     private static bool IsConfigCommitted(Leader leader) => leader.Committed?.Index >= leader.Last.ConfigIndex;
 
-    private static Step Append(State state, Leader leader, int node, Member member)
+    private static ImmutableArray<ImmutableArray<Store>> UpdateStores(
+        State state, NodeSet nodes, Func<int, int> storeOf, Func<Store, Store> change)
+    {
+        var stores = new ImmutableArray<Store>[state.Stores.Length];
+        for (var node = 0; node < stores.Length; node++)
+        {
+            var own = state.Stores[node];
+            stores[node] = nodes.Contains(node) ? own.SetItem(storeOf(node), change(own[storeOf(node)])) : own;
+        }
+
+        return ImmutableCollectionsMarshal.AsImmutableArray(stores);
+    }
+
+    private Step Append(State state, Leader leader, int node, Member member)
     {
         var entry = new Entry(leader.Last, leader.Term, leader.Last.Config.With(node, member));
+        var next = state.WithLeader(leader with { Last = entry });
+        if (!describesSteps)
+        {
+            return new Step(next, "");
+        }
+
         var store = member.Store == Member.NoStore ? "no store" : $"store {member.Store}";
-        return new Step(
-            state.WithLeader(leader with { Last = entry }),
-            $"The leader appends {entry}: {NodeSet.Name(node)} is {member.Role} with {store}.");
+        return new Step(next, $"The leader appends {entry}: {NodeSet.Name(node)} is {member.Role} with {store}.");
     }
 
     private IEnumerable<Step> Wipe(State state)
@@ -80,7 +101,7 @@ internal sealed class Protocol(int nodeCount, ModelBug bug)
                 Stores = state.Stores.SetItem(node, state.Stores[node].Add(default)),
                 Remaining = state.Remaining with { Wipes = state.Remaining.Wipes - 1 },
             };
-            yield return new Step(next, $"{NodeSet.Name(node)} gets an empty store.");
+            yield return new Step(next, describesSteps ? $"{NodeSet.Name(node)} gets an empty store." : "");
         }
     }
 
@@ -95,9 +116,10 @@ internal sealed class Protocol(int nodeCount, ModelBug bug)
                 if (!store.MayVote && state.Committed.FirstListing(node, number) is { } entry)
                 {
                     var learned = new Store(Math.Max(store.Term, entry.Term), store.Last ?? entry, MayVote: true);
-                    yield return new Step(
-                        state.WithStore(node, number, learned),
-                        $"{NodeSet.Name(node)} learns that {entry}, which lists its store, is committed.");
+                    var description = describesSteps
+                        ? $"{NodeSet.Name(node)} learns that {entry}, which lists its store, is committed."
+                        : "";
+                    yield return new Step(state.WithStore(node, number, learned), description);
                 }
             }
         }
@@ -106,8 +128,15 @@ internal sealed class Protocol(int nodeCount, ModelBug bug)
     // The candidate's latest configuration, committed or not, names both the quorums and the stores that count.
     private IEnumerable<Step> Elect(State state, int term)
     {
-        foreach (var log in state.AllEntries().Where(entry => entry.Term < term))
+        var logs = new List<Entry>(capacity: 16);
+        state.AddEntriesTo(logs);
+        foreach (var log in logs)
         {
+            if (log.Term >= term)
+            {
+                continue;
+            }
+
             var config = log.Config;
             int StoreOf(int node) =>
                 bug == ModelBug.WipedStoreVotes ? state.Stores[node].Length - 1 : config.Members[node].Store;
@@ -119,19 +148,19 @@ internal sealed class Protocol(int nodeCount, ModelBug bug)
                 continue;
             }
 
+            var first = new Entry(log, term, config);
+            var remaining = state.Remaining with { Terms = state.Remaining.Terms - 1 };
             foreach (var candidate in Enumerable.Range(0, nodeCount).Where(voters.Contains))
             {
+                var leaders = state.Leaders.Add(new Leader(candidate, StoreOf(candidate), first));
                 foreach (var quorum in voters.MinimalQuorums(candidate, nodes => Elects(config, nodes)))
                 {
-                    var leader = new Leader(candidate, StoreOf(candidate), new Entry(log, term, config));
-                    var next = state with
-                    {
-                        Leaders = state.Leaders.Add(leader),
-                        Remaining = state.Remaining with { Terms = state.Remaining.Terms - 1 },
-                    };
-                    next = Update(next, quorum, StoreOf, store => store with { Term = term });
-                    var name = NodeSet.Name(candidate);
-                    yield return new Step(next, $"{quorum} elect {name} in term {term}, with {log} and {config}.");
+                    var stores = UpdateStores(state, quorum, StoreOf, store => store with { Term = term });
+                    var next = state with { Stores = stores, Leaders = leaders, Remaining = remaining };
+                    var description = describesSteps
+                        ? $"{quorum} elect {NodeSet.Name(candidate)} in term {term}, with {log} and {config}."
+                        : "";
+                    yield return new Step(next, description);
                 }
             }
         }
@@ -148,11 +177,13 @@ internal sealed class Protocol(int nodeCount, ModelBug bug)
         {
             var followers = NodeSet.Where(
                 nodeCount, node => StoreOf(node) != Member.NoStore && !entry.Supersedes(node, StoreOf(node)));
+            var leaders = state.Leaders.SetItem(leader.Term - 1, leader with { Committed = entry });
             foreach (var quorum in followers.MinimalQuorums(leader.Node, nodes => Commits(config, nodes, leader)))
             {
-                var next = state.WithLeader(leader with { Committed = entry }) with { Committed = entry };
-                next = Update(next, quorum, StoreOf, store => store with { Term = leader.Term, Last = entry });
-                yield return new Step(next, $"{quorum} commit {entry}.");
+                var stores =
+                    UpdateStores(state, quorum, StoreOf, store => store with { Term = leader.Term, Last = entry });
+                var next = state with { Stores = stores, Leaders = leaders, Committed = entry };
+                yield return new Step(next, describesSteps ? $"{quorum} commit {entry}." : "");
             }
         }
     }
@@ -165,11 +196,17 @@ internal sealed class Protocol(int nodeCount, ModelBug bug)
         {
             var write = new Entry(leader.Last, leader.Term, config, isWrite: true);
             var next = state with { Remaining = state.Remaining with { Writes = state.Remaining.Writes - 1 } };
-            yield return new Step(next.WithLeader(leader with { Last = write }), $"A client writes {write}.");
+            yield return new Step(
+                next.WithLeader(leader with { Last = write }), describesSteps ? $"A client writes {write}." : "");
+        }
+
+        if (state.Remaining.Changes == 0)
+        {
+            yield break;
         }
 
         var changed = state with { Remaining = state.Remaining with { Changes = state.Remaining.Changes - 1 } };
-        for (var node = 0; node < nodeCount && state.Remaining.Changes > 0; node++)
+        for (var node = 0; node < nodeCount; node++)
         {
             var member = config.Members[node];
             var canRemoveVoter = IsConfigCommitted(leader) && !config.IsJoint && config.NewHalf.Count > 1;
@@ -261,25 +298,12 @@ internal sealed class Protocol(int nodeCount, ModelBug bug)
         if (bug == ModelBug.OutgoingLeaderCountsItself && !newHalf.Contains(leader.Node))
         {
             // The leader's copy stands in for that of a node of the new half.
-            var standIn = Enumerable.Range(0, nodeCount).Where(node => newHalf.Contains(node) && !nodes.Contains(node));
-            return nodes.IsCommitQuorumOf(config.OldHalf)
-                && nodes.With(standIn.FirstOrDefault(leader.Node)).IsCommitQuorumOf(newHalf);
+            var missing = newHalf.Bits & ~nodes.Bits;
+            var standIn = missing == 0 ? leader.Node : (int)uint.TrailingZeroCount(missing);
+            return nodes.IsCommitQuorumOf(config.OldHalf) && nodes.With(standIn).IsCommitQuorumOf(newHalf);
         }
 
         return (nodes.IsCommitQuorumOf(config.OldHalf) || bug == ModelBug.CommitsInNewHalfOnly)
             && (nodes.IsCommitQuorumOf(newHalf) || bug == ModelBug.CommitsInOldHalfOnly);
-    }
-
-    private State Update(State state, NodeSet nodes, Func<int, int> storeOf, Func<Store, Store> change)
-    {
-        for (var node = 0; node < nodeCount; node++)
-        {
-            if (nodes.Contains(node))
-            {
-                state = state.WithStore(node, storeOf(node), change(state.Stores[node][storeOf(node)]));
-            }
-        }
-
-        return state;
     }
 }

@@ -1,6 +1,4 @@
 using System.Collections.Immutable;
-using System.Runtime.InteropServices;
-using System.Text;
 
 namespace KvStore.Tests.Model;
 
@@ -40,9 +38,9 @@ internal sealed record State(
     }
 
     /// <summary>Lists every entry that a leader has ever appended, and the bootstrap configuration.</summary>
-    public List<Entry> AllEntries()
+    public void AddEntriesTo(List<Entry> entries)
     {
-        List<Entry> entries = [Bootstrap];
+        entries.Add(Bootstrap);
         foreach (var leader in Leaders)
         {
             for (var entry = leader.Last; entry.Term == leader.Term; entry = entry.Previous!)
@@ -50,68 +48,10 @@ internal sealed record State(
                 entries.Add(entry);
             }
         }
-
-        return entries;
     }
 
     public State WithStore(int node, int store, Store value) =>
         this with { Stores = Stores.SetItem(node, Stores[node].SetItem(store, value)) };
 
     public State WithLeader(Leader leader) => this with { Leaders = Leaders.SetItem(leader.Term - 1, leader) };
-
-    /// <summary>Encodes the state. States that differ only in the names of their nodes get the same key.</summary>
-    public string ToKey()
-    {
-        var entries = AllEntries();
-        List<byte> key = [(byte)Remaining.Changes, (byte)Remaining.Writes, (byte)entries.Count];
-        foreach (var entry in entries)
-        {
-            key.Add((byte)entry.Term);
-            key.Add((byte)entry.ConfigIndex);
-            key.Add((byte)entries.IndexOf(entry.Previous!));
-        }
-
-        foreach (var leader in Leaders)
-        {
-            key.Add((byte)(leader.Committed?.Index ?? 0));
-        }
-
-        // No node's description mentions another node, so sorting the descriptions removes the names.
-        var nodes = new List<byte>[Stores.Length];
-        for (var node = 0; node < nodes.Length; node++)
-        {
-            nodes[node] = Describe(node, entries);
-        }
-
-        Array.Sort(nodes, (x, y) => CollectionsMarshal.AsSpan(x).SequenceCompareTo(CollectionsMarshal.AsSpan(y)));
-        foreach (var node in nodes)
-        {
-            key.AddRange(node);
-        }
-
-        return Encoding.Latin1.GetString(CollectionsMarshal.AsSpan(key));
-    }
-
-    private List<byte> Describe(int node, List<Entry> entries)
-    {
-        var bytes = new List<byte>(capacity: 32) { (byte)Stores[node].Length };
-        foreach (var store in Stores[node])
-        {
-            bytes.Add((byte)((store.Term * 2) + (store.MayVote ? 1 : 0)));
-            bytes.Add((byte)(store.Last?.Index ?? -1));
-        }
-
-        foreach (var leader in Leaders)
-        {
-            bytes.Add((byte)(leader.Node == node ? leader.Store : Member.NoStore));
-        }
-
-        foreach (var entry in entries)
-        {
-            var member = entry.Config.Members[node];
-            bytes.Add((byte)((member.Store * 8) + (int)member.Role));
-        }
-
-        return bytes;
-    }
 }

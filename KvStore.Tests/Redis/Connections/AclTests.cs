@@ -147,11 +147,12 @@ public sealed class AclTests(FlushableCluster cluster)
     [Fact]
     public async Task Too_many_rules_are_refused_even_if_they_repeat_each_other()
     {
-        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        var rules = string.Concat(Enumerable.Repeat($" ~{new string('a', 1_000_000)}", 34));
-        var reply = await client.ExecuteAsync($"ACL SETUSER verbose{rules}");
-        await client.ExecuteAsync("ACL DELUSER verbose");
-        Assert.Matches("^-ERR the users and their rules are too large: 34002210 bytes.*CLIENT_MEMORY_MB$", reply);
+        // The users may take 2 MiB of this.
+        await using var own =
+            await TestCluster.StartAsync(new() { Size = 2, Settings = { ["CLIENT_MEMORY_MB"] = "64" } });
+        var rules = string.Concat(Enumerable.Repeat($" ~{new string('a', 100_000)}", 21));
+        var reply = await own.Leader.ExecuteAsync($"ACL SETUSER verbose{rules}");
+        Assert.Matches("^-ERR the users and their rules are too large: 2101365 bytes.*CLIENT_MEMORY_MB$", reply);
     }
 
     [Fact]

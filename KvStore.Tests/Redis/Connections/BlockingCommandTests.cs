@@ -1,8 +1,8 @@
 namespace KvStore.Tests.Redis;
 
 /// <summary>Tests that blocked clients are served in order, and that no element is lost.</summary>
-[Collection(FlushableCluster.Name)]
-public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifetime
+public sealed class BlockingCommandTests(BlockingCommandTests.FlushablePair cluster)
+    : IClassFixture<BlockingCommandTests.FlushablePair>, IAsyncLifetime
 {
     private readonly List<RedisClient> _clients = [];
     private RedisClient _writer = null!;
@@ -204,14 +204,14 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
     [Fact]
     public async Task A_follower_rejects_blocking_commands_as_writes()
     {
-        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower1"));
+        using var client = await RedisClient.ConnectAsync(cluster.Nodes.GetRedisPort("follower1"));
 
         Assert.StartsWith("-READONLY", await client.ExecuteAsync("BLPOP l 0"), StringComparison.Ordinal);
     }
 
     private async Task<RedisClient> ConnectAsync()
     {
-        var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        var client = await RedisClient.ConnectAsync(cluster.Nodes.GetRedisPort("leader"));
         lock (_clients)
         {
             _clients.Add(client);
@@ -231,10 +231,20 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
 
     private async Task WaitForBlockedCountAsync(int count)
     {
-        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.Nodes.GetRedisPort("leader"));
         await Eventually.IsTrueAsync(
             $"{count} blocked clients",
             async () => (await client.ExecuteAsync("INFO clients"))
                 .Contains($"blocked_clients:{count}\r\n", StringComparison.Ordinal));
+    }
+
+    /// <summary>Two nodes that allow <c>FLUSHALL</c>. More would only repeat these tests' many writes.</summary>
+    public sealed class FlushablePair : IAsyncLifetime
+    {
+        public TestCluster Nodes { get; } = new() { Size = 2, Settings = { ["ALLOW_FLUSH"] = "true" } };
+
+        public Task InitializeAsync() => Nodes.InitializeAsync();
+
+        public Task DisposeAsync() => Nodes.DisposeAsync();
     }
 }

@@ -32,23 +32,21 @@ public sealed class ClientKillTests(ProxiedCluster cluster) : IClassFixture<Prox
         }
     }
 
-    [Theory]
-    [InlineData("127.0.0.1")]
-    [InlineData("*")]
-    public async Task LADDR_selects_the_clients_of_a_local_address(string host)
-    {
-        await using var single = new TestCluster { Size = 1 };
-        var url = single.GetUrl("leader").Replace("127.0.0.1", host, StringComparison.Ordinal);
-        var port = (await single.StartNodeAsync("leader", new() { ["urls"] = url })).RedisPort;
-        await using var node = new NodeEndpoint("leader", new Uri(single.GetUrl("leader")), port);
-        await node.WaitForHealthAsync(HttpStatusCode.OK);
-        using var client = await node.ConnectRedisAsync();
-        using var victim = await node.ConnectRedisAsync();
-        await victim.ExecuteAsync("PING");
+    // The follower has no other clients, whereas the leader has the proxy.
+    [Fact]
+    public Task LADDR_selects_the_clients_of_a_local_address() => AssertLaddrSelectsAsync(cluster.Nodes.Followers[0]);
 
-        Assert.Equal(":0", await client.ExecuteAsync("CLIENT KILL LADDR 127.0.0.1:1"));
-        Assert.Equal(":1", await client.ExecuteAsync($"CLIENT KILL LADDR 127.0.0.1:{port}"));
-        Assert.Null(await victim.ReadReplyAsync());
+    [Fact]
+    public async Task LADDR_works_on_a_node_that_listens_on_all_addresses()
+    {
+        await using var own = new TestCluster { Size = 2 };
+        await own.StartNodeAsync("follower1");
+        var url = own.GetUrl("leader").Replace("127.0.0.1", "*", StringComparison.Ordinal);
+        var port = (await own.StartNodeAsync("leader", new() { ["urls"] = url })).RedisPort;
+        await using var node = new NodeEndpoint("leader", new Uri(own.GetUrl("leader")), port);
+        await node.WaitForHealthAsync(HttpStatusCode.OK);
+
+        await AssertLaddrSelectsAsync(node);
     }
 
     [Fact]
@@ -68,5 +66,16 @@ public sealed class ClientKillTests(ProxiedCluster cluster) : IClassFixture<Prox
 
         await Eventually.IsTrueAsync(
             "no killed subscribers", () => Task.FromResult(!server.PubSub.HasKilledSubscribers));
+    }
+
+    private static async Task AssertLaddrSelectsAsync(NodeEndpoint node)
+    {
+        using var client = await node.ConnectRedisAsync();
+        using var victim = await node.ConnectRedisAsync();
+        await victim.ExecuteAsync("PING");
+
+        Assert.Equal(":0", await client.ExecuteAsync("CLIENT KILL LADDR 127.0.0.1:1"));
+        Assert.Equal(":1", await client.ExecuteAsync($"CLIENT KILL LADDR 127.0.0.1:{node.RedisPort}"));
+        Assert.Null(await victim.ReadReplyAsync());
     }
 }

@@ -55,9 +55,12 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
     [MemberData(nameof(ReplyTables))]
     public async Task Replies_are_those_of_Redis(string subject, string table)
     {
-        await using var single = await TestCluster.StartAsync(
-            new() { Size = 1, Settings = { ["ALLOW_FLUSH"] = "true" } });
-        await ReplyTable.AssertRepliesAsync(single.Leader.RedisPort, subject, table);
+        using var client = await Leader.ConnectRedisAsync();
+        foreach (var (command, reply) in ReplyTable.Parse(table))
+        {
+            var actual = await client.ExecuteAsync(command);
+            Assert.Equal($"{subject}: {command} → {reply}", $"{subject}: {command} → {actual}");
+        }
     }
 
     [Theory]
@@ -234,20 +237,24 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
         await WaitForBlockedClientsAsync(1);
     }
 
-    [Theory]
-    [InlineData("+@all", HttpStatusCode.NoContent)]
-    [InlineData("-set", HttpStatusCode.Unauthorized)]
-    public async Task An_edit_waits_and_is_authorized_afterwards(string rule, HttpStatusCode status)
+    [Fact]
+    public async Task An_edit_waits_and_is_authorized_afterwards()
     {
-        await using var single = await TestCluster.StartAsync(new() { Size = 1 });
-        await single.Leader.ExecuteAsync(PauseWrites);
-        var editing = EditAsync(single.Leader);
-        await WaitForBlockedClientsAsync(1, single.Leader);
+        await using var own = await TestCluster.StartAsync(new() { Size = 2 });
 
-        Assert.Equal("+OK", await single.Leader.ExecuteAsync($"ACL SETUSER default {rule}"));
-        Resume(single.Leader);
+        Assert.Equal(HttpStatusCode.NoContent, await EditDuringChangeAsync("+@all"));
+        Assert.Equal(HttpStatusCode.Unauthorized, await EditDuringChangeAsync("-set"));
 
-        Assert.Equal(status, (await editing).Status);
+        async Task<HttpStatusCode> EditDuringChangeAsync(string rule)
+        {
+            await own.Leader.ExecuteAsync(PauseWrites);
+            var editing = EditAsync(own.Leader);
+            await WaitForBlockedClientsAsync(1, own.Leader);
+
+            Assert.Equal("+OK", await own.Leader.ExecuteAsync($"ACL SETUSER default {rule}"));
+            Resume(own.Leader);
+            return (await editing).Status;
+        }
     }
 
     [Fact]
@@ -271,14 +278,14 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
     {
         var time = new FakeTimeProvider();
         var pause = new ClientPause(time);
-        await using var single = await TestCluster.StartAsync(
-            new() { Size = 1, ConfigureLeaderServices = services => services.AddSingleton(pause) });
-        using var client = await single.Leader.ConnectRedisAsync();
+        await using var own = await TestCluster.StartAsync(
+            new() { Size = 2, ConfigureLeaderServices = services => services.AddSingleton(pause) });
+        using var client = await own.Leader.ConnectRedisAsync();
         await client.ExecuteAsync("CLIENT PAUSE 1000 WRITE");
         await client.SendPipelineAsync("SET k v");
 
         time.Advance(TimeSpan.FromMilliseconds(999));
-        await WaitForBlockedClientsAsync(1, single.Leader);
+        await WaitForBlockedClientsAsync(1, own.Leader);
         Assert.True(pause.IsActive);
         time.Advance(TimeSpan.FromMilliseconds(1));
 
@@ -292,14 +299,14 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
         var pause = new ClientPause(new FakeTimeProvider());
         pause.Begin(durationMs: 1, includesReads: false);
         var sweeps = new TimerCounter();
-        await using var single = await TestCluster.StartAsync(new()
+        await using var own = await TestCluster.StartAsync(new()
         {
-            Size = 1,
+            Size = 2,
             ConfigureLeaderServices = services => services.AddSingleton(
                 provider => ActivatorUtilities.CreateInstance<LoopMaintenance>(provider, pause, sweeps)),
         });
-        await single.Leader.ExecuteAsync("SET k v PX 1");
-        var server = single.Leader.Services.GetRequiredService<RedisServer>();
+        await own.Leader.ExecuteAsync("SET k v PX 1");
+        var server = own.Leader.Services.GetRequiredService<RedisServer>();
         await Eventually.IsTrueAsync("the expiry", () => Task.FromResult(HasExpiredKey()));
 
         var count = sweeps.Count;

@@ -93,11 +93,11 @@ public sealed class MonitoringTests(FlushableCluster cluster)
     [Fact]
     public async Task The_metrics_count_keys_commands_and_clients()
     {
-        await using var single = await TestCluster.StartAsync(new() { Size = 1 });
-        using var client = await RedisClient.ConnectAsync(single.Leader.RedisPort);
+        await using var own = await TestCluster.StartAsync(new() { Size = 2 });
+        using var client = await RedisClient.ConnectAsync(own.Leader.RedisPort);
         await client.ExecutePipelineAsync("MSET a 1 b 2", "SELECT 1", "SET c 3", "CONFIG RESETSTAT");
 
-        var metrics = await single.Client.GetStringAsync(new Uri("/metrics", UriKind.Relative));
+        var metrics = await own.Client.GetStringAsync(new Uri("/metrics", UriKind.Relative));
 
         Assert.Matches(@"\nkvstore_keys(\{.*\})? 3\b", metrics);
         Assert.Matches(@"\nkvstore_redis_commands_total(\{.*\})? 4\b", metrics);

@@ -4,7 +4,7 @@ using KvStore.Resp;
 namespace KvStore.Tests.Redis;
 
 /// <summary>Tests the limits on pattern matching outside a transaction.</summary>
-public sealed class PatternLimitTests(LeaderlessNodes nodes) : IClassFixture<LeaderlessNodes>
+public sealed class PatternLimitTests(TwoNodeCluster cluster) : IClassFixture<TwoNodeCluster>
 {
     private const string TooComplex = "-ERR matching the pattern takes too long";
 
@@ -15,7 +15,7 @@ public sealed class PatternLimitTests(LeaderlessNodes nodes) : IClassFixture<Lea
     [InlineData("COMMAND LIST FILTERBY PATTERN", 200_000)]
     public async Task A_request_fails_if_its_pattern_takes_too_long(string command, int length)
     {
-        using var client = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        using var client = await cluster.Nodes.Leader.ConnectRedisAsync();
         var reply = await client.ExecuteAsync($"{command} *{new string('x', length)}");
         Assert.StartsWith(TooComplex, reply, StringComparison.Ordinal);
     }
@@ -23,12 +23,11 @@ public sealed class PatternLimitTests(LeaderlessNodes nodes) : IClassFixture<Lea
     [Fact]
     public async Task Listing_channels_is_limited_in_total()
     {
-        using var subscriber = await RedisClient.ConnectAsync(nodes.Ports[0]);
-        using var client = await RedisClient.ConnectAsync(nodes.Ports[0]);
-        for (var i = 0; i < 400; i++)
-        {
-            await subscriber.ExecuteAsync($"SUBSCRIBE {new string('a', 1_000)}{i}");
-        }
+        using var subscriber = await cluster.Nodes.Leader.ConnectRedisAsync();
+        using var client = await cluster.Nodes.Leader.ConnectRedisAsync();
+        var channels = Enumerable.Range(0, 400).Select(i => $"{new string('a', 1_000)}{i}");
+        await subscriber.SendPipelineAsync($"SUBSCRIBE {string.Join(' ', channels)}");
+        Assert.EndsWith(" :400", (await subscriber.ReadRepliesAsync(400))[^1], StringComparison.Ordinal);
 
         Assert.Equal("*0", await client.ExecuteAsync("PUBSUB CHANNELS *ab*"));
         var reply = await client.ExecuteAsync($"PUBSUB CHANNELS {LongPattern}");
@@ -38,8 +37,8 @@ public sealed class PatternLimitTests(LeaderlessNodes nodes) : IClassFixture<Lea
     [Fact]
     public async Task The_patterns_of_all_subscribers_share_a_limit()
     {
-        using var first = await RedisClient.ConnectAsync(nodes.Ports[1]);
-        using var second = await RedisClient.ConnectAsync(nodes.Ports[1]);
+        using var first = await cluster.Nodes.Followers[0].ConnectRedisAsync();
+        using var second = await cluster.Nodes.Followers[0].ConnectRedisAsync();
         var count = 0;
         while (count < 100 && await TrySubscribeAsync(first, count))
         {
@@ -92,7 +91,7 @@ public sealed class PatternLimitTests(LeaderlessNodes nodes) : IClassFixture<Lea
     [Fact]
     public async Task A_client_name_has_a_limit()
     {
-        using var client = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        using var client = await cluster.Nodes.Leader.ConnectRedisAsync();
         Assert.Equal(
             "-ERR the client name is too long: 65536 bytes, and the limit is 65535",
             await client.ExecuteAsync($"CLIENT SETNAME {new string('a', 65_536)}"));

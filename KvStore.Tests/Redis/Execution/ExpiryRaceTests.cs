@@ -6,7 +6,7 @@ namespace KvStore.Tests.Redis;
 /// </summary>
 public sealed class ExpiryRaceTests(TwoNodeCluster cluster) : IClassFixture<TwoNodeCluster>
 {
-    private const int TtlMs = 300;
+    private const int TtlMs = 200;
     private const string SetKey = "SET {key} v PX {ttl}";
     private const string RenewKey = "PEXPIRE {key} 600000";
     private const string SetField = "HSETEX {key} PX {ttl} FIELDS 1 f v";

@@ -1,7 +1,7 @@
 namespace KvStore.Tests.Redis;
 
 /// <summary>Pipelines that meet a full log.</summary>
-public sealed class FullLogTests
+public sealed class FullLogTests(FullLogTests.SmallLogCluster shared) : IClassFixture<FullLogTests.SmallLogCluster>
 {
     private const int LogBytes = 4 << 10;
 
@@ -14,12 +14,7 @@ public sealed class FullLogTests
     [InlineData("EVAL_RO \"return redis.call('get', KEYS[1])\" 1 a", "$1 1")]
     public async Task A_read_never_sees_a_write_that_was_pipelined_after_it(string commands, string expected)
     {
-        await using var cluster = await TestCluster.StartAsync(new()
-        {
-            Size = 3,
-            Settings = { ["WRITE_QUORUM"] = "2" },
-            ChangeOptions = options => options with { Limits = options.Limits with { MaxPendingBytes = LogBytes } },
-        });
+        var cluster = shared.Nodes;
         using var client = await cluster.Leader.ConnectRedisAsync();
         using var other = await cluster.Leader.ConnectRedisAsync();
         var read = commands.Split(';');
@@ -48,5 +43,20 @@ public sealed class FullLogTests
 
         var replies = await client.ReadRepliesAsync(read.Length + 2);
         Assert.True(replies[^2] == expected || replies[^2].StartsWith('-'), string.Join(", ", replies));
+    }
+
+    /// <summary>Three nodes whose log is full after one write, which waits for both followers.</summary>
+    public sealed class SmallLogCluster : IAsyncLifetime
+    {
+        public TestCluster Nodes { get; } = new()
+        {
+            Size = 3,
+            Settings = { ["WRITE_QUORUM"] = "2" },
+            ChangeOptions = options => options with { Limits = options.Limits with { MaxPendingBytes = LogBytes } },
+        };
+
+        public Task InitializeAsync() => Nodes.InitializeAsync();
+
+        public Task DisposeAsync() => Nodes.DisposeAsync();
     }
 }

@@ -9,7 +9,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace KvStore.Tests.Redis;
 
 /// <summary>Tests that a node accounts for the memory of large replies, and releases it.</summary>
-public sealed class LargeReplyTests
+public sealed class LargeReplyTests(TwoNodeCluster shared) : IClassFixture<TwoNodeCluster>
 {
     private const int ValueBytes = 32 << 20;
 
@@ -35,10 +35,9 @@ public sealed class LargeReplyTests
     [Fact]
     public async Task A_suppressed_reply_does_not_count_towards_the_budget()
     {
-        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 2 });
-        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var client = await shared.Nodes.Leader.ConnectRedisAsync();
 
-        var connection = await SendWithoutReadingAsync(cluster, client, "CLIENT REPLY OFF", "GET zeros");
+        var connection = await SendWithoutReadingAsync(shared.Nodes, client, "CLIENT REPLY OFF", "GET zeros");
 
         await Eventually.IsTrueAsync(
             "the budget to be free", () => Task.FromResult(connection.Account.Bytes == MemoryBudget.ConnectionBytes));
@@ -47,10 +46,8 @@ public sealed class LargeReplyTests
     [Fact]
     public async Task A_large_reply_holds_up_its_pipeline_and_is_not_kept_once_it_is_sent()
     {
-        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 2 });
-        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        await client.ExecuteAsync("PING");
-        var connection = GetConnection(cluster);
+        using var client = await shared.Nodes.Leader.ConnectRedisAsync();
+        var connection = await FindConnectionAsync(shared.Nodes, client);
 
         // While the client is blocked, its request loop leaves the reply queue to this test.
         await client.SendPipelineAsync("BRPOP nothing 0");
@@ -74,7 +71,7 @@ public sealed class LargeReplyTests
     {
         const int Bytes = 3 << 20;
         await using var cluster = await TestCluster.StartAsync(
-            new TestCluster { Size = 1, Settings = { ["CLIENT_MEMORY_MB"] = "64" } });
+            new TestCluster { Size = 2, Settings = { ["CLIENT_MEMORY_MB"] = "64" } });
         using var monitor = await cluster.Leader.ConnectRedisAsync();
         using var client = await cluster.Leader.ConnectRedisAsync();
         await client.ExecuteAsync($"SETRANGE big {Bytes - 1} x");
@@ -101,10 +98,8 @@ public sealed class LargeReplyTests
     [Fact]
     public async Task The_MONITOR_lines_of_a_write_count_towards_the_budget_until_it_is_answered()
     {
-        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 1 });
-        using var client = await cluster.Leader.ConnectRedisAsync();
-        await client.ExecuteAsync("PING");
-        var connection = GetConnection(cluster);
+        using var client = await shared.Nodes.Leader.ConnectRedisAsync();
+        var connection = await FindConnectionAsync(shared.Nodes, client);
         var call = Arguments.Create([.. Enumerable.Repeat(Encoding.ASCII.GetBytes(new string('x', 1_000)), 100)]);
         var command = new SubmittedCommand(connection, "eval", isWrite: true, key: default, RunScript, call);
 
@@ -122,16 +117,20 @@ public sealed class LargeReplyTests
         }
     }
 
-    private static RedisConnection GetConnection(TestCluster cluster) =>
-        cluster.Leader.Services.GetRequiredService<RedisServer>().Connections.Single();
+    private static async Task<RedisConnection> FindConnectionAsync(TestCluster cluster, RedisClient client)
+    {
+        var id = await client.ExecuteAsync("CLIENT ID");
+        var server = cluster.Leader.Services.GetRequiredService<RedisServer>();
+        return server.Connections.Single(found => $":{found.Id}" == id);
+    }
 
     // Returns once the node has executed the commands.
     private static async Task<RedisConnection> SendWithoutReadingAsync(
         TestCluster cluster, RedisClient client, params string[] commands)
     {
+        var connection = await FindConnectionAsync(cluster, client);
         Assert.Equal($":{ValueBytes}", await client.ExecuteAsync($"SETRANGE zeros {ValueBytes - 1} x"));
         await client.SendAsync(commands.Append("CLIENT SETNAME done").SelectMany(RedisClient.Encode).ToArray());
-        var connection = GetConnection(cluster);
         await Eventually.IsTrueAsync("the last command to run", () => Task.FromResult(connection.Name == "done"));
         return connection;
     }

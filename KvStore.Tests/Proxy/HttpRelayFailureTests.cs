@@ -76,11 +76,18 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_change_of_settings_on_a_silent_leader_has_an_unknown_outcome_once_there_is_a_new_term()
+    public async Task A_new_term_repeats_a_read_from_a_silent_leader_and_leaves_a_change_of_settings_unknown()
     {
-        _handleFirst = HangUntilReplacedAsync;
+        _handleFirst = _handleLater = context =>
+            _requestCount <= 2 ? Task.Delay(Timeout.Infinite, context.RequestAborted) : Task.CompletedTask;
+        var read = _proxy.Client.GetKeyAsync("city");
+        var change = _proxy.Client.PostRawAsync("/config/quorum", "{}");
+        await Eventually.IsTrueAsync("both requests", () => Task.FromResult(_requestCount >= 2));
 
-        AssertUnknownOutcome(await _proxy.Client.PostRawAsync("/config/quorum", "{}"));
+        _status = """{"id":"leader","role":"leader","term":2,"members":[]}""";
+
+        Assert.Equal(HttpStatusCode.OK, (await read).Status);
+        AssertUnknownOutcome(await change, expectedRequests: 3);
     }
 
     [Fact]
@@ -126,15 +133,6 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
         release.SetResult();
 
         Assert.Equal("first, second", await download.Content.ReadAsStringAsync());
-    }
-
-    [Fact]
-    public async Task A_read_from_a_silent_leader_goes_to_the_next()
-    {
-        _handleFirst = HangUntilReplacedAsync;
-
-        Assert.Equal(HttpStatusCode.OK, (await _proxy.Client.GetKeyAsync("city")).Status);
-        Assert.Equal(2, _requestCount);
     }
 
     [Theory]
@@ -273,17 +271,11 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
         await proxy.WaitForMetricAsync("leader_timeouts.*http", 1);
     }
 
-    private void AssertUnknownOutcome(ApiResponse response)
+    private void AssertUnknownOutcome(ApiResponse response, int expectedRequests = 1)
     {
         Assert.Equal("unknown", response.AssertProblem(HttpStatusCode.ServiceUnavailable).GetString("outcome"));
         Assert.Null(response.Headers.RetryAfter);
-        Assert.Equal(1, _requestCount);
-    }
-
-    private async Task HangUntilReplacedAsync(HttpContext context)
-    {
-        _status = """{"id":"leader","role":"leader","term":2,"members":[]}""";
-        await Task.Delay(Timeout.Infinite, context.RequestAborted);
+        Assert.Equal(expectedRequests, _requestCount);
     }
 
     private Task<TestProxy> StartProxyAsync(int leaderTimeoutMs) => TestProxy.StartAsync(new Dictionary<string, string>

@@ -7,10 +7,13 @@ public sealed class LeaderTrackerTests
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
 
     [Fact]
-    public async Task Follows_the_leader_and_retires_its_predecessor()
+    public async Task Follows_the_leader_and_retires_its_predecessor_even_if_JOIN_names_only_that_one()
     {
-        await using var cluster = await TestCluster.StartAsync(new() { Size = 3 });
+        await using var cluster = await TestCluster.StartAsync(
+            new() { Size = 3, Settings = { ["WRITE_QUORUM"] = "1" } });
         await using var proxy = await cluster.StartProxyAsync();
+        await using var joined = await TestProxy.StartAsync([new("JOIN", cluster.Leader.Url)]);
+        (await joined.Client.PutKeyAsync("city", "Soroca")).AssertOk();
         var first = await proxy.Tracker.WaitForLeaderAsync(Timeout, default);
         Assert.Equal(cluster.Leader.Address, first!.Claim.Address);
         Assert.Equal(cluster.GetRedisPort("leader"), first.Claim.RedisEndPoint!.Port);
@@ -22,20 +25,8 @@ public sealed class LeaderTrackerTests
         await Assert.ThrowsAsync<TaskCanceledException>(() => Task.Delay(Timeout, first.Retired));
         var second = await proxy.Tracker.WaitForLeaderAsync(Timeout, default);
         Assert.True(second!.Term > first.Term);
-    }
-
-    [Fact]
-    public async Task One_url_in_JOIN_is_enough_and_may_go_away()
-    {
-        await using var cluster = await TestCluster.StartAsync(
-            new() { Size = 3, Settings = { ["WRITE_QUORUM"] = "1" } });
-        await using var proxy = await TestProxy.StartAsync([new("JOIN", cluster.Leader.Url)]);
-        (await proxy.Client.PutKeyAsync("city", "Soroca")).AssertOk();
-
-        await cluster.StopNodeAsync("leader");
-
         await Eventually.IsTrueAsync(
-            "a write", async () => (await proxy.Client.PutKeyAsync("city", "Orhei")).Status == HttpStatusCode.OK);
+            "a write", async () => (await joined.Client.PutKeyAsync("city", "Orhei")).Status == HttpStatusCode.OK);
     }
 
     [Fact]

@@ -9,15 +9,16 @@ using Microsoft.Extensions.Hosting;
 namespace KvStore.Tests.Proxy;
 
 /// <summary>Redis clients of the primary endpoint while the leader stays the same.</summary>
-public sealed class RedisRelayTests
+public sealed class RedisRelayTests(ProxiedCluster shared) : IClassFixture<ProxiedCluster>
 {
     private const string Secret = "the cluster's secret";
+
+    private NodeEndpoint SharedProxy => shared.GetServer(isProxied: true);
 
     [Fact]
     public async Task The_endpoint_looks_like_a_master_without_replicas()
     {
-        await using var test = await RelayScenario.StartAsync();
-        var client = await test.ConnectAsync();
+        using var client = await SharedProxy.ConnectRedisAsync();
 
         Assert.Matches(@"^\*3 \$6 master :\d+ \*0$", await client.ExecuteAsync("ROLE"));
         Assert.Matches(@"role:master\s+connected_slaves:0\s+master_", await client.ExecuteAsync("INFO replication"));
@@ -27,10 +28,11 @@ public sealed class RedisRelayTests
     [Fact]
     public async Task The_node_closes_a_relayed_client_as_it_would_a_direct_one()
     {
-        await using var test = await RelayScenario.StartAsync();
-        var killed = await test.ConnectAsync();
-        var quitting = await test.ConnectAsync($"CLIENT KILL ID {(await killed.ExecuteAsync("CLIENT ID"))[1..]}");
-        var malformed = await test.ConnectAsync();
+        using var killed = await SharedProxy.ConnectRedisAsync();
+        using var quitting = await SharedProxy.ConnectRedisAsync();
+        using var malformed = await SharedProxy.ConnectRedisAsync();
+        var id = (await killed.ExecuteAsync("CLIENT ID"))[1..];
+        Assert.Equal(":1", await quitting.ExecuteAsync($"CLIENT KILL ID {id}"));
         await malformed.SendAsync("*1\r\n:1\r\n"u8.ToArray());
 
         Assert.Null(await killed.ReadReplyAsync());
@@ -45,8 +47,7 @@ public sealed class RedisRelayTests
     [InlineData("runtime")]
     public async Task A_client_that_closes_its_side_gets_its_replies_and_stops_blocking(string sockets)
     {
-        await using var cluster = await TestCluster.StartAsync(new() { Size = 2 });
-        await using var proxy = await cluster.StartProxyAsync(new() { ["SOCKETS"] = sockets });
+        await using var proxy = await shared.Nodes.StartProxyAsync(new() { ["SOCKETS"] = sockets });
         using var client = new TcpClient();
         await client.ConnectAsync(IPAddress.Loopback, proxy.RedisPort);
         using var replies = new StreamReader(client.GetStream());
@@ -54,27 +55,32 @@ public sealed class RedisRelayTests
         await client.Client.SendAsync("PING\r\n"u8.ToArray());
         Assert.Equal("+PONG", await replies.ReadLineAsync(deadline.Token));
 
-        await client.Client.SendAsync("INCR n\r\nBRPOP jobs 0\r\n"u8.ToArray());
+        await client.Client.SendAsync(Encoding.ASCII.GetBytes($"INCR closing:{sockets}\r\nBRPOP jobs 0\r\n"));
         client.Client.Shutdown(SocketShutdown.Send);
 
         Assert.Equal(":1\r\n*-1\r\n", await replies.ReadToEndAsync(deadline.Token));
     }
 
-    [Theory]
-    [InlineData(Secret, true)]
-    [InlineData("", false)]
-    public async Task The_node_believes_the_client_address_only_with_the_cluster_secret(string secret, bool isBelieved)
+    [Fact]
+    public async Task The_node_believes_the_client_address_only_with_the_cluster_secret()
     {
-        await using var test = await RelayScenario.StartAsync(secret);
-        using var client = new TcpClient(AddressFamily.InterNetwork);
-        await client.ConnectAsync(IPAddress.Loopback, test.Proxy.RedisPort);
-        using var replies = new StreamReader(client.GetStream());
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 2, Secret = Secret });
+        await using var proxy = await cluster.StartProxyAsync();
 
-        await client.Client.SendAsync("CLIENT INFO\r\n"u8.ToArray());
+        Assert.True(await IsBelievedAsync(proxy));
+        Assert.False(await IsBelievedAsync(SharedProxy));
 
-        await replies.ReadLineAsync();
-        var info = await replies.ReadLineAsync();
-        Assert.Equal(isBelieved, info!.Contains($" addr={client.Client.LocalEndPoint} ", StringComparison.Ordinal));
+        static async Task<bool> IsBelievedAsync(NodeEndpoint server)
+        {
+            using var client = new TcpClient(AddressFamily.InterNetwork);
+            await client.ConnectAsync(IPAddress.Loopback, server.RedisPort);
+            using var replies = new StreamReader(client.GetStream());
+            await client.Client.SendAsync("CLIENT INFO\r\n"u8.ToArray());
+
+            await replies.ReadLineAsync();
+            var info = await replies.ReadLineAsync();
+            return info!.Contains($" addr={client.Client.LocalEndPoint} ", StringComparison.Ordinal);
+        }
     }
 
     [Fact]
@@ -206,9 +212,9 @@ public sealed class RedisRelayTests
     [Fact]
     public async Task A_monitor_sees_other_clients_and_skipped_replies_stay_skipped()
     {
-        await using var test = await RelayScenario.StartAsync();
-        var monitor = await test.ConnectAsync("MONITOR");
-        var client = await test.ConnectAsync();
+        using var monitor = await SharedProxy.ConnectRedisAsync();
+        using var client = await SharedProxy.ConnectRedisAsync();
+        Assert.Equal("+OK", await monitor.ExecuteAsync("MONITOR"));
 
         await client.SendAsync("CLIENT REPLY SKIP\r\nINCR n\r\n"u8.ToArray());
 

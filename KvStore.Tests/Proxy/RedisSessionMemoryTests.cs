@@ -3,29 +3,22 @@ using KvStore.Transport;
 namespace KvStore.Tests.Proxy;
 
 /// <summary>What a Redis session holds counts toward the budget of its proxy.</summary>
-public sealed class RedisSessionMemoryTests : IAsyncLifetime
+public sealed class RedisSessionMemoryTests(RedisSessionMemoryTests.RoomyNode node)
+    : IClassFixture<RedisSessionMemoryTests.RoomyNode>, IAsyncLifetime
 {
     private const int Megabyte = 1 << 20;
 
-    private TestCluster _cluster = null!;
     private TestProxy _proxy = null!;
 
-    public async Task InitializeAsync()
-    {
-        _cluster = await TestCluster.StartAsync(new() { Size = 1, Settings = { [MemoryBudget.Setting] = "1024" } });
-        _proxy = await _cluster.StartProxyAsync(new() { [MemoryBudget.Setting] = "6" });
-    }
+    public async Task InitializeAsync() =>
+        _proxy = await node.Cluster.StartProxyAsync(new() { [MemoryBudget.Setting] = "6" });
 
-    public async Task DisposeAsync()
-    {
-        await _proxy.DisposeAsync();
-        await _cluster.DisposeAsync();
-    }
+    public Task DisposeAsync() => _proxy.DisposeAsync().AsTask();
 
     [Fact]
     public async Task Unfinished_requests_are_kept_only_while_there_is_room_and_can_all_be_finished()
     {
-        var request = RedisClient.Encode($"SET large {new string('a', 1_500_000)}");
+        var request = RedisClient.Encode($"SET unfinished {new string('a', 1_500_000)}");
         var clients = await Task.WhenAll(Enumerable.Range(0, 8).Select(_ => _proxy.ConnectRedisAsync()));
         await clients[0].SendAsync(request.AsMemory(..^1));
         await _proxy.WaitUntilChargedAsync(request.Length);
@@ -115,5 +108,15 @@ public sealed class RedisSessionMemoryTests : IAsyncLifetime
         accounts.ForEach(account => account.Dispose());
         await _proxy.WaitForMetricAsync("redis_clients", 0);
         await _proxy.WaitUntilReleasedAsync();
+    }
+
+    /// <summary>A single node that has far more memory for clients than each test's proxy.</summary>
+    public sealed class RoomyNode : IAsyncLifetime
+    {
+        public TestCluster Cluster { get; } = new() { Size = 1, Settings = { [MemoryBudget.Setting] = "1024" } };
+
+        public Task InitializeAsync() => Cluster.InitializeAsync();
+
+        public Task DisposeAsync() => Cluster.DisposeAsync();
     }
 }

@@ -75,7 +75,7 @@ public sealed class SessionStateTests
         using var state = new SessionState(UnlimitedMemory.OpenAccount());
         state.Requests.Append("GET k\r\n"u8);
         var reply = new byte[6 << 20];
-        new Random(1).NextBytes(reply);
+        Random.Shared.NextBytes(reply);
         var output = new ArrayBufferWriter<byte>();
         Assert.Null(Receive(CreateFrame(RelayFrame.Data, reply)[..(RelayProtocol.HeaderBytes + PartBytes)]));
         Assert.Null(state.MoveObstacle);

@@ -17,6 +17,7 @@ public class DelayTheoryTests
     public void The_mean_and_quantiles_match_simulated_latencies(int quorum, int followers, int minMs, int maxMs)
     {
         var random = new Random(20);
+        var delays = new double[followers];
         var simulated = SampleStatistics.Compute(Enumerable.Range(0, SampleCount).Select(_ => SimulateLatency()));
         var theory = new DelayTheory(followers, minMs, maxMs);
         var tolerance = (maxMs - minMs) * 0.006; // More than six standard errors of the mean.
@@ -25,10 +26,16 @@ public class DelayTheoryTests
         Assert.Equal(simulated.Median, theory.QuantileMs(quorum, 0.5), tolerance);
         Assert.Equal(simulated.P95, theory.QuantileMs(quorum, 0.95), tolerance);
 
-        double SimulateLatency() => Enumerable.Range(0, followers)
-            .Select(_ => minMs + (random.NextDouble() * (maxMs - minMs)))
-            .Order()
-            .ElementAt(quorum - 1);
+        double SimulateLatency()
+        {
+            for (var i = 0; i < delays.Length; i++)
+            {
+                delays[i] = minMs + (random.NextDouble() * (maxMs - minMs));
+            }
+
+            Array.Sort(delays);
+            return delays[quorum - 1];
+        }
     }
 
     [Fact]

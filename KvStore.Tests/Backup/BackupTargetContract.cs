@@ -33,7 +33,7 @@ public abstract class BackupTargetContract : IDisposable
     public async Task An_object_is_read_back_byte_for_byte(int sizeBytes)
     {
         var buffer = new byte[sizeBytes + 2];
-        new Random(sizeBytes).NextBytes(buffer);
+        Random.Shared.NextBytes(buffer);
         var content = buffer.AsMemory(1, sizeBytes);
 
         await Target.PutAsync("a/b/object.bin", content, default);

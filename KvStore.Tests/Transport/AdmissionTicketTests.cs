@@ -14,7 +14,7 @@ public sealed class AdmissionTicketTests
     private static readonly TimeSpan LoginTimeout = TimeSpan.FromMinutes(10);
     private static readonly TimeSpan MaxDelay = TimeSpan.FromSeconds(1);
 
-    private readonly FakeTimeProvider _time = new();
+    private readonly TestTime _time = new();
     private readonly MemoryBudget _budget;
     private readonly Admission _admission;
 
@@ -27,6 +27,7 @@ public sealed class AdmissionTicketTests
     [Fact]
     public void A_pool_of_half_the_limit_can_connect_before_any_of_it_logs_in()
     {
+        _time.HasTimers = false;
         var pool = Enumerable.Range(0, _admission.MaxClients / 2).Select(_ => Enter()).ToList();
 
         Assert.All(pool, ticket => Assert.True(ticket.TryAdmit(isOperator: false)));
@@ -62,6 +63,7 @@ public sealed class AdmissionTicketTests
     [Fact]
     public void A_connection_in_use_is_displaced_after_an_idle_one()
     {
+        _time.HasTimers = false;
         var scraper = Enter();
         var idle = Enter();
         _time.Advance(TimeSpan.FromSeconds(1));
@@ -226,6 +228,26 @@ public sealed class AdmissionTicketTests
             using var ticket = Enter(address);
             ticket.OnLoginFailed();
         }
+    }
+
+    private sealed class TestTime : FakeTimeProvider
+    {
+        /// <summary>Whether new timers work. Thousands of them are slow, because each change searches all.</summary>
+        public bool HasTimers { get; set; } = true;
+
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
+            HasTimers ? base.CreateTimer(callback, state, dueTime, period) : new StoppedTimer();
+    }
+
+    private sealed class StoppedTimer : ITimer
+    {
+        public bool Change(TimeSpan dueTime, TimeSpan period) => true;
+
+        public void Dispose()
+        {
+        }
+
+        public ValueTask DisposeAsync() => default;
     }
 
     private sealed class EagerListener : IConnectionListener

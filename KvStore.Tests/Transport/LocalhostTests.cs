@@ -11,7 +11,8 @@ public sealed class LocalhostTests
     [InlineData("runtime")]
     public async Task It_is_open_on_the_loopback_address_of_each_IP_version_that_the_machine_has(string sockets)
     {
-        await using var cluster = new TestCluster { Size = 1, Settings = { ["SOCKETS"] = sockets } };
+        await using var cluster = new TestCluster { Size = 2, Settings = { ["SOCKETS"] = sockets } };
+        await cluster.StartNodeAsync("follower1");
         var url = cluster.GetUrl("leader").Replace("127.0.0.1", "localhost", StringComparison.Ordinal);
         var node = await cluster.StartNodeAsync("leader", new() { ["urls"] = url });
         await cluster.WaitUntilHealthyAsync();

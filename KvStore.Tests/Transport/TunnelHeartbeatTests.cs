@@ -14,8 +14,8 @@ public sealed class TunnelHeartbeatTests
     [Theory]
     [InlineData(true, 0)] // The other side's release has no heartbeats.
     [InlineData(false, 0)]
-    [InlineData(true, 30)]
-    [InlineData(false, 30)]
+    [InlineData(true, MaxSilentIntervals + 2)]
+    [InlineData(false, MaxSilentIntervals + 2)]
     public async Task A_tunnel_closes_only_after_its_heartbeats_have_stopped(bool opensStreams, int heartbeatCount)
     {
         var time = new SteppedTime();

@@ -60,13 +60,13 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
 
         static async Task TransferAsync(TunnelStream from, TunnelStream to, int seed)
         {
-            var random = new Random(seed);
-            var sent = new byte[3_000_000];
-            random.NextBytes(sent);
+            var sent = new byte[4 * Window];
+            Random.Shared.NextBytes(sent);
             var receiving = ReadToEndAsync(to);
-            foreach (var chunk in sent.Chunk(random.Next(1_000, 1_000_000)))
+            var chunkBytes = new Random(seed).Next(1_000, 2 * Window);
+            for (var start = 0; start < sent.Length; start += chunkBytes)
             {
-                await from.Output.WriteAsync(chunk);
+                await from.Output.WriteAsync(sent.AsMemory(start, Math.Min(chunkBytes, sent.Length - start)));
             }
 
             await from.ShutdownSendAsync();

@@ -1,4 +1,5 @@
 using KvStore.Tests.Api;
+using KvStore.Tests.Web;
 using Xunit.Abstractions;
 
 [assembly: TestCollectionOrderer("KvStore.Tests.LongestFirstOrderer", "KvStore.Tests")]
@@ -6,14 +7,13 @@ using Xunit.Abstractions;
 namespace KvStore.Tests;
 
 /// <summary>
-/// Starts the long collections and the classes that mostly wait first, so that CPU-bound tests overlap with them.
+/// Starts the test classes that spend the most time waiting first, so that CPU-bound tests overlap with them.
 /// </summary>
 public sealed class LongestFirstOrderer : ITestCollectionOrderer
 {
-    private static readonly string[] Longest =
-        [AppHostFixture.Name, FlushableCluster.Name, SharedCluster.Name, typeof(MembershipTests).FullName!];
+    private static readonly Type[] Longest = [typeof(FailoverTests), typeof(MembershipTests), typeof(LiveClusterTests)];
 
     public IEnumerable<ITestCollection> OrderTestCollections(IEnumerable<ITestCollection> testCollections) =>
         testCollections.OrderByDescending(collection => Longest.Any(
-            name => collection.DisplayName.EndsWith(name, StringComparison.Ordinal)));
+            type => collection.DisplayName.EndsWith(type.FullName!, StringComparison.Ordinal)));
 }

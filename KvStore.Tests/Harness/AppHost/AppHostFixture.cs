@@ -2,8 +2,8 @@ using KvStore.Tests.Telemetry;
 
 namespace KvStore.Tests.Harness;
 
-/// <summary>The AppHost's six nodes, shared by tests that run one at a time, beside the in-process tests.</summary>
-[CollectionDefinition(Name)]
+/// <summary>The AppHost's six nodes, shared by tests that run one at a time, after the in-process tests.</summary>
+[CollectionDefinition(Name, DisableParallelization = true)]
 public sealed class AppHostFixture : ICollectionFixture<AppHostFixture>, IAsyncLifetime
 {
     public const string Name = "AppHost";
@@ -41,7 +41,7 @@ public sealed class AppHostFixture : ICollectionFixture<AppHostFixture>, IAsyncL
             await StopAsync();
             var dataPath = _directory.CreateSubdirectory(Path.GetRandomFileName()).FullName;
             _cluster = await AppHostCluster.StartAsync(
-                dataPath, Log, ["--Parameters:write-timeout-ms=4000"], Telemetry.GrpcEndpoint);
+                dataPath, Log, ["--Parameters:write-timeout-ms=2500"], Telemetry.GrpcEndpoint);
             var programs = Cluster.Nodes.Append(Cluster.Primary);
             await Task.WhenAll(programs.Select(program => Cluster.WaitUntilResourceIsHealthyAsync(program.Id)));
         }

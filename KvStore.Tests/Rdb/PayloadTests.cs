@@ -147,7 +147,7 @@ public sealed class PayloadTests
         byte[] lzf = [0, (byte)'x', .. Repeat([0xE0, 0xFF, 0], BackReferences)];
         byte[] element = [0xC3, 0x80, .. BigEndian(lzf.Length), 0x80, .. BigEndian(1 + (BackReferences * 264)), .. lzf];
         var oneElement = RdbPayload.Wrap(RdbType.List, [1, .. element], version: 9);
-        var bomb = RdbPayload.Wrap(RdbType.List, [0x80, .. BigEndian(100), .. Repeat(element, 100)], version: 9);
+        var bomb = RdbPayload.Wrap(RdbType.List, [0x80, .. BigEndian(500), .. Repeat(element, 500)], version: 9);
         using var harness = new CommandHarness();
 
         Assert.Equal("+OK", Restore(harness, "a", oneElement));

@@ -143,7 +143,7 @@ public sealed class ScriptEngineTests
         Assert.InRange(store.CountRows(), 1_000, 2 * 1_024);
     }
 
-    // Each way keeps 50 strings of 100,000 characters alive. Garbage of more than that size follows.
+    // Each way keeps 100 strings of 100,000 characters alive. Garbage of more than that size follows.
     [Theory]
     [InlineData("kept[i] = s")]
     [InlineData("kept[s] = true")]
@@ -158,8 +158,8 @@ public sealed class ScriptEngineTests
     public void A_script_is_charged_for_what_it_keeps_alive_and_not_for_its_garbage(string keep)
     {
         using var store = new CommandHarness();
-        var source = $"local kept = {{}} for i = 1, 50 do local s = ('x'):rep(1e5) .. i {keep} end "
-            + "for i = 1, 100 do local garbage = ('y'):rep(1e5) end";
+        var source = $"local kept = {{}} for i = 1, 100 do local s = ('x'):rep(1e5) .. i {keep} end "
+            + "for i = 1, 1000 do local garbage = ('y'):rep(1e5) end";
         var txn = store.BeginTransaction();
         var script = Script.GetOrCompile(Encoding.ASCII.GetBytes(source), txn);
         var memory = new ScriptMemory(txn);
@@ -169,7 +169,7 @@ public sealed class ScriptEngineTests
             script, ScriptCommands.ExecuteFromScript, txn, request, keyCount: 0, isReadOnly: false, memory: memory);
 
         Assert.Equal(ReplyKind.Null, reply.Kind);
-        Assert.InRange(memory.Bytes, 10_000_000, 19_000_000);
+        Assert.InRange(memory.Bytes, 20_000_000, 35_000_000);
     }
 
     [Fact]

@@ -412,19 +412,17 @@ public sealed class BackupScenarioTests
         StartBackups();
         _cluster.Write("leader");
         _cluster.Wait(2);
-        var last = Backups.History.Segments[^1];
-        var batch = UnsafeByteOperations.UnsafeWrap(Target.Objects[last.Name]);
-        var entries = new LogSlice(last.FirstIndex, (int)(last.LastIndex - last.FirstIndex + 1), batch);
+        var entry = new Entry { Index = LastIndex + 1, Term = 1, TimeMs = _cluster.World.Time.NowMs, IsConfig = true };
         var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
-        var old = Complete(LogSegment.WriteAsync(location, entries, last.TimeMs, FormatVersions.Oldest - 1, default));
-        Target.Objects.Remove(last.Name);
+        var slice = new LogSlice(entry.Index, 1, new EntryBatch { Entries = { entry } }.ToByteString());
+        var old = Complete(LogSegment.WriteAsync(location, slice, entry.TimeMs, FormatVersions.Oldest - 1, default));
         Backups.Storage.Unreliable.Add(old.Name);
 
         _cluster.Crash("leader");
         _cluster.Wait(30);
 
         var alarm = Assert.Single(_cluster.World.Leader!.Replica!.Alarms.Active);
-        Assert.Contains("choose a new BACKUP_URL", alarm.Message);
+        Assert.Matches("too old .* choose a new BACKUP_URL", alarm.Message);
         Assert.Contains(old.Name, Target.Objects.Keys);
     }
 

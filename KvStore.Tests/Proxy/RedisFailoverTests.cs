@@ -259,7 +259,15 @@ public sealed class RedisFailoverTests
     public async Task Without_a_leader_requests_are_rejected_after_the_timeout_and_idle_clients_keep_waiting()
     {
         await using var test = await RelayScenario.StartAsync(proxySettings: new() { ["LEADER_TIMEOUT_MS"] = "300" });
-        var idle = await test.ConnectAsync("SELECT 1", "SET kept 1");
+        var idle = await test.ConnectAsync();
+        var timeouts = 0;
+        for (; await idle.ExecuteAsync("SELECT 1") != "+OK"; timeouts++)
+        {
+            Assert.InRange(timeouts, 0, 100);
+            idle = await test.ConnectAsync(); // On a busy machine, attaching can take longer than the timeout.
+        }
+
+        Assert.Equal("+OK", await idle.ExecuteAsync("SET kept 1"));
         await idle.SendAsync("PING\r\n\r\n"u8.ToArray()); // An empty line is not a request that waits.
         Assert.Equal("+PONG", await idle.ReadReplyAsync());
         await test.DisconnectLeaderAsync();
@@ -271,7 +279,7 @@ public sealed class RedisFailoverTests
         Assert.Equal(Error, await client.ReadReplyAsync());
         Assert.Equal(Error, await client.ReadReplyAsync());
         Assert.Null(await client.ReadReplyAsync());
-        await test.Proxy.WaitForMetricAsync("leader_timeouts.*redis", 1);
+        await test.Proxy.WaitForMetricAsync("leader_timeouts.*redis", timeouts + 1);
 
         await test.TransferLeadershipAsync("follower1");
         await Eventually.IsTrueAsync("the idle client to move", async () =>

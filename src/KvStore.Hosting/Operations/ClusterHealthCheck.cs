@@ -70,7 +70,7 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
         }
     }
 
-    // Aspire waits up to 5 s before it repeats a check that has failed, and the application would start that much later.
+    // Aspire waits up to 5 s before it repeats a failed check, and the application would start that much later.
     private async Task WaitForPrimaryAsync(CancellationToken cancellationToken)
     {
         var client = (await cluster.CreateClientAsync(cancellationToken)).Nodes;

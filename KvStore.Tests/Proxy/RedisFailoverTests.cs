@@ -258,11 +258,13 @@ public sealed class RedisFailoverTests
     [Fact]
     public async Task Without_a_leader_requests_are_rejected_after_the_timeout_and_idle_clients_keep_waiting()
     {
+        const string Error = "-TRYAGAIN No leader could be reached for 0.3 s. Nothing was written.";
         await using var test = await RelayScenario.StartAsync(proxySettings: new() { ["LEADER_TIMEOUT_MS"] = "300" });
         var idle = await test.ConnectAsync();
         var timeouts = 0;
-        for (; await idle.ExecuteAsync("SELECT 1") != "+OK"; timeouts++)
+        for (; await idle.ExecuteAsync("SELECT 1") is not "+OK" and var reply; timeouts++)
         {
+            Assert.Equal(Error, reply);
             Assert.InRange(timeouts, 0, 100);
             idle = await test.ConnectAsync(); // On a busy machine, attaching can take longer than the timeout.
         }
@@ -275,7 +277,6 @@ public sealed class RedisFailoverTests
 
         var client = await test.ConnectAsync();
         await client.SendAsync("SELECT 1\r\nSET kept 2\r\nBRPOP jobs 0\r\n"u8.ToArray());
-        const string Error = "-TRYAGAIN No leader could be reached for 0.3 s. Nothing was written.";
         Assert.Equal(Error, await client.ReadReplyAsync());
         Assert.Equal(Error, await client.ReadReplyAsync());
         Assert.Null(await client.ReadReplyAsync());

@@ -34,6 +34,68 @@ public sealed class PinnedStateTests : IDisposable
         Assert.Single(_read.Keyspace.Scan(_read.Keyspace.GetRange()));
     }
 
+    [Theory]
+    [InlineData(0, false)]
+    [InlineData(0, true)]
+    [InlineData(3, false)]
+    public void A_search_of_many_keys_bypasses_the_cache_and_finds_what_a_scan_does(int database, bool isFlushed)
+    {
+        const int KeyCount = 6_000; // With their values, they take more than one batch.
+        Apply(txn => Put(txn, database: 1, first: 0, count: 10));
+        Apply(txn => Put(txn, database, first: 0, KeyCount));
+        Apply(txn => PutSpecialKeys(txn, "applied"));
+        if (isFlushed)
+        {
+            Append(txn => txn.DeleteAll());
+        }
+
+        Append(txn => Put(txn, database, first: KeyCount - 300, count: 400));
+        Append(txn => PutSpecialKeys(txn, "unapplied"));
+        _pinned = _store.State.Visible.Pin();
+        Apply(txn => Put(txn, database, first: 2 * KeyCount, count: 10));
+        _read.BeginAt(nowUs: 5_000, _pinned);
+        _read.Select(database);
+        var rowsLoaded = _store.State.CacheUsage.RowsLoaded;
+
+        var found = Search(_read.Keyspace.GetRange());
+
+        Assert.InRange(_store.State.CacheUsage.RowsLoaded - rowsLoaded, 0, 100);
+        Assert.Equal(isFlushed ? 360 + 1 : ((KeyCount + 100) / 10 * 9) - 1 + 2, found.Count);
+        Assert.Equal(Scan(_read.Keyspace.GetRange()), found);
+        var withPrefix = _read.Keyspace.GetRange(CreateMember(KeyCount).AsMemory(..^2));
+        Assert.Equal(Scan(withPrefix), Search(withPrefix));
+
+        static bool IsMatch(ReadOnlySpan<byte> key) => key[^1] != '9';
+
+        List<string> Search(KeyRange range) =>
+            [.. _read.Keyspace.Search(range, IsMatch).Select(key => Convert.ToHexString(key.Span))];
+
+        List<string> Scan(KeyRange range) =>
+        [
+            .. _read.Keyspace.Scan(range)
+                .Where(item => IsMatch(item.Key.Span))
+                .Select(item => Convert.ToHexString(item.Key.Span)),
+        ];
+
+        static void Put(Transaction txn, int database, int first, int count)
+        {
+            txn.Select(database);
+            var value = new byte[1_000];
+            Enumerable.Range(first, count).ToList().ForEach(number => txn.Put(CreateMember(number), value));
+        }
+
+        void PutSpecialKeys(Transaction txn, string name)
+        {
+            txn.Select(database);
+            txn.Put((byte[])[0xFF, .. Encoding.ASCII.GetBytes(name)], Key); // It is stored with an escape.
+            txn.Put(Encoding.ASCII.GetBytes($"expired {name}"), Key, expiresAtMs: 3);
+            if (name == "unapplied")
+            {
+                txn.Delete(CreateMember(0));
+            }
+        }
+    }
+
     [Fact]
     public void Ranks_are_counted_only_once()
     {

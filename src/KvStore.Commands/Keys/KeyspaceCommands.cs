@@ -30,12 +30,10 @@ internal static class KeyspaceCommands
         var pattern = request[1];
         var budget = new MatchBudget(txn);
         var keys = new BulkArrayBuilder();
-        foreach (var (key, _) in txn.Keyspace.Scan(GetCandidateRange(txn, pattern)))
+        var range = GetCandidateRange(txn, pattern);
+        foreach (var key in txn.Keyspace.Search(range, key => Glob.IsMatch(pattern.Span, key, budget)))
         {
-            if (Glob.IsMatch(pattern.Span, key.Span, budget))
-            {
-                keys.Add(Keep(txn, key));
-            }
+            keys.Add(Keep(txn, key));
         }
 
         return keys.Build();

@@ -71,16 +71,19 @@ public static class StoredKey
     }
 
     /// <summary>Extracts the client's key.</summary>
-    public static ReadOnlyMemory<byte> Decode(ReadOnlyMemory<byte> stored) => stored.Span[0] switch
-    {
-        EscapeMarker => stored[1..],
-        NamespaceMarker => stored[MaxPrefixBytes..],
-        _ => stored,
-    };
+    public static ReadOnlyMemory<byte> Decode(ReadOnlyMemory<byte> stored) => stored[GetPrefixBytes(stored.Span)..];
 
     /// <summary>Extracts the namespace.</summary>
     public static int GetNamespace(ReadOnlySpan<byte> stored) =>
         stored is [NamespaceMarker, ..] ? BinaryPrimitives.ReadInt32BigEndian(stored[1..]) : 0;
+
+    /// <summary>Returns the number of bytes that precede the client's key.</summary>
+    internal static int GetPrefixBytes(ReadOnlySpan<byte> stored) => stored[0] switch
+    {
+        EscapeMarker => 1,
+        NamespaceMarker => MaxPrefixBytes,
+        _ => 0,
+    };
 
     /// <summary>
     /// Returns the bytes with which all stored keys of a namespace start. There are none for namespace 0.

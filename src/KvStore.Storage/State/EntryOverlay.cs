@@ -49,18 +49,29 @@ internal sealed class EntryOverlay(List<Entry> entries)
 
     /// <summary>Enumerates the rows that exist in a range, even if they have expired.</summary>
     /// <param name="applied">The range's rows on disk, in key order.</param>
-    public IEnumerable<StateRow> Scan(KeyRange range, IEnumerable<StateRow> applied)
+    public IEnumerable<StateRow> Scan(KeyRange range, IEnumerable<StateRow> applied) =>
+        Merge(GetRows(AllWrites, range), applied);
+
+    /// <summary>Enumerates the top-level keys in a range that match, even if they have expired.</summary>
+    /// <param name="applied">The range's matching rows on disk, in key order.</param>
+    public IEnumerable<StateRow> ScanKeys(
+        KeyRange range, Func<ReadOnlySpan<byte>, bool> isMatch, IEnumerable<StateRow> applied) =>
+        Merge(GetRows(KeyWrites, range).Where(row => isMatch(row.Key.Span)), applied);
+
+    private static IEnumerable<StateRow> GetRows(List<Write> writes, KeyRange range)
     {
-        var found = Search(AllWrites, range.Start.Span);
-        var written = AllWrites
+        var found = Search(writes, range.Start.Span);
+        return writes
             .Skip(found < 0 ? ~found : found)
             .Select(write => write.Row)
             .TakeWhile(row => KeyRange.IsBefore(row.Key.Span, range.End));
-        return StateRow.Merge(written, applied).Where(row => !row.IsDeleted && !IsRemoved(row));
     }
 
     private static int Search(List<Write> writes, ReadOnlySpan<byte> key) =>
         CollectionsMarshal.AsSpan(writes).BinarySearch(new SearchKey(key));
+
+    private IEnumerable<StateRow> Merge(IEnumerable<StateRow> written, IEnumerable<StateRow> applied) =>
+        StateRow.Merge(written, applied).Where(row => !row.IsDeleted && !IsRemoved(row));
 
     private List<Write> Sort(Func<Entry, int> getRowCount) => WriteSorter.Sort<Write>(
         [.. entries.SelectMany(

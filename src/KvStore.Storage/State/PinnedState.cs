@@ -12,6 +12,12 @@ namespace KvStore.Storage;
 /// </remarks>
 public sealed class PinnedState : IDisposable
 {
+    // A search of the keys reads this much at a time. An open iterator keeps memtables and deleted files alive.
+    private const int SearchBatchBytes = 4 << 20;
+
+    // What a row counts for besides its bytes, because a match takes two arrays and a place in a list.
+    private const int SearchRowOverheadBytes = 128;
+
     private readonly StateCache _cache;
     private readonly IStorageReader _disk;
     private readonly long _appliedIndex;
@@ -47,6 +53,9 @@ public sealed class PinnedState : IDisposable
     /// <summary>The number of entries that <see cref="OpenTree"/> goes through.</summary>
     internal int EntryCount => _unapplied.Count;
 
+    /// <inheritdoc cref="CacheTable.BudgetBytes"/>
+    internal long CacheBytes => _cache.Table.BudgetBytes;
+
     /// <summary>Releases the snapshot of the storage engine.</summary>
     public void Dispose() => _disk.Dispose();
 
@@ -66,6 +75,15 @@ public sealed class PinnedState : IDisposable
 
         return _overlay.Read(key) ?? _cache.Decode(_disk.Get(_cache.Family, key), _appliedIndex);
     }
+
+    /// <summary>
+    /// Lazily enumerates the stored keys in a range that match, even if they have expired. It goes through the disk
+    /// instead of the cache, and copies nothing of the other keys.
+    /// </summary>
+    /// <param name="isMatch">Receives a <see cref="StoredKey"/>. It must not read the store.</param>
+    internal IEnumerable<(ReadOnlyMemory<byte> Key, KeySummary Summary)> SearchKeys(
+        KeyRange range, Func<ReadOnlySpan<byte>, bool> isMatch) =>
+        _overlay.ScanKeys(range, isMatch, SearchDisk(range, isMatch)).Select(row => (row.Key, KeySummary.Of(row)));
 
     /// <inheritdoc cref="StateCache.GetLatestChange"/>
     internal LogPosition GetLatestChange(TreeId id)
@@ -99,6 +117,44 @@ public sealed class PinnedState : IDisposable
 
     /// <summary>Frees the rows that <see cref="Load"/> can bring back, unless they have just been used.</summary>
     internal RowTree Evict(in RowTree tree) => new EvictEdit(from: [], long.MaxValue, _appliedIndex).Run(tree);
+
+    // Only a hash keeps its value, which its summary needs.
+    private IEnumerable<StateRow> SearchDisk(KeyRange range, Func<ReadOnlySpan<byte>, bool> isMatch)
+    {
+        var (start, end) = TreeId.Keys.ToStoredRange(range);
+        var matches = new List<StateRow>();
+        var bytes = 0L;
+        while (KeyRange.IsBefore(start, end))
+        {
+            var from = start;
+            start = end; // Unless the batch fills up.
+            bytes = 0;
+            matches.Clear();
+            _disk.Scan(_cache.Family, from, end, isReverse: false, cacheOnly: false, Visit);
+            foreach (var row in matches)
+            {
+                yield return row;
+            }
+        }
+
+        bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> stored)
+        {
+            if (bytes >= SearchBatchBytes)
+            {
+                start = key.ToArray();
+                return false;
+            }
+
+            bytes += SearchRowOverheadBytes + key.Length + stored.Length;
+            if (isMatch(key))
+            {
+                var kept = StateRow.DecodeType(stored) == DataType.Hash ? stored : stored[..StateRow.HeaderBytes];
+                matches.Add(StateRow.Decode(key.ToArray(), kept.ToArray()));
+            }
+
+            return true;
+        }
+    }
 
     private bool IsUnchanged(int hash) =>
         Source.Changes.IsUnchanged(hash, Sequence) && !Source.Changes.HasFlushed(Sequence);

@@ -11,6 +11,12 @@ namespace KvStore.Storage;
 /// </remarks>
 public sealed class Keyspace
 {
+    // About what a key takes in the cached tree of all keys.
+    private const int CachedBytesPerKey = 64;
+
+    // If that tree cannot fit, a search uses at most this fraction of the cache, which is enough for a narrow range.
+    private const int SearchCacheDivisor = 64;
+
     private readonly Transaction _txn;
     private readonly OrderedRows _expiryIndex;
     private NamespaceCounts _counts;
@@ -64,6 +70,34 @@ public sealed class Keyspace
             if (Resolve(row) is { } summary)
             {
                 yield return (StoredKey.Decode(row.Key), summary);
+            }
+        }
+    }
+
+    /// <summary>Lazily enumerates the live keys in a range that match, in order and as clients name them.</summary>
+    /// <param name="range">All or a part of <see cref="GetRange"/>.</param>
+    /// <param name="isMatch">Receives a key as clients name it. It must not read the store.</param>
+    public IEnumerable<ReadOnlyMemory<byte>> Search(KeyRange range, Func<ReadOnlySpan<byte>, bool> isMatch)
+    {
+        var cacheableKeys = _txn.Pinned?.CacheBytes / CachedBytesPerKey;
+        var mayBypassCache = RowCount > cacheableKeys && _txn.Budget.WriteCount == 0;
+        var remaining = mayBypassCache ? cacheableKeys / SearchCacheDivisor : long.MaxValue;
+        foreach (var row in Rows.Scan(range))
+        {
+            if (remaining-- == 0)
+            {
+                foreach (var found in SearchPastCache(range with { Start = row.Key }, isMatch))
+                {
+                    yield return found;
+                }
+
+                break;
+            }
+
+            var key = StoredKey.Decode(row.Key);
+            if (isMatch(key.Span) && Resolve(row) is not null)
+            {
+                yield return key;
             }
         }
     }
@@ -151,6 +185,29 @@ public sealed class Keyspace
         _counts = default;
         Rows.Detach();
         _expiryIndex.Detach();
+    }
+
+    private IEnumerable<ReadOnlyMemory<byte>> SearchPastCache(KeyRange range, Func<ReadOnlySpan<byte>, bool> isMatch)
+    {
+        foreach (var (stored, summary) in _txn.Pinned!.SearchKeys(range, IsStoredMatch))
+        {
+            var key = StoredKey.Decode(stored);
+            if (IsLive(key.Span, summary))
+            {
+                yield return key;
+            }
+
+            if (_txn.Budget.IsTooLarge)
+            {
+                break;
+            }
+        }
+
+        bool IsStoredMatch(ReadOnlySpan<byte> stored)
+        {
+            _txn.Budget.ChargeScannedRow(bytes: 0);
+            return isMatch(stored[StoredKey.GetPrefixBytes(stored)..]);
+        }
     }
 
     private KeyRange GetDueRange() => ExpiryIndexRow.GetDueRange(_txn.Namespace, _txn.StartTimeMs);

@@ -99,6 +99,18 @@ public sealed partial class BenchCommandTests : IDisposable
     }
 
     [Fact]
+    public async Task Every_large_data_set_is_loaded_and_read_back()
+    {
+        var settings = new BenchSettings { LargeData = true, Keys = 30_000, Seconds = 0.05, Rounds = 1 };
+        var (console, writer) = RecordedConsole.Create();
+
+        var exitCode = await new BenchCommand(console).RunAsync(settings, CancellationToken.None);
+
+        Assert.True(exitCode == 0, writer.ToString());
+        Assert.Equal(settings.GetDataSets().Count, Regex.Count(writer.ToString(), @"items read per second\W+[1-9]"));
+    }
+
+    [Fact]
     public async Task The_nodes_exit_when_the_tool_is_killed()
     {
         string[] arguments =

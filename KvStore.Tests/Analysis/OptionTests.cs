@@ -30,6 +30,10 @@ public class OptionTests
         { "--systems contains 'etcd'", new BenchSettings { Workloads = true, Systems = "etcd" } },
         { "--baseline", new BenchSettings { Workloads = true, Baseline = "no-such-directory" } },
         { "--cache-size-mb", new BenchSettings { Workloads = true, CacheSizeMb = 0 } },
+        { "another benchmark", new BenchSettings { LargeData = true, Workloads = true } },
+        { "--keys must be at least", new BenchSettings { LargeData = true, Keys = 10 } },
+        { "hashes", new BenchSettings { LargeData = true, Keys = 100_000_000, ValueBytes = 1 } },
+        { "--rows contains 'get'", new BenchSettings { LargeData = true, Rows = "get" } },
     };
 
     [Theory]
@@ -49,6 +53,7 @@ public class OptionTests
         Assert.Null(new QuorumSettings().FindError());
         Assert.Null(new BenchSettings().FindError());
         Assert.Null(new BenchSettings { Workloads = true }.FindError());
+        Assert.Null(new BenchSettings { LargeData = true }.FindError());
         Assert.Null(new BenchSettings { Plot = "plot.svg" }.FindError());
     }
 

@@ -27,6 +27,12 @@ internal sealed class BenchCommand(IAnsiConsole console)
             return await new WorkloadBenchmark(console, settings).RunAsync(cancellationToken);
         }
 
+        if (settings.LargeData)
+        {
+            await new LargeDataBenchmark(console, settings).RunAsync(cancellationToken);
+            return 0;
+        }
+
         if (settings.NewMember)
         {
             await new NewMemberBenchmark(console, settings).RunAsync(cancellationToken);

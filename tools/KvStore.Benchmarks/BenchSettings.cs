@@ -6,11 +6,14 @@ namespace KvStore.Benchmarks;
 internal sealed record BenchSettings : IToolSettings
 {
     private const long MaxDataSetBytes = 10_000_000_000;
+    private const int MinKeysPerConnection = 7_500; // Each half of a large load must take several requests.
 
-    // The defaults of these options depend on --workloads and --new-member.
+    // The defaults of these options depend on --workloads, --new-member and --large-data.
     private readonly double? _seconds;
     private readonly int? _rounds;
     private readonly int? _keys;
+    private readonly int? _valueBytes;
+    private readonly int? _followers;
 
     public bool Workloads { get; init; }
 
@@ -20,19 +23,25 @@ internal sealed record BenchSettings : IToolSettings
 
     public bool NewMember { get; init; }
 
+    public bool LargeData { get; init; }
+
     public bool Alone { get; init; }
 
-    public int[] Connections { get => field ?? (Workloads ? [50] : [1, 50, 200]); init; }
+    public int[] Connections { get => field ?? (Workloads ? [50] : LargeData ? [4] : [1, 50, 200]); init; }
 
     public double Seconds { get => _seconds ?? (Workloads ? 1 : 5); init => _seconds = value; }
 
-    public int Rounds { get => _rounds ?? (Workloads ? 3 : 5); init => _rounds = value; }
+    public int Rounds { get => _rounds ?? (Workloads || LargeData ? 3 : 5); init => _rounds = value; }
 
-    public int Keys { get => _keys ?? (NewMember ? 1_000_000 : Workloads ? 200_000 : 10_000); init => _keys = value; }
+    public int Keys
+    {
+        get => _keys ?? (LargeData ? 6_000_000 : NewMember ? 1_000_000 : Workloads ? 200_000 : 10_000);
+        init => _keys = value;
+    }
 
-    public int ValueBytes { get; init; } = 100;
+    public int ValueBytes { get => _valueBytes ?? (LargeData ? 500 : 100); init => _valueBytes = value; }
 
-    public int Followers { get; init; } = 5;
+    public int Followers { get => _followers ?? (LargeData ? 2 : 5); init => _followers = value; }
 
     public string? Plot { get; init; }
 
@@ -69,13 +78,17 @@ internal sealed record BenchSettings : IToolSettings
             "Measure how long a new member takes to receive all keys, alongside a new Redis replica.",
             (settings, value) => settings with { NewMember = value })
         .Add<bool>(
+            "--large-data",
+            "Measure loading and reading data that is several times the size of a node's cache.",
+            (settings, value) => settings with { LargeData = value })
+        .Add<bool>(
             "--alone",
             "Measure only KvStore. By default, the other stores are included if they are on the PATH.",
             (settings, value) => settings with { Alone = value })
         .Add<int[]>(
             "--connections COUNT",
             "Number of connections, each with one request in flight. Can be repeated. Default: 1, 50 and 200, or 50 "
-            + "with --workloads.",
+            + "with --workloads, or 4 with --large-data.",
             (settings, value) => settings with { Connections = value })
         .Add<double>(
             "--seconds SECONDS",
@@ -83,20 +96,21 @@ internal sealed record BenchSettings : IToolSettings
             (settings, value) => settings with { Seconds = value })
         .Add<int>(
             "--rounds COUNT",
-            "Number of rounds, of which the median is reported. Default: 5, or 3 with --workloads.",
+            "Number of rounds, of which the median is reported. Default: 5, or 3 with --workloads or --large-data.",
             (settings, value) => settings with { Rounds = value })
         .Add<int>(
             "--keys COUNT",
             "Number of string keys, all of which are preloaded. Default: 10000, or 200000 with --workloads, or "
-            + "1000000 with --new-member.",
+            + "1000000 with --new-member, or 6000000 with --large-data.",
             (settings, value) => settings with { Keys = value })
         .Add<int>(
             "--value-bytes BYTES",
-            "Size of each value, up to 1 MiB. Default: 100.",
+            "Size of each value, up to 1 MiB. Default: 100, or 500 with --large-data.",
             (settings, value) => settings with { ValueBytes = value })
         .Add<int>(
             "--followers COUNT",
-            "Followers per store, from 2 to 8. A write waits for a majority of all nodes. Default: 5.",
+            "Followers per store, from 2 to 8. A write waits for a majority of all nodes. Default: 5, or 2 with "
+            + "--large-data.",
             (settings, value) => settings with { Followers = value })
         .Add<string>(
             "--plot FILE.svg",
@@ -104,7 +118,8 @@ internal sealed record BenchSettings : IToolSettings
             (settings, value) => settings with { Plot = value })
         .Add<string>(
             "--rows NAMES",
-            "With --workloads: the workloads to run, such as get,zrank,ycsb-a. Default: all.",
+            "With --workloads: the workloads to run, such as get,zrank,ycsb-a. With --large-data: the data sets, such "
+            + "as strings,hashes. Default: all.",
             (settings, value) => settings with { Rows = value })
         .Add<string>(
             "--systems NAMES",
@@ -112,7 +127,7 @@ internal sealed record BenchSettings : IToolSettings
             (settings, value) => settings with { Systems = value })
         .Add<string>(
             "--baseline DIRECTORY",
-            "With --workloads: also compare with the build of KvStore.Node in this directory.",
+            "With --workloads or --large-data: also compare with the build of KvStore.Node in this directory.",
             (settings, value) => settings with { Baseline = value })
         .Add<string>(
             "--node-modules DIRECTORY",
@@ -124,7 +139,8 @@ internal sealed record BenchSettings : IToolSettings
             (settings, value) => settings with { Endpoint = value })
         .Add<int>(
             "--cache-size-mb MB",
-            "With --workloads: the CACHE_SIZE_MB of each KvStore node. Default: the node's own default.",
+            "With --workloads or --large-data: the CACHE_SIZE_MB of each KvStore node. Default: 256 with "
+            + "--large-data, or else the node's own.",
             (settings, value) => settings with { CacheSizeMb = value })
         .Add<string>(
             "--output DIRECTORY",
@@ -134,6 +150,12 @@ internal sealed record BenchSettings : IToolSettings
     /// <summary>Returns the workloads from which <c>--rows</c> selects.</summary>
     public List<Workload> GetWorkloads() =>
         [.. WorkloadCatalog.Create(Keys, ValueBytes), .. NodeModules is null ? [] : WorkloadCatalog.JobQueues];
+
+    /// <summary>Returns the data sets from which <c>--rows</c> selects.</summary>
+    public List<LargeDataSet> GetDataSets() => LargeDataSet.CreateAll(Keys, ValueBytes);
+
+    /// <summary>Returns whether <c>--rows</c> selects a workload or a data set.</summary>
+    public bool IsSelected(string id) => Rows?.Split(',').Contains(id) ?? true;
 
     public string? FindError() => this switch
     {
@@ -154,9 +176,15 @@ internal sealed record BenchSettings : IToolSettings
         { Plot: { } plot } when !plot.EndsWith(".svg", StringComparison.Ordinal) => "--plot must end in .svg.",
         { Plot: { } plot } when !Directory.Exists(Path.GetDirectoryName(Path.GetFullPath(plot))) =>
             $"--plot must be in an existing directory, but the directory of '{plot}' does not exist.",
+        { CacheSizeMb: < 1 } => "--cache-size-mb must be at least 1.",
+        { Baseline: { } baseline } when !File.Exists(Path.Combine(baseline, KvStoreCluster.NodeAssembly)) =>
+            $"--baseline must be a directory that contains {KvStoreCluster.NodeAssembly}.",
+        { LargeData: true } => FindLargeDataError(),
         { Workloads: true } => FindWorkloadsError(),
-        _ when (Rows ?? Systems ?? Baseline ?? NodeModules) is not null || CacheSizeMb is not null || Endpoint =>
-            "--rows, --systems, --baseline, --node-modules, --endpoint and --cache-size-mb need --workloads.",
+        _ when (Rows ?? Baseline) is not null || CacheSizeMb is not null =>
+            "--rows, --baseline and --cache-size-mb need --workloads or --large-data.",
+        _ when (Systems ?? NodeModules) is not null || Endpoint =>
+            "--systems, --node-modules and --endpoint need --workloads.",
         _ => null,
     };
 
@@ -165,13 +193,22 @@ internal sealed record BenchSettings : IToolSettings
             ? $"{option} contains '{name}', which is not one of {string.Join(',', knownNames)}."
             : null;
 
+    private string? FindLargeDataError() => this switch
+    {
+        _ when Workloads || NewMember || Reads || CatchUp || Endpoint || (Plot ?? Systems ?? NodeModules) is not null =>
+            "--large-data cannot be combined with another benchmark, --plot, --systems, --node-modules or --endpoint.",
+        _ when Keys < MinKeysPerConnection * Connections.Max() =>
+            $"--keys must be at least {MinKeysPerConnection} for each connection with --large-data.",
+        _ when GetDataSets().Find(data => IsSelected(data.Id) && data.Bytes > MaxDataSetBytes) is { } data =>
+            $"The data set {data.Id} would have more than {MaxDataSetBytes} bytes. Use fewer keys, or --rows.",
+        _ when Connections.Length > 1 => "--large-data takes only one --connections.",
+        _ => FindUnknownName("--rows", Rows, GetDataSets().ConvertAll(data => data.Id)),
+    };
+
     private string? FindWorkloadsError() => this switch
     {
         _ when Reads || CatchUp || Plot is not null || Connections.Length > 1 =>
             "--workloads cannot be combined with --reads, --catch-up, --plot or a repeated --connections.",
-        { CacheSizeMb: < 1 } => "--cache-size-mb must be at least 1.",
-        { Baseline: { } baseline } when !File.Exists(Path.Combine(baseline, KvStoreCluster.NodeAssembly)) =>
-            $"--baseline must be a directory that contains {KvStoreCluster.NodeAssembly}.",
         { NodeModules: { } modules } when !Directory.Exists(Path.Combine(modules, "bullmq")) =>
             "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
         { NodeModules: null } when Rows?.Contains("bullmq", StringComparison.Ordinal) == true =>

@@ -10,7 +10,11 @@ namespace KvStore.Benchmarks;
 /// <param name="createProtocol">Returns the protocol of a new connection.</param>
 internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
 {
-    private static readonly TimeSpan ResponseTimeout = TimeSpan.FromSeconds(30);
+    // Longer than a node lets a command run, so that its error is what gets reported.
+    private static readonly TimeSpan ResponseTimeout = TimeSpan.FromSeconds(90);
+
+    /// <summary>Whether no request is sent after an unsuccessful response.</summary>
+    public bool StopsOnError { get; init; }
 
     /// <summary>The time from the first request to the last response.</summary>
     public TimeSpan Elapsed { get; private set; }
@@ -66,6 +70,7 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
         {
             // Every connection sends at least one request, however short the duration is.
             var isFinished = connection.SendTimestamp != 0 && Stopwatch.GetElapsedTime(start) >= duration;
+            isFinished |= StopsOnError && Errors > 0;
             if (isFinished || cancellationToken.IsCancellationRequested || !remainingKeys.MoveNext())
             {
                 return false;

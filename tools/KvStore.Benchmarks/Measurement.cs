@@ -8,6 +8,8 @@ namespace KvStore.Benchmarks;
 /// <param name="Throughput">Successful requests per second.</param>
 internal sealed record Measurement(long Requests, double Throughput, double MedianMs, double P99Ms)
 {
+    public double MaxMs { get; init; }
+
     public long Errors { get; init; }
 
     public string? FirstError { get; init; }
@@ -23,7 +25,8 @@ internal sealed record Measurement(long Requests, double Throughput, double Medi
     public static void Preload(
         BenchTarget target, int connections, IEnumerable<int> keys, CancellationToken cancellationToken)
     {
-        if (Run(target, connections, keys, TimeSpan.MaxValue, cancellationToken).FirstError is { } error)
+        var measurement = Run(target, connections, keys, TimeSpan.MaxValue, cancellationToken, stopsOnError: true);
+        if (measurement.FirstError is { } error)
         {
             throw new AnalysisException($"{target.Cluster.Name} did not accept every key. First error: {error}");
         }
@@ -36,9 +39,10 @@ internal sealed record Measurement(long Requests, double Throughput, double Medi
         int connections,
         IEnumerable<int> keys,
         TimeSpan duration,
-        CancellationToken cancellationToken)
+        CancellationToken cancellationToken,
+        bool stopsOnError = false)
     {
-        var load = new LoadGenerator(target.CreateProtocol);
+        var load = new LoadGenerator(target.CreateProtocol) { StopsOnError = stopsOnError };
         var usageBefore = ResourceUsage.Read(target.Cluster);
         var cpuBefore = Environment.CpuUsage.TotalTime;
         try
@@ -59,6 +63,7 @@ internal sealed record Measurement(long Requests, double Throughput, double Medi
         var latency = SampleStatistics.Compute(load.LatenciesMs);
         return new Measurement(latency.Count, latency.Count / load.Elapsed.TotalSeconds, latency.Median, latency.P99)
         {
+            MaxMs = latency.Max,
             Errors = load.Errors,
             FirstError = load.FirstError,
             Usage = ResourceUsage.Read(target.Cluster).Subtract(usageBefore, latency.Count),

@@ -9,11 +9,13 @@ namespace KvStore.Benchmarks;
 internal readonly record struct ResourceUsage(
     double LeaderCpuUs, double FollowersCpuUs, double? LeaderBytes = null, double? FollowerBytes = null)
 {
+    /// <summary>How long after the last write KvStore can start a compaction.</summary>
+    public static readonly TimeSpan CompactionDelay = TimeSpan.FromSeconds(6.5);
+
     // A store is idle once its processes together use less than a tenth of a processor.
     private const double IdleShare = 0.1;
 
     private static readonly TimeSpan IdleInterval = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan CompactionDelay = TimeSpan.FromSeconds(6.5); // KvStore can compact this late.
     private static readonly TimeSpan MaxIdleWait = TimeSpan.FromSeconds(20);
 
     /// <summary>Reads the CPU times.</summary>

@@ -57,7 +57,7 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
         var results = new List<WorkloadResult>();
         foreach (var workload in settings.GetWorkloads())
         {
-            if (settings.Rows?.Split(',').Contains(workload.Id) ?? true)
+            if (settings.IsSelected(workload.Id))
             {
                 var result = await runner.RunAsync(workload, cancellationToken);
                 WorkloadReport.PrintProgress(console, result);

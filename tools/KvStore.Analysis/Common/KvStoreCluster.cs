@@ -29,7 +29,10 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
     /// <summary>The size of each node's cache, or null for the node's default.</summary>
     public int? CacheSizeMb { get; init; }
 
-    /// <summary>The leader's endpoint for Redis clients. The followers serve only HTTP.</summary>
+    /// <summary>The limit on each node's garbage-collected heap, or null for none.</summary>
+    public long? HeapLimitBytes { get; init; }
+
+    /// <summary>The leader's endpoint for Redis clients. A proxy finds those of the followers by itself.</summary>
     public override IPEndPoint RedisEndPoint { get; } = AllocateEndPoints(1)[0];
 
     /// <summary>The value of <c>NODES</c>.</summary>
@@ -80,7 +83,7 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
             ("NODES", NodesSetting),
             ("ASPNETCORE_URLS", $"http://{Nodes[index]}"),
             ("DATA_DIR", Path.Combine(directory, "data")),
-            ("REDIS_PORT", index == 0 ? $"{RedisEndPoint.Port}" : ""),
+            ("REDIS_PORT", $"{(index == 0 ? RedisEndPoint : AllocateEndPoints(1)[0]).Port}"),
             ("WRITE_QUORUM", $"{WriteQuorum}"),
             ("MIN_DELAY_MS", "0"),
             ("MAX_DELAY_MS", $"{maxDelayMs}"),
@@ -88,6 +91,11 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
         if (CacheSizeMb is not null)
         {
             environment.Add(("CACHE_SIZE_MB", $"{CacheSizeMb}"));
+        }
+
+        if (HeapLimitBytes is not null)
+        {
+            environment.Add(("DOTNET_GCHeapHardLimit", $"0x{HeapLimitBytes:X}"));
         }
 
         return new ServerProcess(directory, ["dotnet", Path.Combine(BuildDirectory, NodeAssembly)], environment);

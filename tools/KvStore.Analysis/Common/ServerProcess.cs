@@ -38,6 +38,12 @@ public sealed class ServerProcess : IDisposable
         _process = Process.Start(startInfo)!;
     }
 
+    /// <summary>The server's process ID.</summary>
+    public int Id => _process.Id;
+
+    /// <summary>The directory in which the server runs, and keeps its data.</summary>
+    public string WorkingDirectory => _process.StartInfo.WorkingDirectory;
+
     /// <summary>Returns a program's name and version, such as "Redis 8.8.0", or null if it is not found.</summary>
     public static string? GetNameAndVersion(string program)
     {

@@ -27,6 +27,11 @@ internal sealed class Applier(
     // twice the bytes. More writes then cancel out, but a reader, a failover and a restart have more to index.
     private const int UnindexedWindowFactor = 8;
 
+    // In a bulk load of rows, a batch has 6 to 12 MB, so that level 0 has few files. Its keys are limited too, because
+    // the loop takes each out of the cache.
+    private const int RowWindowFactor = 3;
+    private const int KeysPerEntry = 6;
+
     private static readonly TimeSpan ApplyInterval = TimeSpan.FromMilliseconds(150);
 
     // Bulk writes and unindexed entries are ingested as SST files. Fewer, larger files cause less compaction.
@@ -56,13 +61,27 @@ internal sealed class Applier(
         var now = clock.Elapsed;
         _lastAdvance = targetIndex == _lastAdvance.Index ? _lastAdvance : (targetIndex, now);
         var isIndexing = state.IsIndexing;
-        var dueAt = _lastAppliedAt + (state.HasBulkWrites || !isIndexing ? BlockApplyInterval : ApplyInterval);
-        var weightedBacklog = Math.Max(backlog, state.UnappliedBytes / BytesPerEntry);
-        if (!isIndexing)
+        var bulkLoad = state.BulkLoad;
+        var collectsEntries = state.HasBulkWrites || !isIndexing || bulkLoad != BulkLoad.None;
+        var dueAt = _lastAppliedAt + (collectsEntries ? BlockApplyInterval : ApplyInterval);
+        if (!isIndexing || bulkLoad != BulkLoad.None)
         {
             var quietAt = _lastAdvance.At + ApplyInterval;
             dueAt = quietAt < dueAt ? quietAt : dueAt;
-            weightedBacklog = Math.Max(backlog / UnindexedWindowFactor, state.UnappliedBytes / BytesPerEntry / 2);
+        }
+
+        // A bulk load of blobs is applied in small batches. They trail the log, because the validation of a write with
+        // many keys fails if an entry that came after its start is no longer in memory.
+        var (entryFactor, bytesPerEntry) = bulkLoad switch
+        {
+            BulkLoad.Blobs => (2, 2 * BytesPerEntry),
+            BulkLoad.Rows => (isIndexing ? RowWindowFactor : UnindexedWindowFactor, RowWindowFactor * BytesPerEntry),
+            _ => isIndexing ? (1, BytesPerEntry) : (UnindexedWindowFactor, 2 * BytesPerEntry),
+        };
+        var weightedBacklog = Math.Max(backlog / entryFactor, state.UnappliedBytes / bytesPerEntry);
+        if (bulkLoad == BulkLoad.Rows)
+        {
+            weightedBacklog = Math.Max(weightedBacklog, state.UnappliedKeyCount / KeysPerEntry);
         }
 
         if (weightedBacklog < _applyThreshold && now < dueAt)
@@ -71,14 +90,14 @@ internal sealed class Applier(
         }
 
         // The threshold is random, because writes would wait for their quorum if all nodes applied at the same time.
-        _applyThreshold = random.Next(options.MaxApplyEntries / (isIndexing ? 4 : 2), options.MaxApplyEntries);
+        var minThreshold = options.MaxApplyEntries / (entryFactor == 1 ? 4 : 2);
+        _applyThreshold = random.Next(minThreshold, options.MaxApplyEntries);
         _lastAppliedAt = now;
 
         Invariant.Check(
             targetIndex <= raft.Status.CommitIndex,
             $"Convergence: entry {targetIndex} would be applied, but the commit index is {raft.Status.CommitIndex}.");
-        var maxEntries = options.MaxApplyEntries * (isIndexing ? 1 : UnindexedWindowFactor);
-        var write = state.BeginApply(targetIndex, maxEntries, out var isBulk);
+        var write = state.BeginApply(targetIndex, options.MaxApplyEntries * entryFactor, out var isBulk);
         if (isBulk)
         {
             _isApplyingOnWorker = true;

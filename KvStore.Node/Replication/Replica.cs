@@ -252,7 +252,8 @@ internal sealed class Replica
         Tick();
         Reads.StartConfirmation();
 
-        var batchDelay = _scheduler.Exclusive is null ? Commands.GetBatchDelay(Executor.OffloadedCount) : TimeSpan.Zero;
+        var mayDelayBatch = _scheduler.Exclusive is null && _proposer.PostponedCount == 0;
+        var batchDelay = mayDelayBatch ? Commands.GetBatchDelay(Executor.OffloadedCount) : TimeSpan.Zero;
 
         // During a leadership transfer, commands stay queued so that the target can catch up, unless the queue is full.
         // With a slow disk it is full after every fsync, and the target would never catch up.

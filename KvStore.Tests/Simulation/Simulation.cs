@@ -154,6 +154,12 @@ internal static class Simulation
             world.MaxBackgroundWorkMs = world.Pick(20, 200);
         }
 
+        if (world.CacheBytes == 400 && world.MaxSyncMs > 1)
+        {
+            var bulkLoad = world.MaxSyncMs == 5 ? BulkLoad.Rows : BulkLoad.Blobs;
+            world.Members.ForEach(machine => machine.Disk.BulkLoad = bulkLoad);
+        }
+
         world.UsesDatabases = world.Workloads.Contains(Workload.Databases);
 
         // The cluster starts in the middle of a rolling upgrade. A node that joins has the latest release.

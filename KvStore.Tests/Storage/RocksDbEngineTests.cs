@@ -89,7 +89,8 @@ public sealed class RocksDbEngineTests : IDisposable
 
         engine.Get(ColumnFamily.StateA, "key"u8);
 
-        Assert.InRange(engine.BlockCache.UsedBytes, ValueBytes, engine.BlockCache.CapacityBytes);
+        var memory = engine.MeasureMemory();
+        Assert.InRange(memory.BlockCacheBytes, ValueBytes, memory.BlockCacheCapacityBytes);
     }
 
     [Theory]
@@ -99,8 +100,8 @@ public sealed class RocksDbEngineTests : IDisposable
     {
         using var database = new RocksDbDatabase(_folder.Path, 1 << 20, budgetBytes: 1 << 30, isDamaged: false);
 
-        database.SetLevel0Large(!endsLarge);
-        database.SetLevel0Large(endsLarge);
+        database.TrySetLevel0Files(endsLarge ? RocksDbOptions.Level0Files : RocksDbOptions.LargeLevel0Files);
+        database.TrySetLevel0Files(endsLarge ? RocksDbOptions.LargeLevel0Files : RocksDbOptions.Level0Files);
 
         var lines = File.ReadAllLines(Directory.GetFiles(_folder.Path, "OPTIONS-*").Max()!);
         var large = $"level0_file_num_compaction_trigger={RocksDbOptions.LargeLevel0Files}";

@@ -12,8 +12,6 @@ public sealed class NodeStore : IDisposable
     /// <summary>The size of the cache unless a caller chooses one.</summary>
     public const long DefaultCacheBytes = 256 << 20;
 
-    private const int BlockCacheShare = 8; // The divisor that gives RocksDB's block cache its part of the cache.
-
     private readonly IStorageEngine _engine;
     private readonly PendingBatch _batch;
     private readonly TruncatedEntryArchive? _archive;
@@ -58,7 +56,7 @@ public sealed class NodeStore : IDisposable
 
     /// <summary>Opens or creates the RocksDB-backed store in a data directory.</summary>
     /// <param name="nodeId">The node that must own the store, or null to open it regardless of its owner.</param>
-    /// <param name="cacheBytes">The memory for cached rows and for RocksDB's block cache together.</param>
+    /// <param name="cacheBytes">The memory for cached rows and for RocksDB together.</param>
     /// <param name="isDamaged">Whether the store is known to be damaged, and must stay writable regardless.</param>
     /// <param name="quotaBytes">The node's quota, to which a small store scales its files; null for none.</param>
     /// <exception cref="StorageException">
@@ -71,7 +69,6 @@ public sealed class NodeStore : IDisposable
         bool isDamaged = false,
         long? quotaBytes = null)
     {
-        var blockCacheBytes = cacheBytes / BlockCacheShare;
         var databasePath = Path.Combine(directory, DataDirectory.DatabaseName);
         var archivePath = Path.Combine(directory, "cut");
 
@@ -80,11 +77,11 @@ public sealed class NodeStore : IDisposable
         PrivateFiles.RestrictTree(archivePath);
         PrivateFiles.RestrictTree(Path.Combine(directory, DataDirectory.SetAsideName));
 
-        var engine = new RocksDbEngine(databasePath, blockCacheBytes, isDamaged, quotaBytes);
+        var engine = new RocksDbEngine(databasePath, cacheBytes, isDamaged, quotaBytes);
         try
         {
             var archive = new TruncatedEntryArchive(archivePath);
-            return Open(engine, nodeId, Random.Shared, archive, cacheBytes - blockCacheBytes);
+            return Open(engine, nodeId, Random.Shared, archive, cacheBytes - engine.MeasureMemory().ReservedBytes);
         }
         catch
         {

@@ -176,6 +176,9 @@ internal sealed class InfoReport(
         [
             .. FormatSize("cache_budget", cache.BudgetBytes),
             .. FormatSize("cache_used", cache.UsedBytes),
+            .. FormatSize("cache_used_blocks", cache.Engine.BlockCacheBytes),
+            .. FormatSize("cache_used_memtables", cache.Engine.MemtableBytes),
+            .. FormatSize("cache_used_table_readers", cache.Engine.TableReaderBytes),
             $"cache_hits:{cache.Hits}",
             $"cache_misses:{cache.Misses}",
             $"cache_evictions:{cache.Evictions}",

@@ -5,7 +5,7 @@ namespace KvStore.Node.Replication;
 
 /// <summary>
 /// The periodic work beside the replication loop. It sweeps expired keys, which reads the disk and therefore runs on
-/// the thread pool, and samples the followers' lag for the metrics.
+/// the thread pool. It also makes room in the cache for RocksDB, and samples the followers' lag for the metrics.
 /// </summary>
 internal sealed class LoopMaintenance(Replica replica, LoopThread thread, ClientPause pause, TimeProvider time)
     : IDisposable
@@ -49,6 +49,7 @@ internal sealed class LoopMaintenance(Replica replica, LoopThread thread, Client
             try
             {
                 var hasMoreExpired = !pause.IsActive && replica.Expiration.Sweep(replica.Status.IsLeader);
+                replica.Store.State.FitCacheToEngine();
                 replica.Post(_ => SampleFollowerLags());
                 await Task.Delay(hasMoreExpired ? BacklogSweepInterval : SweepInterval, time, _stopping.Token)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

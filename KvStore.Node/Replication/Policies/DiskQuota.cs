@@ -13,7 +13,7 @@ namespace KvStore.Node.Replication;
 internal sealed class DiskQuota(
     ReplicaOptions options, NodeStore store, RaftStatus raft, LogRetention retention, Alarms alarms)
 {
-    /// <summary>The most free space that is reserved unless <c>MIN_FREE_DISK_MB</c> is set.</summary>
+    /// <summary>The most free space that is reserved by default, unless there are many blob files.</summary>
     public const long MaxReserveBytes = 1024 * BytesPerMb;
 
     private const long BytesPerMb = 1 << 20;
@@ -23,6 +23,9 @@ internal sealed class DiskQuota(
 
     // The default reserve has space for the WAL files and the log, and for a compaction, which can rewrite all data.
     private const long BaseReserveBytes = 128 * BytesPerMb;
+
+    // Blob files are reclaimed in passes that fit into the free space, and each pass rewrites all keys.
+    private const int BlobReserveDivisor = 16;
 
     private const string Remedy = "Reads and deletes still work.";
 
@@ -104,8 +107,9 @@ internal sealed class DiskQuota(
     {
         var usedBytes = usage.StateBytes + store.State.UnappliedBytes;
         var baseReserveBytes = Math.Min(usage.CapacityBytes / 4, BaseReserveBytes);
-        var reserveBytes = options.MinFreeDiskBytes
-            ?? Math.Min(usage.CapacityBytes / 4, Math.Min(BaseReserveBytes + usedBytes, MaxReserveBytes));
+        var compactionBytes = Math.Max(
+            Math.Min(BaseReserveBytes + usedBytes, MaxReserveBytes), usage.BlobBytes / BlobReserveDivisor);
+        var reserveBytes = options.MinFreeDiskBytes ?? Math.Min(usage.CapacityBytes / 4, compactionBytes);
         var spareBytes = usage.AvailableBytes - reserveBytes - store.State.UnappliedBytes;
         var disk = new Limit(spareBytes / DiskBytesPerEntryByte, MarginBytes: baseReserveBytes / 32);
         var quota = options.QuotaBytes is { } quotaBytes

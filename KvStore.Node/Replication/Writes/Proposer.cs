@@ -36,14 +36,20 @@ internal sealed class Proposer(
     private static readonly TimeSpan MaxTimePerIteration = TimeSpan.FromMilliseconds(100);
 
     private readonly LargeWrites _largeWrites = new(options, raft, commands, scheduler, appender, clock);
+    private readonly BulkWritePacer _pacer = new(scheduler, shareBytes: options.Limits.MaxMessageBytes / 2);
     private readonly Queue<PendingCommand> _awaitingPreviousLease = new();
     private WriteResult.Rejected? _stopResult;
     private long _lastClockReadUs; // The latest result of TIME in a command that has been logged.
     private long _previousLeaseEndMs; // In cluster time. It is kept after the lease has ended.
 
     /// <summary>Whether <see cref="ProposePending"/> has a command or a fragment to process.</summary>
-    public bool HasPending =>
-        scheduler.HasPending(CanRetryBlocked) || _largeWrites.CanContinueRun || CanResumeAfterPreviousLease;
+    public bool HasPending => scheduler.HasPending(CanRetryBlocked)
+        || _largeWrites.CanContinueRun
+        || CanResumeAfterPreviousLease
+        || PostponedCount > 0;
+
+    /// <inheritdoc cref="BulkWritePacer.PostponedCount"/>
+    public int PostponedCount => _pacer.PostponedCount;
 
     private bool CanResumeAfterPreviousLease =>
         _awaitingPreviousLease.Count > 0 && (raft.PreviousLeaseExpiresAt is null || !CanAcceptWrites);
@@ -85,6 +91,7 @@ internal sealed class Proposer(
             scheduler.Resume(_awaitingPreviousLease.Dequeue());
         }
 
+        _pacer.BeginIteration(isBulkLoad: store.State.BulkLoad != BulkLoad.None);
         var deadline = clock.Elapsed + MaxTimePerIteration;
         if (_largeWrites.Run is { } run)
         {
@@ -150,6 +157,11 @@ internal sealed class Proposer(
                 break;
             }
 
+            if (_pacer.TryPostpone(command))
+            {
+                continue;
+            }
+
             var verdict = CheckAdmission(command, isLogFull) ?? Validate(command);
             switch (verdict is Verdict.Append ? CheckQuota(command, ref headroomBytes) : verdict)
             {
@@ -160,7 +172,9 @@ internal sealed class Proposer(
                     _largeWrites.StartRunOrWait(command);
                     continue;
                 case Verdict.Append:
-                    batchBytes += _largeWrites.Interleave(command);
+                    var entryBytes = _largeWrites.Interleave(command);
+                    batchBytes += entryBytes;
+                    _pacer.OnAppended(command, entryBytes);
                     break;
                 case Verdict.Duplicate duplicate:
                     appender.TrackDuplicate(command, duplicate.Index);

@@ -26,6 +26,9 @@ internal sealed class MemoryDisk
     /// <summary>Called when a blocking point lookup has its result, before it returns.</summary>
     public Action OnReadCompleted { get; set; } = () => { };
 
+    /// <inheritdoc cref="IStorageEngine.BulkLoad"/>
+    public BulkLoad BulkLoad { get; set; }
+
     /// <summary>The size of the disk; null for no limit.</summary>
     public SimulatedVolume? Volume { get; set; }
 

@@ -13,6 +13,9 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     /// <inheritdoc />
     public Action<CorruptionException>? OnCorruption { get; set; }
 
+    /// <inheritdoc />
+    public BulkLoad BulkLoad => disk.BulkLoad;
+
     /// <summary>The sizes that the latest apply has reported.</summary>
     public AppliedBytes LastApplied { get; private set; }
 
@@ -73,7 +76,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     public IStorageBatch CreateBatch() => new Batch();
 
     /// <inheritdoc />
-    public IStorageBatch CreateSortedBatch(ColumnFamily family, byte splitAt) => new Batch { IsSorted = true };
+    public IStorageBatch CreateSortedBatch(ColumnFamily family, byte splitAt, bool isSnapshot = false) => new Batch { IsSorted = true };
 
     /// <inheritdoc />
     public void Commit(IStorageBatch batch, bool sync)

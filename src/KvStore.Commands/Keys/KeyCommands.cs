@@ -50,8 +50,11 @@ internal static class KeyCommands
     }
 
     /// <summary><c>EXISTS key [key ...]</c>. <c>TOUCH</c> is an alias, because access times are not tracked.</summary>
-    private static Reply Exists(Transaction txn, Arguments request) =>
-        request.Rest.Count(key => txn.Read(key.Span).Value is not null);
+    private static Reply Exists(Transaction txn, Arguments request)
+    {
+        txn.ExpectKeys(request);
+        return request.Rest.Count(key => txn.Read(key.Span).Value is not null);
+    }
 
     /// <summary><c>TYPE key</c></summary>
     private static Reply Type(Transaction txn, Arguments request)
@@ -61,7 +64,11 @@ internal static class KeyCommands
     }
 
     /// <summary><c>DEL key [key ...]</c>, and its alias <c>UNLINK</c>.</summary>
-    private static Reply Del(Transaction txn, Arguments request) => request.Rest.Count(txn.Delete);
+    private static Reply Del(Transaction txn, Arguments request)
+    {
+        txn.ExpectKeys(request);
+        return request.Rest.Count(txn.Delete);
+    }
 
     /// <summary><c>COPY source destination [DB destination-db] [REPLACE]</c></summary>
     private static Reply Copy(Transaction txn, Arguments request)

@@ -37,6 +37,7 @@ internal static class StringCommands
     /// <summary><c>MGET key [key ...]</c></summary>
     private static Reply MGet(Transaction txn, Arguments request)
     {
+        txn.ExpectKeys(request);
         var values = new Reply[request.Count - 1];
         Span<int> hashes = stackalloc int[KeySource.MaxPrefetchCount];
         for (var first = 0; first < values.Length; first += hashes.Length)
@@ -111,6 +112,7 @@ internal static class StringCommands
     private static Reply MSet(Transaction txn, Arguments request)
     {
         CommandException.ThrowIfWrongArity(request.Count % 2 == 0, request);
+        txn.ExpectKeys(request, step: 2);
         for (var i = 1; i < request.Count; i += 2)
         {
             txn.SetString(request[i], request[i + 1]);
@@ -123,6 +125,7 @@ internal static class StringCommands
     private static Reply MSetNx(Transaction txn, Arguments request)
     {
         CommandException.ThrowIfWrongArity(request.Count % 2 == 0, request);
+        txn.ExpectKeys(request, step: 2);
         for (var i = 1; i < request.Count; i += 2)
         {
             if (txn.Read(request[i].Span).Value is not null)

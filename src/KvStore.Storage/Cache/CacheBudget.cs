@@ -1,6 +1,9 @@
 namespace KvStore.Storage;
 
-/// <summary>The memory for cached rows, of which up to three quarters can be lent out. Thread-safe.</summary>
+/// <summary>
+/// The memory for cached rows. The storage engine takes what it needs of it, and up to three quarters can be lent out.
+/// A sixteenth always remains. Thread-safe.
+/// </summary>
 internal sealed class CacheBudget(long totalBytes)
 {
     private readonly Lock _lock = new();
@@ -8,8 +11,17 @@ internal sealed class CacheBudget(long totalBytes)
 
     public long TotalBytes => totalBytes;
 
-    /// <summary>The memory that is not lent out.</summary>
-    public long AvailableBytes => totalBytes - Volatile.Read(ref _lentBytes);
+    /// <inheritdoc cref="EngineMemory.BorrowedBytes"/>
+    public long EngineBytes
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
+    /// <summary>The memory that is left for rows.</summary>
+    public long AvailableBytes => Math.Max(MinBytes, totalBytes - EngineBytes - Volatile.Read(ref _lentBytes));
+
+    private long MinBytes => totalBytes / 16;
 
     /// <summary>Changes the size of a loan.</summary>
     /// <returns>Its new size, which is less than was wanted if no more can be spared.</returns>
@@ -17,7 +29,8 @@ internal sealed class CacheBudget(long totalBytes)
     {
         lock (_lock)
         {
-            var addedBytes = Math.Min(wantedBytes - currentBytes, (totalBytes / 4 * 3) - _lentBytes);
+            var maxLentBytes = Math.Min(totalBytes / 4 * 3, totalBytes - MinBytes - EngineBytes);
+            var addedBytes = Math.Min(wantedBytes - currentBytes, Math.Max(0, maxLentBytes - _lentBytes));
             Volatile.Write(ref _lentBytes, _lentBytes + addedBytes);
             return currentBytes + addedBytes;
         }

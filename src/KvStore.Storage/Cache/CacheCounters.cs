@@ -25,11 +25,12 @@ internal sealed class CacheCounters
 
     public void AddEvictions(int count) => Interlocked.Add(ref _evictions, count);
 
-    public CacheUsage GetUsage(long budgetBytes, long usedBytes) => new(
-        budgetBytes,
-        usedBytes,
+    public CacheUsage GetUsage(long rowBudgetBytes, long rowBytes, EngineMemory engine) => new(
+        rowBudgetBytes + engine.ReservedBytes,
+        rowBytes + engine.UsedBytes,
         _hits.Sum(),
         Volatile.Read(ref _misses),
         Volatile.Read(ref _evictions),
-        Volatile.Read(ref _rowsLoaded));
+        Volatile.Read(ref _rowsLoaded),
+        engine);
 }

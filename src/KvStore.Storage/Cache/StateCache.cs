@@ -64,14 +64,39 @@ internal sealed class StateCache(
             return ReadResult.NotCached;
         }
 
-        result = Decode(stored, Entries.AppliedIndex); // Read after the row, the index covers the key's deletion.
-        var isChosen = Table.Counters.AddMiss(rowsLoaded: 1) % AdmissionInterval == 0;
-        if (fillCache && (isChosen || !Table.IsFull))
+        return OnLoaded(key, hash, stored, sequence, fillCache);
+    }
+
+    /// <summary>Reads many keys, and those that are not in memory together.</summary>
+    /// <param name="results">Receives the keys.</param>
+    /// <inheritdoc cref="Read" path="/param"/>
+    public void ReadMany(
+        List<ReadOnlyMemory<byte>> keys,
+        bool includeHidden,
+        bool fillCache,
+        Dictionary<ReadOnlyMemory<byte>, ReadResult> results)
+    {
+        var sequence = Changes.Sequence;
+        var uncached = new List<ReadOnlyMemory<byte>>(keys.Count);
+        foreach (var key in keys)
         {
-            Admit(key, hash, result, sequence);
+            if (TryReadFromMemory(key.Span, KeyComparer.HashKey(key.Span), includeHidden, out var result))
+            {
+                Table.Counters.AddHit();
+                results[key] = result;
+            }
+            else
+            {
+                uncached.Add(key);
+            }
         }
 
-        return result;
+        var rows = engine.GetMany(Family, uncached);
+        for (var i = 0; i < rows.Length; i++)
+        {
+            var key = uncached[i].Span;
+            results[uncached[i]] = OnLoaded(key, KeyComparer.HashKey(key), rows[i], sequence, fillCache);
+        }
     }
 
     /// <summary>Decodes what the state machine holds under a key at an applied index.</summary>
@@ -158,6 +183,19 @@ internal sealed class StateCache(
 
         long? knownVersion = cached == before ? appliedVersion : null;
         return cached.TryFill(Table, snapshot.Version, knownVersion, range, rows, ref tree) ? rows.Count : null;
+    }
+
+    // The sequence number is from before the key was looked for in memory.
+    private ReadResult OnLoaded(ReadOnlySpan<byte> key, int hash, byte[]? stored, long sequence, bool fillCache)
+    {
+        var result = Decode(stored, Entries.AppliedIndex); // Read after the row, the index covers the key's deletion.
+        var isChosen = Table.Counters.AddMiss(rowsLoaded: 1) % AdmissionInterval == 0;
+        if (fillCache && (isChosen || !Table.IsFull))
+        {
+            Admit(key, hash, result, sequence);
+        }
+
+        return result;
     }
 
     private void Admit(ReadOnlySpan<byte> key, int hash, in ReadResult row, long sequence)

@@ -46,6 +46,9 @@ internal sealed class UnappliedEntries(
     /// <summary>The total size of the entries.</summary>
     public long Bytes { get; private set; }
 
+    /// <summary>The number of top-level keys that the entries write, each time that they do.</summary>
+    public long KeyCount { get; private set; }
+
     public NamespaceCounts AppliedCounts { get; private set; } = counts;
 
     public long LastIndex => AppliedIndex + _entries.Count;
@@ -132,6 +135,7 @@ internal sealed class UnappliedEntries(
     public void Add(UnappliedEntry added)
     {
         Bytes += added.Entry.DataBytes;
+        KeyCount += added.Entry.KeyCount;
         if (added.Entry.DeletesAll)
         {
             _lastFlush = added;
@@ -186,6 +190,7 @@ internal sealed class UnappliedEntries(
         {
             entry.Older = null;
             Bytes -= entry.Entry.DataBytes;
+            KeyCount -= entry.Entry.KeyCount;
         }
 
         _entries.RemoveRange(0, count);

@@ -10,6 +10,9 @@ public readonly record struct DiskUsage(long CapacityBytes, long AvailableBytes,
 {
     private const long MaxBudgetBytes = 4L << 30;
 
+    /// <summary>The part of <see cref="StateBytes"/> that is in blob files, apart from its keys.</summary>
+    public long BlobBytes { get; init; }
+
     /// <summary>
     /// Returns the size to which buffers, files and the log are scaled, so that they leave most of a small volume or
     /// quota to the data. From 4 GiB on, they have their full sizes.

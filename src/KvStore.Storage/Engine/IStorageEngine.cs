@@ -6,14 +6,23 @@ namespace KvStore.Storage;
 /// </summary>
 internal interface IStorageEngine : IStorageReader
 {
-    /// <summary>The size of the engine's own cache, and how much of it is in use. Thread-safe.</summary>
-    (long CapacityBytes, long UsedBytes) BlockCache => default;
+    /// <summary>The kind of bulk load that is in progress, if any. Thread-safe.</summary>
+    BulkLoad BulkLoad => BulkLoad.None;
+
+    /// <summary>
+    /// The size from which values are stored in blob files, apart from their keys, so that compactions do not rewrite
+    /// them; <see cref="int.MaxValue"/> if none are. Thread-safe.
+    /// </summary>
+    int MinBlobBytes => int.MaxValue;
 
     /// <summary>Called by the thread whose read meets corrupt data, before the read throws.</summary>
     Action<CorruptionException>? OnCorruption { set; }
 
     /// <summary>Completes once the engine is disposed and its last view is released. Thread-safe.</summary>
     Task Closed => Task.CompletedTask;
+
+    /// <summary>Measures the memory that the engine holds. Thread-safe.</summary>
+    EngineMemory MeasureMemory() => default;
 
     /// <summary>Measures the volume and the state machine, without reading any rows. Thread-safe.</summary>
     /// <param name="state">The column family that holds the state machine.</param>
@@ -35,6 +44,12 @@ internal interface IStorageEngine : IStorageReader
     void SetUnread(bool isUnread)
     {
     }
+
+    /// <summary>Looks up many keys, faster than one by one. They need not be read at one point in time.</summary>
+    /// <returns>The value of each key, or null for a key that does not exist.</returns>
+    /// <exception cref="StorageException">The engine failed to read.</exception>
+    byte[]?[] GetMany(ColumnFamily family, IReadOnlyList<ReadOnlyMemory<byte>> keys) =>
+        [.. keys.Select(key => Get(family, key.Span))];
 
     /// <summary>Looks up a key in the engine's memory only, without blocking on disk.</summary>
     /// <param name="value">The value, or null if the key is known not to exist.</param>
@@ -67,7 +82,8 @@ internal interface IStorageEngine : IStorageReader
     /// Keys that start with this byte or a higher one get a file of their own. If such keys increase over time, the
     /// file overlaps no existing one and never needs to be compacted.
     /// </param>
-    IStorageBatch CreateSortedBatch(ColumnFamily family, byte splitAt);
+    /// <param name="isSnapshot">Whether the rows overlap no others, so that their files will stay as they are.</param>
+    IStorageBatch CreateSortedBatch(ColumnFamily family, byte splitAt, bool isSnapshot = false);
 
     /// <summary>Applies a batch atomically.</summary>
     /// <param name="sync">

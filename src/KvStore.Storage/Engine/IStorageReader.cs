@@ -14,4 +14,12 @@ internal interface IStorageReader : IDisposable
     /// <exception cref="ExecutionInterruptedException">A cache-only scan needs the disk.</exception>
     /// <exception cref="StorageException">The engine failed to read.</exception>
     void Scan(ColumnFamily family, byte[] start, byte[] end, bool isReverse, bool cacheOnly, RowVisitor visit);
+
+    /// <summary>
+    /// Scans forward for a caller that needs few of the values. A value that would take a disk read of its own may be
+    /// passed as empty, and <see cref="Get"/> returns it.
+    /// </summary>
+    /// <exception cref="StorageException">The engine failed to read.</exception>
+    void ScanKeys(ColumnFamily family, byte[] start, byte[] end, RowVisitor visit) =>
+        Scan(family, start, end, isReverse: false, cacheOnly: false, visit);
 }

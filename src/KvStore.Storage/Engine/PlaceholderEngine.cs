@@ -26,7 +26,7 @@ internal sealed class PlaceholderEngine : IStorageEngine, IStorageView, IStorage
 
     public IStorageBatch CreateBatch() => this;
 
-    public IStorageBatch CreateSortedBatch(ColumnFamily family, byte splitAt) => this;
+    public IStorageBatch CreateSortedBatch(ColumnFamily family, byte splitAt, bool isSnapshot) => this;
 
     public void Commit(IStorageBatch batch, bool sync)
     {

@@ -152,5 +152,6 @@ public sealed class SnapshotInstaller
         DiscardRows();
     }
 
-    private IStorageBatch CreateSortedBatch() => _engine.CreateSortedBatch(_state.InactiveFamily, ElementRow.Marker);
+    private IStorageBatch CreateSortedBatch() =>
+        _engine.CreateSortedBatch(_state.InactiveFamily, ElementRow.Marker, isSnapshot: true);
 }

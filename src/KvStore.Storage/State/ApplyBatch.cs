@@ -59,8 +59,8 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
         Slices.ForEach(Add);
         (Counts, ExpiredKeyCount) = (writes.Counts, writes.ExpiredKeyCount);
 
-        var (rowCount, bytes) = writes.Measure();
-        Bytes = new AppliedBytes(_loggedBytes, bytes, Math.Max(0, _replacedBytes - writes.SupersededBytes));
+        var (rowCount, bytes, blobBytes) = writes.Measure(engine.MinBlobBytes);
+        Bytes = new AppliedBytes(_loggedBytes, bytes, Math.Max(0, _replacedBytes - writes.SupersededBytes), blobBytes);
         var isIngested = rowCount >= MinIngested.Rows || bytes >= MinIngested.Bytes;
         _sortedBatch = isIngested ? engine.CreateSortedBatch(family, ElementRow.Marker) : null;
         writes.WriteTo(_sortedBatch ?? batch, family);

@@ -97,6 +97,33 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// <param name="since">The start sequence of the transaction that has read the collection.</param>
     public bool MayHaveChanged(int hash, long since) => !Changes.IsReservedUnchanged(hash, since);
 
+    /// <summary>Reads a <see cref="StoredKey"/> if that takes no call to the storage engine.</summary>
+    internal bool TryReadFromMemory(ReadOnlySpan<byte> key, int hash, ValueBuffer? values, out ReadResult result)
+    {
+        state.OnKeyRead();
+        var cache = Cache;
+        if (!cache.TryReadFromMemory(key, hash, includesHidden, out result, values: values) || cache.IsRetired)
+        {
+            return false;
+        }
+
+        cache.Table.Counters.AddHit();
+        return true;
+    }
+
+    /// <inheritdoc cref="StateCache.ReadMany" path="/summary"/>
+    /// <param name="results">Empty. It stays so if the cache is replaced meanwhile.</param>
+    internal void ReadMany(List<ReadOnlyMemory<byte>> keys, Dictionary<ReadOnlyMemory<byte>, ReadResult> results)
+    {
+        // A write of many keys is loading data, and must not push the working set out of the cache.
+        var cache = Cache;
+        cache.ReadMany(keys, includesHidden, fillCache: !includesHidden, results);
+        if (cache.IsRetired)
+        {
+            results.Clear();
+        }
+    }
+
     /// <inheritdoc cref="StateMachine.OnKeyRead"/>
     internal void OnKeyRead() => state.OnKeyRead();
 

@@ -63,17 +63,23 @@ internal sealed class NetWrites
     }
 
     /// <summary>Counts the rows that <see cref="WriteTo"/> writes or deletes, and the size of the former.</summary>
-    public (int Rows, long Bytes) Measure()
+    /// <returns>Also the <see cref="AppliedBytes.Blobs"/>.</returns>
+    public (int Rows, long Bytes, long BlobBytes) Measure(int minBlobBytes)
     {
-        var (count, bytes) = (0, 0L);
+        var (count, bytes, blobBytes) = (0, 0L, 0L);
         var rows = CollectionsMarshal.AsSpan(_rows);
         for (var i = 0; i < rows.Length; i++)
         {
-            count += rows[i].IsDeleted && _isNew[i] ? 0 : 1;
-            bytes += rows[i].IsDeleted ? 0 : rows[i].Key.Length + rows[i].Value.Length;
+            ref readonly var row = ref rows[i];
+            count += row.IsDeleted && _isNew[i] ? 0 : 1;
+            bytes += row.IsDeleted ? 0 : row.Key.Length + row.Value.Length;
+
+            // The elements of new collections come in key order, so RocksDB seldom rewrites them anyway.
+            var isBlob = row.Value.Length >= minBlobBytes && !ElementRow.IsElementKey(row.Key.Span);
+            blobBytes += isBlob ? row.Value.Length : 0;
         }
 
-        return (count, bytes);
+        return (count, bytes, blobBytes);
     }
 
     /// <summary>

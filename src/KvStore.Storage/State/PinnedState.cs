@@ -18,6 +18,8 @@ public sealed class PinnedState : IDisposable
     // What a row counts for besides its bytes, because a match takes two arrays and a place in a list.
     private const int SearchRowOverheadBytes = 128;
 
+    private const int MaxLookupDivisor = 8;
+
     private readonly StateCache _cache;
     private readonly IStorageReader _disk;
     private readonly long _appliedIndex;
@@ -122,18 +124,29 @@ public sealed class PinnedState : IDisposable
     private IEnumerable<StateRow> SearchDisk(KeyRange range, Func<ReadOnlySpan<byte>, bool> isMatch)
     {
         var (start, end) = TreeId.Keys.ToStoredRange(range);
-        var matches = new List<StateRow>();
+        var matches = new List<(byte[] Key, byte[]? Stored)>(); // Without the rows that the scan has omitted.
         var bytes = 0L;
+        var rowCount = 0;
         while (KeyRange.IsBefore(start, end))
         {
+            // Looking up the value of each match is faster than scanning all values only if few keys match.
+            var needsValues = matches.Count > rowCount / MaxLookupDivisor;
             var from = start;
             start = end; // Unless the batch fills up.
-            bytes = 0;
+            (bytes, rowCount) = (0, 0);
             matches.Clear();
-            _disk.Scan(_cache.Family, from, end, isReverse: false, cacheOnly: false, Visit);
-            foreach (var row in matches)
+            if (needsValues)
             {
-                yield return row;
+                _disk.Scan(_cache.Family, from, end, isReverse: false, cacheOnly: false, Visit);
+            }
+            else
+            {
+                _disk.ScanKeys(_cache.Family, from, end, Visit);
+            }
+
+            foreach (var (key, stored) in matches)
+            {
+                yield return StateRow.Decode(key, stored ?? _disk.Get(_cache.Family, key)!);
             }
         }
 
@@ -146,10 +159,12 @@ public sealed class PinnedState : IDisposable
             }
 
             bytes += SearchRowOverheadBytes + key.Length + stored.Length;
+            rowCount++;
             if (isMatch(key))
             {
-                var kept = StateRow.DecodeType(stored) == DataType.Hash ? stored : stored[..StateRow.HeaderBytes];
-                matches.Add(StateRow.Decode(key.ToArray(), kept.ToArray()));
+                var isWhole = stored.IsEmpty || StateRow.DecodeType(stored) == DataType.Hash;
+                var kept = isWhole ? stored : stored[..StateRow.HeaderBytes];
+                matches.Add((key.ToArray(), kept.IsEmpty ? null : kept.ToArray()));
             }
 
             return true;

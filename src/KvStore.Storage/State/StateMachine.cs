@@ -22,7 +22,8 @@ public sealed class StateMachine
 {
     // A batch takes several times its size in memory, and a regular one blocks the loop while it is committed.
     private const int MaxBatchBytes = 4 << 20;
-    private const int MaxUnindexedBatchBytes = 16 << 20;
+    private const int MaxLargeBatchBytes = 16 << 20; // Of unindexed entries, or in a bulk load of rows.
+    private const int MaxBlobBatchBytes = 512 << 10;
     private const int MaxInlineRows = 2_000; // A batch with more rows is prepared off the replication loop.
 
     // A batch with a large write can exceed MaxBatchBytes. From this size on, it is ingested.
@@ -86,6 +87,12 @@ public sealed class StateMachine
     /// <summary>The total size of the entries that have not been applied yet.</summary>
     public long UnappliedBytes => _unindexed?.Bytes ?? Entries.Bytes;
 
+    /// <summary>The number of writes to keys among them, each of which takes an object; 0 if not indexed.</summary>
+    public long UnappliedKeyCount => IsIndexing ? Entries.KeyCount : 0;
+
+    /// <inheritdoc cref="IStorageEngine.BulkLoad"/>
+    public BulkLoad BulkLoad => _engine.BulkLoad;
+
     /// <summary>Whether a bulk write has yet to be applied.</summary>
     public bool HasBulkWrites => _lastBulkIndex > AppliedIndex;
 
@@ -103,9 +110,8 @@ public sealed class StateMachine
     }
 
     /// <summary>The size and the counters of the cache. Thread-safe.</summary>
-    public CacheUsage CacheUsage => _cacheCounters.GetUsage(
-        _cacheBudget.TotalBytes + _engine.BlockCache.CapacityBytes,
-        _cache.Table.UsedBytes + _engine.BlockCache.UsedBytes);
+    public CacheUsage CacheUsage =>
+        _cacheCounters.GetUsage(_cacheBudget.TotalBytes, _cache.Table.UsedBytes, _engine.MeasureMemory());
 
     /// <summary>The idempotency keys of recent entries.</summary>
     public IdempotencyKeys Idempotency { get; } = new();
@@ -206,6 +212,13 @@ public sealed class StateMachine
         {
             Add(entry);
         }
+    }
+
+    /// <summary>Leaves the storage engine the memory that it needs now, by evicting rows. Thread-safe.</summary>
+    public void FitCacheToEngine()
+    {
+        _cacheBudget.EngineBytes = _engine.MeasureMemory().BorrowedBytes;
+        _cache.Table.Trim();
     }
 
     /// <summary>Returns whether a key has been read since the last call.</summary>
@@ -500,9 +513,13 @@ public sealed class StateMachine
             $"Log Matching: cannot apply up to {target}; the applied index is {AppliedIndex}, the last {LastIndex}.");
 
         var batch = _engine.CreateBatch();
+        var bulkLoad = BulkLoad;
+        var maxBytes = bulkLoad == BulkLoad.Blobs ? MaxBlobBatchBytes
+            : bulkLoad == BulkLoad.Rows || _unindexed is not null ? MaxLargeBatchBytes
+            : MaxBatchBytes;
         if (_unindexed is { } unindexed)
         {
-            var slices = unindexed.Take(Math.Min(target, AppliedIndex + maxEntries), MaxUnindexedBatchBytes);
+            var slices = unindexed.Take(Math.Min(target, AppliedIndex + maxEntries), maxBytes);
             isBulk = slices.Sum(static slice => slice.Batch.Length) > MaxInlineRows * RowBlock.HeaderBytes;
             _applying = new ApplyBatch(_engine, _writer, batch, _netWrites)
             {
@@ -523,7 +540,7 @@ public sealed class StateMachine
         var bytes = 0L;
         var rowCount = 0;
         var bulkRowCount = 0;
-        while (count < candidates.Length && (isRun || bytes < MaxBatchBytes))
+        while (count < candidates.Length && (isRun || bytes < maxBytes))
         {
             // The deletion of all keys must precede every row of its batch. In a run, the leader ensures that.
             var entry = candidates[count].Entry;
@@ -543,7 +560,8 @@ public sealed class StateMachine
             }
         }
 
-        var isIngested = (bulkRowCount >= MinIngestRows || bytes >= MinIngestBytes) && !deletesAll;
+        var minIngestBytes = bulkLoad == BulkLoad.Rows ? MaxBatchBytes / 2 : MinIngestBytes;
+        var isIngested = (bulkRowCount >= MinIngestRows || bytes >= minIngestBytes) && !deletesAll;
         isBulk = isIngested || rowCount > MaxInlineRows || bytes >= MinIngestBytes;
         _applying = new ApplyBatch(_engine, _writer, batch, _netWrites)
         {

@@ -14,8 +14,12 @@ public sealed class Keyspace
     // About what a key takes in the cached tree of all keys.
     private const int CachedBytesPerKey = 64;
 
-    // If that tree cannot fit, a search uses at most this fraction of the cache, which is enough for a narrow range.
+    // A search loads that tree only if it fits into this fraction of the cache.
+    private const int MaxTreeDivisor = 4;
+
+    // Otherwise it uses at most this fraction, which is enough for a narrow range.
     private const int SearchCacheDivisor = 64;
+    private const int MaxCachedSearchKeys = 10_000; // Caching a key reads its value, which can take a disk read.
 
     private readonly Transaction _txn;
     private readonly OrderedRows _expiryIndex;
@@ -80,8 +84,10 @@ public sealed class Keyspace
     public IEnumerable<ReadOnlyMemory<byte>> Search(KeyRange range, Func<ReadOnlySpan<byte>, bool> isMatch)
     {
         var cacheableKeys = _txn.Pinned?.CacheBytes / CachedBytesPerKey;
-        var mayBypassCache = RowCount > cacheableKeys && _txn.Budget.WriteCount == 0;
-        var remaining = mayBypassCache ? cacheableKeys / SearchCacheDivisor : long.MaxValue;
+        var mayBypassCache = RowCount > cacheableKeys / MaxTreeDivisor && _txn.Budget.WriteCount == 0;
+        var remaining = mayBypassCache
+            ? Math.Min(cacheableKeys!.Value / SearchCacheDivisor, MaxCachedSearchKeys)
+            : long.MaxValue;
         foreach (var row in Rows.Scan(range))
         {
             if (remaining-- == 0)

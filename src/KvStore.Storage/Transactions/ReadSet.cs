@@ -29,13 +29,21 @@ internal sealed class ReadSet(KeySource source)
     private ReadResult _lastResult;
     private List<int>? _treeHashes;
     private bool _hasKeyspaceAdvanced;
-    private long _startAppliedIndex = source.PartialCache.Entries.AppliedIndex;
+
+    // Every read has seen the entries up to this one.
+    private long _startIndex = source.PartialCache.Entries.GetPrefixIndex(source.IncludesHidden);
 
     /// <summary>The <see cref="KeyChangeTracker.Sequence"/> against which the reads are validated.</summary>
     public long StartSequence { get; private set; } = source.Changes.Sequence;
 
     /// <summary>The <see cref="StateCache.Identity"/> of the cache when the reads began.</summary>
     public object CacheIdentity { get; private set; } = source.PartialCache.Identity;
+
+    /// <summary>The keys that the current command has announced; null if it has not.</summary>
+    public ReadAhead? ReadAhead { get; set; }
+
+    /// <summary>Whether the current command's cache-only reads do not ask the storage engine at all.</summary>
+    public bool IsMemoryOnly { get; set; }
 
     /// <summary>Whether reads have been forgotten, so that the set stands for all keys.</summary>
     public bool IsIncomplete { get; private set; }
@@ -53,7 +61,8 @@ internal sealed class ReadSet(KeySource source)
         StartSequence = pinned?.Sequence ?? source.Changes.Sequence;
         var cache = source.PartialCache;
         CacheIdentity = pinned?.CacheIdentity ?? cache.Identity;
-        _startAppliedIndex = cache.Entries.AppliedIndex;
+        _startIndex = cache.Entries.GetPrefixIndex(source.IncludesHidden);
+        BeginCommand();
         _treeHashes = null;
         _hasKeyspaceAdvanced = false;
         _lastResult = default;
@@ -61,6 +70,9 @@ internal sealed class ReadSet(KeySource source)
         TrimExcess(MaxReusedReads, MaxReusedKeyBytes);
         _reads.Clear();
     }
+
+    /// <summary>Forgets what the previous command has announced.</summary>
+    public void BeginCommand() => (ReadAhead, IsMemoryOnly) = (null, false);
 
     /// <summary>Discards the reads and their buffers unless those are small. <see cref="Begin"/> must follow.</summary>
     public void TrimExcess(int maxReads = MaxIdleReads, int maxKeyBytes = MaxIdleKeyBytes)
@@ -124,8 +136,16 @@ internal sealed class ReadSet(KeySource source)
         }
 
         var hash = KeyComparer.HashKey(key);
-        var fillCache = !source.IncludesHidden || (_reads.Count < MaxCachedWriteReads && !IsIncomplete);
-        var result = source.Read(key, hash, cacheOnly, fillCache, values);
+        ReadResult result;
+        if (IsMemoryOnly)
+        {
+            result = source.TryReadFromMemory(key, hash, values, out var found) ? found : ReadResult.NotCached;
+        }
+        else if (ReadAhead is null || !ReadAhead.TryRead(key, hash, values, out result))
+        {
+            var fillCache = !source.IncludesHidden || (_reads.Count < MaxCachedWriteReads && !IsIncomplete);
+            result = source.Read(key, hash, cacheOnly, fillCache, values);
+        }
 
         // A long read of the visible state is pinned instead, and records nothing.
         if ((_reads.Count >= MaxReads || keyStart > MaxKeyBytes) && source.IncludesHidden)
@@ -171,8 +191,8 @@ internal sealed class ReadSet(KeySource source)
         var cache = source.Cache;
         if (!cache.TryReadFromMemory(GetKey(read), read.Hash, source.IncludesHidden, out var current, omitsValue: true))
         {
-            // A write leaves memory only when it is applied.
-            return cache.Identity == CacheIdentity && cache.Entries.AppliedIndex == _startAppliedIndex;
+            // A write leaves memory only when it is applied, and none that came after the start has been.
+            return cache.Identity == CacheIdentity && cache.Entries.AppliedIndex <= _startIndex;
         }
 
         // Positions alone are not enough: a missing key can be reported at the position of the entry that creates it.

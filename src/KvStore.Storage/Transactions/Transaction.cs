@@ -23,6 +23,10 @@ public sealed class Transaction(KeySource source)
 {
     private const int MaxSpareWriteSets = 16;
     private const int MaxReusedKeyBytes = 1 << 10;
+    private const int MinReadAheadKeys = 16;
+
+    // A lookup in the storage engine takes microseconds even without the disk, so a shared thread makes few.
+    private const int MaxInlineEngineKeys = 64;
 
     private readonly ReadSet _reads = new(source);
     private List<IModifiedCollection>? _modifiedCollections;
@@ -202,6 +206,7 @@ public sealed class Transaction(KeySource source)
     {
         _growth.IsAddingData = addsData;
         _budget.IsSearching = false;
+        _reads.BeginCommand();
         _metadata.BeginCommand();
     }
 
@@ -293,6 +298,23 @@ public sealed class Transaction(KeySource source)
         }
 
         return result;
+    }
+
+    /// <summary>
+    /// Announces the keys that the current command will read or write, in that order, so that those on disk can be read
+    /// together. It changes no result.
+    /// </summary>
+    /// <param name="getKeys">Lazily returns the keys of the selected database from <paramref name="request"/>.</param>
+    public void Expect<T>(int keyCount, T request, Func<T, IEnumerable<ReadOnlyMemory<byte>>> getKeys)
+    {
+        if (_budget.IsCacheOnly)
+        {
+            _reads.IsMemoryOnly = keyCount > MaxInlineEngineKeys;
+        }
+        else if (keyCount >= MinReadAheadKeys && !IsPinned)
+        {
+            _reads.ReadAhead = new ReadAhead(source, Namespace, getKeys(request).GetEnumerator());
+        }
     }
 
     /// <summary>Reads a key's row, including the transaction's own writes, even if it has expired.</summary>

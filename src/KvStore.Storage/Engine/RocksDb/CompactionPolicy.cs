@@ -53,6 +53,15 @@ internal sealed class CompactionPolicy(long minGarbageBytes, long minOverwritten
         return newGarbageBytes < threshold / 100 || ++_postponedChecks > MaxPostponedChecks;
     }
 
+    /// <summary>Returns whether so much of the blob files is garbage that they are worth rewriting.</summary>
+    /// <remarks>While writes continue, waiting for a third limits the rewriting to two bytes for each freed.</remarks>
+    public bool HasBlobGarbage(FamilySize size, bool isBusy, bool isShortOfSpace)
+    {
+        var divisor = isShortOfSpace ? 100 : isBusy ? 3 : 10;
+        var threshold = (size.RowBytes + size.BlobGarbageBytes) / divisor;
+        return size.BlobGarbageBytes >= Math.Max(threshold, isShortOfSpace ? 1 : minGarbageBytes);
+    }
+
     /// <summary>Starts over after a compaction of the whole family.</summary>
     public void OnCompacted()
     {

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Runtime.InteropServices.Marshalling;
+using System.Text.RegularExpressions;
 using static KvStore.Storage.RocksDbNative;
 
 namespace KvStore.Storage;
@@ -8,30 +9,53 @@ namespace KvStore.Storage;
 /// An open RocksDB database with its column families, and the measurements and maintenance that it offers. It closes
 /// once it is disposed and its last lease is released. Thread-safe.
 /// </summary>
-internal sealed unsafe class RocksDbDatabase : SafeHandle
+internal sealed unsafe partial class RocksDbDatabase : SafeHandle
 {
+    /// <summary>The two column families that can hold the state machine.</summary>
+    public static readonly ColumnFamily[] States = [ColumnFamily.StateA, ColumnFamily.StateB];
+
     // The WAL file that is being written, and the two that can wait to be recycled.
     private const int MaxWalFiles = 3;
+
+    // The block cache has an eighth of the node's cache for rows, and grows to half with the indexes and filters.
+    private const int MinBlockCacheDivisor = 8;
+    private const int MaxBlockCacheDivisor = 2;
+
+    private const byte ForceOptimized = 3; // RocksDB's BottommostLevelCompaction: rewrite the last level too, once.
+    private const int ForceBlobGarbageCollection = 0; // RocksDB's BlobGarbageCollectionPolicy.
 
     // In the order of ColumnFamily. RocksDB requires the default column family, which stays empty.
     private static readonly string[] FamilyNames = ["log", "state_a", "state_b", "meta", "default"];
 
+    private static readonly nint ScanReadOptions = rocksdb_readoptions_create();
     private static readonly nint FlushOptions = rocksdb_flushoptions_create();
     private static readonly nint UnsyncedWriteOptions = rocksdb_writeoptions_create();
     private static readonly nint SyncedWriteOptions = rocksdb_writeoptions_create();
 
     private readonly nint[] _families = new nint[FamilyNames.Length];
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly long _cacheBytes;
+    private readonly long _budgetBytes;
+    private readonly nint _blockCache;
     private bool _hasStoppedCompactions;
 
-    static RocksDbDatabase() => rocksdb_writeoptions_set_sync(SyncedWriteOptions, 1);
+    static RocksDbDatabase()
+    {
+        rocksdb_writeoptions_set_sync(SyncedWriteOptions, 1);
+        rocksdb_readoptions_set_fill_cache(ScanReadOptions, 0); // One-off scans must not evict hot blocks.
+    }
 
+    /// <param name="cacheBytes">The size of the node's cache, of which the database takes a part.</param>
     /// <param name="budgetBytes">See <see cref="DiskUsage.GetBudgetBytes"/>.</param>
     /// <param name="isDamaged">Whether to turn compactions off.</param>
-    public RocksDbDatabase(string directory, long blockCacheBytes, long budgetBytes, bool isDamaged)
+    public RocksDbDatabase(string directory, long cacheBytes, long budgetBytes, bool isDamaged)
         : base(invalidHandleValue: 0, ownsHandle: true)
     {
-        SstOptions = RocksDbOptions.CreateBaseOptions(blockCacheBytes, budgetBytes);
+        _cacheBytes = cacheBytes;
+        _budgetBytes = budgetBytes;
+        _blockCache = RocksDbOptions.CreateBlockCache(cacheBytes / MinBlockCacheDivisor);
+        SstOptions = RocksDbOptions.CreateBaseOptions(_blockCache, cacheBytes, budgetBytes);
+        Level0SstOptions = RocksDbOptions.CreateLevel0Options(SstOptions);
         var options = RocksDbOptions.CreateDatabaseOptions(SstOptions, isDamaged);
         nint[] familyOptions = [.. FamilyNames.Select(_ => options)];
         familyOptions[(int)ColumnFamily.Log] = RocksDbOptions.CreateLogOptions(options);
@@ -41,7 +65,7 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
         rocksdb_options_destroy(familyOptions[(int)ColumnFamily.Log]);
         if (ConsumeError(error) is { } message)
         {
-            rocksdb_options_destroy(SstOptions);
+            DestroyOptions();
             throw RocksDbErrors.FromOpen(message, directory);
         }
     }
@@ -53,6 +77,9 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
 
     /// <summary>The options of the SST files that are written for ingestion.</summary>
     public nint SstOptions { get; }
+
+    /// <summary>The same for files that will wait in level 0 with many others.</summary>
+    public nint Level0SstOptions { get; }
 
     /// <inheritdoc cref="IStorageEngine.OnCorruption"/>
     public Action<CorruptionException>? OnCorruption { get; set; }
@@ -75,6 +102,13 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
         }
 
         return new Lease(this);
+    }
+
+    /// <inheritdoc cref="IStorageEngine.OpenView"/>
+    public RocksDbView OpenView(ColumnFamily family)
+    {
+        var lease = AcquireLease();
+        return new RocksDbView(this, rocksdb_create_iterator_cf(handle, ScanReadOptions, GetFamily(family)), lease);
     }
 
     public RocksDbWriteBatch CreateBatch() => new(_families);
@@ -109,14 +143,53 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
         return rocksdb_property_int_cf(handle, GetFamily(family), name, out var value) == 0 ? value : 0;
     }
 
-    /// <summary>Returns the size of a column family's SST files.</summary>
-    public long GetFileBytes(ColumnFamily family) => GetProperty(family, "rocksdb.live-sst-files-size");
+    /// <inheritdoc cref="IStorageEngine.MeasureMemory"/>
+    public EngineMemory MeasureMemory()
+    {
+        // The column families share the block cache, so any of them reports it.
+        var families = Enum.GetValues<ColumnFamily>();
+        return new EngineMemory(
+            ReservedBytes: _cacheBytes / MinBlockCacheDivisor,
+            GetProperty(ColumnFamily.Meta, "rocksdb.block-cache-capacity"),
+            GetProperty(ColumnFamily.Meta, "rocksdb.block-cache-usage"),
+            families.Sum(family => GetProperty(family, "rocksdb.size-all-mem-tables")),
+            families.Sum(family => GetProperty(family, "rocksdb.estimate-table-readers-mem")));
+    }
+
+    /// <summary>Resizes the block cache so that it has room for indexes and filters of a size, within limits.</summary>
+    public void FitBlockCache(long metadataBytes)
+    {
+        using var lease = AcquireLease();
+        var wantedBytes = (_cacheBytes / MinBlockCacheDivisor) + metadataBytes;
+        rocksdb_cache_set_capacity(_blockCache, (nint)Math.Min(wantedBytes, _cacheBytes / MaxBlockCacheDivisor));
+    }
+
+    /// <summary>Returns the sizes of a column family's files.</summary>
+    public FamilySize GetSize(ColumnFamily family)
+    {
+        // A compaction can end between the two measurements of the blob files.
+        var blobFileBytes = GetProperty(family, "rocksdb.live-blob-file-size");
+        var garbageBytes = blobFileBytes == 0 ? 0 : GetProperty(family, "rocksdb.live-blob-file-garbage-size");
+        var blobBytes = Math.Max(0, blobFileBytes - garbageBytes);
+        return new FamilySize(GetProperty(family, "rocksdb.live-sst-files-size"), blobBytes, garbageBytes);
+    }
+
+    /// <summary>Returns the size of the live values in each of a column family's blob files, oldest first.</summary>
+    public List<long> GetBlobFileSizes(ColumnFamily family)
+    {
+        // The list of SST files ends with a line for each blob file, which the C API offers in no other form.
+        using var lease = AcquireLease();
+        var text = rocksdb_property_value_cf(handle, GetFamily(family), "rocksdb.sstables") ?? "";
+        return [.. BlobFileLine().Matches(text).Select(line => Parse(line.Groups[1]) - Parse(line.Groups[2]))];
+
+        static long Parse(Group number) => long.Parse(number.ValueSpan, CultureInfo.InvariantCulture);
+    }
 
     /// <summary>Returns the size of a column family's rows that are not in SST files yet.</summary>
     public long GetMemtableBytes(ColumnFamily family) => GetProperty(family, "rocksdb.cur-size-all-mem-tables");
 
     /// <summary>Estimates how much of the SST files a range takes up, from their indexes.</summary>
-    public long GetFileBytes(DeletedRange range)
+    public long GetSstBytes(DeletedRange range)
     {
         using var lease = AcquireLease();
         fixed (byte* start = range.Start, end = range.End)
@@ -133,22 +206,14 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
         }
     }
 
-    /// <summary>Counts the values in a column family's SST files, and its tombstones wherever they are.</summary>
-    public (long Values, long Tombstones, long RangeTombstones) CountRows(ColumnFamily family)
+    /// <summary>Sums up a column family's SST files. The tombstones include those in the memtable.</summary>
+    public TableProperties GetTableProperties(ColumnFamily family)
     {
-        // The text has the form "# entries=12; # deletions=3; …", where entries include deletions of both kinds.
         using var lease = AcquireLease();
-        var text = rocksdb_property_value_cf(handle, GetFamily(family), "rocksdb.aggregated-table-properties") ?? "";
-        var fields = text.Split("; ");
-        var deletions = GetField("# deletions=");
-        var rangeDeletions = GetField("# range deletions=");
+        var text = rocksdb_property_value_cf(handle, GetFamily(family), "rocksdb.aggregated-table-properties");
+        var files = TableProperties.Parse(text ?? "");
         var inMemtable = GetProperty(family, "rocksdb.num-deletes-active-mem-table");
-        return (GetField("# entries=") - deletions, deletions - rangeDeletions + inMemtable, rangeDeletions);
-
-        long GetField(string name) =>
-            Array.Find(fields, field => field.StartsWith(name, StringComparison.Ordinal)) is { } found
-                ? long.Parse(found.AsSpan(name.Length), CultureInfo.InvariantCulture)
-                : 0;
+        return files with { Tombstones = files.Tombstones + inMemtable };
     }
 
     /// <summary>Writes all memtables to SST files, and waits for that.</summary>
@@ -172,6 +237,22 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
     }
 
     /// <summary>
+    /// Copies the live values of the oldest blob files to new ones, which frees those files. It rewrites all SST files
+    /// too, because they hold the addresses.
+    /// </summary>
+    /// <param name="fraction">The part of the column family's blob files to free, by number, from 0 to 1.</param>
+    public void CollectBlobGarbage(ColumnFamily family, double fraction)
+    {
+        using var lease = AcquireLease();
+        var options = rocksdb_compactoptions_create();
+        rocksdb_compactoptions_set_bottommost_level_compaction(options, ForceOptimized);
+        rocksdb_compactoptions_set_blob_garbage_collection_policy(options, ForceBlobGarbageCollection);
+        rocksdb_compactoptions_set_blob_garbage_collection_age_cutoff(options, fraction);
+        rocksdb_compact_range_cf_opt(handle, GetFamily(family), options, 0, 0, 0, 0);
+        rocksdb_compactoptions_destroy(options);
+    }
+
+    /// <summary>
     /// Shrinks the WAL files. A recycled file keeps its size until it has been reused and closed, so each is used once
     /// for a write that changes nothing.
     /// </summary>
@@ -188,14 +269,19 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
         }
     }
 
-    /// <summary>Sets whether the state machine collects more files in level 0, which trades reads for writes.</summary>
-    /// <remarks>A failure, as on a full disk, is ignored: the setting only affects the speed.</remarks>
-    public void SetLevel0Large(bool isLarge)
-    {
-        using var lease = AcquireLease();
-        var fileCount = isLarge ? RocksDbOptions.LargeLevel0Files : RocksDbOptions.Level0Files;
-        SetStateOption("level0_file_num_compaction_trigger", $"{fileCount}");
-    }
+    /// <summary>Sets how many files the state machine collects in level 0, which trades reads for writes.</summary>
+    public bool TrySetLevel0Files(int count) =>
+        TrySetOptions(States, ["level0_file_num_compaction_trigger"], [$"{count}"]);
+
+    /// <summary>Sets whether memtables have a tenth of the cache each. They are all persisted together.</summary>
+    public bool TrySetMemtablesLarge(bool isLarge) => TrySetOptions(
+        [ColumnFamily.Log, .. States],
+        ["write_buffer_size"],
+        [$"{RocksDbOptions.ChooseMemtableBytes(_cacheBytes, _budgetBytes, isLarge)}"]);
+
+    /// <summary>Sets <see cref="IStorageEngine.MinBlobBytes"/>.</summary>
+    public bool TrySetMinBlobBytes(int bytes) =>
+        TrySetOptions(States, ["enable_blob_files", "min_blob_size"], [$"{(bytes < int.MaxValue ? 1 : 0)}", $"{bytes}"]);
 
     /// <summary>
     /// Interrupts <see cref="Compact"/> and <see cref="PersistMemtables"/> before the engine is disposed.
@@ -234,10 +320,13 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
     {
         Array.ForEach(_families, rocksdb_column_family_handle_destroy);
         rocksdb_close(handle);
-        rocksdb_options_destroy(SstOptions);
+        DestroyOptions();
         _closed.SetResult();
         return true;
     }
+
+    [GeneratedRegex(@"total_blob_bytes: (\d+) .*garbage_blob_bytes: (\d+)")]
+    private static partial Regex BlobFileLine();
 
     private static LiveFile? ReadLiveFile(nint list, int index)
     {
@@ -263,6 +352,13 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
         static string ToText(byte* text) => Utf8StringMarshaller.ConvertToManaged(text)!;
     }
 
+    private void DestroyOptions()
+    {
+        rocksdb_options_destroy(SstOptions);
+        rocksdb_options_destroy(Level0SstOptions);
+        rocksdb_cache_destroy(_blockCache);
+    }
+
     // RocksDB refuses all writes once a compaction has met corrupt data, and even the release of a snapshot can start
     // one. If this fails or comes too late, the node halts and reopens the database without compactions. The
     // log is left alone, because it would grow without bound.
@@ -274,14 +370,20 @@ internal sealed unsafe class RocksDbDatabase : SafeHandle
         }
 
         rocksdb_disable_manual_compaction(handle);
-        SetStateOption("disable_auto_compactions", "true");
+        TrySetOptions(States, ["disable_auto_compactions"], ["true"]);
     }
 
-    private void SetStateOption(string name, string value)
+    private bool TrySetOptions(ColumnFamily[] families, string[] names, string[] values)
     {
-        rocksdb_set_options_cf(handle, GetFamily(ColumnFamily.StateA), count: 1, [name], [value], out var errorA);
-        rocksdb_set_options_cf(handle, GetFamily(ColumnFamily.StateB), count: 1, [name], [value], out var errorB);
-        _ = (ConsumeError(errorA), ConsumeError(errorB));
+        using var lease = AcquireLease();
+        var isSet = true;
+        foreach (var family in families)
+        {
+            rocksdb_set_options_cf(handle, GetFamily(family), names.Length, names, values, out var error);
+            isSet &= ConsumeError(error) is null;
+        }
+
+        return isSet;
     }
 
     /// <summary>Keeps the database open until it is disposed.</summary>

@@ -20,11 +20,10 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     private static readonly nint IngestOptions = rocksdb_ingestexternalfileoptions_create();
     private static readonly nint ReadOptions = rocksdb_readoptions_create();
     private static readonly nint CacheOnlyReadOptions = rocksdb_readoptions_create();
-    private static readonly nint ScanReadOptions = rocksdb_readoptions_create();
 
-    private readonly long _blockCacheBytes;
     private readonly RocksDbDatabase _database;
     private readonly Volume _volume;
+    private readonly LargeDataTuner _tuner;
     private readonly SpaceReclaimer? _reclaimer; // Null if the database is damaged.
     private readonly string _ingestDirectory; // Where SST files are built before ingestion.
 
@@ -43,22 +42,26 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     {
         rocksdb_ingestexternalfileoptions_set_move_files(IngestOptions, 1);
         rocksdb_readoptions_set_read_tier(CacheOnlyReadOptions, BlockCacheTier);
-        rocksdb_readoptions_set_fill_cache(ScanReadOptions, 0); // One-off scans must not evict hot blocks.
     }
 
     /// <summary>Opens the database in <paramref name="directory"/>, or creates it if there is none.</summary>
-    /// <param name="blockCacheBytes">The size of the block cache, which all column families share.</param>
+    /// <param name="cacheBytes">The size of the node's cache, of which the engine takes a part.</param>
     /// <param name="isDamaged">
     /// Whether to turn compactions off. RocksDB refuses all writes once a compaction has met corrupt data.
     /// </param>
     /// <param name="quotaBytes">The node's quota, to which a small database scales its files; null for none.</param>
+    /// <param name="largeBytes">See <see cref="LargeDataTuner"/>. Tests lower it.</param>
     /// <exception cref="CorruptionException">The database is corrupt, or the disk cannot read it.</exception>
     /// <exception cref="DiskFullException">There is no room for the files that opening creates.</exception>
     /// <exception cref="StorageException">The database is open in another process.</exception>
     /// <exception cref="IOException">The directory cannot be used.</exception>
     /// <exception cref="UnauthorizedAccessException">The process has no access to the directory.</exception>
     public RocksDbEngine(
-        string directory, long blockCacheBytes = 32 << 20, bool isDamaged = false, long? quotaBytes = null)
+        string directory,
+        long cacheBytes = 256 << 20,
+        bool isDamaged = false,
+        long? quotaBytes = null,
+        long largeBytes = LargeDataTuner.DefaultLargeBytes)
     {
         _ingestDirectory = Path.Combine(directory, "incoming");
         Directory.CreateDirectory(_ingestDirectory);
@@ -76,12 +79,11 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
             throw new CorruptionException($"The database in '{directory}' cannot be read: {e.Message}", e);
         }
 
-        _blockCacheBytes = blockCacheBytes;
         _volume = new Volume(directory);
         var budgetBytes = DiskUsage.GetBudgetBytes(_volume.Measure().CapacityBytes, quotaBytes);
         try
         {
-            _database = new RocksDbDatabase(directory, blockCacheBytes, budgetBytes, isDamaged);
+            _database = new RocksDbDatabase(directory, cacheBytes, budgetBytes, isDamaged);
         }
         catch (StorageException e)
         {
@@ -110,7 +112,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
             throw;
         }
 
-        _reclaimer = isDamaged ? null : new SpaceReclaimer(_database, _volume, budgetBytes);
+        _tuner = new LargeDataTuner(_database, largeBytes);
+        _reclaimer = isDamaged ? null : new SpaceReclaimer(_database, _tuner, _volume, budgetBytes);
 
         // A crash has left these before their ingestion. Before RocksDB takes its lock, they could be a running node's.
         void DeleteIncomingFiles() => Array.ForEach(Directory.GetFiles(_ingestDirectory), File.Delete);
@@ -120,15 +123,18 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     public Task Closed => _database.Closed;
 
-    // The column families share the cache, so any of them reports it.
-    public (long CapacityBytes, long UsedBytes) BlockCache =>
-        (_blockCacheBytes, _database.GetProperty(ColumnFamily.Meta, "rocksdb.block-cache-usage"));
+    public BulkLoad BulkLoad => _tuner.BulkLoad;
+
+    public int MinBlobBytes => _tuner.MinBlobBytes;
+
+    public EngineMemory MeasureMemory() => _database.MeasureMemory();
 
     public DiskUsage? MeasureDisk(ColumnFamily state)
     {
         var (capacityBytes, availableBytes) = _volume.Measure();
-        var stateBytes = _database.GetFileBytes(state) + _database.GetMemtableBytes(state);
-        return new DiskUsage(capacityBytes, availableBytes, stateBytes);
+        var size = _database.GetSize(state);
+        var stateBytes = size.RowBytes + _database.GetMemtableBytes(state);
+        return new DiskUsage(capacityBytes, availableBytes, stateBytes) { BlobBytes = size.BlobBytes };
     }
 
     public void OnApplied(ColumnFamily state, AppliedBytes bytes) => _reclaimer?.OnApplied(state, bytes);
@@ -145,6 +151,9 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         return value;
     }
 
+    public byte[]?[] GetMany(ColumnFamily family, IReadOnlyList<ReadOnlyMemory<byte>> keys) =>
+        new RocksDbMultiGet(_database, family, keys).Run(CacheOnlyReadOptions, ReadOptions);
+
     public bool TryGet(ColumnFamily family, ReadOnlySpan<byte> key, out byte[]? value)
     {
         var error = GetCore(family, key, CacheOnlyReadOptions, out value);
@@ -152,12 +161,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         return error == 0;
     }
 
-    public IStorageView OpenView(ColumnFamily family)
-    {
-        var lease = _database.AcquireLease();
-        var iterator = rocksdb_create_iterator_cf(_database.Handle, ScanReadOptions, _database.GetFamily(family));
-        return new RocksDbView(_database, iterator, lease);
-    }
+    public IStorageView OpenView(ColumnFamily family) => _database.OpenView(family);
 
     public void Scan(
         ColumnFamily family, byte[] start, byte[] end, bool isReverse, bool cacheOnly, RowVisitor visit) =>
@@ -167,8 +171,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     public IStorageBatch CreateBatch() => _database.CreateBatch();
 
-    public IStorageBatch CreateSortedBatch(ColumnFamily family, byte splitAt) =>
-        new RocksDbSstBatch(family, splitAt, _ingestDirectory, _database.SstOptions);
+    public IStorageBatch CreateSortedBatch(ColumnFamily family, byte splitAt, bool isSnapshot = false) =>
+        new RocksDbSstBatch(_database, family, splitAt, _ingestDirectory, isSnapshot);
 
     public void Commit(IStorageBatch batch, bool sync)
     {
@@ -206,22 +210,28 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         _syncedSequenceFile.Dispose();
     }
 
-    private static byte[] ToArray(byte* bytes, nint length) => new ReadOnlySpan<byte>(bytes, (int)length).ToArray();
-
     /// <returns>The native error message, which the caller must free, or 0 on success.</returns>
     private nint GetCore(ColumnFamily family, ReadOnlySpan<byte> key, nint options, out byte[]? value)
     {
         using var lease = _database.AcquireLease();
         var slice = rocksdb_get_pinned_cf(
             _database.Handle, options, _database.GetFamily(family), key, key.Length, out var error);
-        value = slice == 0 ? null : ToArray(rocksdb_pinnableslice_value(slice, out var length), length);
+        value = CopyValue(slice);
         rocksdb_pinnableslice_destroy(slice);
         return error;
     }
 
     /// <param name="snapshot">A native snapshot, or 0 for the latest rows.</param>
+    /// <param name="skipsBlobs">See <see cref="IStorageReader.ScanKeys"/>.</param>
     private void ScanCore(
-        nint snapshot, ColumnFamily family, byte[] start, byte[] end, bool isReverse, bool cacheOnly, RowVisitor visit)
+        nint snapshot,
+        ColumnFamily family,
+        byte[] start,
+        byte[] end,
+        bool isReverse,
+        bool cacheOnly,
+        RowVisitor visit,
+        bool skipsBlobs = false)
     {
         // Without bounds, the iterator would go on through the deleted rows of whatever follows the range. RocksDB
         // keeps the pointers to them.
@@ -234,6 +244,12 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
                 rocksdb_readoptions_set_snapshot(options, snapshot);
                 rocksdb_readoptions_set_read_tier(options, cacheOnly ? BlockCacheTier : 0);
                 rocksdb_readoptions_set_max_skippable_internal_keys(options, cacheOnly ? MaxSkippedRowsInline : 0);
+                if (skipsBlobs)
+                {
+                    rocksdb_readoptions_set_allow_unprepared_value(options, 1);
+                    rocksdb_readoptions_set_fill_cache(options, 0);
+                }
+
                 rocksdb_readoptions_set_iterate_lower_bound(options, lowerBound, start.Length);
                 rocksdb_readoptions_set_iterate_upper_bound(options, upperBound, end.Length);
                 var iterator = rocksdb_create_iterator_cf(_database.Handle, options, _database.GetFamily(family));
@@ -273,6 +289,12 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         {
             ThrowIfDisposed();
             engine.ScanCore(_snapshot, family, start, end, isReverse, cacheOnly, visit);
+        }
+
+        public void ScanKeys(ColumnFamily family, byte[] start, byte[] end, RowVisitor visit)
+        {
+            ThrowIfDisposed();
+            engine.ScanCore(_snapshot, family, start, end, isReverse: false, cacheOnly: false, visit, skipsBlobs: true);
         }
 
         public void Dispose()

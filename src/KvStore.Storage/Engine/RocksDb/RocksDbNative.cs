@@ -26,6 +26,44 @@ internal static unsafe partial class RocksDbNative
         return message;
     }
 
+    /// <summary>Copies the value that a lookup has returned; null if it has returned none.</summary>
+    public static byte[]? CopyValue(nint slice) => slice == 0
+        ? null
+        : new ReadOnlySpan<byte>(rocksdb_pinnableslice_value(slice, out var length), (int)length).ToArray();
+
+    [LibraryImport(Library)]
+    public static partial nint rocksdb_lru_cache_options_create();
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_lru_cache_options_destroy(nint options);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_lru_cache_options_set_capacity(nint options, nint capacity);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_lru_cache_options_set_num_shard_bits(nint options, int bits);
+
+    [LibraryImport(Library)]
+    public static partial nint rocksdb_cache_create_lru_opts(nint options);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_cache_destroy(nint cache);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_cache_set_capacity(nint cache, nint capacity);
+
+    [LibraryImport(Library)]
+    public static partial nint rocksdb_block_based_options_create();
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_block_based_options_destroy(nint options);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_block_based_options_set_block_cache(nint options, nint cache);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_options_set_block_based_table_factory(nint options, nint tableOptions);
+
     [LibraryImport(Library)]
     public static partial nint rocksdb_options_create();
 
@@ -53,6 +91,26 @@ internal static unsafe partial class RocksDbNative
     [LibraryImport(Library)]
     public static partial void rocksdb_compact_range_cf(
         nint db, nint family, [In] byte[]? start, nint startLength, [In] byte[]? end, nint endLength);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_compact_range_cf_opt(
+        nint db, nint family, nint options, nint start, nint startLength, nint end, nint endLength);
+
+    [LibraryImport(Library)]
+    public static partial nint rocksdb_compactoptions_create();
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_compactoptions_destroy(nint options);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_compactoptions_set_bottommost_level_compaction(nint options, byte value);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_compactoptions_set_blob_garbage_collection_policy(nint options, int value);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_compactoptions_set_blob_garbage_collection_age_cutoff(
+        nint options, double value);
 
     [LibraryImport(Library)]
     public static partial void rocksdb_disable_manual_compaction(nint db);
@@ -235,11 +293,26 @@ internal static unsafe partial class RocksDbNative
     public static partial void rocksdb_readoptions_set_fill_cache(nint options, byte value);
 
     [LibraryImport(Library)]
+    public static partial void rocksdb_readoptions_set_allow_unprepared_value(nint options, byte value);
+
+    [LibraryImport(Library)]
     public static partial void rocksdb_readoptions_set_read_tier(nint options, int value);
 
     [LibraryImport(Library)]
     public static partial nint rocksdb_get_pinned_cf(
         nint db, nint options, nint family, ReadOnlySpan<byte> key, nint keyLength, out nint error);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_batched_multi_get_cf(
+        nint db,
+        nint options,
+        nint family,
+        nint count,
+        [In] nint[] keys,
+        [In] nint[] keyLengths,
+        [In, Out] nint[] slices,
+        [In, Out] nint[] errors,
+        byte isSorted);
 
     [LibraryImport(Library)]
     public static partial byte* rocksdb_pinnableslice_value(nint slice, out nint length);

@@ -5,9 +5,11 @@ namespace KvStore.Storage;
 /// <summary>
 /// Writes sorted rows to SST files for ingestion. See <see cref="IStorageEngine.CreateSortedBatch"/>.
 /// </summary>
-internal sealed class RocksDbSstBatch(ColumnFamily family, byte splitAt, string directory, nint options)
-    : IStorageBatch
+internal sealed class RocksDbSstBatch(
+    RocksDbDatabase database, ColumnFamily family, byte splitAt, string directory, bool isSnapshot) : IStorageBatch
 {
+    private const int MaxMemtableBytes = 8 << 20;
+
     private static readonly nint EnvOptions = rocksdb_envoptions_create();
 
     private readonly List<string> _paths = [];
@@ -31,7 +33,16 @@ internal sealed class RocksDbSstBatch(ColumnFamily family, byte splitAt, string 
     public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end) =>
         throw new NotSupportedException();
 
-    public void Seal() => Finish();
+    public void Seal()
+    {
+        Finish();
+
+        // Ingestion first persists a memtable that overlaps the files, and the committing thread would wait for that.
+        if (database.GetMemtableBytes(family) > MaxMemtableBytes)
+        {
+            database.PersistMemtables();
+        }
+    }
 
     /// <summary>Completes the current file and returns the paths of all files written so far.</summary>
     public string[] Finish()
@@ -69,6 +80,7 @@ internal sealed class RocksDbSstBatch(ColumnFamily family, byte splitAt, string 
             Finish();
             _isAfterSplit = isAfterSplit;
             _paths.Add(Path.Combine(directory, Guid.NewGuid().ToString()));
+            var options = isSnapshot ? database.SstOptions : database.Level0SstOptions;
             _writer = rocksdb_sstfilewriter_create(EnvOptions, options);
             rocksdb_sstfilewriter_open(_writer, _paths[^1], out var error);
             RocksDbErrors.ThrowIfFailed(error);

@@ -7,7 +7,8 @@ namespace KvStore.Storage;
 /// <remarks>
 /// The garbage is estimated without reading rows: from the sizes that log entries report for replaced keys, from the
 /// number of tombstones, and from the size of the files under range tombstones. <see cref="CompactionPolicy"/> decides
-/// whether it is worth a compaction.
+/// whether it is worth a compaction. A compaction drops only the keys of values in blob files. RocksDB then knows how
+/// much of those files is garbage, and a second step frees it. The thread also runs the <see cref="LargeDataTuner"/>.
 /// </remarks>
 internal sealed class SpaceReclaimer : IDisposable
 {
@@ -22,6 +23,12 @@ internal sealed class SpaceReclaimer : IDisposable
 
     // The sizes of the ranges that an earlier process deleted are unknown. A family up to this size is compacted then.
     private const long MaxBytesCompactedAtStart = 1 << 30;
+
+    // RocksDB measures a range without its blobs. A value of 4 KiB has about this many times the size of its key.
+    private const int MinBlobBytesPerKeyByte = 100;
+
+    // One pass over the blob files copies a quarter of them, or of the free space. Other nodes can share the volume.
+    private const int BlobPassDivisor = 4;
 
     // While writes continue, compactions take at most 5 % of the time.
     private const int RestFactor = 20;
@@ -48,6 +55,7 @@ internal sealed class SpaceReclaimer : IDisposable
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
 
     private readonly RocksDbDatabase _database;
+    private readonly LargeDataTuner _tuner;
     private readonly Volume _volume;
     private readonly long _budgetBytes;
     private readonly Garbage[] _families;
@@ -55,12 +63,12 @@ internal sealed class SpaceReclaimer : IDisposable
     private readonly Thread _thread;
     private long _restEndsAtMs;
     private bool _hasLargeWalFiles;
-    private bool _isLevel0Large;
 
     /// <param name="budgetBytes">See <see cref="DiskUsage.GetBudgetBytes"/>.</param>
-    public SpaceReclaimer(RocksDbDatabase database, Volume volume, long budgetBytes)
+    public SpaceReclaimer(RocksDbDatabase database, LargeDataTuner tuner, Volume volume, long budgetBytes)
     {
         _database = database;
+        _tuner = tuner;
         _volume = volume;
         _budgetBytes = budgetBytes;
         _families = [new(ColumnFamily.StateA, budgetBytes), new(ColumnFamily.StateB, budgetBytes)];
@@ -100,23 +108,18 @@ internal sealed class SpaceReclaimer : IDisposable
         var isBusy = false;
         while (!_stopping.Wait(CheckInterval))
         {
-            // A follower without readers can apply less often than this, so one quiet interval does not end a burst.
+            // A bulk load, or a follower without readers, can apply less often. One quiet interval ends no burst.
             var wasBusy = isBusy;
-            isBusy = _families.Sum(static garbage => garbage.NewLoggedBytes) >= CompactionPolicy.BusyBytes;
-            if (wasBusy && !isBusy && IsUnread && !IsShortOfSpace)
+            var applied = _families[0].NewBytes + _families[1].NewBytes;
+            isBusy = applied.Logged >= CompactionPolicy.BusyBytes;
+            if (wasBusy && !isBusy && (IsUnread || _tuner.BulkLoad != BulkLoad.None) && !IsShortOfSpace)
             {
                 continue;
             }
 
             try
             {
-                // After a burst, the files are compacted, so that a later reader or a failover finds few.
-                if (_isLevel0Large != (isBusy && IsUnread && !IsShortOfSpace))
-                {
-                    _isLevel0Large = !_isLevel0Large;
-                    _database.SetLevel0Large(_isLevel0Large);
-                }
-
+                _tuner.Tune(applied, IsUnread, IsShortOfSpace);
                 Array.ForEach(_families, garbage => Check(garbage, isBusy));
                 if (_hasLargeWalFiles && !isBusy)
                 {
@@ -144,7 +147,8 @@ internal sealed class SpaceReclaimer : IDisposable
             _database.PersistMemtables();
         }
 
-        var fileBytes = _database.GetFileBytes(family);
+        var size = _database.GetSize(family);
+        var fileBytes = size.RowBytes;
 
         // RocksDB's own compactions can get to the garbage of a large delete first.
         var largeDeleteBytes = Math.Max(LargeDeleteFactor * fileBytes, _budgetBytes / LargeDeleteDivisor);
@@ -152,7 +156,7 @@ internal sealed class SpaceReclaimer : IDisposable
         garbage.FileBytes = fileBytes;
         if (hasChanged || garbage.TombstoneBytes is null)
         {
-            MeasureTombstones(garbage, fileBytes);
+            MeasureTombstones(garbage, size);
         }
 
         // A deleted key counts in both of the first two estimates.
@@ -163,6 +167,34 @@ internal sealed class SpaceReclaimer : IDisposable
         {
             Compact(garbage, isWholeFamily: isDue);
         }
+        else if (garbage.Policy.HasBlobGarbage(size, isBusy, isShortOfSpace))
+        {
+            CollectBlobGarbage(family, size); // It never rests, because RocksDB's own compactions leave this garbage.
+        }
+    }
+
+    // The old files stay until the pass ends, so it takes as many as there is space for, and at least one.
+    private void CollectBlobGarbage(ColumnFamily family, FamilySize size)
+    {
+        var stepBytes = _budgetBytes / RocksDbOptions.MaxCompactionDivisor;
+        var freeBytes = _volume.Measure().AvailableBytes - (_budgetBytes / FreeMarginDivisor);
+        var spareBytes = freeBytes - Math.Min(size.SstBytes, stepBytes);
+        var passBytes = Math.Min(Math.Max(size.BlobBytes / BlobPassDivisor, stepBytes), spareBytes / BlobPassDivisor);
+        var fileSizes = _database.GetBlobFileSizes(family);
+        var count = 0;
+        for (var bytes = 0L; count < fileSizes.Count; count++)
+        {
+            bytes += fileSizes[count];
+            if (bytes > (count == 0 ? spareBytes : passBytes))
+            {
+                break;
+            }
+        }
+
+        if (count > 0)
+        {
+            _database.CollectBlobGarbage(family, Math.Min(1, (count + 0.5) / fileSizes.Count));
+        }
     }
 
     // The quota counts a memtable at its full size, and persisting it compresses it and drops its garbage. As for
@@ -170,7 +202,7 @@ internal sealed class SpaceReclaimer : IDisposable
     private bool IsWorthPersisting(ColumnFamily family)
     {
         var memtableBytes = _database.GetMemtableBytes(family);
-        return memtableBytes >= _database.GetFileBytes(family) / 100 && HasSpaceToRewrite(memtableBytes);
+        return memtableBytes >= _database.GetSize(family).RowBytes / 100 && HasSpaceToRewrite(memtableBytes);
     }
 
     // A compaction that fills the disk would stop the node. RocksDB splits a large one into steps of limited size.
@@ -183,9 +215,12 @@ internal sealed class SpaceReclaimer : IDisposable
     private void MeasureRanges(Garbage garbage, List<DeletedRange> ranges, long totalCount)
     {
         var smallBytes = 0L;
+        var size = ranges.Count > 0 ? _database.GetSize(garbage.Family) : default;
+        var blobBytesPerKeyByte = Math.Max(MinBlobBytesPerKeyByte, size.BlobBytes / Math.Max(1, size.SstBytes));
         foreach (var range in ranges)
         {
-            var bytes = _database.GetFileBytes(range);
+            var sstBytes = _database.GetSstBytes(range);
+            var bytes = sstBytes + Math.Min(size.BlobBytes, sstBytes * blobBytesPerKeyByte);
             if (bytes >= LargeRangeBytes)
             {
                 garbage.LargeRanges.Add((range, bytes));
@@ -201,10 +236,11 @@ internal sealed class SpaceReclaimer : IDisposable
     }
 
     // Each tombstone is taken to delete a value of average size.
-    private void MeasureTombstones(Garbage garbage, long fileBytes)
+    private void MeasureTombstones(Garbage garbage, FamilySize size)
     {
-        var (values, tombstones, rangeTombstones) = _database.CountRows(garbage.Family);
-        if (garbage.TombstoneBytes is null && rangeTombstones > 0 && fileBytes <= MaxBytesCompactedAtStart)
+        var fileBytes = size.RowBytes;
+        var (values, tombstones, rangeTombstones, _) = _database.GetTableProperties(garbage.Family);
+        if (garbage.TombstoneBytes is null && rangeTombstones > 0 && size.SstBytes <= MaxBytesCompactedAtStart)
         {
             // Large ranges can overlap and so exceed the files, and each is subtracted once it is compacted.
             garbage.RangeBytes = Math.Max(garbage.RangeBytes, fileBytes);
@@ -228,8 +264,8 @@ internal sealed class SpaceReclaimer : IDisposable
             garbage.RangeBytes = 0;
 
             // Tombstones of writes that arrived meanwhile are not idle, so their number must stay in the estimate.
-            var hasChanged = garbage.NewLoggedBytes > 0;
-            garbage.IdleTombstones = hasChanged ? 0 : _database.CountRows(garbage.Family).Tombstones;
+            var hasChanged = garbage.NewBytes.Logged > 0;
+            garbage.IdleTombstones = hasChanged ? 0 : _database.GetTableProperties(garbage.Family).Tombstones;
         }
         else
         {
@@ -257,8 +293,8 @@ internal sealed class SpaceReclaimer : IDisposable
         private long _rangeCount;
         private AppliedBytes _applied;
 
-        /// <summary>The size of the entries that were applied since <see cref="TakeChanges"/>.</summary>
-        public long NewLoggedBytes => _applied.Logged;
+        /// <summary>What was applied since <see cref="TakeChanges"/>.</summary>
+        public AppliedBytes NewBytes => _applied;
 
         public ColumnFamily Family => family;
 

@@ -34,6 +34,9 @@ internal sealed class CommandScheduler(
     INodeThreads threads,
     TimeSpan exclusiveTimeout)
 {
+    // By how much the writes of a command that waits for its pipeline may exceed its request.
+    private const int MaxParkedBytes = 16 << 10;
+
     // Filled by other threads: what to do with each worker thread that has been reserved, and the runs that have ended.
     private readonly ConcurrentQueue<Action> _reserved = new();
     private readonly ConcurrentQueue<(PendingCommand Command, RunResult Result)> _finished = new();
@@ -109,7 +112,7 @@ internal sealed class CommandScheduler(
             return unblocked;
         }
 
-        // The commands that waited for the last exclusive execution go before the next one.
+        // The commands that were queued during the last exclusive execution go before the next one.
         while (_heldBackCount > 0 && commands.Dequeue(allowSettingsChange) is { } heldBack)
         {
             _heldBackCount--;
@@ -266,6 +269,12 @@ internal sealed class CommandScheduler(
         if (command.Pipeline is not { Current: not null } pipeline)
         {
             return false;
+        }
+
+        // It no longer counts toward the queue's limit, and its client is charged only for the request.
+        if (command.IsExecuted && command.Transaction?.Budget.WrittenBytes > command.RequestBytes + MaxParkedBytes)
+        {
+            command.DiscardExecution();
         }
 
         pipeline.Waiting.Enqueue(command);

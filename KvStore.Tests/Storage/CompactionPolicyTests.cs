@@ -10,6 +10,22 @@ public sealed class CompactionPolicyTests
 
     public CompactionPolicyTests() => _policy.OnCompacted();
 
+    [Theory]
+    [InlineData(90, 100, false, false, false)]
+    [InlineData(120, 100, false, false, true)]
+    [InlineData(450, 100, true, false, false)]
+    [InlineData(550, 100, true, false, true)]
+    [InlineData(11, 100, true, true, true)]
+    [InlineData(0, 1_300, true, false, true)]
+    public void Blob_files_are_rewritten_for_their_garbage_or_their_number(
+        long garbageMb, int fileCount, bool isBusy, bool isDiskLow, bool isDue)
+    {
+        var size = new FamilySize(SstBytes: 50 << 20, BlobBytes: 950 << 20, garbageMb << 20);
+        var policy = new CompactionPolicy(minGarbageBytes: 4 << 20, minOverwrittenBytes: 64 << 20);
+
+        Assert.Equal(isDue, policy.ShouldRewriteBlobs(size, fileCount, isBusy, isDiskLow));
+    }
+
     [Fact]
     public void A_large_delete_is_compacted_once_it_has_ended()
     {

@@ -36,7 +36,8 @@ public sealed class LargeDataTests : IDisposable
 
         var values = _engine.GetMany(State, keys);
         using var reader = _engine.OpenReader();
-        reader.Scan(State, [], [0xFF], isReverse: false, cacheOnly: false, (_, row) => row.SequenceEqual(Row(scanned++)));
+        reader.Scan(
+            State, [], [0xFF], isReverse: false, cacheOnly: false, (_, row) => row.SequenceEqual(Row(scanned++)));
         reader.ScanKeys(State, [], [0xFF], (_, row) => (omitted += row.IsEmpty ? 1 : 0) >= 0);
 
         Assert.Equal(keys.Select((_, i) => i * 199 < KeyCount ? Row(i * 199) : null), values);
@@ -55,7 +56,7 @@ public sealed class LargeDataTests : IDisposable
         {
             batch.Put(State, Key(KeyCount + 7), Row(0, expiresAtMs: 1));
             batch.DeleteRange(ColumnFamily.Log, [], [0xFF]);
-            _engine.Commit(batch);
+            _engine.Commit(batch, sync: false);
         }
 
         _engine.ListFiles(persistMemtables: true);
@@ -97,7 +98,7 @@ public sealed class LargeDataTests : IDisposable
         {
             using var batch = _engine.CreateBatch();
             batch.DeleteRange(State, Key(changed.First()), Key(KeyCount));
-            _engine.Commit(batch);
+            _engine.Commit(batch, sync: false);
         }
         else
         {
@@ -118,6 +119,46 @@ public sealed class LargeDataTests : IDisposable
     }
 
     [Fact]
+    public void Older_values_that_compress_are_not_moved_to_blob_files_by_newer_ones_that_do_not()
+    {
+        Write(Enumerable.Range(0, 2 * KeyCount), i => [.. Row(i)[..50], .. new byte[ValueBytes]]);
+        Write(Enumerable.Range(0, 100), i => Row(i));
+        _engine.Dispose();
+        _engine = Open();
+
+        WaitUntil(() => _engine.MinBlobBytes < int.MaxValue);
+
+        Assert.True(_engine.MinBlobBytes > 2 * ValueBytes);
+    }
+
+    [Fact]
+    public void Many_keys_in_overlapping_files_are_all_found_when_few_blocks_are_cached()
+    {
+        const int Count = 300_000;
+        _engine.Dispose();
+        _engine = new RocksDbEngine(_folder.Path, cacheBytes: 16 << 20);
+        var random = new Random(1);
+        byte[][] keys = [.. Enumerable.Range(0, Count).Select(_ => Encoding.ASCII.GetBytes(random.GetHexString(16)))];
+        foreach (var file in keys.Chunk(Count / 6))
+        {
+            using var batch = _engine.CreateSortedBatch(State, splitAt: 0, isSnapshot: true);
+            foreach (var key in file.OrderBy(key => Encoding.ASCII.GetString(key), StringComparer.Ordinal))
+            {
+                batch.Put(State, key, [.. key, .. new byte[300]]);
+            }
+
+            _engine.Commit(batch, sync: false);
+        }
+
+        // The missing keys at the start of a batch make the calling thread read all of it.
+        foreach (var batch in keys.Chunk(100))
+        {
+            var values = _engine.GetMany(State, [Key(1), Key(2), Key(3), .. batch]);
+            Assert.Equal([null, null, null, .. batch], values.Select(value => value?.Take(16).ToArray()));
+        }
+    }
+
+    [Fact]
     public void A_pass_frees_only_the_oldest_blob_files_that_it_is_given()
     {
         using var folder = new TemporaryFolder();
@@ -132,9 +173,14 @@ public sealed class LargeDataTests : IDisposable
         }
 
         var before = database.GetBlobFileSizes(State);
-        database.CollectBlobGarbage(State, fraction: 2.5 / 4);
+        using (database.OpenView(State))
+        {
+            database.CollectBlobGarbage(State, fraction: 2.5 / 4);
+            Assert.True(database.HasPinnedBlobs(State));
+        }
 
-        Assert.Equal(database.GetSize(State).BlobBytes, before.Sum());
+        Assert.False(database.HasPinnedBlobs(State));
+        Assert.InRange(database.GetSize(State).BlobBytes, before.Sum(), before.Sum() + 1_000); // With the headers.
         Assert.Equal([before[2], before[3], before[0] + before[1]], database.GetBlobFileSizes(State));
     }
 
@@ -189,7 +235,7 @@ public sealed class LargeDataTests : IDisposable
                 batch.Put(State, key, []);
             }
 
-            _engine.Commit(batch);
+            _engine.Commit(batch, sync: false);
         }
 
         WaitUntil(() => _engine.MeasureMemory().BlockCacheCapacityBytes == CacheBytes / 2);
@@ -229,7 +275,7 @@ public sealed class LargeDataTests : IDisposable
         }
     }
 
-    private RocksDbEngine Open() => new(_folder.Path, largeBytes: LargeBytes);
+    private RocksDbEngine Open() => new(_folder.Path, quotaBytes: 64 << 20, largeBytes: LargeBytes);
 
     // The first keys make the database large, and are then written again.
     private void LoadBlobs()

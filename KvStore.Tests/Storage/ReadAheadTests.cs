@@ -80,7 +80,7 @@ public sealed class ReadAheadTests : IDisposable
     }
 
     [Fact]
-    public void A_shared_thread_leaves_the_storage_engine_alone_if_many_keys_are_announced()
+    public void In_a_bulk_load_a_shared_thread_does_not_ask_the_storage_engine_for_many_keys()
     {
         var txn = new Transaction(_store.State.LogTail);
         txn.Begin(nowMs: 1);
@@ -88,9 +88,38 @@ public sealed class ReadAheadTests : IDisposable
         Assert.Null(Read(txn, Keys[0])); // The engine answers for keys of this length without the disk.
 
         txn.Expect(KeyCount, Keys, keys => keys);
+        Assert.Null(Read(txn, Keys[2]));
+        _disk.BulkLoad = BulkLoad.Blobs;
+        txn.Expect(KeyCount, Keys, keys => keys);
 
         var error = Assert.Throws<ExecutionInterruptedException>(() => Read(txn, Keys[1]));
         Assert.Equal(Interruption.NeedsDisk, error.Reason);
+    }
+
+    [Fact]
+    public void A_bulk_load_of_blobs_is_applied_in_larger_batches_once_it_has_a_backlog()
+    {
+        _disk.BulkLoad = BulkLoad.Blobs;
+        var value = new string('v', 1_000);
+        for (var i = 0; i < 100; i++)
+        {
+            Append(Keys, value);
+            _store.Log.Append(new LogSlice(i + 1, 1, Google.Protobuf.ByteString.Empty));
+        }
+
+        _store.Commit(hardState: null);
+
+        Assert.InRange(ApplyBatch(), 40, 60);
+        ApplyBatch();
+        Assert.Equal(2, ApplyBatch());
+
+        long ApplyBatch()
+        {
+            var before = _store.State.AppliedIndex;
+            _store.State.BeginApply(_store.State.LastIndex, int.MaxValue, out _)();
+            _store.State.EndApply();
+            return _store.State.AppliedIndex - before;
+        }
     }
 
     private static Transaction Begin(KeySource source, int database = 0)

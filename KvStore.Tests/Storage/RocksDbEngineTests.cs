@@ -28,6 +28,8 @@ public sealed class RocksDbEngineTests : IDisposable
     [Theory]
     [InlineData("While pread offset 4096 len 512: /db/000012.sst: Input/output error", typeof(CorruptionException))]
     [InlineData("While pread offset 4096 len 512: /db/000012.sst: Cannot allocate memory", typeof(StorageException))]
+    [InlineData("While open a file for random read: 14.blob: No such file or directory", typeof(CorruptionException))]
+    [InlineData("While open a file for random read: 14.blob: Too many open files", typeof(StorageException))]
     [InlineData("While fdatasync: /db/000013.log: Input/output error", typeof(StorageException))]
     public void A_failed_write_is_corruption_if_a_compaction_has_met_an_unreadable_sector(string error, Type type) =>
         Assert.IsType(type, RocksDbErrors.FromWrite($"IO error: {error}"));

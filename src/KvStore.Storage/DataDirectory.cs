@@ -80,7 +80,7 @@ public sealed class DataDirectory(
     /// <inheritdoc/>
     public bool DeleteSetAsideIfShortOfSpace()
     {
-        if (!Directory.Exists(_setAsidePath) || AvailableBytes >= reservedBytes + SetAsideMarginBytes)
+        if (!Directory.Exists(_setAsidePath) || AvailableBytes >= GetReserveBytes() + SetAsideMarginBytes)
         {
             return false;
         }
@@ -130,5 +130,13 @@ public sealed class DataDirectory(
             throw new StorageException(
                 $"The database in '{_databasePath}' did not close within {CloseTimeout.TotalSeconds} s.");
         }
+    }
+
+    // The reserve grows with the blob files. A file's length is read on its first use, when it may be gone.
+    private long GetReserveBytes()
+    {
+        var database = new DirectoryInfo(Path.Combine(path, DatabaseName));
+        var blobBytes = database.Exists ? database.GetFiles("*.blob").Sum(file => file.Exists ? file.Length : 0) : 0;
+        return Math.Max(reservedBytes, blobBytes / DiskUsage.BlobReserveDivisor);
     }
 }

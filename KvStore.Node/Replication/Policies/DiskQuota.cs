@@ -24,9 +24,6 @@ internal sealed class DiskQuota(
     // The default reserve has space for the WAL files and the log, and for a compaction, which can rewrite all data.
     private const long BaseReserveBytes = 128 * BytesPerMb;
 
-    // Blob files are reclaimed in passes that fit into the free space, and each pass rewrites all keys.
-    private const int BlobReserveDivisor = 16;
-
     private const string Remedy = "Reads and deletes still work.";
 
     private static readonly TimeSpan MeasurementInterval = TimeSpan.FromMilliseconds(250);
@@ -108,7 +105,7 @@ internal sealed class DiskQuota(
         var usedBytes = usage.StateBytes + store.State.UnappliedBytes;
         var baseReserveBytes = Math.Min(usage.CapacityBytes / 4, BaseReserveBytes);
         var compactionBytes = Math.Max(
-            Math.Min(BaseReserveBytes + usedBytes, MaxReserveBytes), usage.BlobBytes / BlobReserveDivisor);
+            Math.Min(BaseReserveBytes + usedBytes, MaxReserveBytes), usage.BlobBytes / DiskUsage.BlobReserveDivisor);
         var reserveBytes = options.MinFreeDiskBytes ?? Math.Min(usage.CapacityBytes / 4, compactionBytes);
         var spareBytes = usage.AvailableBytes - reserveBytes - store.State.UnappliedBytes;
         var disk = new Limit(spareBytes / DiskBytesPerEntryByte, MarginBytes: baseReserveBytes / 32);

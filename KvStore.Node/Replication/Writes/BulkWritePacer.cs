@@ -11,41 +11,57 @@ namespace KvStore.Node.Replication;
 /// </param>
 internal sealed class BulkWritePacer(CommandScheduler scheduler, int shareBytes)
 {
-    private const int BulkWriteDivisor = 8; // A request of this fraction of the share is a bulk write.
+    private const int BulkWriteDivisor = 8; // A write of this fraction of the share is a bulk write.
+
+    // Pacing costs the load more fsyncs, so it lasts only for this long after another client has written.
+    private static readonly TimeSpan PacingTime = TimeSpan.FromSeconds(10);
 
     private readonly Queue<PendingCommand> _postponed = new();
     private readonly Dictionary<CommandPipeline, long> _bytesByPipeline = [];
     private long _bulkBytes;
-    private bool _isActive;
+    private bool _hasSmallWriter; // Whether a client without a pipeline has made a small write in this iteration.
+    private bool _isBulkLoad;
+    private bool _isPacing;
+    private TimeSpan _pacesUntil;
 
     /// <summary>The number of commands that wait for the next iteration.</summary>
     public int PostponedCount => _postponed.Count;
 
+    private int MinBulkBytes => shareBytes / BulkWriteDivisor;
+
     /// <summary>Resumes the postponed commands, and renews the shares.</summary>
-    /// <param name="isBulkLoad">Whether to limit this iteration.</param>
-    public void BeginIteration(bool isBulkLoad)
+    /// <param name="now">The current monotonic time.</param>
+    public void BeginIteration(bool isBulkLoad, TimeSpan now)
     {
         while (_postponed.TryDequeue(out var command))
         {
             scheduler.Resume(command);
         }
 
+        foreach (var bytes in _bytesByPipeline.Values)
+        {
+            _hasSmallWriter |= bytes <= MinBulkBytes;
+        }
+
+        _pacesUntil = _hasSmallWriter ? now + PacingTime : _pacesUntil;
         _bytesByPipeline.Clear();
-        (_bulkBytes, _isActive) = (0, isBulkLoad);
+        (_bulkBytes, _hasSmallWriter) = (0, false);
+        (_isBulkLoad, _isPacing) = (isBulkLoad, isBulkLoad && now < _pacesUntil);
     }
 
-    /// <summary>Sets a dequeued command aside, with the later ones of its connection, if its share is used up.</summary>
+    /// <summary>Sets a command aside, with the later ones of its connection, if its share is used up.</summary>
     public bool TryPostpone(PendingCommand command)
     {
         // Other commands can wait for a long run, and a blocked command has a claim to the value that has woken it.
-        if (!_isActive || command is { Mode: { IsOnDedicatedThread: true } or { IsPinned: true } }
-            || command.BlockingKeys is not null)
+        if (!_isPacing || command.Mode.IsOnDedicatedThread || command.Mode.IsPinned || command.BlockingKeys is not null)
         {
             return false;
         }
 
         var pipelineBytes = command.Pipeline is { } pipeline ? _bytesByPipeline.GetValueOrDefault(pipeline) : 0;
-        if (Math.Max(pipelineBytes, IsBulkWrite(command) ? _bulkBytes : 0) < shareBytes)
+        var isBulkWrite = command.IsExecuted && command.Transaction?.Budget.WrittenBytes > MinBulkBytes;
+        var usedBytes = Math.Max(pipelineBytes, isBulkWrite ? _bulkBytes : 0);
+        if (usedBytes <= shareBytes)
         {
             return false;
         }
@@ -58,17 +74,19 @@ internal sealed class BulkWritePacer(CommandScheduler scheduler, int shareBytes)
     /// <summary>Counts a command's entry toward the shares.</summary>
     public void OnAppended(PendingCommand command, int entryBytes)
     {
-        if (!_isActive)
+        if (!_isBulkLoad)
         {
             return;
         }
 
-        _bulkBytes += IsBulkWrite(command) ? entryBytes : 0;
+        _bulkBytes += entryBytes > MinBulkBytes ? entryBytes : 0;
         if (command.Pipeline is { } pipeline)
         {
             _bytesByPipeline[pipeline] = _bytesByPipeline.GetValueOrDefault(pipeline) + entryBytes;
         }
+        else
+        {
+            _hasSmallWriter |= entryBytes <= MinBulkBytes;
+        }
     }
-
-    private bool IsBulkWrite(PendingCommand command) => command.RequestBytes > shareBytes / BulkWriteDivisor;
 }

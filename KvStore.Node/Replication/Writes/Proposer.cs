@@ -91,7 +91,7 @@ internal sealed class Proposer(
             scheduler.Resume(_awaitingPreviousLease.Dequeue());
         }
 
-        _pacer.BeginIteration(isBulkLoad: store.State.BulkLoad != BulkLoad.None);
+        _pacer.BeginIteration(isBulkLoad: store.State.BulkLoad != BulkLoad.None, clock.Elapsed);
         var deadline = clock.Elapsed + MaxTimePerIteration;
         if (_largeWrites.Run is { } run)
         {

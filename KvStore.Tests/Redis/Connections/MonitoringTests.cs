@@ -154,7 +154,8 @@ public sealed class MonitoringTests(FlushableCluster cluster)
 
         Assert.Contains($"cache_budget:{FlushableCluster.CacheMb << 20}\r\n", info, StringComparison.Ordinal);
         Assert.Matches(
-            @"(?s)cache_used:[1-9].*cache_used_memtables:[1-9].*cache_hits:[1-9].*cache_misses:\d.*cache_evictions:\d", info);
+            @"(?s)cache_used:[1-9].*cache_used_memtables:[1-9].*cache_hits:[1-9].*cache_misses:\d.*cache_evictions:\d",
+            info);
         Assert.All(
             ["budget_bytes", "used_bytes", "hits_total", "misses_total", "evictions_total"],
             name => Assert.Contains($"\nkvstore_cache_{name}", metrics, StringComparison.Ordinal));

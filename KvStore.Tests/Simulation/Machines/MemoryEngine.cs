@@ -76,7 +76,8 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     public IStorageBatch CreateBatch() => new Batch();
 
     /// <inheritdoc />
-    public IStorageBatch CreateSortedBatch(ColumnFamily family, byte splitAt, bool isSnapshot = false) => new Batch { IsSorted = true };
+    public IStorageBatch CreateSortedBatch(ColumnFamily family, byte splitAt, bool isSnapshot = false) =>
+        new Batch { IsSorted = true };
 
     /// <inheritdoc />
     public void Commit(IStorageBatch batch, bool sync)

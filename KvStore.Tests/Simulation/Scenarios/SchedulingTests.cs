@@ -57,33 +57,6 @@ public sealed class SchedulingTests
         Assert.Null(pipeline.Current);
     }
 
-    [Theory]
-    [InlineData(BulkLoad.None, true, "a b c other")]
-    [InlineData(BulkLoad.Blobs, true, "a other b c")]
-    [InlineData(BulkLoad.Rows, false, "a other b c")]
-    public void A_write_overtakes_what_a_bulk_load_has_queued(BulkLoad bulkLoad, bool isPipelined, string order)
-    {
-        // The load is one connection's small requests with large effects, or the large requests of many.
-        var value = new byte[200 << 10];
-        var pipeline = isPipelined ? new CommandPipeline() : null;
-        _leader.Disk.BulkLoad = bulkLoad;
-        foreach (var name in new[] { "a", "b", "c" })
-        {
-            var command = new PendingCommand([], arrivedAt: 1)
-            {
-                Execute = txn => txn.PutRow(Encoding.UTF8.GetBytes(name), value, DataType.String),
-                Pipeline = pipeline,
-                RequestBytes = isPipelined ? 0 : value.Length,
-            };
-            _leader.Propose(command, result => _results.Add((name, result)));
-        }
-
-        Submit("other", HotKey);
-        _cluster.Wait(1);
-
-        AssertLogOrder(order.Split(' '));
-    }
-
     [Fact]
     public void A_pipeline_continues_after_its_offloaded_command_has_failed()
     {

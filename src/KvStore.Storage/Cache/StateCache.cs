@@ -69,11 +69,11 @@ internal sealed class StateCache(
 
     /// <summary>Reads many keys, and those that are not in memory together.</summary>
     /// <param name="results">Receives the keys.</param>
-    /// <inheritdoc cref="Read" path="/param"/>
+    /// <param name="maxCached">How many of those that are read from disk may be cached.</param>
     public void ReadMany(
         List<ReadOnlyMemory<byte>> keys,
         bool includeHidden,
-        bool fillCache,
+        int maxCached,
         Dictionary<ReadOnlyMemory<byte>, ReadResult> results)
     {
         var sequence = Changes.Sequence;
@@ -95,7 +95,7 @@ internal sealed class StateCache(
         for (var i = 0; i < rows.Length; i++)
         {
             var key = uncached[i].Span;
-            results[uncached[i]] = OnLoaded(key, KeyComparer.HashKey(key), rows[i], sequence, fillCache);
+            results[uncached[i]] = OnLoaded(key, KeyComparer.HashKey(key), rows[i], sequence, i < maxCached);
         }
     }
 

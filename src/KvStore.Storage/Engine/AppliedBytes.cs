@@ -4,7 +4,7 @@ namespace KvStore.Storage;
 /// <param name="Logged">The size of their entries, which measures the load.</param>
 /// <param name="Written">The size of the rows that they have written, without deletions.</param>
 /// <param name="Replaced">The size of the stored rows that they have deleted or overwritten, as far as known.</param>
-/// <param name="Blobs">The top-level values among the rows that reach <see cref="IStorageEngine.MinBlobBytes"/>.</param>
+/// <param name="Blobs">The size of the top-level values that reach <see cref="IStorageEngine.MinBlobBytes"/>.</param>
 internal readonly record struct AppliedBytes(long Logged, long Written, long Replaced, long Blobs = 0)
 {
     public static AppliedBytes operator +(AppliedBytes a, AppliedBytes b) =>

@@ -8,6 +8,12 @@ namespace KvStore.Storage;
 /// </param>
 public readonly record struct DiskUsage(long CapacityBytes, long AvailableBytes, long StateBytes)
 {
+    /// <summary>
+    /// The fraction of <see cref="BlobBytes"/> that should stay free. Blob files are reclaimed in passes that fit into
+    /// the free space, and each pass rewrites all keys.
+    /// </summary>
+    public const int BlobReserveDivisor = 16;
+
     private const long MaxBudgetBytes = 4L << 30;
 
     /// <summary>The part of <see cref="StateBytes"/> that is in blob files, apart from its keys.</summary>

@@ -22,6 +22,9 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// <inheritdoc cref="StateMachine.IsIndexing"/>
     public bool IsIndexing => state.IsIndexing;
 
+    /// <summary>Whether there is a <see cref="BulkLoad"/> of any kind.</summary>
+    internal bool IsBulkLoading => state.BulkLoad != BulkLoad.None;
+
     /// <inheritdoc cref="StateMachine.Cache"/>
     internal StateCache Cache => state.Cache;
 
@@ -113,11 +116,12 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
 
     /// <inheritdoc cref="StateCache.ReadMany" path="/summary"/>
     /// <param name="results">Empty. It stays so if the cache is replaced meanwhile.</param>
-    internal void ReadMany(List<ReadOnlyMemory<byte>> keys, Dictionary<ReadOnlyMemory<byte>, ReadResult> results)
+    /// <param name="maxCached">How many of the keys that are read from disk may be cached.</param>
+    internal void ReadMany(
+        List<ReadOnlyMemory<byte>> keys, int maxCached, Dictionary<ReadOnlyMemory<byte>, ReadResult> results)
     {
-        // A write of many keys is loading data, and must not push the working set out of the cache.
         var cache = Cache;
-        cache.ReadMany(keys, includesHidden, fillCache: !includesHidden, results);
+        cache.ReadMany(keys, includesHidden, maxCached, results);
         if (cache.IsRetired)
         {
             results.Clear();

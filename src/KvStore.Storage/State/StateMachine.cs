@@ -23,10 +23,11 @@ public sealed class StateMachine
     // A batch takes several times its size in memory, and a regular one blocks the loop while it is committed.
     private const int MaxBatchBytes = 4 << 20;
     private const int MaxLargeBatchBytes = 16 << 20; // Of unindexed entries, or in a bulk load of rows.
-    private const int MaxBlobBatchBytes = 512 << 10;
+    private const int BlobBatchBytes = 512 << 10; // In a bulk load of blobs, while the backlog is normal.
+    private const int NormalBlobBacklogBytes = 12 << 20;
     private const int MaxInlineRows = 2_000; // A batch with more rows is prepared off the replication loop.
 
-    // A batch with a large write can exceed MaxBatchBytes. From this size on, it is ingested.
+    // A batch with a large write can exceed MaxBatchBytes. From this size on, it is always ingested.
     private const int MinIngestBytes = 2 * MaxBatchBytes;
 
     private readonly IStorageEngine _engine;
@@ -514,7 +515,8 @@ public sealed class StateMachine
 
         var batch = _engine.CreateBatch();
         var bulkLoad = BulkLoad;
-        var maxBytes = bulkLoad == BulkLoad.Blobs ? MaxBlobBatchBytes
+        var maxBytes = bulkLoad == BulkLoad.Blobs
+                ? Math.Clamp(UnappliedBytes - NormalBlobBacklogBytes, BlobBatchBytes, MaxLargeBatchBytes)
             : bulkLoad == BulkLoad.Rows || _unindexed is not null ? MaxLargeBatchBytes
             : MaxBatchBytes;
         if (_unindexed is { } unindexed)
@@ -540,7 +542,7 @@ public sealed class StateMachine
         var bytes = 0L;
         var rowCount = 0;
         var bulkRowCount = 0;
-        while (count < candidates.Length && (isRun || bytes < maxBytes))
+        while (count < candidates.Length && (isRun || bytes < (deletesAll ? MaxBatchBytes : maxBytes)))
         {
             // The deletion of all keys must precede every row of its batch. In a run, the leader ensures that.
             var entry = candidates[count].Entry;

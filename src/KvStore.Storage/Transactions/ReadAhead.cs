@@ -12,8 +12,9 @@ internal sealed class ReadAhead(KeySource source, int ns, IEnumerator<ReadOnlyMe
     private Dictionary<ReadOnlyMemory<byte>, ReadResult>? _loaded;
 
     /// <summary>Reads a key, unless it is neither in memory nor among the next announced ones.</summary>
-    /// <inheritdoc cref="KeySource.Read(ReadOnlySpan{byte}, int, bool, bool, ValueBuffer?)" path="/param"/>
-    public bool TryRead(ReadOnlySpan<byte> key, int hash, ValueBuffer? values, out ReadResult result)
+    /// <param name="maxCached">How many keys may be cached if a batch is read from disk.</param>
+    /// <param name="values">Where the copy of a cached string goes; null for the heap.</param>
+    public bool TryRead(ReadOnlySpan<byte> key, int hash, int maxCached, ValueBuffer? values, out ReadResult result)
     {
         if (TryTake(key, out result) || source.TryReadFromMemory(key, hash, values, out result))
         {
@@ -35,7 +36,7 @@ internal sealed class ReadAhead(KeySource source, int ns, IEnumerator<ReadOnlyMe
         {
             _loaded ??= new(keys.Count, KeyComparer.Instance);
             _loaded.Clear();
-            source.ReadMany(keys, _loaded);
+            source.ReadMany(keys, maxCached, _loaded);
         }
 
         return TryTake(key, out result);

@@ -136,15 +136,15 @@ internal sealed class ReadSet(KeySource source)
         }
 
         var hash = KeyComparer.HashKey(key);
+        var maxCached = !source.IncludesHidden ? int.MaxValue : IsIncomplete ? 0 : MaxCachedWriteReads - _reads.Count;
         ReadResult result;
         if (IsMemoryOnly)
         {
             result = source.TryReadFromMemory(key, hash, values, out var found) ? found : ReadResult.NotCached;
         }
-        else if (ReadAhead is null || !ReadAhead.TryRead(key, hash, values, out result))
+        else if (ReadAhead is null || !ReadAhead.TryRead(key, hash, maxCached, values, out result))
         {
-            var fillCache = !source.IncludesHidden || (_reads.Count < MaxCachedWriteReads && !IsIncomplete);
-            result = source.Read(key, hash, cacheOnly, fillCache, values);
+            result = source.Read(key, hash, cacheOnly, fillCache: maxCached > 0, values);
         }
 
         // A long read of the visible state is pinned instead, and records nothing.

@@ -25,7 +25,7 @@ public sealed class Transaction(KeySource source)
     private const int MaxReusedKeyBytes = 1 << 10;
     private const int MinReadAheadKeys = 16;
 
-    // A lookup in the storage engine takes microseconds even without the disk, so a shared thread makes few.
+    // In a bulk load a lookup asks the filters of dozens of files, so a shared thread makes few even without the disk.
     private const int MaxInlineEngineKeys = 64;
 
     private readonly ReadSet _reads = new(source);
@@ -309,7 +309,7 @@ public sealed class Transaction(KeySource source)
     {
         if (_budget.IsCacheOnly)
         {
-            _reads.IsMemoryOnly = keyCount > MaxInlineEngineKeys;
+            _reads.IsMemoryOnly = keyCount > MaxInlineEngineKeys && source.IsBulkLoading;
         }
         else if (keyCount >= MinReadAheadKeys && !IsPinned)
         {
@@ -454,6 +454,7 @@ public sealed class Transaction(KeySource source)
     /// <exception cref="InvalidDataException">The nodes could not apply the entry; it must not be logged.</exception>
     public void CreateEntry()
     {
+        _reads.BeginCommand(); // The transaction can wait long for its turn, and must not keep what was read ahead.
         SaveCollections(); // Elements must never be logged without their metadata.
         if (_budget.WriteCount > 0 && Entry is null && _writes.Build(_collections, _budget) is { } entry)
         {

@@ -18,6 +18,10 @@ internal sealed class CompactionPolicy(long minGarbageBytes, long minOverwritten
     // One compaction after a series of deletes is cheaper than several during it.
     private const int MaxPostponedChecks = 10;
 
+    // Each memtable with a large value leaves a blob file, however small, which takes a descriptor once it is read.
+    private const int MinBlobFileLimit = 1_000;
+    private const int BytesPerBlobFile = 4 << 20;
+
     private long _garbageBytes;
     private long _surplusBytes; // By how much the garbage has outgrown the writes.
     private int _postponedChecks;
@@ -53,13 +57,14 @@ internal sealed class CompactionPolicy(long minGarbageBytes, long minOverwritten
         return newGarbageBytes < threshold / 100 || ++_postponedChecks > MaxPostponedChecks;
     }
 
-    /// <summary>Returns whether so much of the blob files is garbage that they are worth rewriting.</summary>
+    /// <summary>Returns whether the blob files have so much garbage, or are so many, that a rewrite is due.</summary>
     /// <remarks>While writes continue, waiting for a third limits the rewriting to two bytes for each freed.</remarks>
-    public bool HasBlobGarbage(FamilySize size, bool isBusy, bool isShortOfSpace)
+    public bool ShouldRewriteBlobs(FamilySize size, long fileCount, bool isBusy, bool isDiskLow)
     {
-        var divisor = isShortOfSpace ? 100 : isBusy ? 3 : 10;
+        var divisor = isDiskLow ? 100 : isBusy ? 3 : 10;
         var threshold = (size.RowBytes + size.BlobGarbageBytes) / divisor;
-        return size.BlobGarbageBytes >= Math.Max(threshold, isShortOfSpace ? 1 : minGarbageBytes);
+        return size.BlobGarbageBytes >= Math.Max(threshold, isDiskLow ? 1 : minGarbageBytes)
+            || fileCount > MinBlobFileLimit + (size.RowBytes / BytesPerBlobFile);
     }
 
     /// <summary>Starts over after a compaction of the whole family.</summary>

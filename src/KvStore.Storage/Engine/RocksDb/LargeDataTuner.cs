@@ -24,10 +24,14 @@ internal sealed class LargeDataTuner(RocksDbDatabase database, long largeBytes)
     private const int SampleBytes = 16 << 10;
     private const double SampleWeight = 0.25; // In the moving average, so that mixed data does not flip the options.
 
-    // A bulk load logs this fraction of largeBytes between two checks, which is 2 MiB/s by default.
-    private const int BulkLoadDivisor = 32;
+    // Moving small values to blob files may enlarge the data by this fraction.
+    private const int MaxGrowthDivisor = 8;
+
+    // A bulk load logs this fraction of largeBytes in a second, which is 2 MiB by default.
+    private const int BulkLoadDivisor = 64;
 
     private long _measuredSstBytes;
+    private long _savedBytes; // What blocks would lose at most if their values were compressed one by one.
     private double? _compressedShare; // The size of the latest writes after compression, from 0 to 1.
     private bool _hasLargeMemtables;
     private int _level0Files = RocksDbOptions.Level0Files;
@@ -42,12 +46,14 @@ internal sealed class LargeDataTuner(RocksDbDatabase database, long largeBytes)
 
     /// <summary>Changes the options that no longer fit. One that fails, as on a full disk, is tried again.</summary>
     /// <param name="applied">What was applied since the previous call.</param>
+    /// <param name="elapsed">The time since then.</param>
     /// <param name="isUnread">See <see cref="IStorageEngine.SetUnread"/>.</param>
-    public void Tune(AppliedBytes applied, bool isUnread, bool isShortOfSpace)
+    public void Tune(AppliedBytes applied, TimeSpan elapsed, bool isUnread, bool isShortOfSpace)
     {
         var sizes = Array.ConvertAll(States, database.GetSize);
         var isLarge = sizes.Max(size => size.RowBytes) >= largeBytes;
-        _bulkLoad = !isLarge || isShortOfSpace || applied.Logged < largeBytes / BulkLoadDivisor ? BulkLoad.None
+        var isFast = applied.Logged >= elapsed.TotalSeconds * largeBytes / BulkLoadDivisor;
+        _bulkLoad = !isLarge || !isFast || isShortOfSpace ? BulkLoad.None
             : applied.Blobs > applied.Written / 2 ? BulkLoad.Blobs
             : BulkLoad.Rows;
 
@@ -70,7 +76,9 @@ internal sealed class LargeDataTuner(RocksDbDatabase database, long largeBytes)
         var sstBytes = sizes.Sum(size => size.SstBytes);
         if (sstBytes != _measuredSstBytes)
         {
-            database.FitBlockCache(States.Sum(family => database.GetTableProperties(family).MetadataBytes));
+            var tables = Array.ConvertAll(States, database.GetTableProperties);
+            database.FitBlockCache(tables.Sum(table => table.MetadataBytes));
+            _savedBytes = tables.Sum(table => table.SavedBytes);
             _measuredSstBytes = sstBytes;
         }
 
@@ -79,13 +87,14 @@ internal sealed class LargeDataTuner(RocksDbDatabase database, long largeBytes)
             SampleLog();
         }
 
-        TuneBlobs(isLarge, isMostlyBlobs: sizes.Sum(size => size.BlobBytes) > sstBytes);
+        TuneBlobs(isLarge, sstBytes, blobBytes: sizes.Sum(size => size.BlobBytes));
     }
 
-    private void TuneBlobs(bool isLarge, bool isMostlyBlobs)
+    private void TuneBlobs(bool isLarge, long sstBytes, long blobBytes)
     {
-        // Without a sample, values stay where they are.
-        var isCompressible = _compressedShare is { } share ? share <= 1 / CompressibleRatio : !isMostlyBlobs;
+        // Without a sample, values stay where they are. Compactions apply the threshold to the older data too.
+        var isCompressible = (_compressedShare is { } share ? share <= 1 / CompressibleRatio : blobBytes <= sstBytes)
+            || _savedBytes > (sstBytes + blobBytes) / MaxGrowthDivisor;
         var minBytes = !isLarge ? int.MaxValue : isCompressible ? MinCompressibleBlobBytes : MinIncompressibleBlobBytes;
         if (_minBlobBytes != minBytes && database.TrySetMinBlobBytes(minBytes))
         {

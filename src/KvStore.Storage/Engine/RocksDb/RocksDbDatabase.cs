@@ -174,6 +174,10 @@ internal sealed unsafe partial class RocksDbDatabase : SafeHandle
         return new FamilySize(GetProperty(family, "rocksdb.live-sst-files-size"), blobBytes, garbageBytes);
     }
 
+    /// <summary>Returns whether a reader keeps blob files on disk that the column family no longer has.</summary>
+    public bool HasPinnedBlobs(ColumnFamily family) =>
+        GetProperty(family, "rocksdb.total-blob-file-size") > GetProperty(family, "rocksdb.live-blob-file-size");
+
     /// <summary>Returns the size of the live values in each of a column family's blob files, oldest first.</summary>
     public List<long> GetBlobFileSizes(ColumnFamily family)
     {
@@ -273,15 +277,15 @@ internal sealed unsafe partial class RocksDbDatabase : SafeHandle
     public bool TrySetLevel0Files(int count) =>
         TrySetOptions(States, ["level0_file_num_compaction_trigger"], [$"{count}"]);
 
-    /// <summary>Sets whether memtables have a tenth of the cache each. They are all persisted together.</summary>
+    /// <summary>Sets whether the memtables have the size for large data. They are all persisted together.</summary>
     public bool TrySetMemtablesLarge(bool isLarge) => TrySetOptions(
         [ColumnFamily.Log, .. States],
         ["write_buffer_size"],
         [$"{RocksDbOptions.ChooseMemtableBytes(_cacheBytes, _budgetBytes, isLarge)}"]);
 
     /// <summary>Sets <see cref="IStorageEngine.MinBlobBytes"/>.</summary>
-    public bool TrySetMinBlobBytes(int bytes) =>
-        TrySetOptions(States, ["enable_blob_files", "min_blob_size"], [$"{(bytes < int.MaxValue ? 1 : 0)}", $"{bytes}"]);
+    public bool TrySetMinBlobBytes(int bytes) => TrySetOptions(
+        States, ["enable_blob_files", "min_blob_size"], [$"{(bytes < int.MaxValue ? 1 : 0)}", $"{bytes}"]);
 
     /// <summary>
     /// Interrupts <see cref="Compact"/> and <see cref="PersistMemtables"/> before the engine is disposed.

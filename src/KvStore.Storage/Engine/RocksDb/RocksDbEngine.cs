@@ -151,8 +151,13 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         return value;
     }
 
-    public byte[]?[] GetMany(ColumnFamily family, IReadOnlyList<ReadOnlyMemory<byte>> keys) =>
-        new RocksDbMultiGet(_database, family, keys).Run(CacheOnlyReadOptions, ReadOptions);
+    public byte[]?[] GetMany(ColumnFamily family, IReadOnlyList<ReadOnlyMemory<byte>> keys)
+    {
+        // A load of new keys needs only the Bloom filters. The first keys show whether the disk is needed.
+        const int SampleKeys = 3;
+        var uncachedCount = keys.Take(SampleKeys).Count(key => !TryGet(family, key.Span, out _));
+        return new RocksDbMultiGet(_database, ReadOptions, family, keys).Run(uncachedCount > SampleKeys / 2);
+    }
 
     public bool TryGet(ColumnFamily family, ReadOnlySpan<byte> key, out byte[]? value)
     {

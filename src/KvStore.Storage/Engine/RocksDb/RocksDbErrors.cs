@@ -22,7 +22,10 @@ internal static class RocksDbErrors
         }
 
         // A write also reports the corruption, or the unreadable sector, that a compaction in the background has met.
-        var isUnreadable = Contains(error, "While pread") && Contains(error, "Input/output error");
+        // RocksDB opens a blob file only when it reads it, so a compaction can also be the first to miss one.
+        var isOpening = Contains(error, "While open a file for random read") && Contains(error, ".blob");
+        var isUnreadable = ((isOpening || Contains(error, "While pread")) && Contains(error, "Input/output error"))
+            || (isOpening && Contains(error, "No such file or directory"));
         return isUnreadable || Contains(error, "Corruption:")
             ? new CorruptionException(error)
             : new StorageException($"The database failed: {error}.");

@@ -311,7 +311,7 @@ internal static unsafe partial class RocksDbNative
         [In] nint[] keys,
         [In] nint[] keyLengths,
         [In, Out] nint[] slices,
-        [In, Out] nint[] errors,
+        nint* errors,
         byte isSorted);
 
     [LibraryImport(Library)]

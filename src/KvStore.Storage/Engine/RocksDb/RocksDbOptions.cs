@@ -25,7 +25,7 @@ internal static class RocksDbOptions
     // memtable_op_scan_flush_trigger: a scan that meets this many deleted rows in the memtable has it persisted.
     // table_properties_collectors: a file is compacted at once if 30,720 of any 32,768 consecutive rows are deletions,
     //   so that scans do not go on paying for rows that are gone.
-    // advise_random_on_open: a scan reads each blob file front to back, value by value, and needs the kernel to read on.
+    // advise_random_on_open: a scan reads each blob file in order, value by value, and needs the kernel to read ahead.
     private const string OptionsText = """
         create_if_missing=true; create_missing_column_families=true;
         wal_recovery_mode=kPointInTimeRecovery; recycle_log_file_num=2; atomic_flush=true; paranoid_checks=true;

@@ -106,6 +106,7 @@ internal sealed class SpaceReclaimer : IDisposable
     private void Run()
     {
         var isBusy = false;
+        var tunedAtMs = Environment.TickCount64;
         while (!_stopping.Wait(CheckInterval))
         {
             // A bulk load, or a follower without readers, can apply less often. One quiet interval ends no burst.
@@ -119,7 +120,9 @@ internal sealed class SpaceReclaimer : IDisposable
 
             try
             {
-                _tuner.Tune(applied, IsUnread, IsShortOfSpace);
+                var elapsed = TimeSpan.FromMilliseconds(Environment.TickCount64 - tunedAtMs);
+                tunedAtMs = Environment.TickCount64;
+                _tuner.Tune(applied, elapsed, IsUnread, IsShortOfSpace);
                 Array.ForEach(_families, garbage => Check(garbage, isBusy));
                 if (_hasLargeWalFiles && !isBusy)
                 {
@@ -163,22 +166,40 @@ internal sealed class SpaceReclaimer : IDisposable
         var garbageBytes = Math.Max(garbage.ReplacedBytes, garbage.TombstoneBytes ?? 0) + garbage.RangeBytes;
         var isDue = garbage.Policy.Check(fileBytes, garbageBytes, applied, isShortOfSpace);
         var isResting = isBusy && !isShortOfSpace && Environment.TickCount64 < _restEndsAtMs;
-        if ((isDue || garbage.LargeRanges.Count > 0) && !isResting && HasSpaceToRewrite(fileBytes - garbageBytes))
+        var rewrittenBytes = size.BlobBytes > 0 ? size.SstBytes : fileBytes - garbageBytes;
+        if ((isDue || garbage.LargeRanges.Count > 0) && !isResting && HasSpaceToRewrite(rewrittenBytes))
         {
             Compact(garbage, isWholeFamily: isDue);
+            size = _database.GetSize(family);
         }
-        else if (garbage.Policy.HasBlobGarbage(size, isBusy, isShortOfSpace))
+
+        if (size.BlobBytes > 0)
         {
-            CollectBlobGarbage(family, size); // It never rests, because RocksDB's own compactions leave this garbage.
+            CheckBlobFiles(garbage, size, isBusy);
+        }
+    }
+
+    // It never rests, because RocksDB's own compactions leave this garbage.
+    private void CheckBlobFiles(Garbage garbage, FamilySize size, bool isBusy)
+    {
+        // Dead blobs do not count toward the quota, so only the disk can make them urgent.
+        var family = garbage.Family;
+        var availableBytes = _volume.Measure().AvailableBytes;
+        var isDiskLow = IsShortOfSpace && availableBytes < (_budgetBytes / 2) + (size.BlobBytes / 8);
+        var fileCount = _database.GetProperty(family, "rocksdb.num-blob-files");
+
+        // While a snapshot or a backup holds on to the files of an earlier pass, another would only fill the disk.
+        if (garbage.Policy.ShouldRewriteBlobs(size, fileCount, isBusy, isDiskLow) && !_database.HasPinnedBlobs(family))
+        {
+            CollectBlobGarbage(family, size, availableBytes);
         }
     }
 
     // The old files stay until the pass ends, so it takes as many as there is space for, and at least one.
-    private void CollectBlobGarbage(ColumnFamily family, FamilySize size)
+    private void CollectBlobGarbage(ColumnFamily family, FamilySize size, long availableBytes)
     {
         var stepBytes = _budgetBytes / RocksDbOptions.MaxCompactionDivisor;
-        var freeBytes = _volume.Measure().AvailableBytes - (_budgetBytes / FreeMarginDivisor);
-        var spareBytes = freeBytes - Math.Min(size.SstBytes, stepBytes);
+        var spareBytes = availableBytes - (_budgetBytes / FreeMarginDivisor) - Math.Min(size.SstBytes, stepBytes);
         var passBytes = Math.Min(Math.Max(size.BlobBytes / BlobPassDivisor, stepBytes), spareBytes / BlobPassDivisor);
         var fileSizes = _database.GetBlobFileSizes(family);
         var count = 0;
@@ -239,7 +260,7 @@ internal sealed class SpaceReclaimer : IDisposable
     private void MeasureTombstones(Garbage garbage, FamilySize size)
     {
         var fileBytes = size.RowBytes;
-        var (values, tombstones, rangeTombstones, _) = _database.GetTableProperties(garbage.Family);
+        var (values, tombstones, rangeTombstones, _, _) = _database.GetTableProperties(garbage.Family);
         if (garbage.TombstoneBytes is null && rangeTombstones > 0 && size.SstBytes <= MaxBytesCompactedAtStart)
         {
             // Large ranges can overlap and so exceed the files, and each is subtracted once it is compacted.

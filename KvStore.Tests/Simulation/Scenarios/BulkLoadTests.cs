@@ -1,0 +1,65 @@
+using KvStore.Node.Execution;
+using KvStore.Raft;
+using KvStore.Storage;
+
+namespace KvStore.Tests.Simulation;
+
+/// <summary>Tests how the leader of a simulated cluster orders a bulk load and the writes of other clients.</summary>
+public sealed class BulkLoadTests
+{
+    private const int ShareBytes = 2_000;
+
+    private readonly Scenario _cluster = new(limits: new RaftLimits { MaxMessageBytes = 2 * ShareBytes });
+    private readonly List<(string Name, WriteResult Result)> _results = [];
+
+    private Machine Leader => _cluster.World.GetMachine("leader");
+
+    [Theory]
+    [InlineData(BulkLoad.Blobs, true, true, "a other b c")]
+    [InlineData(BulkLoad.Rows, false, true, "a other b c")]
+    [InlineData(BulkLoad.Blobs, true, false, "a b c other")]
+    [InlineData(BulkLoad.None, true, true, "a b c other")]
+    public void The_write_of_a_known_client_overtakes_what_a_bulk_load_has_queued(
+        BulkLoad bulkLoad, bool isPipelined, bool hasWritten, string order)
+    {
+        Leader.Disk.BulkLoad = bulkLoad;
+        var load = isPipelined ? new CommandPipeline() : null;
+        var other = isPipelined ? new CommandPipeline() : null;
+        Submit("earlier", hasWritten ? 1 : ShareBytes, other);
+        _cluster.Wait(1);
+        _results.Clear();
+
+        Array.ForEach(["a", "b", "c"], name => Submit(name, ShareBytes, load));
+        Submit("other", valueBytes: 1, other);
+        _cluster.Wait(1);
+
+        var logged = _results.OrderBy(pair => Assert.IsType<WriteResult.Success>(pair.Result).Index);
+        Assert.Equal(order.Split(' '), logged.Select(pair => pair.Name));
+    }
+
+    [Fact]
+    public void A_write_that_is_much_larger_than_its_request_is_not_kept_while_it_waits_for_its_pipeline()
+    {
+        Leader.Disk.BulkLoad = BulkLoad.Blobs;
+        Submit("earlier", valueBytes: 1, pipeline: null);
+        _cluster.Wait(1);
+        var executionsBefore = Leader.Replica!.Executor.WriteExecutions;
+        var load = new CommandPipeline();
+
+        Array.ForEach(["a", "b", "c"], name => Submit(name, 20_000, load));
+        _cluster.Wait(1);
+
+        Assert.Equal(4, _results.Count(pair => pair.Result is WriteResult.Success));
+        Assert.Equal(4, Leader.Replica.Executor.WriteExecutions - executionsBefore);
+    }
+
+    private void Submit(string name, int valueBytes, CommandPipeline? pipeline)
+    {
+        var command = new PendingCommand([], arrivedAt: 1)
+        {
+            Execute = txn => txn.Put(Encoding.UTF8.GetBytes(name), new byte[valueBytes]),
+            Pipeline = pipeline,
+        };
+        Leader.Propose(command, result => _results.Add((name, result)));
+    }
+}

@@ -2,12 +2,15 @@ namespace KvStore.Node.Execution;
 
 /// <summary>
 /// Identifies the commands of one connection, which must take effect in the order in which they were queued. Its state
-/// belongs to <see cref="CommandScheduler"/>, and is used only on the replication loop.
+/// is used only on the replication loop.
 /// </summary>
 internal sealed class CommandPipeline
 {
     /// <summary>The command that has left the queue but is not sequenced yet; null if there is none.</summary>
     public PendingCommand? Current { get; set; }
+
+    /// <summary>The monotonic time until which the connection counts as a part of a bulk load.</summary>
+    public TimeSpan LoadsUntil { get; set; }
 
     /// <summary>The later commands that have left the queue and wait for <see cref="Current"/>, oldest first.</summary>
     public Queue<PendingCommand> Waiting { get; } = new();

@@ -34,7 +34,7 @@ internal sealed class CommandScheduler(
     INodeThreads threads,
     TimeSpan exclusiveTimeout)
 {
-    // By how much the writes of a command that waits for its pipeline may exceed its request.
+    // What a command that waits for its pipeline may keep of its writes, beyond a multiple of its request.
     private const int MaxParkedBytes = 16 << 10;
 
     // Filled by other threads: what to do with each worker thread that has been reserved, and the runs that have ended.
@@ -272,7 +272,8 @@ internal sealed class CommandScheduler(
         }
 
         // It no longer counts toward the queue's limit, and its client is charged only for the request.
-        if (command.IsExecuted && command.Transaction?.Budget.WrittenBytes > command.RequestBytes + MaxParkedBytes)
+        var maxBytes = (4 * command.RequestBytes) + MaxParkedBytes;
+        if (command.IsExecuted && command.Transaction?.Budget.WrittenBytes > maxBytes)
         {
             command.DiscardExecution();
         }

@@ -251,7 +251,7 @@ public sealed class NodeStore : IDisposable
     public DiskUsage? MeasureDisk() => _engine.MeasureDisk(State.Family);
 
     /// <inheritdoc cref="IStorageEngine.SetShortOfSpace"/>
-    public void SetShortOfSpace(bool isShort) => _engine.SetShortOfSpace(isShort);
+    public void SetShortOfSpace(bool isNearQuota, bool isDiskLow) => _engine.SetShortOfSpace(isNearQuota, isDiskLow);
 
     /// <inheritdoc cref="IStorageEngine.ListFiles"/>
     public IReadOnlyList<LiveFile> ListFiles(bool persistMemtables) => _engine.ListFiles(persistMemtables);

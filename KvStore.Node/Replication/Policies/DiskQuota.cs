@@ -136,7 +136,7 @@ internal sealed class DiskQuota(
         _maxAppendedBytes = raft.AppendedBytes + headroomBytes;
         var isDiskLow = disk.IsWithin(margins: 3);
         retention.OnDiskMeasured(usage, options.QuotaBytes, isDiskLow, now);
-        store.SetShortOfSpace(isDiskLow || quota.IsWithin(margins: 3));
+        store.SetShortOfSpace(isNearQuota: options.QuotaBytes is not null && quota.IsWithin(margins: 3), isDiskLow);
         _remeasureBelowBytes = headroomBytes - (headroomBytes / 16);
 
         var overdraftBytes = baseReserveBytes / 4;

@@ -38,9 +38,11 @@ internal sealed class BulkWritePacer(CommandScheduler scheduler, int shareBytes)
             scheduler.Resume(command);
         }
 
-        foreach (var bytes in _bytesByPipeline.Values)
+        // The load's own connections also write little at times, as at the end of a burst.
+        foreach (var (pipeline, bytes) in _bytesByPipeline)
         {
-            _hasSmallWriter |= bytes <= MinBulkBytes;
+            pipeline.LoadsUntil = bytes > MinBulkBytes ? now + PacingTime : pipeline.LoadsUntil;
+            _hasSmallWriter |= now >= pipeline.LoadsUntil;
         }
 
         _pacesUntil = _hasSmallWriter ? now + PacingTime : _pacesUntil;
@@ -86,7 +88,7 @@ internal sealed class BulkWritePacer(CommandScheduler scheduler, int shareBytes)
         }
         else
         {
-            _hasSmallWriter |= entryBytes <= MinBulkBytes;
+            _hasSmallWriter |= command.HasClient && entryBytes <= MinBulkBytes;
         }
     }
 }

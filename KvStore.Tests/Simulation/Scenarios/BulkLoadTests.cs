@@ -27,6 +27,8 @@ public sealed class BulkLoadTests
         var other = isPipelined ? new CommandPipeline() : null;
         Submit("earlier", hasWritten ? 1 : ShareBytes, other);
         _cluster.Wait(1);
+        Submit("the end of an earlier burst", valueBytes: 1, other);
+        _cluster.Wait(1);
         _results.Clear();
 
         Array.ForEach(["a", "b", "c"], name => Submit(name, ShareBytes, load));

@@ -35,7 +35,7 @@ internal interface IStorageEngine : IStorageReader
     }
 
     /// <summary>Sets whether space is so short that the engine should compact even for a small gain.</summary>
-    void SetShortOfSpace(bool isShort)
+    void SetShortOfSpace(bool isNearQuota, bool isDiskLow)
     {
     }
 

@@ -139,7 +139,11 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     public void OnApplied(ColumnFamily state, AppliedBytes bytes) => _reclaimer?.OnApplied(state, bytes);
 
-    public void SetShortOfSpace(bool isShort) => _reclaimer?.IsShortOfSpace = isShort;
+    public void SetShortOfSpace(bool isNearQuota, bool isDiskLow)
+    {
+        _reclaimer?.IsShortOfSpace = isNearQuota || isDiskLow;
+        _reclaimer?.IsDiskLow = isDiskLow;
+    }
 
     public void SetUnread(bool isUnread) => _reclaimer?.IsUnread = isUnread;
 

@@ -15,6 +15,9 @@ internal sealed class SpaceReclaimer : IDisposable
     /// <summary>Whether space is so short that a small gain justifies a compaction.</summary>
     public volatile bool IsShortOfSpace;
 
+    /// <summary>Whether that is because of the disk. Dead blobs do not count toward the quota.</summary>
+    public volatile bool IsDiskLow;
+
     /// <summary>Whether nobody reads the state machine, so that many files in level 0 slow nothing down.</summary>
     public volatile bool IsUnread;
 
@@ -24,8 +27,8 @@ internal sealed class SpaceReclaimer : IDisposable
     // The sizes of the ranges that an earlier process deleted are unknown. A family up to this size is compacted then.
     private const long MaxBytesCompactedAtStart = 1 << 30;
 
-    // RocksDB measures a range without its blobs. A value of 4 KiB has about this many times the size of its key.
-    private const int MinBlobBytesPerKeyByte = 100;
+    // RocksDB measures a range without its blobs. It may be large if its values are this many times its keys.
+    private const int BlobBytesPerKeyByte = 100;
 
     // One pass over the blob files copies a quarter of them, or of the free space. Other nodes can share the volume.
     private const int BlobPassDivisor = 4;
@@ -166,7 +169,7 @@ internal sealed class SpaceReclaimer : IDisposable
         var garbageBytes = Math.Max(garbage.ReplacedBytes, garbage.TombstoneBytes ?? 0) + garbage.RangeBytes;
         var isDue = garbage.Policy.Check(fileBytes, garbageBytes, applied, isShortOfSpace);
         var isResting = isBusy && !isShortOfSpace && Environment.TickCount64 < _restEndsAtMs;
-        var rewrittenBytes = size.BlobBytes > 0 ? size.SstBytes : fileBytes - garbageBytes;
+        var rewrittenBytes = (long)(size.SstBytes * (1 - ((double)garbageBytes / Math.Max(1, fileBytes))));
         if ((isDue || garbage.LargeRanges.Count > 0) && !isResting && HasSpaceToRewrite(rewrittenBytes))
         {
             Compact(garbage, isWholeFamily: isDue);
@@ -182,16 +185,13 @@ internal sealed class SpaceReclaimer : IDisposable
     // It never rests, because RocksDB's own compactions leave this garbage.
     private void CheckBlobFiles(Garbage garbage, FamilySize size, bool isBusy)
     {
-        // Dead blobs do not count toward the quota, so only the disk can make them urgent.
         var family = garbage.Family;
-        var availableBytes = _volume.Measure().AvailableBytes;
-        var isDiskLow = IsShortOfSpace && availableBytes < (_budgetBytes / 2) + (size.BlobBytes / 8);
         var fileCount = _database.GetProperty(family, "rocksdb.num-blob-files");
 
         // While a snapshot or a backup holds on to the files of an earlier pass, another would only fill the disk.
-        if (garbage.Policy.ShouldRewriteBlobs(size, fileCount, isBusy, isDiskLow) && !_database.HasPinnedBlobs(family))
+        if (garbage.Policy.ShouldRewriteBlobs(size, fileCount, isBusy, IsDiskLow) && !_database.HasPinnedBlobs(family))
         {
-            CollectBlobGarbage(family, size, availableBytes);
+            CollectBlobGarbage(family, size, _volume.Measure().AvailableBytes);
         }
     }
 
@@ -214,7 +214,9 @@ internal sealed class SpaceReclaimer : IDisposable
 
         if (count > 0)
         {
-            _database.CollectBlobGarbage(family, Math.Min(1, (count + 0.5) / fileSizes.Count));
+            // RocksDB applies the fraction anew in each step of the pass, to files that include the pass's own.
+            var fraction = count == fileSizes.Count ? 1 : Math.Min(0.5, (count + 0.5) / fileSizes.Count);
+            _database.CollectBlobGarbage(family, fraction);
         }
     }
 
@@ -237,12 +239,12 @@ internal sealed class SpaceReclaimer : IDisposable
     {
         var smallBytes = 0L;
         var size = ranges.Count > 0 ? _database.GetSize(garbage.Family) : default;
-        var blobBytesPerKeyByte = Math.Max(MinBlobBytesPerKeyByte, size.BlobBytes / Math.Max(1, size.SstBytes));
+        var averageFactor = (double)size.RowBytes / Math.Max(1, size.SstBytes);
         foreach (var range in ranges)
         {
             var sstBytes = _database.GetSstBytes(range);
-            var bytes = sstBytes + Math.Min(size.BlobBytes, sstBytes * blobBytesPerKeyByte);
-            if (bytes >= LargeRangeBytes)
+            var bytes = (long)(sstBytes * Math.Max(1, averageFactor));
+            if (Math.Max(bytes, Math.Min(size.BlobBytes, sstBytes * BlobBytesPerKeyByte)) >= LargeRangeBytes)
             {
                 garbage.LargeRanges.Add((range, bytes));
                 garbage.RangeBytes += bytes;

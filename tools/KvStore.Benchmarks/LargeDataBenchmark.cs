@@ -48,6 +48,7 @@ internal sealed class LargeDataBenchmark(IAnsiConsole console, BenchSettings set
         {
             BuildDirectory = build.Directory,
             CacheSizeMb = cacheMb,
+            CommandTimeout = TimeSpan.FromSeconds(280), // KEYS can exceed the default.
             HeapLimitBytes = ((long)cacheMb + HeapBesideCacheMb) << 20,
         };
         using var proxy = new KvStoreProxy(cluster);

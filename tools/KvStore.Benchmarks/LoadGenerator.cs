@@ -11,7 +11,7 @@ namespace KvStore.Benchmarks;
 internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
 {
     // Longer than a node lets a command run, so that its error is what gets reported.
-    private static readonly TimeSpan ResponseTimeout = TimeSpan.FromSeconds(90);
+    private static readonly TimeSpan ResponseTimeout = TimeSpan.FromSeconds(300);
 
     /// <summary>Whether no request is sent after an unsuccessful response.</summary>
     public bool StopsOnError { get; init; }

@@ -32,6 +32,9 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
     /// <summary>The limit on each node's garbage-collected heap, or null for none.</summary>
     public long? HeapLimitBytes { get; init; }
 
+    /// <summary>The time limit of a command, or null for the node's default.</summary>
+    public TimeSpan? CommandTimeout { get; init; }
+
     /// <summary>The leader's endpoint for Redis clients. A proxy finds those of the followers by itself.</summary>
     public override IPEndPoint RedisEndPoint { get; } = AllocateEndPoints(1)[0];
 
@@ -91,6 +94,11 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
         if (CacheSizeMb is not null)
         {
             environment.Add(("CACHE_SIZE_MB", $"{CacheSizeMb}"));
+        }
+
+        if (CommandTimeout is { } timeout)
+        {
+            environment.Add(("COMMAND_TIMEOUT_MS", $"{(long)timeout.TotalMilliseconds}"));
         }
 
         if (HeapLimitBytes is not null)

@@ -7,6 +7,7 @@ namespace KvStore.Tests.Storage;
 public sealed class LargeDataTests : IDisposable
 {
     private const int LargeBytes = 1 << 20;
+    private const int QuotaBytes = 64 << 20;
     private const int KeyCount = 24_000;
     private const int ValueBytes = 500;
     private const ColumnFamily State = ColumnFamily.StateA;
@@ -111,7 +112,8 @@ public sealed class LargeDataTests : IDisposable
             _engine = Open();
         }
 
-        WaitUntil(() => BlobFileBytes <= loadedBytes / 3);
+        // A quarter is live. Garbage below a hundredth of the budget, which is twice the quota, stays.
+        WaitUntil(() => BlobFileBytes <= (loadedBytes / 4) + (QuotaBytes / 45));
         var isChanged = changed.ToHashSet();
         Assert.All(
             Enumerable.Range(0, KeyCount),
@@ -275,7 +277,7 @@ public sealed class LargeDataTests : IDisposable
         }
     }
 
-    private RocksDbEngine Open() => new(_folder.Path, quotaBytes: 64 << 20, largeBytes: LargeBytes);
+    private RocksDbEngine Open() => new(_folder.Path, quotaBytes: QuotaBytes, largeBytes: LargeBytes);
 
     // The first keys make the database large, and are then written again.
     private void LoadBlobs()

@@ -12,7 +12,7 @@ public sealed class LargeDataTests : IDisposable
     private const int ValueBytes = 500;
     private const ColumnFamily State = ColumnFamily.StateA;
 
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan WaitTimeout = TimeSpan.FromMinutes(2);
 
     private readonly TemporaryFolder _folder = new();
     private RocksDbEngine _engine;
@@ -272,7 +272,7 @@ public sealed class LargeDataTests : IDisposable
         var clock = System.Diagnostics.Stopwatch.StartNew();
         while (!condition())
         {
-            Assert.True(clock.Elapsed < Patience, "The database has not reached the expected state.");
+            Assert.True(clock.Elapsed < WaitTimeout, "The database has not reached the expected state.");
             Thread.Sleep(20);
         }
     }

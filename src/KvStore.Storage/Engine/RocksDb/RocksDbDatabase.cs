@@ -78,7 +78,7 @@ internal sealed unsafe partial class RocksDbDatabase : SafeHandle
     /// <summary>The options of the SST files that are written for ingestion.</summary>
     public nint SstOptions { get; }
 
-    /// <summary>The same for files that will wait in level 0 with many others.</summary>
+    /// <summary>The options of ingested files that share level 0 with many others.</summary>
     public nint Level0SstOptions { get; }
 
     /// <inheritdoc cref="IStorageEngine.OnCorruption"/>

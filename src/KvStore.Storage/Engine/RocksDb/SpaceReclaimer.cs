@@ -214,7 +214,7 @@ internal sealed class SpaceReclaimer : IDisposable
 
         if (count > 0)
         {
-            // RocksDB applies the fraction anew in each step of the pass, to files that include the pass's own.
+            // RocksDB applies the fraction again in each step of the pass, and counts the new files too.
             var fraction = count == fileSizes.Count ? 1 : Math.Min(0.5, (count + 0.5) / fileSizes.Count);
             _database.CollectBlobGarbage(family, fraction);
         }

@@ -34,7 +34,7 @@ internal sealed class SnapshotUploader(BackupContext context)
         BackupSnapshot? snapshot = null;
         try
         {
-            var partBytes = context.Options.PartBytes;
+            var partBytes = context.Options.GetPartBytes(context.Replica.Quota.Status.UsedBytes);
             using var reader = await context.QueryAsync(replica => replica.Views.OpenAppliedBackup(partBytes));
             while (true)
             {
@@ -97,7 +97,8 @@ internal sealed class SnapshotUploader(BackupContext context)
 
     private Task ThrottleAsync(TimeSpan workTime, long transferredBytes, CancellationToken cancellationToken)
     {
-        var isBusy = _load.IsBusy(context.Time.GetElapsedTime(0), context.Status.CommitIndex);
+        var bulkLoad = context.Replica.Store.State.BulkLoad;
+        var isBusy = _load.IsBusy(context.Time.GetElapsedTime(0), context.Status.CommitIndex, bulkLoad);
         var dutyCycle = isBusy ? BusyDutyCycle : QuietDutyCycle;
         var cost = workTime + TimeSpan.FromSeconds(transferredBytes * TransferSecondsPerByte);
         return context.DelayAsync(cost * ((1 / dutyCycle) - 1), cancellationToken);

@@ -10,6 +10,10 @@ internal sealed record BackupOptions
     private const double MaxHours = 24 * 365 * 100;
     private const int DefaultMaxLogMb = 256;
 
+    // The leader lists the parts of all snapshots every hour, so beyond this number their size grows instead.
+    private const int PartsPerSnapshot = 8_192;
+    private const int MaxPartBytes = 16 << 20;
+
     /// <summary><c>BACKUP_URL</c>: where the backups go. All nodes must use the same target.</summary>
     public required IBackupTarget Target { get; init; }
 
@@ -37,7 +41,7 @@ internal sealed record BackupOptions
     /// <summary>The number of small segments after which they are replaced with one.</summary>
     public int MaxSmallSegments { get; init; } = 300;
 
-    /// <summary>The size of a snapshot's parts, before compression.</summary>
+    /// <summary>The size of a snapshot's parts, before compression, unless the data is large.</summary>
     public int PartBytes { get; init; } = 2 << 20;
 
     /// <summary>Reads the <c>BACKUP_…</c> settings. Invalid values record errors.</summary>
@@ -70,4 +74,7 @@ internal sealed record BackupOptions
             return null;
         }
     }
+
+    /// <summary>Returns the size of the parts of a snapshot, given the size of the stored data in bytes.</summary>
+    public int GetPartBytes(long stateBytes) => (int)Math.Clamp(stateBytes / PartsPerSnapshot, PartBytes, MaxPartBytes);
 }

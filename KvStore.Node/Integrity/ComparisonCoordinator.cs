@@ -1,5 +1,6 @@
 using KvStore.Node.Configuration;
 using KvStore.Node.Runtime;
+using KvStore.Storage;
 
 namespace KvStore.Node.Integrity;
 
@@ -10,6 +11,7 @@ namespace KvStore.Node.Integrity;
 internal sealed partial class ComparisonCoordinator(
     ReplicaOptions options,
     RaftStatus raft,
+    StateMachine state,
     ClusterTime clock,
     ComparisonProgressStore progress,
     ScrubSender sender,
@@ -119,7 +121,7 @@ internal sealed partial class ComparisonCoordinator(
         Progress[] participants = [.. raft.Followers.Where(follower => raft.IsActive(follower.Peer))];
         _round = new Round(request, Known.StartedPassMs, clock.Elapsed, participants);
         var pause = TimeSpan.FromSeconds((double)rangeBytes / options.ScrubBytesPerSecond);
-        var isBusy = _load.IsBusy(clock.Elapsed, raft.CommitIndex);
+        var isBusy = _load.IsBusy(clock.Elapsed, raft.CommitIndex, state.BulkLoad);
         _nextRoundAt = clock.Elapsed + (isBusy ? pause * WriteLoad.ScrubSlowdown : pause);
         sender.Broadcast(request);
     }

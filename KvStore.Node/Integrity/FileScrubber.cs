@@ -128,7 +128,7 @@ internal sealed partial class FileScrubber(
                 owedPause += TimeSpan.FromSeconds((double)chunkBytes / options.ScrubBytesPerSecond);
                 if (owedPause >= MinPause)
                 {
-                    var isBusy = load.IsBusy(time.GetElapsedTime(0), getCommitIndex());
+                    var isBusy = load.IsBusy(time.GetElapsedTime(0), getCommitIndex(), store.State.BulkLoad);
                     await Task.Delay(isBusy ? owedPause * WriteLoad.ScrubSlowdown : owedPause, time, cancellationToken);
                     owedPause = TimeSpan.Zero;
                 }

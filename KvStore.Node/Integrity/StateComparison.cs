@@ -104,7 +104,7 @@ internal sealed class StateComparison(
         }
 
         _coordinator = raft.Role == Role.Leader
-            ? _coordinator ?? new ComparisonCoordinator(options, raft, clock, _progress, Sender, log)
+            ? _coordinator ?? new ComparisonCoordinator(options, raft, store.State, clock, _progress, Sender, log)
             : null;
     }
 

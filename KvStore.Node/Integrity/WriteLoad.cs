@@ -1,3 +1,5 @@
+using KvStore.Storage;
+
 namespace KvStore.Node.Integrity;
 
 /// <summary>Tells a background task whether clients are writing so much that it should slow down.</summary>
@@ -15,10 +17,12 @@ internal sealed class WriteLoad
 
     /// <summary>Returns whether the cluster has been busy since the previous call; false for the first call.</summary>
     /// <param name="now">The time on any monotonic clock.</param>
-    public bool IsBusy(TimeSpan now, long commitIndex)
+    /// <param name="bulkLoad">A bulk load is busy even if it has few entries.</param>
+    public bool IsBusy(TimeSpan now, long commitIndex, BulkLoad bulkLoad)
     {
         var (time, index) = _previous ?? (now, commitIndex);
         _previous = (now, commitIndex);
-        return commitIndex - index > BusyEntriesPerSecond * Math.Max(MinSampleSeconds, (now - time).TotalSeconds);
+        return bulkLoad != BulkLoad.None
+            || commitIndex - index > BusyEntriesPerSecond * Math.Max(MinSampleSeconds, (now - time).TotalSeconds);
     }
 }

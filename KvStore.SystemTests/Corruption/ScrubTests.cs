@@ -45,6 +45,30 @@ public sealed class ScrubTests(ITestOutputHelper output) : IAsyncLifetime, IAsyn
         await AssertOnlyRebuiltAsync(follower);
     }
 
+    [Fact]
+    public async Task A_flipped_bit_in_a_blob_file_is_found_and_repaired()
+    {
+        var follower = _cluster.Nodes[2];
+        var random = new Random(1);
+        for (var i = 0; !BitRot.GetLargestFirst(follower.DataDirectory, "*.blob").Skip(3).Any(); i++)
+        {
+            Assert.True(i < 1_000, "500 MB have left too few blob files.");
+            var pairs = Enumerable.Range(0, 50).Select(_ => $"{random.Next()} {random.GetHexString(10_000)}");
+            Assert.Equal("+OK", await _cluster.Nodes[0].ExecuteAsync($"MSET {string.Join(' ', pairs)}"));
+        }
+
+        await follower.KillAsync();
+
+        // The oldest is complete, whereas the node may have been writing the newest.
+        BitRot.Flip(BitRot.GetLargestFirst(follower.DataDirectory, "*.blob").Order().First(), offset: 1_000);
+        _cluster.Settings["SCRUB_RATE_MB"] = "100";
+        await _cluster.StartAsync();
+
+        await RequestScrubAsync();
+
+        await AssertOnlyRebuiltAsync(follower);
+    }
+
     [Theory]
     [InlineData(0)]
     [InlineData(3)]

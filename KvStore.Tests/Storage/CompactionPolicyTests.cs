@@ -11,19 +11,36 @@ public sealed class CompactionPolicyTests
     public CompactionPolicyTests() => _policy.OnCompacted();
 
     [Theory]
-    [InlineData(90, 100, false, false, false)]
-    [InlineData(120, 100, false, false, true)]
-    [InlineData(450, 100, true, false, false)]
-    [InlineData(550, 100, true, false, true)]
-    [InlineData(11, 100, true, true, true)]
-    [InlineData(0, 1_300, true, false, true)]
+    [InlineData(90, 100, false, 10_000, false)]
+    [InlineData(120, 100, false, 10_000, true)]
+    [InlineData(450, 100, true, 10_000, false)]
+    [InlineData(550, 100, true, 10_000, true)]
+    [InlineData(150, 100, true, 500, true)]
+    [InlineData(11, 100, true, 0, true)]
+    [InlineData(0, 1_300, true, 10_000, true)]
     public void Blob_files_are_rewritten_for_their_garbage_or_their_number(
-        long garbageMb, int fileCount, bool isBusy, bool isDiskLow, bool isDue)
+        long garbageMb, int fileCount, bool isBusy, long availableMb, bool isDue)
     {
         var size = new FamilySize(SstBytes: 50 << 20, BlobBytes: 950 << 20, garbageMb << 20);
         var policy = new CompactionPolicy(minGarbageBytes: 4 << 20, minOverwrittenBytes: 64 << 20);
 
-        Assert.Equal(isDue, policy.ShouldRewriteBlobs(size, fileCount, isBusy, isDiskLow));
+        Assert.Equal(isDue, policy.ShouldRewriteBlobs(size, fileCount, isBusy, availableMb * Mb));
+    }
+
+    [Theory]
+    [InlineData(0, 100, 100_000, 25)] // A quarter of the data.
+    [InlineData(0, 100, 1_000, 10)] // A quarter of the space.
+    [InlineData(0, 100, 30, 1)]
+    [InlineData(0, 100, 20, 0)]
+    [InlineData(0, 4, 1_000, 4)]
+    [InlineData(2_000, 2_000, 3_000, 1_060)] // RocksDB moves on to further files as it frees the empty ones.
+    public void A_pass_over_the_blob_files_fits_into_the_space(int emptyCount, int fullCount, long spareMb, int count)
+    {
+        List<long> fileSizes = [.. new long[emptyCount], .. Enumerable.Repeat(25 * Mb, fullCount)];
+
+        var fraction = CompactionPolicy.PlanBlobPass(fileSizes, spareMb * Mb, minPassBytes: 512 * Mb);
+
+        Assert.Equal(count, (int)(fraction * fileSizes.Count));
     }
 
     [Fact]

@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using KvStore.Storage;
 using KvStore.Tests.Harness;
 
@@ -121,6 +122,34 @@ public sealed class LargeDataTests : IDisposable
     }
 
     [Fact]
+    public void Deleted_ranges_of_large_values_return_their_space_among_many_small_rows()
+    {
+        const int LargeCount = 160;
+        Write(Enumerable.Range(LargeCount, 400_000), i => Row(i)[..40]);
+        WaitUntil(() => _engine.MinBlobBytes < int.MaxValue);
+        Write(Enumerable.Range(0, LargeCount), _ => RandomNumberGenerator.GetBytes(65_536));
+        Assert.True(BlobFileBytes > LargeCount * 65_536);
+
+        using (var batch = _engine.CreateBatch())
+        {
+            batch.DeleteRange(State, Key(1), Key(LargeCount));
+            _engine.Commit(batch, sync: false);
+        }
+
+        WaitUntil(() => BlobFileBytes < QuotaBytes / 45);
+    }
+
+    [Theory]
+    [InlineData(10, 10, 0, 0, BulkLoad.Rows)]
+    [InlineData(10, 10, 10, 0, BulkLoad.None)] // Overwrites.
+    [InlineData(10, 2, 0, 0, BulkLoad.None)] // A job queue, most of whose rows are soon deleted.
+    [InlineData(10, 10, 10, 9, BulkLoad.Blobs)]
+    [InlineData(1, 1, 0, 1, BulkLoad.None)]
+    public void A_bulk_load_is_fast_and_adds_rows_or_writes_blobs(
+        int logged, int written, int replaced, int blobs, BulkLoad expected) =>
+        Assert.Equal(expected, LargeDataTuner.Classify(new(logged, written, replaced, blobs), minBytes: 2));
+
+    [Fact]
     public void Older_values_that_compress_are_not_moved_to_blob_files_by_newer_ones_that_do_not()
     {
         Write(Enumerable.Range(0, 2 * KeyCount), i => [.. Row(i)[..50], .. new byte[ValueBytes]]);
@@ -218,12 +247,14 @@ public sealed class LargeDataTests : IDisposable
         });
     }
 
-    [Fact]
-    public void Indexes_filters_and_memtables_take_their_memory_from_the_cache()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Indexes_filters_and_memtables_take_their_memory_from_the_cache(bool isDamaged)
     {
         const int CacheBytes = 4 << 20;
         _engine.Dispose();
-        _engine = new RocksDbEngine(_folder.Path, CacheBytes);
+        _engine = new RocksDbEngine(_folder.Path, CacheBytes, isDamaged);
         var rowBytes = CacheBytes - _engine.MeasureMemory().ReservedBytes;
         var store = NodeStore.Open(_engine, "node", Random.Shared, cacheBytes: rowBytes);
 

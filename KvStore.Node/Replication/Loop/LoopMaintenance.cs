@@ -44,12 +44,16 @@ internal sealed class LoopMaintenance(Replica replica, LoopThread thread, Client
 
     private async Task RunAsync()
     {
-        while (!_stopping.IsCancellationRequested)
+        for (var round = 0L; !_stopping.IsCancellationRequested; round++)
         {
             try
             {
                 var hasMoreExpired = !pause.IsActive && replica.Expiration.Sweep(replica.Status.IsLeader);
-                replica.Store.State.FitCacheToEngine();
+                if (!hasMoreExpired || round % (SweepInterval.Ticks / BacklogSweepInterval.Ticks) == 0)
+                {
+                    replica.Store.State.FitCacheToEngine(); // It visits every file.
+                }
+
                 replica.Post(_ => SampleFollowerLags());
                 await Task.Delay(hasMoreExpired ? BacklogSweepInterval : SweepInterval, time, _stopping.Token)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -120,7 +120,9 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             }
             else
             {
-                _gap.Extend(PollInterval, isExcused: awaitsSnapshot || world.Time.Now <= healthyAt);
+                // Other writes can have to wait for a large one, for as long as its fragments advance (Rule 18).
+                var awaitsLargeWrite = hasCommit && world.Leader?.Replica!.Commands.HasLargeWrite == true;
+                _gap.Extend(PollInterval, isExcused: awaitsSnapshot || awaitsLargeWrite || world.Time.Now <= healthyAt);
             }
         }
     }

@@ -48,7 +48,7 @@ internal sealed class WriteGap(World world)
     }
 
     /// <summary>Adds an interval in which no write has succeeded.</summary>
-    /// <param name="isExcused">Whether the quorum was paused, or had to wait for a snapshot.</param>
+    /// <param name="isExcused">Whether the quorum was paused, or had to wait for a snapshot or a large write.</param>
     public void Extend(TimeSpan interval, bool isExcused)
     {
         _length += interval;

@@ -7,6 +7,10 @@ namespace KvStore.Raft;
 /// </summary>
 internal sealed class SnapshotTransfer(RaftState state)
 {
+    // A transfer cannot resume, so the more it has sent, the longer it waits for a stalled receiver: up to a minute.
+    private const int MaxChunks = 56_000;
+    private static readonly TimeSpan ExtraWaitPerChunk = TimeSpan.FromMilliseconds(1);
+
     private IncomingSnapshot? _incoming;
 
     /// <summary>
@@ -78,8 +82,8 @@ internal sealed class SnapshotTransfer(RaftState state)
     {
         foreach (var peer in state.Roster.All)
         {
-            if (peer.SnapshotIndex > 0
-                && (state.IsDamaged || state.Now - peer.LastSnapshotActivityAt > RaftState.ResponseTimeout))
+            var timeout = RaftState.ResponseTimeout + (ExtraWaitPerChunk * Math.Min(peer.LastChunkNumber, MaxChunks));
+            if (peer.SnapshotIndex > 0 && (state.IsDamaged || state.Now - peer.LastSnapshotActivityAt > timeout))
             {
                 peer.SnapshotIndex = 0;
             }

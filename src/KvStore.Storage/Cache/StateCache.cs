@@ -31,6 +31,9 @@ internal sealed class StateCache(
 
     public CachedTree ExpiryTree { get; } = CachedTree.GetOrAdd(table, TreeId.ExpiryIndex, changes);
 
+    /// <summary>Whether the data is so large that values can be in blob files.</summary>
+    public bool HasLargeData => engine.MinBlobBytes < int.MaxValue;
+
     /// <summary>A token that identifies this cache without keeping its memory alive.</summary>
     public object Identity { get; } = new();
 

@@ -58,6 +58,9 @@ public sealed class PinnedState : IDisposable
     /// <inheritdoc cref="CacheTable.BudgetBytes"/>
     internal long CacheBytes => _cache.Table.BudgetBytes;
 
+    /// <inheritdoc cref="StateCache.HasLargeData"/>
+    internal bool HasLargeData => _cache.HasLargeData;
+
     /// <summary>Releases the snapshot of the storage engine.</summary>
     public void Dispose() => _disk.Dispose();
 

@@ -14,7 +14,7 @@ public sealed class Keyspace
     // About what a key takes in the cached tree of all keys.
     private const int CachedBytesPerKey = 64;
 
-    // A search loads that tree only if it fits into this fraction of the cache.
+    // A search loads that tree if it fits into the cache or, with large data, into this fraction of it.
     private const int MaxTreeDivisor = 4;
 
     // Otherwise it uses at most this fraction, which is enough for a narrow range.
@@ -84,7 +84,8 @@ public sealed class Keyspace
     public IEnumerable<ReadOnlyMemory<byte>> Search(KeyRange range, Func<ReadOnlySpan<byte>, bool> isMatch)
     {
         var cacheableKeys = _txn.Pinned?.CacheBytes / CachedBytesPerKey;
-        var mayBypassCache = RowCount > cacheableKeys / MaxTreeDivisor && _txn.Budget.WriteCount == 0;
+        var maxKeys = _txn.Pinned is { HasLargeData: true } ? cacheableKeys / MaxTreeDivisor : cacheableKeys;
+        var mayBypassCache = RowCount > maxKeys && _txn.Budget.WriteCount == 0;
         var remaining = mayBypassCache
             ? Math.Min(cacheableKeys!.Value / SearchCacheDivisor, MaxCachedSearchKeys)
             : long.MaxValue;

@@ -22,12 +22,33 @@ internal sealed class CompactionPolicy(long minGarbageBytes, long minOverwritten
     private const int MinBlobFileLimit = 1_000;
     private const int BytesPerBlobFile = 4 << 20;
 
+    // One pass over the blob files copies a quarter of them, or of the free space. Other nodes can share the volume.
+    private const int BlobPassDivisor = 4;
+
     private long _garbageBytes;
     private long _surplusBytes; // By how much the garbage has outgrown the writes.
     private int _postponedChecks;
 
     // Since the last compaction. What an earlier process wrote is unknown, and counts as everything.
     private long _writtenBytes = long.MaxValue / 2;
+
+    /// <summary>Returns the argument for <see cref="RocksDbDatabase.CollectBlobGarbage"/>; 0 if nothing fits.</summary>
+    /// <param name="fileSizes">The size of the live values in each blob file, oldest first.</param>
+    /// <param name="spareBytes">The space for the new files. The old ones can stay until the pass ends.</param>
+    /// <param name="minPassBytes">The least that a pass copies if there is space.</param>
+    public static double PlanBlobPass(List<long> fileSizes, long spareBytes, long minPassBytes)
+    {
+        var passBytes = Math.Max(fileSizes.Sum() / BlobPassDivisor, minPassBytes);
+        var count = Math.Max(1, CountFiles(Math.Min(passBytes, spareBytes / BlobPassDivisor)));
+
+        // RocksDB applies the fraction again in each step of the pass, to the files that exist then. As it frees the
+        // oldest, it moves on to as many again.
+        var affordableCount = CountFiles(spareBytes);
+        count = Math.Min(count, affordableCount == fileSizes.Count ? affordableCount : (affordableCount + 1) / 2);
+        return count == 0 ? 0 : count == fileSizes.Count ? 1 : Math.Min(0.5, (count + 0.5) / fileSizes.Count);
+
+        int CountFiles(long maxBytes) => fileSizes.TakeWhile(bytes => (maxBytes -= bytes) >= 0).Count();
+    }
 
     /// <summary>Records one check, and returns whether a compaction is due.</summary>
     /// <param name="fileBytes">The size of the family's files.</param>
@@ -59,11 +80,12 @@ internal sealed class CompactionPolicy(long minGarbageBytes, long minOverwritten
 
     /// <summary>Returns whether the blob files have so much garbage, or are so many, that a rewrite is due.</summary>
     /// <remarks>While writes continue, waiting for a third limits the rewriting to two bytes for each freed.</remarks>
-    public bool ShouldRewriteBlobs(FamilySize size, long fileCount, bool isBusy, bool isDiskLow)
+    /// <param name="availableBytes">The free disk space; 0 if it is low. The garbage must not use it up.</param>
+    public bool ShouldRewriteBlobs(FamilySize size, long fileCount, bool isBusy, long availableBytes)
     {
-        var divisor = isDiskLow ? 100 : isBusy ? 3 : 10;
-        var threshold = (size.RowBytes + size.BlobGarbageBytes) / divisor;
-        return size.BlobGarbageBytes >= Math.Max(threshold, isDiskLow ? 1 : minGarbageBytes)
+        var fileBytes = size.RowBytes + size.BlobGarbageBytes;
+        var threshold = Math.Clamp(availableBytes / BlobPassDivisor, fileBytes / 100, fileBytes / (isBusy ? 3 : 10));
+        return size.BlobGarbageBytes >= Math.Max(threshold, availableBytes == 0 ? 1 : minGarbageBytes)
             || fileCount > MinBlobFileLimit + (size.RowBytes / BytesPerBlobFile);
     }
 

@@ -111,6 +111,30 @@ internal sealed unsafe partial class RocksDbDatabase : SafeHandle
         return new RocksDbView(this, rocksdb_create_iterator_cf(handle, ScanReadOptions, GetFamily(family)), lease);
     }
 
+    /// <summary>Visits the rows of a deleted range that no compaction has dropped yet.</summary>
+    public void ScanDeleted(DeletedRange range, RowVisitor visit)
+    {
+        fixed (byte* start = range.Start, end = range.End)
+        {
+            var lease = AcquireLease();
+            var options = rocksdb_readoptions_create();
+            try
+            {
+                rocksdb_readoptions_set_ignore_range_deletions(options, 1);
+                rocksdb_readoptions_set_fill_cache(options, 0);
+                rocksdb_readoptions_set_iterate_lower_bound(options, start, range.Start.Length);
+                rocksdb_readoptions_set_iterate_upper_bound(options, end, range.End.Length);
+                var iterator = rocksdb_create_iterator_cf(handle, options, GetFamily(range.Family));
+                using var view = new RocksDbView(this, iterator, lease);
+                view.VisitAll(isReverse: false, visit);
+            }
+            finally
+            {
+                rocksdb_readoptions_destroy(options);
+            }
+        }
+    }
+
     public RocksDbWriteBatch CreateBatch() => new(_families);
 
     public void Write(RocksDbWriteBatch batch, bool sync)

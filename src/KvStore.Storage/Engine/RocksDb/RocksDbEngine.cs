@@ -108,7 +108,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         }
         catch
         {
-            Dispose();
+            _database.Dispose();
+            _syncedSequenceFile.Dispose();
             throw;
         }
 
@@ -137,15 +138,20 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         return new DiskUsage(capacityBytes, availableBytes, stateBytes) { BlobBytes = size.BlobBytes };
     }
 
-    public void OnApplied(ColumnFamily state, AppliedBytes bytes) => _reclaimer?.OnApplied(state, bytes);
+    public void OnApplied(ColumnFamily state, AppliedBytes bytes)
+    {
+        _tuner.OnApplied(bytes);
+        _reclaimer?.OnApplied(state, bytes);
+    }
 
     public void SetShortOfSpace(bool isNearQuota, bool isDiskLow)
     {
+        _tuner.IsShortOfSpace = isNearQuota || isDiskLow;
         _reclaimer?.IsShortOfSpace = isNearQuota || isDiskLow;
         _reclaimer?.IsDiskLow = isDiskLow;
     }
 
-    public void SetUnread(bool isUnread) => _reclaimer?.IsUnread = isUnread;
+    public void SetUnread(bool isUnread) => _tuner.IsUnread = isUnread;
 
     public IReadOnlyList<LiveFile> ListFiles(bool persistMemtables) => _database.ListFiles(persistMemtables);
 
@@ -213,8 +219,15 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     public void Dispose()
     {
+        if (_isDisposed)
+        {
+            return;
+        }
+
         _isDisposed = true;
+        _database.CancelBackgroundWork();
         _reclaimer?.Dispose();
+        _tuner.Dispose();
         _database.Dispose();
         _syncedSequenceFile.Dispose();
     }

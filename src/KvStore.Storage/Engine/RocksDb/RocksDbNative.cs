@@ -296,6 +296,9 @@ internal static unsafe partial class RocksDbNative
     public static partial void rocksdb_readoptions_set_allow_unprepared_value(nint options, byte value);
 
     [LibraryImport(Library)]
+    public static partial void rocksdb_readoptions_set_ignore_range_deletions(nint options, byte value);
+
+    [LibraryImport(Library)]
     public static partial void rocksdb_readoptions_set_read_tier(nint options, int value);
 
     [LibraryImport(Library)]

@@ -8,7 +8,7 @@ namespace KvStore.Storage;
 /// The garbage is estimated without reading rows: from the sizes that log entries report for replaced keys, from the
 /// number of tombstones, and from the size of the files under range tombstones. <see cref="CompactionPolicy"/> decides
 /// whether it is worth a compaction. A compaction drops only the keys of values in blob files. RocksDB then knows how
-/// much of those files is garbage, and a second step frees it. The thread also runs the <see cref="LargeDataTuner"/>.
+/// much of those files is garbage, and a second step frees it.
 /// </remarks>
 internal sealed class SpaceReclaimer : IDisposable
 {
@@ -18,20 +18,16 @@ internal sealed class SpaceReclaimer : IDisposable
     /// <summary>Whether that is because of the disk. Dead blobs do not count toward the quota.</summary>
     public volatile bool IsDiskLow;
 
-    /// <summary>Whether nobody reads the state machine, so that many files in level 0 slow nothing down.</summary>
-    public volatile bool IsUnread;
-
     // A deleted range of this size is compacted on its own, however large the rest of the database is.
     private const long LargeRangeBytes = 64 << 20;
 
     // The sizes of the ranges that an earlier process deleted are unknown. A family up to this size is compacted then.
     private const long MaxBytesCompactedAtStart = 1 << 30;
 
-    // RocksDB measures a range without its blobs. It may be large if its values are this many times its keys.
-    private const int BlobBytesPerKeyByte = 100;
-
-    // One pass over the blob files copies a quarter of them, or of the free space. Other nodes can share the volume.
-    private const int BlobPassDivisor = 4;
+    // RocksDB measures a range without its blobs, so their size is estimated from its first rows. An SST file has
+    // about this much for each blob: the end of its key, and its address.
+    private const int SampledRows = 4;
+    private const int SstBytesPerBlob = 24;
 
     // While writes continue, compactions take at most 5 % of the time.
     private const int RestFactor = 20;
@@ -55,15 +51,13 @@ internal sealed class SpaceReclaimer : IDisposable
     // A delete is large only if it also frees three times what remains, which is three quarters of the data.
     private const int LargeDeleteFactor = 3;
 
-    private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
-
     private readonly RocksDbDatabase _database;
     private readonly LargeDataTuner _tuner;
     private readonly Volume _volume;
     private readonly long _budgetBytes;
     private readonly Garbage[] _families;
-    private readonly ManualResetEventSlim _stopping = new();
-    private readonly Thread _thread;
+    private readonly PeriodicThread _thread;
+    private bool _isBusy;
     private long _restEndsAtMs;
     private bool _hasLargeWalFiles;
 
@@ -75,8 +69,7 @@ internal sealed class SpaceReclaimer : IDisposable
         _volume = volume;
         _budgetBytes = budgetBytes;
         _families = [new(ColumnFamily.StateA, budgetBytes), new(ColumnFamily.StateB, budgetBytes)];
-        _thread = new Thread(Run) { Name = "Space reclaimer", IsBackground = true };
-        _thread.UnsafeStart();
+        _thread = new PeriodicThread("Space reclaimer", CheckAll);
     }
 
     /// <inheritdoc cref="IStorageEngine.OnApplied"/>
@@ -94,49 +87,23 @@ internal sealed class SpaceReclaimer : IDisposable
         }
     }
 
-    /// <summary>Interrupts a compaction in progress, and waits for the thread.</summary>
-    public void Dispose()
+    /// <summary>Waits for the thread. Call <see cref="RocksDbDatabase.CancelBackgroundWork"/> first.</summary>
+    public void Dispose() => _thread.Dispose();
+
+    private void CheckAll()
     {
-        if (!_stopping.IsSet)
+        var wasBusy = _isBusy;
+        _isBusy = (_families[0].NewBytes + _families[1].NewBytes).Logged >= CompactionPolicy.BusyBytes;
+        if (wasBusy && !_isBusy && _tuner.MayApplySeldom)
         {
-            _stopping.Set();
-            _database.CancelBackgroundWork();
-            _thread.Join();
-            _stopping.Dispose();
+            return;
         }
-    }
 
-    private void Run()
-    {
-        var isBusy = false;
-        var tunedAtMs = Environment.TickCount64;
-        while (!_stopping.Wait(CheckInterval))
+        Array.ForEach(_families, garbage => Check(garbage, _isBusy));
+        if (_hasLargeWalFiles && !_isBusy)
         {
-            // A bulk load, or a follower without readers, can apply less often. One quiet interval ends no burst.
-            var wasBusy = isBusy;
-            var applied = _families[0].NewBytes + _families[1].NewBytes;
-            isBusy = applied.Logged >= CompactionPolicy.BusyBytes;
-            if (wasBusy && !isBusy && (IsUnread || _tuner.BulkLoad != BulkLoad.None) && !IsShortOfSpace)
-            {
-                continue;
-            }
-
-            try
-            {
-                var elapsed = TimeSpan.FromMilliseconds(Environment.TickCount64 - tunedAtMs);
-                tunedAtMs = Environment.TickCount64;
-                _tuner.Tune(applied, elapsed, IsUnread, IsShortOfSpace);
-                Array.ForEach(_families, garbage => Check(garbage, isBusy));
-                if (_hasLargeWalFiles && !isBusy)
-                {
-                    _hasLargeWalFiles = false;
-                    _database.ShrinkWalFiles();
-                }
-            }
-            catch (StorageException)
-            {
-                // RocksDB keeps a background error and fails the next commit with it, which the node then handles.
-            }
+            _hasLargeWalFiles = false;
+            _database.ShrinkWalFiles();
         }
     }
 
@@ -187,36 +154,19 @@ internal sealed class SpaceReclaimer : IDisposable
     {
         var family = garbage.Family;
         var fileCount = _database.GetProperty(family, "rocksdb.num-blob-files");
+        var availableBytes = _volume.Measure().AvailableBytes;
 
         // While a snapshot or a backup holds on to the files of an earlier pass, another would only fill the disk.
-        if (garbage.Policy.ShouldRewriteBlobs(size, fileCount, isBusy, IsDiskLow) && !_database.HasPinnedBlobs(family))
+        if (garbage.Policy.ShouldRewriteBlobs(size, fileCount, isBusy, IsDiskLow ? 0 : availableBytes)
+            && !_database.HasPinnedBlobs(family))
         {
-            CollectBlobGarbage(family, size, _volume.Measure().AvailableBytes);
-        }
-    }
-
-    // The old files stay until the pass ends, so it takes as many as there is space for, and at least one.
-    private void CollectBlobGarbage(ColumnFamily family, FamilySize size, long availableBytes)
-    {
-        var stepBytes = _budgetBytes / RocksDbOptions.MaxCompactionDivisor;
-        var spareBytes = availableBytes - (_budgetBytes / FreeMarginDivisor) - Math.Min(size.SstBytes, stepBytes);
-        var passBytes = Math.Min(Math.Max(size.BlobBytes / BlobPassDivisor, stepBytes), spareBytes / BlobPassDivisor);
-        var fileSizes = _database.GetBlobFileSizes(family);
-        var count = 0;
-        for (var bytes = 0L; count < fileSizes.Count; count++)
-        {
-            bytes += fileSizes[count];
-            if (bytes > (count == 0 ? spareBytes : passBytes))
+            var stepBytes = _budgetBytes / RocksDbOptions.MaxCompactionDivisor;
+            var spareBytes = availableBytes - (_budgetBytes / FreeMarginDivisor) - Math.Min(size.SstBytes, stepBytes);
+            var fraction = CompactionPolicy.PlanBlobPass(_database.GetBlobFileSizes(family), spareBytes, stepBytes);
+            if (fraction > 0)
             {
-                break;
+                _database.CollectBlobGarbage(family, fraction);
             }
-        }
-
-        if (count > 0)
-        {
-            // RocksDB applies the fraction again in each step of the pass, and counts the new files too.
-            var fraction = count == fileSizes.Count ? 1 : Math.Min(0.5, (count + 0.5) / fileSizes.Count);
-            _database.CollectBlobGarbage(family, fraction);
         }
     }
 
@@ -239,12 +189,11 @@ internal sealed class SpaceReclaimer : IDisposable
     {
         var smallBytes = 0L;
         var size = ranges.Count > 0 ? _database.GetSize(garbage.Family) : default;
-        var averageFactor = (double)size.RowBytes / Math.Max(1, size.SstBytes);
         foreach (var range in ranges)
         {
-            var sstBytes = _database.GetSstBytes(range);
-            var bytes = (long)(sstBytes * Math.Max(1, averageFactor));
-            if (Math.Max(bytes, Math.Min(size.BlobBytes, sstBytes * BlobBytesPerKeyByte)) >= LargeRangeBytes)
+            var bytes = _database.GetSstBytes(range);
+            bytes += bytes > 0 && size.BlobBytes > 0 ? EstimateBlobBytes(range, bytes, size) : 0;
+            if (bytes >= LargeRangeBytes)
             {
                 garbage.LargeRanges.Add((range, bytes));
                 garbage.RangeBytes += bytes;
@@ -256,6 +205,21 @@ internal sealed class SpaceReclaimer : IDisposable
         }
 
         garbage.RangeBytes += totalCount == 0 ? 0 : smallBytes / ranges.Count * totalCount;
+    }
+
+    // The first rows need not be typical of a whole database, so a range has at least the average share of blobs.
+    private long EstimateBlobBytes(DeletedRange range, long sstBytes, FamilySize size)
+    {
+        var (rowCount, sampledSstBytes, sampledBlobBytes) = (0, 1L, 0L);
+        _database.ScanDeleted(range, (_, row) =>
+        {
+            var isBlob = row.Length >= Math.Min(_tuner.MinBlobBytes, LargeDataTuner.MinCompressibleBlobBytes);
+            sampledSstBytes += SstBytesPerBlob + (isBlob ? 0 : row.Length);
+            sampledBlobBytes += isBlob ? row.Length : 0;
+            return ++rowCount < SampledRows;
+        });
+        var share = Math.Max((double)sampledBlobBytes / sampledSstBytes, (double)size.BlobBytes / (size.SstBytes + 1));
+        return (long)Math.Min(sstBytes * share, size.BlobBytes);
     }
 
     // Each tombstone is taken to delete a value of average size.

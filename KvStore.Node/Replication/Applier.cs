@@ -62,9 +62,9 @@ internal sealed class Applier(
         _lastAdvance = targetIndex == _lastAdvance.Index ? _lastAdvance : (targetIndex, now);
         var isIndexing = state.IsIndexing;
         var bulkLoad = state.BulkLoad;
-        var collectsEntries = state.HasBulkWrites || !isIndexing || bulkLoad != BulkLoad.None;
-        var dueAt = _lastAppliedAt + (collectsEntries ? BlockApplyInterval : ApplyInterval);
-        if (!isIndexing || bulkLoad != BulkLoad.None)
+        var collectsEntries = !isIndexing || bulkLoad is BulkLoad.Rows or BulkLoad.Blobs;
+        var dueAt = _lastAppliedAt + (collectsEntries || state.HasBulkWrites ? BlockApplyInterval : ApplyInterval);
+        if (collectsEntries)
         {
             var quietAt = _lastAdvance.At + ApplyInterval;
             dueAt = quietAt < dueAt ? quietAt : dueAt;

@@ -155,6 +155,9 @@ internal sealed class Replica
     /// <summary>The node's quota, with its latest measurement of the disk.</summary>
     public DiskQuota Quota => Policies.Quota;
 
+    /// <inheritdoc cref="CommandScheduler.IsPaused"/>
+    public bool IsPausedForLargeWrite => _scheduler.IsPaused;
+
     /// <summary>The sweeper of expired keys, which the owner of the loop calls periodically.</summary>
     public ExpirationSweeper Expiration { get; }
 

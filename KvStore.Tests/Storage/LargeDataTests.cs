@@ -141,11 +141,11 @@ public sealed class LargeDataTests : IDisposable
 
     [Theory]
     [InlineData(10, 10, 0, 0, BulkLoad.Rows)]
-    [InlineData(10, 10, 10, 0, BulkLoad.None)] // Overwrites.
-    [InlineData(10, 2, 0, 0, BulkLoad.None)] // A job queue, most of whose rows are soon deleted.
+    [InlineData(10, 10, 10, 0, BulkLoad.Overwrites)]
+    [InlineData(10, 2, 0, 0, BulkLoad.Overwrites)] // A job queue, most of whose rows are soon deleted.
     [InlineData(10, 10, 10, 9, BulkLoad.Blobs)]
     [InlineData(1, 1, 0, 1, BulkLoad.None)]
-    public void A_bulk_load_is_fast_and_adds_rows_or_writes_blobs(
+    public void A_bulk_load_is_classified_by_what_it_writes(
         int logged, int written, int replaced, int blobs, BulkLoad expected) =>
         Assert.Equal(expected, LargeDataTuner.Classify(new(logged, written, replaced, blobs), minBytes: 2));
 

@@ -121,7 +121,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             else
             {
                 // Other writes can have to wait for a large one, for as long as its fragments advance (Rule 18).
-                var awaitsLargeWrite = hasCommit && world.Leader?.Replica!.Commands.HasLargeWrite == true;
+                var awaitsLargeWrite = hasCommit && world.Leader?.Replica!.IsPausedForLargeWrite == true;
                 _gap.Extend(PollInterval, isExcused: awaitsSnapshot || awaitsLargeWrite || world.Time.Now <= healthyAt);
             }
         }

@@ -17,6 +17,7 @@ public sealed class BulkLoadTests
     [Theory]
     [InlineData(BulkLoad.Blobs, true, true, "a other b c")]
     [InlineData(BulkLoad.Rows, false, true, "a other b c")]
+    [InlineData(BulkLoad.Overwrites, true, true, "a other b c")]
     [InlineData(BulkLoad.Blobs, true, false, "a b c other")]
     [InlineData(BulkLoad.None, true, true, "a b c other")]
     public void The_write_of_a_known_client_overtakes_what_a_bulk_load_has_queued(

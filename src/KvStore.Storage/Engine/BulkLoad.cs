@@ -6,7 +6,13 @@ public enum BulkLoad
     /// <summary>The data is small, or there are few writes.</summary>
     None,
 
-    /// <summary>Mostly rows that stay in SST files. They are ingested in large batches.</summary>
+    /// <summary>
+    /// Mostly rows that replace others or are soon deleted, as in a job queue. That can go on forever and among reads,
+    /// so they are applied as usual.
+    /// </summary>
+    Overwrites,
+
+    /// <summary>Mostly new rows that stay in SST files. They are ingested in large batches.</summary>
     Rows,
 
     /// <summary>

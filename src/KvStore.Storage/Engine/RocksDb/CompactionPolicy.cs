@@ -79,7 +79,7 @@ internal sealed class CompactionPolicy(long minGarbageBytes, long minOverwritten
     }
 
     /// <summary>Returns whether the blob files have so much garbage, or are so many, that a rewrite is due.</summary>
-    /// <remarks>While writes continue, waiting for a third limits the rewriting to two bytes for each freed.</remarks>
+    /// <remarks>Under load it waits for a third if there is space, and so copies two bytes for each freed.</remarks>
     /// <param name="availableBytes">The free disk space; 0 if it is low. The garbage must not use it up.</param>
     public bool ShouldRewriteBlobs(FamilySize size, long fileCount, bool isBusy, long availableBytes)
     {

@@ -65,19 +65,15 @@ internal sealed class LargeDataTuner : IDisposable
     public int MinBlobBytes => _minBlobBytes;
 
     /// <summary>Whether applies can be seconds apart, so that one quiet interval does not end a burst.</summary>
-    public bool MayApplySeldom => (IsUnread || _bulkLoad != BulkLoad.None) && !IsShortOfSpace;
+    public bool MayApplySeldom => (IsUnread || _bulkLoad is BulkLoad.Rows or BulkLoad.Blobs) && !IsShortOfSpace;
 
     /// <summary>Returns the kind of bulk load that the applies of an interval amount to in a large database.</summary>
     /// <param name="minBytes">What a bulk load logs in such an interval at least.</param>
-    public static BulkLoad Classify(AppliedBytes applied, double minBytes)
-    {
-        // More files in level 0 slow down scans. That is not worth it for rows that keep replacing each other, as in
-        // a job queue, which can go on forever.
-        return applied.Logged < minBytes ? BulkLoad.None
-            : applied.Blobs > applied.Written / 2 ? BulkLoad.Blobs
-            : applied.Written - applied.Replaced >= applied.Logged / 2 ? BulkLoad.Rows
-            : BulkLoad.None;
-    }
+    public static BulkLoad Classify(AppliedBytes applied, double minBytes) =>
+        applied.Logged < minBytes ? BulkLoad.None
+        : applied.Blobs > applied.Written / 2 ? BulkLoad.Blobs
+        : applied.Written - applied.Replaced >= applied.Logged / 2 ? BulkLoad.Rows
+        : BulkLoad.Overwrites;
 
     /// <inheritdoc cref="IStorageEngine.OnApplied"/>
     public void OnApplied(AppliedBytes bytes)

@@ -361,6 +361,6 @@ public enum InjectedBug
     RebuiltNodeStaysUnhealthy,
 
     /// <summary>A snapshot transfer that has lost a chunk is aborted only after two minutes.</summary>
-    [Mutation("peer.LastSnapshotActivityAt > [[(BUG ? 30 : 1) * ]]timeout")]
+    [Mutation("peer.LastChunkSentAt > [[(BUG ? 30 : 1) * ]]timeout")]
     StalledSnapshotAbortsLate,
 }

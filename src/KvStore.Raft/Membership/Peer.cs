@@ -55,6 +55,6 @@ public sealed class Peer
     /// <inheritdoc cref="InstallSnapshot.SnapshotId"/>
     internal long SnapshotId { get; set; }
 
-    /// <summary>When a snapshot chunk was last sent to the peer or acknowledged by it.</summary>
-    internal TimeSpan LastSnapshotActivityAt { get; set; }
+    /// <summary>When a snapshot chunk was last sent to the peer.</summary>
+    internal TimeSpan LastChunkSentAt { get; set; }
 }

@@ -58,7 +58,6 @@ internal sealed class SnapshotTransfer(RaftState state)
             return;
         }
 
-        peer.LastSnapshotActivityAt = state.Now;
         var limits = state.Options.Limits;
         var maxWindow = limits.MaxInflightBytes / limits.MaxMessageBytes;
         var lastToSend = Math.Min(lastSent + 2, response.NextChunkNumber + maxWindow - 1);
@@ -76,14 +75,14 @@ internal sealed class SnapshotTransfer(RaftState state)
 
     /// <summary>
     /// Aborts outgoing transfers in which a chunk or its response was lost, and all of them if the store is damaged. A
-    /// later attempt uses a new snapshot.
+    /// later attempt uses a new snapshot. A transfer has stalled if it sends nothing, whatever responses still arrive.
     /// </summary>
     public void AbortStalledTransfers()
     {
         foreach (var peer in state.Roster.All)
         {
             var timeout = RaftState.ResponseTimeout + (ExtraWaitPerChunk * Math.Min(peer.LastChunkNumber, MaxChunks));
-            if (peer.SnapshotIndex > 0 && (state.IsDamaged || state.Now - peer.LastSnapshotActivityAt > timeout))
+            if (peer.SnapshotIndex > 0 && (state.IsDamaged || state.Now - peer.LastChunkSentAt > timeout))
             {
                 peer.SnapshotIndex = 0;
             }
@@ -144,7 +143,7 @@ internal sealed class SnapshotTransfer(RaftState state)
     private void SendChunk(Peer peer, InstallSnapshot template)
     {
         peer.LastChunkNumber = template.ChunkNumber;
-        peer.LastSnapshotActivityAt = state.Now;
+        peer.LastChunkSentAt = state.Now;
         state.Output.SendChunk(peer, template);
     }
 

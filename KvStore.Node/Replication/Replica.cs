@@ -255,7 +255,7 @@ internal sealed class Replica
         Tick();
         Reads.StartConfirmation();
 
-        var mayDelayBatch = _scheduler.Exclusive is null && _proposer.PostponedCount == 0;
+        var mayDelayBatch = _scheduler.Exclusive is null && _proposer.PostponedUntil is null;
         var batchDelay = mayDelayBatch ? Commands.GetBatchDelay(Executor.OffloadedCount) : TimeSpan.Zero;
 
         // During a leadership transfer, commands stay queued so that the target can catch up, unless the queue is full.
@@ -282,7 +282,8 @@ internal sealed class Replica
 
         var untilApply = _applier.ApplyIfDue();
         var untilStatus = StatusPublisher.PublishIfDue();
-        if (_inbox.HasPostedActions || (shouldPropose && _proposer.HasPending && !Quota.IsAwaitingReports))
+        var mayPropose = shouldPropose && !Quota.IsAwaitingReports;
+        if (_inbox.HasPostedActions || (mayPropose && _proposer.HasPending))
         {
             return TimeSpan.Zero;
         }
@@ -290,6 +291,11 @@ internal sealed class Replica
         var requestDeadline = Min(_scheduler.ExclusiveDeadline, Min(_writes.NextDeadline, _reads.NextDeadline));
         var nextDeadline = Min(Min(RaftNode.NextTimer, Comparison.NextTimer), requestDeadline);
         var wait = Min(nextDeadline - Now, Min(untilApply, untilStatus));
+        if (mayPropose && _proposer.PostponedUntil is { } postponedUntil)
+        {
+            wait = Min(wait, postponedUntil - Now);
+        }
+
         if (batchDelay > TimeSpan.Zero)
         {
             wait = Min(wait, batchDelay);

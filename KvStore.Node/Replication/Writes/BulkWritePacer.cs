@@ -4,17 +4,25 @@ namespace KvStore.Node.Replication;
 
 /// <summary>
 /// Limits what a bulk load adds to one iteration of the loop, so that another client's write does not wait behind all
-/// that the load has queued. The rest waits for the next iteration, not for the followers. Used only on the loop.
+/// that the load has queued. Used only on the loop.
 /// </summary>
+/// <remarks>
+/// After an iteration in which bulk writes have used up their share, those that are left rest for twice as long as it
+/// took. Other writes then mostly find the loop, the followers and the disks idle. The load never waits for the
+/// followers, which may be far away.
+/// </remarks>
 /// <param name="shareBytes">
 /// The size of the entries after which one connection has had its share, as have all bulk writes together.
 /// </param>
 internal sealed class BulkWritePacer(CommandScheduler scheduler, int shareBytes)
 {
     private const int BulkWriteDivisor = 8; // A write of this fraction of the share is a bulk write.
+    private const int RestFactor = 2;
 
     // Pacing costs the load more fsyncs, so it lasts only for this long after another client has written.
     private static readonly TimeSpan PacingTime = TimeSpan.FromSeconds(10);
+
+    private static readonly TimeSpan MaxRest = TimeSpan.FromMilliseconds(100); // A stall must not count three times.
 
     private readonly Queue<PendingCommand> _postponed = new();
     private readonly Dictionary<CommandPipeline, long> _bytesByPipeline = [];
@@ -23,21 +31,18 @@ internal sealed class BulkWritePacer(CommandScheduler scheduler, int shareBytes)
     private bool _isBulkLoad;
     private bool _isPacing;
     private TimeSpan _pacesUntil;
+    private TimeSpan _renewedAt;
+    private TimeSpan? _restsUntil;
 
-    /// <summary>The number of commands that wait for the next iteration.</summary>
-    public int PostponedCount => _postponed.Count;
+    /// <summary>When the postponed commands need an iteration, in monotonic time; null if there are none.</summary>
+    public TimeSpan? NextTimer => _postponed.Count == 0 ? null : _restsUntil ?? _renewedAt;
 
     private int MinBulkBytes => shareBytes / BulkWriteDivisor;
 
-    /// <summary>Resumes the postponed commands, and renews the shares.</summary>
+    /// <summary>Resumes the postponed commands and renews the shares, unless the load has to rest.</summary>
     /// <param name="now">The current monotonic time.</param>
     public void BeginIteration(bool isBulkLoad, TimeSpan now)
     {
-        while (_postponed.TryDequeue(out var command))
-        {
-            scheduler.Resume(command);
-        }
-
         // The load's own connections also write little at times, as at the end of a burst.
         foreach (var (pipeline, bytes) in _bytesByPipeline)
         {
@@ -47,8 +52,22 @@ internal sealed class BulkWritePacer(CommandScheduler scheduler, int shareBytes)
 
         _pacesUntil = _hasSmallWriter ? now + PacingTime : _pacesUntil;
         _bytesByPipeline.Clear();
-        (_bulkBytes, _hasSmallWriter) = (0, false);
-        (_isBulkLoad, _isPacing) = (isBulkLoad, isBulkLoad && now < _pacesUntil);
+        (_hasSmallWriter, _isBulkLoad, _isPacing) = (false, isBulkLoad, isBulkLoad && now < _pacesUntil);
+        if (_isPacing && _postponed.Count > 0 && _bulkBytes > shareBytes)
+        {
+            var rest = RestFactor * (now - _renewedAt);
+            _restsUntil ??= now + (rest < MaxRest ? rest : MaxRest);
+            if (now < _restsUntil)
+            {
+                return;
+            }
+        }
+
+        (_bulkBytes, _renewedAt, _restsUntil) = (0, now, null);
+        while (_postponed.TryDequeue(out var command))
+        {
+            scheduler.Resume(command);
+        }
     }
 
     /// <summary>Sets a command aside, with the later ones of its connection, if its share is used up.</summary>

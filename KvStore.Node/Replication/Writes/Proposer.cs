@@ -46,10 +46,10 @@ internal sealed class Proposer(
     public bool HasPending => scheduler.HasPending(CanRetryBlocked)
         || _largeWrites.CanContinueRun
         || CanResumeAfterPreviousLease
-        || PostponedCount > 0;
+        || (PostponedUntil is { } until && (clock.Elapsed >= until || !CanAcceptWrites));
 
-    /// <inheritdoc cref="BulkWritePacer.PostponedCount"/>
-    public int PostponedCount => _pacer.PostponedCount;
+    /// <inheritdoc cref="BulkWritePacer.NextTimer"/>
+    public TimeSpan? PostponedUntil => _pacer.NextTimer;
 
     private bool CanResumeAfterPreviousLease =>
         _awaitingPreviousLease.Count > 0 && (raft.PreviousLeaseExpiresAt is null || !CanAcceptWrites);
@@ -91,7 +91,7 @@ internal sealed class Proposer(
             scheduler.Resume(_awaitingPreviousLease.Dequeue());
         }
 
-        _pacer.BeginIteration(isBulkLoad: store.State.BulkLoad != BulkLoad.None, clock.Elapsed);
+        _pacer.BeginIteration(isBulkLoad: store.State.BulkLoad != BulkLoad.None && CanAcceptWrites, clock.Elapsed);
         var deadline = clock.Elapsed + MaxTimePerIteration;
         if (_largeWrites.Run is { } run)
         {

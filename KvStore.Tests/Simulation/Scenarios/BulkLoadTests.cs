@@ -36,8 +36,51 @@ public sealed class BulkLoadTests
         Submit("other", valueBytes: 1, other);
         _cluster.Wait(1);
 
-        var logged = _results.OrderBy(pair => Assert.IsType<WriteResult.Success>(pair.Result).Index);
-        Assert.Equal(order.Split(' '), logged.Select(pair => pair.Name));
+        AssertLogged(order);
+    }
+
+    [Theory]
+    [InlineData(0.02, 0.03, "a other b c")]
+    [InlineData(0.02, 0.07, "a b other c")]
+    [InlineData(0.2, 0.35, "a b other c")]
+    public void A_bulk_load_rests_for_twice_as_long_as_its_iteration_took_within_a_limit(
+        double syncSeconds, double otherAfterSeconds, string order)
+    {
+        Leader.Disk.BulkLoad = BulkLoad.Blobs;
+        Submit("earlier", valueBytes: 1, pipeline: null);
+        _cluster.Wait(1);
+        _results.Clear();
+        Leader.SyncTime = TimeSpan.FromSeconds(syncSeconds);
+
+        Array.ForEach(["a", "b", "c"], name => Submit(name, ShareBytes, pipeline: null));
+        _cluster.Wait(otherAfterSeconds);
+        Submit("other", valueBytes: 1, pipeline: null);
+        _cluster.Wait(2);
+
+        AssertLogged(order);
+    }
+
+    [Fact]
+    public void The_small_writes_of_a_client_do_not_add_up_to_a_load_during_a_rest()
+    {
+        Leader.Disk.BulkLoad = BulkLoad.Blobs;
+        var other = new CommandPipeline();
+        Submit("earlier", valueBytes: 1, other);
+        _cluster.Wait(1);
+        Leader.SyncTime = TimeSpan.FromSeconds(0.05);
+        Array.ForEach(["a", "b"], name => Submit(name, ShareBytes, pipeline: null));
+        _cluster.Wait(0.01);
+        Leader.SyncTime = TimeSpan.FromSeconds(0.001);
+        _cluster.Wait(0.05);
+
+        for (var i = 0; i < 5; i++)
+        {
+            Submit($"other {i}", ShareBytes / 20, other);
+            _cluster.Wait(0.015);
+        }
+
+        _cluster.Wait(1);
+        Assert.Equal(default, other.LoadsUntil);
     }
 
     [Fact]
@@ -54,6 +97,12 @@ public sealed class BulkLoadTests
 
         Assert.Equal(4, _results.Count(pair => pair.Result is WriteResult.Success));
         Assert.Equal(4, Leader.Replica.Executor.WriteExecutions - executionsBefore);
+    }
+
+    private void AssertLogged(string order)
+    {
+        var logged = _results.OrderBy(pair => Assert.IsType<WriteResult.Success>(pair.Result).Index);
+        Assert.Equal(order, string.Join(' ', logged.Select(pair => pair.Name)));
     }
 
     private void Submit(string name, int valueBytes, CommandPipeline? pipeline)

@@ -166,7 +166,7 @@ public sealed class OpenApiTests(TestCluster cluster, OpenApiTests.Fixture fixtu
         bool Allows(string typeName) => type.Contains(typeName, StringComparison.Ordinal);
     }
 
-    /// <summary>The leader's document, which a node generates anew for each request.</summary>
+    /// <summary>The leader's document, which a node generates again for each request.</summary>
     public sealed class Fixture(TestCluster cluster) : IAsyncLifetime
     {
         public JsonElement Document { get; private set; }

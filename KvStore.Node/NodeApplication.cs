@@ -72,6 +72,7 @@ internal static class NodeApplication
         WatchEndpoint.Map(app);
         app.MapWriteReportEndpoints();
         app.MapConfigEndpoints();
+        app.MapEvictionEndpoints();
         app.MapReplicateEndpoint();
 
         var admin = app.MapGroup("/admin").RequireClusterSecret();

@@ -1,4 +1,5 @@
 using System.Diagnostics.Metrics;
+using KvStore.Client;
 using KvStore.Node.Integrity;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
@@ -101,6 +102,13 @@ internal sealed class ReplicaMetrics(Meter meter, Replica replica)
             () => replica.Store.State.CountKeys(),
             "{key}",
             "Keys in all databases, including expired ones that await deletion.");
+        AddDatabaseSizes("kvstore.database.size", database => database.SizeBytes, "Size of a database's keys.");
+        AddDatabaseSizes("kvstore.database.limit", database => database.MaxBytes, "Limit on a database; 0 if none.");
+        meter.CreateObservableCounter(
+            "kvstore.evicted_keys",
+            () => replica.Store.State.EvictedKeyCount,
+            "{key}",
+            "Keys that were deleted by an eviction policy.");
         AddSize("kvstore.cache.budget", () => Cache.BudgetBytes, "Memory that the cache may use.");
         AddSize("kvstore.cache.used", () => Cache.UsedBytes, "Memory that the cache uses.");
         meter.CreateObservableCounter(
@@ -126,6 +134,19 @@ internal sealed class ReplicaMetrics(Meter meter, Replica replica)
 
     private static Measurement<T> Measure<T>(T value, string tagName, string tagValue)
         where T : struct => new(value, new KeyValuePair<string, object?>(tagName, tagValue));
+
+    // Most of the 16 databases are unused, and get no series.
+    private void AddDatabaseSizes(string name, Func<DatabaseInfo, long> getBytes, string description) =>
+        meter.CreateObservableGauge(
+            name,
+            () => DatabaseSizes.List(replica.Store.State)
+                .Where(database => database is { Database: 0 } or { Keys: > 0 } or { IsShared: false })
+                .Select(database => new Measurement<long>(
+                    getBytes(database),
+                    new("kvstore.database", $"{database.Database}"),
+                    new("kvstore.policy", database.Policy))),
+            "By",
+            description);
 
     private void AddSize(string name, Func<long> getBytes, string description) =>
         meter.CreateObservableGauge(name, getBytes, "By", description);

@@ -159,6 +159,7 @@ internal sealed record NodeOptions : ReplicaOptions
             AllowFlush = settings.GetString("ALLOW_FLUSH") != "false",
             TracesKeys = settings.GetString("TRACE_KEYS") != "false",
             KeyspaceEvents = GetKeyspaceEvents(settings),
+            Eviction = GetEviction(settings),
             Backup = backup,
             Limits = new RaftLimits { MaxUnarchivedLogBytes = backup?.MaxLogBytes ?? 0 },
         };
@@ -282,6 +283,26 @@ internal sealed record NodeOptions : ReplicaOptions
         }
 
         return flags.GetValueOrDefault();
+    }
+
+    private static EvictionSettings GetEviction(SettingsReader settings)
+    {
+        var values = new List<(EvictionParameter, string)>();
+        foreach (var parameter in EvictionParameter.All)
+        {
+            var name = parameter.Name.ToUpperInvariant().Replace('-', '_');
+            var text = settings.GetString(name) ?? EvictionParameter.DefaultValue;
+            if (parameter.IsValid(text))
+            {
+                values.Add((parameter, text));
+            }
+            else
+            {
+                settings.AddError(name, parameter.Expected);
+            }
+        }
+
+        return EvictionSettings.None.With(values);
     }
 
     private static void ValidateSyntax(SettingsReader settings)

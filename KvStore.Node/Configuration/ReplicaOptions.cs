@@ -1,3 +1,5 @@
+using KvStore.Storage;
+
 namespace KvStore.Node.Configuration;
 
 /// <summary>The settings of a replica, which the node and the simulation have in common.</summary>
@@ -17,6 +19,11 @@ internal record ReplicaOptions : RaftOptions
     /// the volume and the data.
     /// </summary>
     public long? MinFreeDiskBytes { get; init; }
+
+    /// <summary>
+    /// <c>MAXMEMORY</c>, <c>MAXMEMORY_POLICY</c> and their forms for one database: what applies until a client sets it.
+    /// </summary>
+    public EvictionSettings Eviction { get; init; } = EvictionSettings.None;
 
     /// <summary>
     /// <c>SCRUB_INTERVAL_SECONDS</c>: how often a node verifies its files, and how often the nodes compare their state

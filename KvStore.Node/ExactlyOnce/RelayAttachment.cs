@@ -232,6 +232,7 @@ internal sealed class RelayAttachment(
                 tracking.Redirect?.ClientId, tracking.Prefixes, tracking.IsOptIn, tracking.IsOptOut, tracking.IsNoLoop)
             : null,
         connection.WatchedKeys is not null,
+        connection.IsNoTouch,
         connection.Replies.AreDisabled);
 
     // Answers an EXEC from its receipt, and gives the connection the state in which the first execution left it.

@@ -43,6 +43,13 @@ internal sealed class CommandQueue(
         set => Volatile.Write(ref field, value);
     }
 
+    /// <summary>Whether <see cref="DrainAsync"/> has been called, because the node is stopping. Thread-safe.</summary>
+    public bool IsDraining
+    {
+        get => Volatile.Read(ref field);
+        private set => Volatile.Write(ref field, value);
+    }
+
     /// <summary>Counts a new command as in flight until its result is published. Thread-safe.</summary>
     public void OnSubmitted() => Interlocked.Increment(ref _unfinishedCount);
 
@@ -85,6 +92,7 @@ internal sealed class CommandQueue(
     /// <summary>Waits until no command is in flight. Blocked commands do not count. Thread-safe.</summary>
     public async Task DrainAsync()
     {
+        IsDraining = true;
         while (InFlightCount > 0)
         {
             await Task.Delay(DrainPollInterval);

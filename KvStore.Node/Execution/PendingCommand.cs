@@ -95,6 +95,9 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <summary>The term in which the loop has last offloaded the command.</summary>
     public long OffloadedInTerm { get; private set; }
 
+    /// <summary>The monotonic time at which the command first had to wait for eviction; null if it has not.</summary>
+    public TimeSpan? HeldSince { get; private set; }
+
     /// <summary>The command's position in the FIFO order of blocked commands; 0 while it is not blocked.</summary>
     public long BlockSequence { get; private set; }
 
@@ -207,6 +210,18 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     {
         MoveTo(Offloaded, isAllowed: State is Queued);
         OffloadedInTerm = term;
+    }
+
+    /// <summary>Records that the command has passed validation, but has to wait for eviction.</summary>
+    /// <param name="now">The current monotonic time.</param>
+    public void OnHeld(TimeSpan now)
+    {
+        HeldSince ??= now;
+        ConflictCount = 0;
+        if (Transaction!.Budget.WrittenBytes > Limits.LargeBytes)
+        {
+            DiscardExecution();
+        }
     }
 
     public void OnBlocked(long sequence)

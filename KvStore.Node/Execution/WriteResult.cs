@@ -52,8 +52,11 @@ internal abstract record WriteResult
         /// <summary>Whether the cause is that this node is losing its leadership.</summary>
         public bool IsLeadershipInDoubt { get; init; }
 
-        /// <summary>Whether the write would exceed the quota, so that only deletes or more space help.</summary>
+        /// <summary>Whether the write would exceed a limit, so that only deletes or more space help.</summary>
         public bool IsOutOfSpace { get; init; }
+
+        /// <summary>Whether that limit is the <c>maxmemory</c> of a database, rather than the quota.</summary>
+        public bool ExceedsSizeLimit { get; init; }
 
         /// <summary>Whether the command ran, but what it read could not be confirmed.</summary>
         public bool IsUnconfirmed { get; init; }

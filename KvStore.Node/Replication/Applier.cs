@@ -48,6 +48,11 @@ internal sealed class Applier(
     /// <returns>The time until the next apply is due; <see cref="TimeSpan.MaxValue"/> if none is scheduled.</returns>
     public TimeSpan ApplyIfDue()
     {
+        if (state.ContinueSizeMeasurement() is { } measure)
+        {
+            runOnWorker(measure, static () => { });
+        }
+
         var targetIndex = Math.Min(state.GetApplyTarget(raft.Status.ApplicableIndex), hasher.ApplyLimit);
         var backlog = targetIndex - state.AppliedIndex;
 

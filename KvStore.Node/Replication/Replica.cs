@@ -69,8 +69,10 @@ internal sealed class Replica
         var appender = new LogAppender(options, store, RaftNode, Commands.Blocked, _writes, Clock);
         Fences = new AttemptFences(Raft, Clock);
         Recovery = new SessionRecovery(store, Raft, Fences, _reads, Clock, _inbox.RunOnWorker);
+        store.State.DefaultEviction = options.Eviction;
+        Evictor = new Evictor(store.State, Raft, Commands, Executor, _scheduler, Quota, Clock, _inbox.RunOnWorker, log);
         _proposer = new Proposer(
-            options, store, Raft, Commands, _scheduler, Executor, appender, _reads, Fences, Quota, Clock);
+            options, store, Raft, Commands, _scheduler, Executor, appender, _reads, Fences, Quota, Evictor, Clock);
         Comparison = new StateComparison(
             options, store, Raft, Clock, network, _inbox.RunOnWorker, health, Alarms, log);
         Membership = new MembershipPublisher(options.NodeId, Raft, network);
@@ -160,6 +162,9 @@ internal sealed class Replica
 
     /// <summary>The sweeper of expired keys, which the owner of the loop calls periodically.</summary>
     public ExpirationSweeper Expiration { get; }
+
+    /// <summary>Keeps the databases within their limits while this node leads.</summary>
+    public Evictor Evictor { get; }
 
     /// <summary>This node's part in comparing the nodes' state machines.</summary>
     public StateComparison Comparison { get; }

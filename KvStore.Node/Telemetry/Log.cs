@@ -18,6 +18,9 @@ internal static partial class Log
         "CLUSTER_SECRET is not set: anyone who can reach this node can replicate to it and administer it")]
     public static partial void NoClusterSecret(this ILogger logger);
 
+    [LoggerMessage(180, LogLevel.Information, "The limits and eviction policies are now: {Settings}")]
+    public static partial void EvictionSettingsChanged(this ILogger logger, string settings);
+
     [LoggerMessage(
         190,
         LogLevel.Information,

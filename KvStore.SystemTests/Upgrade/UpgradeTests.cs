@@ -133,16 +133,19 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
             await RunAsync(Create, "new-leader-");
             await RunAsync(Modify, "old-", "old-leader-");
 
-            await ReplaceAsync(ThisBuild, Cluster.Followers[1]);
+            // The format stays while one node has the last release, so the others can be rolled back.
+            Assert.Contains("need data format 6", await SendToLeaderAsync("CONFIG SET maxmemory 1gb"));
+            await ReplaceAsync(LastRelease, Cluster.Leader, Cluster.Followers[0]);
             await writer.WaitForWriteAsync();
-            await RunAsync(Create, "new-");
-            await RunAsync(Modify, "late-");
-            await RunAsync(Verify, "old-", "old-leader-", "late-");
+            await RunAsync(Modify, "new-leader-");
+            await RunAsync(Verify, "old-", "old-leader-", "new-leader-");
 
-            // Both have the same format, so even a complete upgrade can be rolled back.
-            await ReplaceAsync(LastRelease, Cluster.Nodes);
+            await ReplaceAsync(ThisBuild, Cluster.Nodes);
             await writer.WaitForWriteAsync();
-            await RunAsync(Modify, "new-leader-", "new-");
+            await Eventually.IsTrueAsync(
+                "the new format", async () => await SendToLeaderAsync("CONFIG SET maxmemory 1gb") == "+OK");
+            await RunAsync(Create, "new-");
+            await RunAsync(Modify, "late-", "new-");
             await RunAsync(Verify, "old-", "old-leader-", "late-", "new-leader-", "new-");
         }
 
@@ -161,6 +164,7 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
         _writeQuorum = null;
         var (before, after) = isUpgrade ? (LastRelease, ThisBuild) : (ThisBuild, LastRelease);
         Cluster.Nodes.ToList().ForEach(node => node.Build = before);
+        Cluster.Followers[1].Build = LastRelease; // It keeps the cluster at a format that can be rolled back.
         await Cluster.StartAsync();
         await RunAsync("""
             SET @lasting v → +OK

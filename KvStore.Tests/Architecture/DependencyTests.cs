@@ -42,7 +42,7 @@ public sealed partial class DependencyTests
             ExactlyOnce/Sessions Redis/Acl Redis/PubSub Redis/Tracking Redis/Monitoring Redis
             Peers Backups Listeners
             Replication/Loop Replication/Watch Replication Replication/Writes ExactlyOnce/Recovery Replication/Reads
-            Replication/Policies Replication/Status
+            Replication/Eviction Replication/Policies Replication/Status
             Execution ExactlyOnce/Receipts Integrity Telemetry Configuration Runtime
             """,
         ["src/KvStore.Storage"] = "Types Transactions . Snapshots State Cache Log Rows Trees Engine/RocksDb Engine",

@@ -80,6 +80,8 @@ public sealed class NodeOptionsTests
     [InlineData("REDIS_PUBLIC_PORT", "0")]
     [InlineData("ALLOW_FLUSH", "yes")]
     [InlineData("NOTIFY_KEYSPACE_EVENTS", "true")]
+    [InlineData("MAXMEMORY", "1.5gb")]
+    [InlineData("MAXMEMORY_POLICY_DB15", "lru")]
     [InlineData("CACHE_SIZE_MB", "15")]
     [InlineData("CACHE_SIZE_MB", "1G")]
     [InlineData("SOCKETS", "epoll")]

@@ -34,14 +34,16 @@ internal sealed class CommandHarness : IDisposable
     /// <param name="seed">Determines when writes are packed and applied, and the size of the cache.</param>
     /// <param name="cacheBytes">The size of the cache, for a test that depends on it.</param>
     /// <param name="disk">The disk of an existing store.</param>
-    public CommandHarness(int seed = 1, long? cacheBytes = null, MemoryDisk? disk = null)
+    /// <param name="format">The cluster's format.</param>
+    public CommandHarness(
+        int seed = 1, long? cacheBytes = null, MemoryDisk? disk = null, int format = FormatVersions.Latest)
     {
         _disk = disk ?? new MemoryDisk();
         _random = new Random(seed);
         _cacheBytes = cacheBytes ?? CacheBytesBySeed[seed % CacheBytesBySeed.Length];
         _store = OpenStore();
         _transactions = new TransactionPool(_store.State.LogTail);
-        _store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
+        _store.Commit(new HardState(Format: format) { Terms = [new TermStart(1, 1)] });
     }
 
     /// <summary>The cluster time in Unix milliseconds. It advances only when a test sets it.</summary>
@@ -109,6 +111,8 @@ internal sealed class CommandHarness : IDisposable
                     Assert.Equal($"{subject}: {command} → {expected}", $"{subject}: {command} → {actual}");
                 }
             }
+
+            store.AssertSizes();
         }
     }
 
@@ -254,6 +258,39 @@ internal sealed class CommandHarness : IDisposable
         ApplyAll();
         using var view = _store.State.OpenAppliedView();
         return view.AllRows().Count();
+    }
+
+    /// <summary>Asserts that the size of each collection and of each namespace is what its rows add up to.</summary>
+    public void AssertSizes()
+    {
+        var tail = _store.State.Cache.Entries.Tail.Counts;
+        ApplyAll();
+        using var view = _store.State.OpenAppliedView();
+        var rows = view.AllRows().ToLookup(row => ElementRow.IsElementKey(row.Key.Span));
+        var elements = rows[true].ToLookup(row => ElementRow.GetCollectionId(row.Key));
+        var namespaces = rows[false].ToLookup(row => StoredKey.GetNamespace(row.Key.Span));
+        foreach (var ns in tail.Namespaces.Union(namespaces.Select(keys => keys.Key)))
+        {
+            var expected = namespaces[ns].Sum(row => KeySize.OverheadBytes + row.Key.Length + Measure(row));
+            Assert.Equal(expected, tail[ns].SizeBytes);
+            Assert.Equal(expected, _store.State.Cache.Entries.AppliedCounts[ns].SizeBytes);
+        }
+
+        long Measure(StateRow row)
+        {
+            var metadata = row.Type == DataType.String ? null : CollectionMetadata.Parser.ParseFrom(row.Value.Span);
+            return row.Value.Length + (metadata is not { HasElementBytes: true } ? 0
+                : row.Type == DataType.ChunkedString ? metadata.StringBytes
+                : elements[metadata.Id].Sum(element => MeasureElement(row.Type, element)));
+        }
+
+        static long MeasureElement(DataType type, StateRow row) => (type, ElementRow.GetElement(row.Key)) switch
+        {
+            (DataType.Hash, var name) => KeySize.OverheadBytes + name.Length + row.Value.Length,
+            (DataType.List, _) or (DataType.Stream, { Span: [0, ..] }) => KeySize.OverheadBytes + row.Value.Length,
+            (_, { Span: [0, .. var member] }) => KeySize.OverheadBytes + (2 * member.Length),
+            _ => 0,
+        };
     }
 
     /// <summary>Opens the view from which the HTTP API lists keys.</summary>

@@ -98,6 +98,7 @@ internal static class Simulation
                     && machine.Replica?.Health.Damage is not null)
                 .ForEach(machine => machine.Restart());
             world.Divergences.RemoveIfLeftInClusterOfTwo();
+            UpgradeOutdatedNodes(world);
             world.Time.RunUntil(world.Time.Now + ConvergencePollInterval);
         }
     }
@@ -112,6 +113,18 @@ internal static class Simulation
         // After many failbacks, Rule 13 delays the next one by up to 10 minutes unless the operator asks for it.
         world.Machines.ForEach(machine => machine.Post(replica => replica.Policies.Leadership.ResetFailbackBackoff()));
         AssertConvergence(world);
+    }
+
+    // A node that was no member while the format was raised is sent nothing (Rule 16), not even that it is removed. Its
+    // error tells the operator to upgrade it.
+    private static void UpgradeOutdatedNodes(World world)
+    {
+        var format = Math.Min(world.Leader?.Replica!.Raft.Format ?? 0, FormatVersions.Latest);
+        foreach (var machine in world.Machines.FindAll(machine => machine.IsRunning && machine.Format < format))
+        {
+            machine.Format = format;
+            machine.Restart();
+        }
     }
 
     // With one row per chunk and a slow disk, a snapshot can take minutes. A peer may need two, if writes have outrun
@@ -160,7 +173,7 @@ internal static class Simulation
             world.Members.ForEach(machine => machine.Disk.BulkLoad = bulkLoad);
         }
 
-        world.UsesDatabases = world.Workloads.Contains(Workload.Databases);
+        world.UsesDatabases = world.Workloads.Overlaps([Workload.Databases, Workload.Eviction]);
 
         // The cluster starts in the middle of a rolling upgrade. A node that joins has the latest release.
         world.Members.ForEach(machine =>
@@ -173,6 +186,11 @@ internal static class Simulation
         if (world.Workloads.Contains(Workload.Backups))
         {
             BackupWorkload.StartRandom(world);
+        }
+
+        if (world.Workloads.Contains(Workload.Eviction))
+        {
+            new SimulatedEvictionOperator(world).Start();
         }
 
         // The bound is redrawn in each iteration, which gives 1 to 8 clients.
@@ -374,9 +392,18 @@ internal static class Simulation
                     return $"{machine.Name} has {counts[ns]} in namespace {ns} for the keys {keys}";
                 }
 
-                if (expected.Catalog.FindDatabase(ns) is null)
+                if (expected.Catalog.FindDatabase(ns) is not { } database)
                 {
                     return $"{machine.Name} has not deleted the keys of the abandoned namespace {ns}: {keys}";
+                }
+
+                var sizeBytes = namespaces[ns].Sum(row => GetSize(row));
+                var group = machine.Store.State.LogTail.Eviction.GetGroup(database);
+                var groupBytes = machine.Store.State.GetTotals(group.Databases).SizeBytes;
+                var isTooLarge = group.MaxBytes > 0 && groupBytes > group.MaxBytes;
+                if (counts[ns].SizeBytes != sizeBytes || (isTooLarge && group.Policy.CountCandidates(counts[ns]) > 0))
+                {
+                    return $"{machine.Name} counts {counts[ns].SizeBytes} of {sizeBytes} bytes for {keys} in {group}";
                 }
             }
 
@@ -389,6 +416,9 @@ internal static class Simulation
 
         return null;
     }
+
+    private static long GetSize(StateRow row) => KeySize.OverheadBytes + row.Key.Length + row.Value.Length
+        + (row.Type == DataType.String ? 0 : CollectionMetadata.Parser.ParseFrom(row.Value.Span).ElementBytes);
 
     private static int GetRowsPerElement(DataType type) => type == DataType.SortedSet ? 2 : 1;
 

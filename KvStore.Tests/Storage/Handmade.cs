@@ -10,10 +10,10 @@ internal static class Handmade
     /// <summary>Fills in <see cref="Entry.Replaced"/> from the end of a store's log, as a transaction does.</summary>
     public static Entry WithReplaced(this Entry entry, NodeStore store)
     {
-        var summaries = Enumerable.Range(0, entry.KeyCount)
-            .Select(i => store.State.LogTail.Read(entry.GetRow(i).Key.Span))
-            .Select(read => entry.DeletesAll ? KeySummary.Missing : KeySummary.Of(read));
-        entry.Replaced = ByteString.CopyFrom([.. summaries.SelectMany(summary => summary.Encode())]);
+        var keys = Enumerable.Range(0, entry.KeyCount).Select(i => entry.GetRow(i).Key).ToList();
+        var reads = keys.ConvertAll(key => entry.DeletesAll ? default : store.State.LogTail.Read(key.Span));
+        entry.Replaced = ByteString.CopyFrom([.. reads.SelectMany(read => KeySummary.Of(read).Encode())]);
+        entry.ReplacedBytes = keys.Zip(reads, (key, read) => key.Length + read.Value?.Length ?? 0L).Sum();
         return entry;
     }
 

@@ -390,7 +390,8 @@ internal sealed class RandomHistory : IDisposable
             expected.Values.Sum(value => 1 + (value.Elements?.Count ?? 0)),
             rows.Count - indexRowCount - catalogRowCount);
 
-        var counts = StoredCounts.Load(new MemoryEngine(_disk), _store.State.AppliedIndex);
+        var counts = StoredCounts.Load(new MemoryEngine(_disk), _store.State.AppliedIndex, out var hasSizes);
+        Assert.True(hasSizes);
         Assert.Equal(
             expected.GroupBy(key => StoreModel.GetNamespace(key.Key), key => key.Value.ExpiresAtMs)
                 .Select(ns => (ns.Key, ns.LongCount(), ns.LongCount(expiresAtMs => expiresAtMs > 0))),

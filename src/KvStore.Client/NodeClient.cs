@@ -166,6 +166,15 @@ public sealed class NodeClient(HttpMessageInvoker http)
     public Task<LagInfo> SetLagAsync(Uri leader, LagInfo lag, CancellationToken cancellationToken) =>
         SendAsync<LagInfo>(Post(leader, "/config/lag", lag), OperationTimeout, cancellationToken);
 
+    /// <summary>Gets the size, the limit and the eviction policy of each database.</summary>
+    public Task<EvictionInfo> GetEvictionAsync(Uri leader, CancellationToken cancellationToken) =>
+        SendAsync<EvictionInfo>(Get(leader, "/config/eviction"), StatusTimeout, cancellationToken);
+
+    /// <summary>Changes a limit or an eviction policy, and waits until that is committed.</summary>
+    public Task<EvictionInfo> SetEvictionAsync(
+        Uri leader, EvictionChange change, CancellationToken cancellationToken) =>
+        SendAsync<EvictionInfo>(Post(leader, "/config/eviction", change), OperationTimeout, cancellationToken);
+
     /// <summary>Gets where a node's backups and its Redis listener are.</summary>
     public Task<LocationsInfo> GetLocationsAsync(Uri node, CancellationToken cancellationToken) =>
         SendAsync<LocationsInfo>(Get(node, "/config/locations"), StatusTimeout, cancellationToken);

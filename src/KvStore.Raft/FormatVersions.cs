@@ -13,6 +13,9 @@ public static class FormatVersions
     /// <summary>The oldest format that this release reads. It writes this format from the start.</summary>
     public const int Oldest = 5;
 
+    /// <summary>The first format in which a collection records its size, and a database can have a limit.</summary>
+    public const int Eviction = 6;
+
     /// <summary>The latest format that this release can read.</summary>
-    public const int Latest = 5;
+    public const int Latest = 6;
 }

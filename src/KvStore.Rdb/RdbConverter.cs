@@ -8,7 +8,7 @@ public static class RdbConverter
     /// <summary>Reads a key's whole value into memory, or returns null if the key does not exist.</summary>
     public static RdbValue? Dump(Transaction txn, ReadOnlyMemory<byte> key)
     {
-        var row = txn.Read(key.Span);
+        var row = txn.Use(key.Span);
         if (row.Value is null)
         {
             return null;

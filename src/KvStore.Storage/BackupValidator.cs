@@ -17,6 +17,8 @@ public sealed class BackupValidator(long index, int chunkCount)
     /// <summary>The size limit of what is read into one buffer. No node writes anything larger.</summary>
     public const int MaxBufferBytes = ExecutionBudget.MaxLimitBytes;
 
+    private const long MaxKeySizeBytes = 1L << 48;
+
     private readonly ArrayBufferWriter<byte> _previousKey = new();
     private ArrayBufferWriter<byte>? _block; // The fragments of a large block so far.
     private int _blockBytes;
@@ -130,6 +132,7 @@ public sealed class BackupValidator(long index, int chunkCount)
             row.Type == DataType.String || IsCollectionId(CollectionMetadata.Parser.ParseFrom(row.Value.Span).Id),
             "a collection has an invalid ID");
         Require(KeySummary.Of(row) is { ExpiresAtMs: >= 0, FieldExpiryMs: >= 0 }, "a key has a negative expiry");
+        Require(KeySize.Of(row) is >= 0 and <= MaxKeySizeBytes, "a key has an invalid size");
     }
 
     private static bool IsKey(ReadOnlySpan<byte> key) =>

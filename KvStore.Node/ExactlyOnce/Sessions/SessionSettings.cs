@@ -17,6 +17,7 @@ internal readonly record struct SessionSettings(
     string LibraryVersion,
     SessionSettings.TrackingSettings? Tracking,
     bool IsWatching,
+    bool IsNoTouch,
     bool AreRepliesDisabled)
 {
     /// <summary>Returns the RESP commands that give a new connection these settings.</summary>
@@ -35,6 +36,7 @@ internal readonly record struct SessionSettings(
         WriteIf(LibraryVersion.Length > 0, "CLIENT", "SETINFO", "LIB-VER", LibraryVersion);
         WriteIf(Tracking is not null, ["CLIENT", "TRACKING", "ON", .. Tracking?.ToOptions() ?? []]);
         WriteIf(IsWatching, RelayProtocol.Name, "WATCH");
+        WriteIf(IsNoTouch, "CLIENT", "NO-TOUCH", "ON");
         WriteIf(AreRepliesDisabled, "CLIENT", "REPLY", "OFF");
         return output.WrittenSpan.ToArray();
 

@@ -38,7 +38,7 @@ internal sealed class CollectionJson(HttpMemory memory)
     /// </exception>
     public static RenderedKey Read(Transaction txn, byte[] key, HttpMemory memory)
     {
-        var result = txn.Read(key);
+        var result = txn.Use(key);
         if (result.IsString)
         {
             long length = result.Type == DataType.ChunkedString

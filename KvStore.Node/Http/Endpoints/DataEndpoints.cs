@@ -36,7 +36,8 @@ internal static class DataEndpoints
         HttpContext context,
         [FromQuery(Name = "prefix_base64")] string? prefixBase64,
         [FromQuery(Name = "after_base64")] string? afterBase64,
-        NodeStatus status)
+        NodeStatus status,
+        Replica replica)
     {
         var prefix = KeyEncoding.ParsePrefix(text: null, prefixBase64);
         var after = afterBase64 is null ? null : KeyEncoding.ParseBase64("after_base64", afterBase64);
@@ -48,6 +49,7 @@ internal static class DataEndpoints
             var keys = txn.Keyspace.Scan(range).Take(DataPages.MaxCount + 1).ToList();
             List<KeyListing> listings =
                 [.. keys.Take(DataPages.MaxCount).Select(item => Describe(txn, item.Key)).OfType<KeyListing>()];
+            var selected = DatabaseSizes.List(replica.Store.State)[txn.Database];
             var counts = new long[DatabaseCatalog.DatabaseCount];
             for (var database = 0; database < counts.Length; database++)
             {
@@ -55,7 +57,10 @@ internal static class DataEndpoints
                 counts[database] = txn.Keyspace.Count().Keys;
             }
 
-            return new KeyPage(counts, listings, HasMore: keys.Count > DataPages.MaxCount, version);
+            return new KeyPage(counts, listings, HasMore: keys.Count > DataPages.MaxCount, version)
+            {
+                Database = selected,
+            };
         });
     }
 
@@ -118,6 +123,7 @@ internal static class DataEndpoints
             {
                 txn.Select(database);
                 txn.Budget.RemainingReadBytes = ExecutionBudget.MaxLimitBytes;
+                txn.Caller = NoTouchCaller.Instance;
                 page = read(txn);
             },
             ReadConsistency.Local);
@@ -142,5 +148,15 @@ internal static class DataEndpoints
             row.ExpiresAtMs == 0 ? null : row.ExpiresAtMs - txn.StartTimeMs,
             position.Index,
             Precondition.FormatETag(position));
+    }
+
+    // Looking at a key in the Data view must not protect it from eviction.
+    private sealed class NoTouchCaller : ICommandCaller
+    {
+        public static readonly NoTouchCaller Instance = new();
+
+        public bool IsNoTouch => true;
+
+        public string GetInfo(Transaction txn, IReadOnlySet<string> sections) => "";
     }
 }

@@ -92,6 +92,9 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <summary>The client library's name, set by <c>CLIENT SETINFO</c>.</summary>
     public string LibraryName { get; set; } = "";
 
+    /// <inheritdoc/>
+    public bool IsNoTouch { get; set; }
+
     /// <summary>The client library's version, set by <c>CLIENT SETINFO</c>.</summary>
     public string LibraryVersion { get; set; } = "";
 

@@ -270,6 +270,8 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
             WriteResult.NotLeader { LeaderId: { } leaderId } => CreateReadOnlyError(leaderId),
             WriteResult.NotLeader =>
                 Reply.Error("LOADING The cluster has no leader. Try again in a moment. Nothing was written."),
+            WriteResult.Rejected { ExceedsSizeLimit: true } rejected => Reply.Error(
+                $"OOM command not allowed when used memory > 'maxmemory'. {rejected.Reason} Nothing was written."),
             WriteResult.Rejected { IsOutOfSpace: true } rejected =>
                 Reply.Error($"OOM command not allowed when out of disk space. {rejected.Reason} Nothing was written."),
             WriteResult.Rejected rejected => Reply.Error($"TRYAGAIN {rejected.Reason} Nothing was written."),

@@ -30,7 +30,7 @@ internal readonly record struct WatchedKey(
             txn.Namespace,
             txn.Catalog.GetAssignedIndex(txn.Database),
             row.Value is null ? null : row.Position,
-            row.Type == DataType.Hash ? RedisHash.Find(txn, copy)!.Count : 0,
+            row.Type == DataType.Hash ? new RedisHash(StoredCollection.Open(txn, copy, row)).Count : 0,
             txn.StartSequence);
     }
 

@@ -31,9 +31,9 @@ internal sealed class InfoReport(
         var text = new StringBuilder();
         AppendSection("Server", server => GetServerSection(server, connection.Calls.IsSentinelClient == true));
         AppendSection("Clients", GetClientsSection);
-        AppendSection("Memory", GetMemorySection);
+        AppendSection("Memory", server => GetMemorySection(server, txn.GetEvictionGroup()));
         AppendSection("Cache", GetCacheSection);
-        AppendSection("Disk", _ => GetDiskSection());
+        AppendSection("Disk", server => GetDiskSection().Concat(GetDatabaseSizes(server.Store.State)));
         AppendSection("Persistence", GetPersistenceSection);
         AppendSection("Stats", GetStatsSection);
         AppendSection("Replication", _ => ReplicationView.GetInfoSection(connection));
@@ -87,22 +87,23 @@ internal sealed class InfoReport(
             + $"subexpiry={counts.HashesWithFieldExpiry}";
     }
 
-    private IEnumerable<string> GetMemorySection(RedisServer server)
+    // Tools compare used_memory with maxmemory, so under a limit it is the size that the limit applies to.
+    private IEnumerable<string> GetMemorySection(RedisServer server, EvictionGroup group)
     {
         using var process = Process.GetCurrentProcess();
         var datasetBytes = server.Store.State.CacheUsage.UsedBytes;
+        var limitedBytes = server.Store.State.GetTotals(group.Databases).SizeBytes;
         return
         [
-            .. FormatSize("used_memory", process.WorkingSet64),
+            .. FormatSize("used_memory", group.MaxBytes > 0 ? limitedBytes : process.WorkingSet64),
             .. FormatSize("used_memory_rss", process.WorkingSet64),
             .. FormatSize("used_memory_peak", process.PeakWorkingSet64),
             $"used_memory_overhead:{Math.Max(process.WorkingSet64 - datasetBytes, 0)}",
             $"used_memory_startup:{_startupBytes}",
             $"used_memory_dataset:{datasetBytes}",
             .. FormatSize("total_system_memory", GC.GetGCMemoryInfo().TotalAvailableMemoryBytes),
-            "maxmemory:0",
-            "maxmemory_human:0B",
-            "maxmemory_policy:noeviction",
+            .. group.MaxBytes > 0 ? FormatSize("maxmemory", group.MaxBytes) : ["maxmemory:0", "maxmemory_human:0B"],
+            $"maxmemory_policy:{group.Policy.Name}",
             $"maxmemory_clients:{server.Memory.LimitBytes}",
             $"mem_clients_normal:{server.Memory.UsedBytes}",
             "mem_fragmentation_ratio:1.00",
@@ -168,7 +169,7 @@ internal sealed class InfoReport(
             connections.Select(connection => uses.Sum(connection.Account.GetBytes)).DefaultIfEmpty().Max();
     }
 
-    // Redis has no such section. An eviction only drops a copy of what is on disk, so evicted_keys stays 0.
+    // Redis has no such section. These evictions only drop a copy of what is on disk, unlike evicted_keys.
     private static IEnumerable<string> GetCacheSection(RedisServer server)
     {
         var cache = server.Store.State.CacheUsage;
@@ -185,7 +186,13 @@ internal sealed class InfoReport(
         ];
     }
 
-    // Redis has no such section. Its maxmemory stays 0, because tools compare that with used_memory.
+    private static IEnumerable<string> GetDatabaseSizes(StateMachine state) =>
+        from database in DatabaseSizes.List(state)
+        where database.SizeBytes > 0 || !database.IsShared
+        select $"size_db{database.Database}:bytes={database.SizeBytes},maxmemory={database.MaxBytes},"
+            + $"policy={database.Policy},shared={(database.IsShared ? 1 : 0)}";
+
+    // Redis has no such section.
     private IEnumerable<string> GetDiskSection()
     {
         var quota = diskQuota.Status;
@@ -232,7 +239,7 @@ internal sealed class InfoReport(
             $"instantaneous_output_kbps:{rates.BytesOut / 1024.0:0.00}",
             $"rejected_connections:{statistics[Counter.RejectedConnections]}",
             $"expired_keys:{server.Store.State.ExpiredKeyCount}",
-            "evicted_keys:0",
+            $"evicted_keys:{server.Store.State.EvictedKeyCount}",
             $"evicted_clients:{server.Memory.EvictionCount}",
             $"keyspace_hits:{statistics[Counter.KeyspaceHits]}",
             $"keyspace_misses:{statistics[Counter.KeyspaceMisses]}",

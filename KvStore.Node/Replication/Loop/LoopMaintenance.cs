@@ -19,6 +19,7 @@ internal sealed class LoopMaintenance(Replica replica, LoopThread thread, Client
 
     public void Start()
     {
+        replica.Evictor.IsPaused = () => pause.IsActive;
         using var detached = ExecutionContext.SuppressFlow();
         _running = Task.Run(RunAsync);
     }

@@ -149,7 +149,13 @@ internal sealed class LargeWrites(
     public void OnSequenced(PendingCommand sequenced)
     {
         scheduler.OnSequenced(sequenced);
-        if (!_waiting.TryPeek(out var current) || current != sequenced)
+        EndTurn(sequenced);
+    }
+
+    /// <summary>Gives the turn to the next large write, if a command has it.</summary>
+    public void EndTurn(PendingCommand command)
+    {
+        if (!_waiting.TryPeek(out var current) || current != command)
         {
             return;
         }

@@ -24,6 +24,7 @@ internal sealed class Proposer(
     PendingReads reads,
     AttemptFences fences,
     DiskQuota quota,
+    Evictor evictor,
     ClusterTime clock)
 {
     // The maximum age, at validation, of the clock value that a command used. A TTL can be too short by this much.
@@ -48,8 +49,9 @@ internal sealed class Proposer(
         || CanResumeAfterPreviousLease
         || (PostponedUntil is { } until && (clock.Elapsed >= until || !CanAcceptWrites));
 
-    /// <inheritdoc cref="BulkWritePacer.NextTimer"/>
-    public TimeSpan? PostponedUntil => _pacer.NextTimer;
+    /// <summary>When commands that were set aside need an iteration, in monotonic time; null if none does.</summary>
+    public TimeSpan? PostponedUntil =>
+        _pacer.NextTimer is null || evictor.NextTimer < _pacer.NextTimer ? evictor.NextTimer : _pacer.NextTimer;
 
     private bool CanResumeAfterPreviousLease =>
         _awaitingPreviousLease.Count > 0 && (raft.PreviousLeaseExpiresAt is null || !CanAcceptWrites);
@@ -102,6 +104,8 @@ internal sealed class Proposer(
         {
             ProposeBatch(deadline);
         }
+
+        evictor.Tick(CanAcceptWrites);
     }
 
     /// <summary>
@@ -163,7 +167,7 @@ internal sealed class Proposer(
             }
 
             var verdict = CheckAdmission(command, isLogFull) ?? Validate(command);
-            switch (verdict is Verdict.Append ? CheckQuota(command, ref headroomBytes) : verdict)
+            switch (verdict is Verdict.Append ? CheckSpace(command, ref headroomBytes) : verdict)
             {
                 case Verdict.Append when command.UpdateSettings is not null:
                     appender.ProposeSettings(command);
@@ -191,6 +195,10 @@ internal sealed class Proposer(
                     continue;
                 case Verdict.AwaitProxy:
                     CommandScheduler.Suspend(command);
+                    continue;
+                case Verdict.AwaitEviction awaiting:
+                    evictor.Hold(command, awaiting.NeededBytes);
+                    _largeWrites.EndTurn(command); // An eviction can be a large write too.
                     continue;
                 case Verdict.Respond response:
                     Respond(command, response);
@@ -235,8 +243,7 @@ internal sealed class Proposer(
 
         if (command.RequiresCommit && raft.HasLostQuorum)
         {
-            return new Verdict.Respond(
-                new WriteResult.Rejected(ClusterDiagnosis.DescribeLostQuorum(raft)) { IsLeadershipInDoubt = true });
+            return new Verdict.Respond(RejectForLostQuorum());
         }
 
         // A read takes no room in the log. A change of the settings waits only for its commit, and may be the remedy
@@ -252,6 +259,27 @@ internal sealed class Proposer(
 
         return null;
     }
+
+    /// <summary>Rule 24: holds or refuses a validated write that grows a database beyond its limit.</summary>
+    /// <inheritdoc cref="CheckQuota" path="/param"/>
+    private Verdict CheckSpace(PendingCommand command, ref long headroomBytes)
+    {
+        if (evictor.TryAdmit(command, out var refusal))
+        {
+            var largeReply = command.LargeReply;
+            var verdict = CheckQuota(command, ref headroomBytes);
+            command.LargeReply = verdict is Verdict.AwaitEviction ? largeReply : command.LargeReply;
+            return verdict;
+        }
+
+        // Without a quorum nothing is evicted.
+        return refusal is null && CanAcceptWrites
+            ? new Verdict.AwaitEviction(NeededBytes: 0)
+            : new Verdict.Respond(refusal ?? RejectForLostQuorum());
+    }
+
+    private WriteResult.Rejected RejectForLostQuorum() =>
+        new(ClusterDiagnosis.DescribeLostQuorum(raft)) { IsLeadershipInDoubt = true };
 
     /// <summary>Rule 19: refuses a validated write that grows the data beyond the headroom.</summary>
     /// <param name="headroomBytes">What the batch has left of the headroom. An accepted write reduces it.</param>
@@ -281,7 +309,9 @@ internal sealed class Proposer(
             return Verdict.Append.Instance;
         }
 
-        return new Verdict.Respond(quota.Refuse());
+        return CanAcceptWrites && evictor.CanMakeRoom(command, neededBytes)
+            ? new Verdict.AwaitEviction(neededBytes)
+            : new Verdict.Respond(quota.Refuse());
     }
 
     /// <summary>Ensures that a command has been executed against the current log tail, if the loop can.</summary>
@@ -429,6 +459,10 @@ internal sealed class Proposer(
 
         /// <summary>Validate the command again once its proxy has the replies that no receipt holds.</summary>
         public sealed record AwaitProxy : Singleton<AwaitProxy>;
+
+        /// <summary>Validate the command again once eviction may have made room for it.</summary>
+        /// <param name="NeededBytes">The headroom that the quota lacks; 0 if a limit holds the command back.</param>
+        public sealed record AwaitEviction(long NeededBytes) : Verdict;
 
         /// <summary>Complete the command without logging it, so it never takes effect (Accurate Outcomes).</summary>
         /// <param name="ReadIndex">The index that must be committed for the result to be correct, if any.</param>

@@ -13,8 +13,8 @@ public sealed class ServerTests(FlushableCluster cluster)
     [InlineData("CONFIG GET", "-ERR wrong number of arguments for 'config|get' command")]
     [InlineData("CONFIG SET maxmemory 0 save \"\"", "+OK")]
     [InlineData(
-        "CONFIG SET maxmemory 100mb",
-        "-ERR CONFIG SET failed (possibly related to argument 'maxmemory') - can't set immutable config")]
+        "CONFIG SET databases 100",
+        "-ERR CONFIG SET failed (possibly related to argument 'databases') - can't set immutable config")]
     [InlineData(
         "CONFIG SET hz x",
         "-ERR CONFIG SET failed (possibly related to argument 'hz') - argument couldn't be parsed into an integer")]

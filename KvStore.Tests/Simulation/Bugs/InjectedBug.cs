@@ -363,4 +363,12 @@ public enum InjectedBug
     /// <summary>A snapshot transfer that has lost a chunk is aborted only after two minutes.</summary>
     [Mutation("peer.LastChunkSentAt > [[(BUG ? 30 : 1) * ]]timeout")]
     StalledSnapshotAbortsLate,
+
+    /// <summary>A database with a policy of its own evicts from database 0 too.</summary>
+    [Mutation("CreateGroup(number, [[BUG ? new[] { 0, number } : ]][number])")]
+    EvictsFromOtherDatabase,
+
+    /// <summary>A volatile policy evicts keys that have no TTL.</summary>
+    [Mutation("headers.RemoveAll(static header => [[!BUG && ]]header.ExpiresAtMs == 0);")]
+    EvictsKeyWithoutTtl,
 }

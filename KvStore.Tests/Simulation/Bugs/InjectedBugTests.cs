@@ -91,6 +91,8 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.ElectionStartsLate] = LivenessScenarios.LoseLeaderForGood,
         [InjectedBug.RebuiltNodeStaysUnhealthy] = LivenessScenarios.RemoveLostNodeDuringRebuild,
         [InjectedBug.StalledSnapshotAbortsLate] = LivenessScenarios.LoseSnapshotChunk,
+        [InjectedBug.EvictsFromOtherDatabase] = EvictionScenarioTests.FillVolatileCacheBesideOtherKeys,
+        [InjectedBug.EvictsKeyWithoutTtl] = EvictionScenarioTests.FillVolatileCacheBesideOtherKeys,
     };
 
     public static TheoryData<InjectedBug> Bugs =>

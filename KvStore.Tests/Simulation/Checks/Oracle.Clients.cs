@@ -144,8 +144,12 @@ internal sealed partial class Oracle
             Fail($"Accurate Outcomes: {entry} was rejected, but is in the log of {machine.Name}.");
         }
 
-        // An entry that no client has requested may only delete keys that have expired or belong to no database.
-        if (entry.Fingerprint == 0)
+        // Any other entry that no client has requested may only delete keys that have expired or belong to no database.
+        if (entry.EvictedKeyCount > 0 && entry.IsWrite)
+        {
+            CheckEviction(durable);
+        }
+        else if (entry.Fingerprint == 0)
         {
             foreach (var (storedKey, write) in durable.Writes)
             {
@@ -163,6 +167,39 @@ internal sealed partial class Oracle
                 }
             }
         }
+    }
+
+    // A key of a database without a policy never disappears, nor does a key without a TTL under a volatile policy.
+    private void CheckEviction(DurableEntry durable)
+    {
+        var before = GetState(durable.Previous);
+        foreach (var (storedKey, write) in durable.Writes)
+        {
+            world.Count("key evicted");
+            if (before.Resolve(storedKey) is not { } key || !write.IsDeleted)
+            {
+                Fail($"Durability: the eviction {durable.Entry} writes a key, or deletes one of no database.");
+                return;
+            }
+
+            var policy = GetPolicy(before, KeyName.Parse(key).Database);
+            var isVolatile = policy.StartsWith("volatile-", StringComparison.Ordinal);
+            if (policy == "noeviction" || (isVolatile && before.Find(key).ExpiresAtMs == 0))
+            {
+                Fail($"Durability: {durable.Entry} evicts {key}, whose database has the policy {policy}.");
+            }
+        }
+    }
+
+    // The first that is set applies. This does not use the product's groups, which are under test.
+    private string GetPolicy(ExpectedState state, int database)
+    {
+        var candidates =
+            from parameter in new EvictionParameter[] { new(database, IsPolicy: true), new(null, IsPolicy: true) }
+            from settings in new[] { state.Catalog.Eviction, world.Options.Eviction }
+            where settings.IsSet(parameter)
+            select settings.Format(parameter);
+        return candidates.FirstOrDefault("noeviction");
     }
 
     // The names in a hash's expiry index start with the time.
@@ -197,6 +234,16 @@ internal sealed partial class Oracle
                 foreach (var (key, read) in command.Reads!)
                 {
                     CheckLinearizable(knowledge, key, command.ExecutedAtMs, read, unchanged.At);
+                }
+
+                CheckNeverLogged(command);
+                break;
+            case WriteResult.Rejected { ExceedsSizeLimit: true }:
+                world.Count("write refused by limit");
+                if (!(command.AddsData || command.Operations is [(_, KeyOperation.Move)])
+                    || command.Keys.All(key => KeyName.Parse(key).Database == 0))
+                {
+                    Fail($"Availability: a limit refused command {command.Id}, which adds nothing to its database.");
                 }
 
                 CheckNeverLogged(command);

@@ -61,6 +61,8 @@ public sealed class SimulationTests(ITestOutputHelper output)
         "databases swapped",
         "database flushed",
         "abandoned key deleted",
+        "key evicted",
+        "write refused by limit",
         "cache eviction",
         "row loaded",
         "unindexed apply",

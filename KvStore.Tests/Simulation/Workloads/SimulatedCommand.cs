@@ -204,6 +204,7 @@ internal sealed record SimulatedCommand(
         Reads![target] = Precondition.WithVersion(txn, txn.Read(key));
         if (Reads[target].Value is null)
         {
+            txn.Growth.HasMovedKey = true;
             txn.PutExisting(key, value);
             txn.DeleteRow(KeyName.Select(txn, source));
             Changes[target] = GetText(value);

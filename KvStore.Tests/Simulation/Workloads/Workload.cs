@@ -40,4 +40,7 @@ internal enum Workload
 
     /// <summary>A proxy's session loses its connections, and recovers its replies from the receipts.</summary>
     ProxySessions,
+
+    /// <summary>An operator keeps changing the limits and the policies of all databases but the first.</summary>
+    Eviction,
 }

@@ -5,7 +5,11 @@ namespace KvStore.Client;
 /// <param name="Keys">Up to 50 keys, in byte order.</param>
 /// <param name="HasMore">Whether further keys have the prefix.</param>
 /// <param name="Version">A log index up to which the page reflects every write, from which to watch.</param>
-public sealed record KeyPage(IReadOnlyList<long> KeyCounts, IReadOnlyList<KeyListing> Keys, bool HasMore, long Version);
+public sealed record KeyPage(IReadOnlyList<long> KeyCounts, IReadOnlyList<KeyListing> Keys, bool HasMore, long Version)
+{
+    /// <summary>The size, the limit and the eviction policy of the database; null from an earlier release.</summary>
+    public DatabaseInfo? Database { get; init; }
+}
 
 /// <summary>A key without its value.</summary>
 /// <param name="KeyBase64">The key, which is base64 in JSON.</param>

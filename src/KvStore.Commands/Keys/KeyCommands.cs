@@ -12,7 +12,7 @@ internal static class KeyCommands
     public static DataCommand[] All { get; } =
     [
         new("exists", arity: -2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.Range(1, -1, KeyAccess.None), Exists),
-        new("touch", arity: -2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.Range(1, -1, KeyAccess.None), Exists),
+        new("touch", arity: -2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.Range(1, -1, KeyAccess.None), Touch),
         new("type", arity: 2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.None), Type),
         new("del", arity: -2, Write, AclCategories.Keyspace, KeySpec.Range(1, -1, KeyAccess.Write), Del),
         new("unlink", arity: -2, Write | Fast, AclCategories.Keyspace,
@@ -49,11 +49,25 @@ internal static class KeyCommands
         }
     }
 
-    /// <summary><c>EXISTS key [key ...]</c>. <c>TOUCH</c> is an alias, because access times are not tracked.</summary>
+    /// <summary><c>EXISTS key [key ...]</c></summary>
     private static Reply Exists(Transaction txn, Arguments request)
     {
         txn.ExpectKeys(request);
         return request.Rest.Count(key => txn.Read(key.Span).Value is not null);
+    }
+
+    /// <summary><c>TOUCH key [key ...]</c>. As in Redis, it overrides <c>CLIENT NO-TOUCH</c>.</summary>
+    private static Reply Touch(Transaction txn, Arguments request)
+    {
+        txn.ExpectKeys(request);
+        var count = 0;
+        foreach (var key in request.Rest.Where(key => txn.Read(key.Span).Value is not null))
+        {
+            txn.Touch(key.Span);
+            count++;
+        }
+
+        return count;
     }
 
     /// <summary><c>TYPE key</c></summary>
@@ -80,7 +94,7 @@ internal static class KeyCommands
         var target = DatabaseCommands.ToDatabase(options.GetInteger("DB") ?? selected);
         CommandException.ThrowIf(target == selected && source.Span.SequenceEqual(destination.Span), SameKey);
 
-        var stored = txn.Read(source.Span);
+        var stored = txn.Use(source.Span);
         if (stored.Value is null)
         {
             return 0;
@@ -122,6 +136,7 @@ internal static class KeyCommands
             return 0;
         }
 
+        txn.Growth.HasMovedKey = true;
         txn.PutExisting(key, stored);
         txn.Select(selected);
         txn.DeleteRow(key);

@@ -9,10 +9,7 @@ namespace KvStore.Commands;
 /// </summary>
 internal static class MemoryCommands
 {
-    // The approximate size of a stored row beyond its key and value.
-    private const int RowOverheadBytes = 48;
-    private const int MetadataBytes = 32;
-    private const int DefaultSamples = 5;
+    private const int MetadataBytes = 32; // About what a collection's own row holds.
 
     public static DataCommand[] All { get; } =
     [
@@ -44,13 +41,12 @@ internal static class MemoryCommands
         "dataset.bytes", GC.GetTotalMemory(forceFullCollection: false));
 
     /// <summary>
-    /// <c>MEMORY USAGE key [SAMPLES count]</c>. A collection's size is extrapolated from its first elements.
+    /// <c>MEMORY USAGE key [SAMPLES count]</c>: about what the key counts toward a limit, which needs no samples.
     /// </summary>
     private static Reply Usage(Transaction txn, Arguments request)
     {
+        _ = request.ParseOptions(3, "SAMPLES 1").GetInteger("SAMPLES", CommandException.Syntax, min: 0);
         var key = request[2];
-        var options = request.ParseOptions(3, "SAMPLES 1");
-        var samples = options.GetInteger("SAMPLES", CommandException.Syntax, min: 0) ?? DefaultSamples;
         if (txn.Read(key.Span) is not { Value: not null } row)
         {
             return Reply.Null;
@@ -58,33 +54,14 @@ internal static class MemoryCommands
 
         if (row.IsString)
         {
-            return key.Length + StoredString.Open(txn, key, row).Length + RowOverheadBytes;
+            return key.Length + StoredString.Open(txn, key, row).Length + KeySize.OverheadBytes;
         }
 
         var collection = StoredCollection.Open(txn, key, row);
-        var (elements, count) = GetElements(collection, row.Type);
-        var sampledBytes = 0L;
-        var sampledCount = 0L;
-        foreach (var element in elements.Take(int.CreateSaturating(samples == 0 ? count : Math.Min(samples, count))))
-        {
-            collection.IgnoreValue(element);
-            sampledBytes += element.Key.Length + element.Value.Length + RowOverheadBytes;
-            sampledCount++;
-        }
-
-        var averageBytes = (double)sampledBytes / Math.Max(sampledCount, 1);
-        return key.Length + MetadataBytes + RowOverheadBytes + (long)(averageBytes * count);
-    }
-
-    private static (IEnumerable<Row> Elements, long Count) GetElements(StoredCollection collection, DataType type)
-    {
-        if (type == DataType.Hash)
-        {
-            var hash = new RedisHash(collection);
-            return (hash.Scan(), hash.Count);
-        }
-
-        var rows = type == DataType.List ? new RedisList(collection).Scan() : collection.Rows.Scan(KeyRange.All);
-        return (rows, collection.Count);
+        var storedBytes = collection.Metadata is { HasElementBytes: true } metadata
+            ? metadata.ElementBytes
+            : collection.EstimateElementBytes();
+        var expiredBytes = row.Type == DataType.Hash ? new RedisHash(collection).MeasureExpiredFields() : 0;
+        return key.Length + MetadataBytes + KeySize.OverheadBytes + Math.Max(0, storedBytes - expiredBytes);
     }
 }

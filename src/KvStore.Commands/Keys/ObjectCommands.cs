@@ -20,8 +20,7 @@ internal static class ObjectCommands
         new("object", arity: 3, ReadOnly, AclCategories.Keyspace, KeySpec.One(KeyAccess.None, index: 2),
         [
             new("encoding", arity: 3, AclCategories.Read, "ENCODING <key>", ObjectEncoding),
-            new("freq", arity: 3, AclCategories.Read, "FREQ <key>",
-                IfKeyExists(Reply.Error("ERR An LFU maxmemory policy is not selected, access frequency not tracked."))),
+            new("freq", arity: 3, AclCategories.Read, "FREQ <key>", ObjectFrequency),
             new("idletime", arity: 3, AclCategories.Read, "IDLETIME <key>",
                 IfKeyExists(Reply.Error("ERR idle time is not tracked"))),
             new("refcount", arity: 3, AclCategories.Read, "REFCOUNT <key>", IfKeyExists(1)),
@@ -46,13 +45,19 @@ internal static class ObjectCommands
         };
     }
 
-    // Neither accesses nor references are counted, so every existing key gets the same reply.
+    /// <summary><c>OBJECT FREQ key</c>. Unlike Redis's counter, the result is not logarithmic.</summary>
+    private static Reply ObjectFrequency(Transaction txn, Arguments request) =>
+        txn.Read(request[2].Span).Value is null ? Reply.Null
+        : txn.GetEvictionGroup().Policy.IsLfu ? txn.GetFrequency(request[2].Span)
+        : Reply.Error("ERR An LFU maxmemory policy is not selected, access frequency not tracked.");
+
+    // Neither idle times nor references are tracked, so every existing key gets the same reply.
     private static DataHandler IfKeyExists(Reply reply) =>
         (txn, request) => txn.Read(request[2].Span).Value is null ? Reply.Null : reply;
 
     private static string GetCollectionEncoding(Transaction txn, ReadOnlyMemory<byte> key, DataType type)
     {
-        var collection = StoredCollection.Find(txn, key, type)!;
+        var collection = StoredCollection.Open(txn, key, txn.Read(key.Span));
         return type switch
         {
             DataType.Hash => new RedisHash(collection).FitsListpack() ? "listpack" : "hashtable",

@@ -161,7 +161,7 @@ internal static class SortCommands
             return null;
         }
 
-        var row = txn.Read(key);
+        var row = txn.Use(key);
         if (field.IsEmpty)
         {
             return txn.GetString(row);

@@ -57,7 +57,7 @@ internal static class LcsCommand
 
     private static ReadOnlyMemory<byte> ReadString(Transaction txn, ReadOnlyMemory<byte> key)
     {
-        var stored = txn.Read(key.Span);
+        var stored = txn.Use(key.Span);
         CommandException.ThrowIf(
             stored.Value is not null && !stored.IsString, "ERR The specified keys must contain string values");
         return txn.GetString(stored).GetValueOrDefault();

@@ -51,7 +51,7 @@ internal static class StringCommands
             txn.Source.Prefetch(hashes[..count]);
             for (var i = first; i < first + count; i++)
             {
-                values[i] = txn.GetString(txn.Read(request[i + 1].Span));
+                values[i] = txn.GetString(txn.Use(request[i + 1].Span));
             }
         }
 
@@ -168,7 +168,7 @@ internal static class StringCommands
                 format is null ? !request.Is(i, "PERSIST"u8) : ExpiryFormat.FromOption(request, i) != format);
         }
 
-        var stored = txn.Read(request[1].Span);
+        var stored = txn.Use(request[1].Span);
         CommandException.ThrowIf(stored.Value is not null && !stored.IsString, CommandException.WrongType);
         var value = txn.GetString(stored);
         if (hasOption && stored.Value is not null)

@@ -18,8 +18,17 @@ internal sealed class CacheBudget(long totalBytes)
         set => Volatile.Write(ref field, value);
     }
 
+    /// <summary>The size of the <see cref="AccessTable"/>, if there is one.</summary>
+    public long AccessTableBytes
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
     /// <summary>The memory that is left for rows.</summary>
-    public long AvailableBytes => Math.Max(MinBytes, totalBytes - EngineBytes - Volatile.Read(ref _lentBytes));
+    public long AvailableBytes => Math.Max(MinBytes, UnreservedBytes - Volatile.Read(ref _lentBytes));
+
+    private long UnreservedBytes => totalBytes - EngineBytes - AccessTableBytes;
 
     private long MinBytes => totalBytes / 16;
 
@@ -29,7 +38,7 @@ internal sealed class CacheBudget(long totalBytes)
     {
         lock (_lock)
         {
-            var maxLentBytes = Math.Min(totalBytes / 4 * 3, totalBytes - MinBytes - EngineBytes);
+            var maxLentBytes = Math.Min(totalBytes / 4 * 3, UnreservedBytes - MinBytes);
             var addedBytes = Math.Min(wantedBytes - currentBytes, Math.Max(0, maxLentBytes - _lentBytes));
             Volatile.Write(ref _lentBytes, _lentBytes + addedBytes);
             return currentBytes + addedBytes;

@@ -151,17 +151,24 @@ internal sealed class CacheWriter(StateCache cache)
     private void AddKeys(UnappliedEntry added)
     {
         var entry = added.Entry;
-        var replaced = entry.Replaced.Span;
+        var replaced = new ReplacedKeys(entry);
+        var (ns, change) = (0, default(KeyCounts)); // Each change of added.Counts allocates.
         for (var i = 0; i < entry.KeyCount; i++)
         {
             var row = entry.GetRow(i);
-            var before = KeySummary.Decode(replaced);
+            var (before, replacedBytes) = replaced.Read(row.Key.Span);
             var after = KeySummary.Of(row);
-            replaced = replaced[before.EncodedBytes..];
-            if (before != after)
+            var addedBytes = KeySize.Of(row) - replacedBytes;
+            if (before != after || addedBytes != 0)
             {
-                added.Counts = added.Counts.Replace(row.Key.Span, before, after);
-                added.ChangesKeyspace = true;
+                if (StoredKey.GetNamespace(row.Key.Span) is var next && next != ns)
+                {
+                    added.Counts = added.Counts.Add(ns, change);
+                    (ns, change) = (next, default);
+                }
+
+                change = change.Replace(before, after, addedBytes);
+                added.ChangesKeyspace |= before != after;
             }
 
             var hash = KeyComparer.HashKey(row.Key.Span);
@@ -181,6 +188,8 @@ internal sealed class CacheWriter(StateCache cache)
                 _table.Set(version, older);
             }
         }
+
+        added.Counts = added.Counts.Add(ns, change);
     }
 
     private void AddCollections(UnappliedEntry added)

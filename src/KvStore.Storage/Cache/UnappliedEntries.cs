@@ -173,6 +173,17 @@ internal sealed class UnappliedEntries(
         _visiblePrefix = prefix;
     }
 
+    /// <summary>Replaces the counts at the applied index, and after each entry before the next flush.</summary>
+    public void CorrectCounts(Func<NamespaceCounts, NamespaceCounts> correct)
+    {
+        AppliedCounts = correct(AppliedCounts);
+        _tail.Counts = _entries is [] ? AppliedCounts : _tail.Counts;
+        foreach (var entry in _entries.TakeWhile(static entry => !entry.Entry.DeletesAll))
+        {
+            entry.Counts = correct(entry.Counts);
+        }
+    }
+
     /// <summary>Advances the applied index past the first entries. <see cref="RemoveApplied"/> must follow.</summary>
     public void MarkApplied(int count)
     {

@@ -25,6 +25,12 @@ internal struct EncodedEntry
     /// <inheritdoc cref="Entry.ReplacedBytes"/>
     public long ReplacedBytes { get; private set; }
 
+    /// <inheritdoc cref="Entry.ReplacedSizes"/>
+    public ReadOnlyMemory<byte> ReplacedSizes { get; private set; }
+
+    /// <inheritdoc cref="Entry.EvictedKeyCount"/>
+    public int EvictedKeyCount { get; private set; }
+
     /// <inheritdoc cref="Entry.CreatedElements"/>
     public ulong CreatedElements { get; private set; }
 
@@ -77,6 +83,12 @@ internal struct EncodedEntry
                     break;
                 case (Entry.ReplacedBytesFieldNumber << 3) | Varint:
                     entry.ReplacedBytes = number;
+                    break;
+                case (Entry.ReplacedSizesFieldNumber << 3) | LengthDelimited:
+                    entry.ReplacedSizes = batch.Slice(start, length);
+                    break;
+                case (Entry.EvictedKeyCountFieldNumber << 3) | Varint:
+                    entry.EvictedKeyCount = (int)number;
                     break;
                 case (Entry.CreatedElementsFieldNumber << 3) | Varint:
                     entry.CreatedElements = (ulong)number;

@@ -15,16 +15,34 @@ public sealed partial class CollectionMetadata
     /// Reads <see cref="NextFieldExpiryMs"/> from encoded metadata without allocating. Every read and write of a hash
     /// needs it.
     /// </summary>
-    internal static long ReadNextFieldExpiryMs(ReadOnlySpan<byte> encoded)
+    internal static long ReadNextFieldExpiryMs(ReadOnlySpan<byte> encoded) =>
+        ReadNumber(encoded, NextFieldExpiryMsFieldNumber);
+
+    /// <summary>Reads <see cref="ElementBytes"/> from encoded metadata without allocating.</summary>
+    internal static long ReadElementBytes(ReadOnlySpan<byte> encoded) => ReadNumber(encoded, ElementBytesFieldNumber);
+
+    /// <summary>Adjusts <see cref="ElementBytes"/>, unless the collection has yet to be measured.</summary>
+    /// <param name="count">The number of elements that are added; negative if they are removed.</param>
+    /// <param name="bytes">The change in the total length of the elements.</param>
+    internal void CountElements(long count, long bytes)
+    {
+        if (HasElementBytes)
+        {
+            // The size of a collection from an earlier format began as an estimate, which may have been too low.
+            ElementBytes = Math.Max(0, ElementBytes + bytes + (count * KeySize.OverheadBytes));
+        }
+    }
+
+    private static long ReadNumber(ReadOnlySpan<byte> encoded, int fieldNumber)
     {
         // Every field is either a varint or length-delimited, so a varint follows each tag.
         while (!encoded.IsEmpty)
         {
             var position = 0;
-            var tag = (uint)VarintReader.Read(encoded, ref position);
-            var number = VarintReader.Read(encoded, ref position);
+            var tag = (uint)Varint.Read(encoded, ref position);
+            var number = Varint.Read(encoded, ref position);
             encoded = encoded[position..];
-            if (WireFormat.GetTagFieldNumber(tag) == NextFieldExpiryMsFieldNumber)
+            if (WireFormat.GetTagFieldNumber(tag) == fieldNumber)
             {
                 return number;
             }

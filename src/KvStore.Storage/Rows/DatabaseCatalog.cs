@@ -8,7 +8,8 @@ namespace KvStore.Storage;
 /// The catalog is one row of the state machine, so snapshots and backups include it. Until that row is written,
 /// database n is in namespace n. A flushed database gets a namespace that has never been used, and the keys of its
 /// abandoned namespace are deleted in the background by active expiration.
-/// The catalog also holds <see cref="KeyspaceEvents"/>, because every transaction has it at hand and validates it.
+/// The catalog also holds <see cref="KeyspaceEvents"/> and <see cref="Eviction"/>, because every transaction has it at
+/// hand and validates it.
 /// </remarks>
 public sealed class DatabaseCatalog
 {
@@ -37,6 +38,7 @@ public sealed class DatabaseCatalog
         _stored = stored;
         Index = index;
         KeyspaceEvents = stored.HasKeyspaceEvents ? (KeyspaceEventFlags)stored.KeyspaceEvents : null;
+        Eviction = EvictionSettings.Decode(stored.Eviction);
     }
 
     /// <summary>The log index of the entry that wrote the catalog, or 0 if no entry has.</summary>
@@ -48,13 +50,17 @@ public sealed class DatabaseCatalog
     /// <summary>The cluster's <c>notify-keyspace-events</c>, or null if no client has set it.</summary>
     public KeyspaceEventFlags? KeyspaceEvents { get; }
 
+    /// <summary>What clients have set of the limits and policies. They stay with the databases' numbers.</summary>
+    public EvictionSettings Eviction { get; }
+
     /// <summary>Whether the entry that wrote the catalog gave any database another namespace.</summary>
     internal bool HasNewAssignments => _stored.Databases.Any(database => database.AssignedIndex == Index);
 
     /// <summary>Whether each database has a namespace of its own, which no later flush can assign again.</summary>
     internal bool IsValid => _stored.Databases.Count == DatabaseCount
         && _stored.Databases.DistinctBy(database => database.Namespace).Count() == DatabaseCount
-        && _stored.Databases.All(database => database.Namespace >= 0 && database.Namespace < _stored.NextNamespace);
+        && _stored.Databases.All(database => database.Namespace >= 0 && database.Namespace < _stored.NextNamespace)
+        && _stored.Eviction.All(EvictionSettings.IsValid);
 
     internal static DatabaseCatalog Decode(in StateRow row, long term = 0)
     {
@@ -126,6 +132,14 @@ public sealed class DatabaseCatalog
 
     internal DatabaseCatalog WithKeyspaceEvents(KeyspaceEventFlags flags) =>
         new(new StoredCatalog(_stored) { KeyspaceEvents = (int)flags }, Index);
+
+    internal DatabaseCatalog WithEviction(EvictionSettings settings)
+    {
+        var stored = _stored.Clone();
+        stored.Eviction.Clear();
+        stored.Eviction.AddRange(settings.Encode());
+        return new DatabaseCatalog(stored, Index);
+    }
 
     private StoredDatabase Assign(int database, int ns) =>
         new() { Namespace = ns, AssignedIndex = OwnIndex, PreviousAssignedIndex = GetAssignedIndex(database) };

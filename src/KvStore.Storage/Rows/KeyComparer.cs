@@ -23,6 +23,9 @@ public sealed class KeyComparer
     /// <summary>Computes the non-negative hash by which the cache and its change tracker identify a key.</summary>
     internal static int HashKey(ReadOnlySpan<byte> key) => Instance.GetHashCode(key) & int.MaxValue;
 
+    /// <summary>Computes the hash by which the <see cref="AccessTable"/> identifies a client's key.</summary>
+    internal static ulong HashLong(int ns, ReadOnlySpan<byte> key) => XxHash3.HashToUInt64(key, _seed ^ ns);
+
     /// <inheritdoc/>
     public ByteString Create(ReadOnlySpan<byte> alternate) => ByteString.CopyFrom(alternate);
 

@@ -7,6 +7,15 @@ public readonly record struct KeyCounts(
 {
     internal const int EncodedBytes = 40;
 
+    /// <summary>The sum of the keys' sizes; see <see cref="KeySize"/>.</summary>
+    public long SizeBytes => Keys == 0 ? 0 : Math.Max(0, RowBytes) + (Keys * KeySize.OverheadBytes);
+
+    /// <summary>
+    /// That sum without the overhead of the keys. It is not part of the encoded form. After an upgrade from format 5,
+    /// it is off by a constant until the keys have been measured.
+    /// </summary>
+    internal long RowBytes { get; init; }
+
     internal static KeyCounts Decode(ReadOnlySpan<byte> bytes) => new(
         BinaryPrimitives.ReadInt64BigEndian(bytes),
         BinaryPrimitives.ReadInt64BigEndian(bytes[8..]),
@@ -14,11 +23,24 @@ public readonly record struct KeyCounts(
         BinaryPrimitives.ReadInt128BigEndian(bytes[24..]));
 
     /// <summary>Returns the totals after one key has changed.</summary>
-    internal KeyCounts Replace(in KeySummary before, in KeySummary after) => new(
-        Keys + Difference(before.Exists, after.Exists),
-        KeysWithExpiry + Difference(before.ExpiresAtMs != 0, after.ExpiresAtMs != 0),
-        HashesWithFieldExpiry + Difference(before.FieldExpiryMs != 0, after.FieldExpiryMs != 0),
-        ExpirySumMs + after.ExpiresAtMs - before.ExpiresAtMs);
+    /// <param name="addedBytes">The change in <see cref="RowBytes"/>.</param>
+    internal KeyCounts Replace(in KeySummary before, in KeySummary after, long addedBytes = 0) => Add(new KeyCounts(
+        Difference(before.Exists, after.Exists),
+        Difference(before.ExpiresAtMs != 0, after.ExpiresAtMs != 0),
+        Difference(before.FieldExpiryMs != 0, after.FieldExpiryMs != 0),
+        (Int128)after.ExpiresAtMs - before.ExpiresAtMs)
+    {
+        RowBytes = addedBytes,
+    });
+
+    internal KeyCounts Add(in KeyCounts other) => new(
+        Keys + other.Keys,
+        KeysWithExpiry + other.KeysWithExpiry,
+        HashesWithFieldExpiry + other.HashesWithFieldExpiry,
+        ExpirySumMs + other.ExpirySumMs)
+    {
+        RowBytes = RowBytes + other.RowBytes,
+    };
 
     internal byte[] Encode()
     {

@@ -11,6 +11,7 @@ internal static class MetaRow
     public static readonly byte[] ApplyIntentKey = "applying"u8.ToArray(); // The last index of the latest ingestion.
     public static readonly byte[] ActiveFamilyKey = "active"u8.ToArray(); // 0 for StateA, 1 for StateB.
     public static readonly byte[] CountsKey = "counts"u8.ToArray(); // An index, then the NamespaceCounts at that index.
+    public static readonly byte[] SizesKey = "sizes"u8.ToArray(); // An index, then the namespaces' sizes at that index.
     public static readonly byte[] IdempotencyKeyPrefix = "key/"u8.ToArray(); // Followed by the entry's index.
     public static readonly byte[] ComparisonProgressKey = "comparison"u8.ToArray();
 

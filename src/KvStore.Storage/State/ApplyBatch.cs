@@ -36,6 +36,12 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
 
     public AppliedBytes Bytes { get; private set; }
 
+    /// <summary>Whether the sizes in the counts before the entries are exact.</summary>
+    public required bool HadExactSizes { get; init; }
+
+    /// <inheritdoc cref="NetWrites.HasInexactSizes"/>
+    public bool HasInexactSizes { get; private set; }
+
     /// <summary>Whether a snapshot was installed while the rows were being written.</summary>
     public bool IsObsolete { get; set; }
 
@@ -58,6 +64,7 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
         Array.ForEach(Entries, entry => Add(entry.Entry));
         Slices.ForEach(Add);
         (Counts, ExpiredKeyCount) = (writes.Counts, writes.ExpiredKeyCount);
+        HasInexactSizes = writes.HasInexactSizes;
 
         var (rowCount, bytes, blobBytes) = writes.Measure(engine.MinBlobBytes);
         Bytes = new AppliedBytes(_loggedBytes, bytes, Math.Max(0, _replacedBytes - writes.SupersededBytes), blobBytes);
@@ -77,7 +84,7 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
         }
 
         batch.Put(ColumnFamily.Meta, MetaRow.AppliedIndexKey, BigEndian.Encode(LastIndex));
-        StoredCounts.Put(batch, LastIndex, Counts);
+        StoredCounts.Put(batch, LastIndex, Counts, withSizes: HadExactSizes && !HasInexactSizes);
     }
 
     /// <summary>Commits the rows and the applied index. They become durable with the next fsync.</summary>
@@ -109,11 +116,11 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
         _replacedBytes += entry.ReplacedBytes;
         if (entry.Block is { } block)
         {
-            writes.Add(block, entry.Index, entry.Replaced.Span, entry.CreatedElements);
+            writes.Add(block, entry.Index, new ReplacedKeys(entry), entry.CreatedElements);
         }
         else if (entry.RowCount > 0)
         {
-            writes.Add(entry.GetRow(0), entry.Replaced.Span);
+            writes.Add(entry.GetRow(0), new ReplacedKeys(entry));
         }
     }
 
@@ -123,13 +130,14 @@ internal sealed class ApplyBatch(IStorageEngine engine, CacheWriter writer, ISto
         for (var rest = slice.Batch.Memory; !rest.IsEmpty && EncodedEntry.TryRead(ref rest, out var entry);)
         {
             _replacedBytes += entry.ReplacedBytes;
+            var replaced = new ReplacedKeys(entry.Replaced.Span, entry.ReplacedSizes.Span, entry.ReplacedBytes);
             if (entry.Block is { } block)
             {
-                writes.Add(block, entry.Index, entry.Replaced.Span, entry.CreatedElements);
+                writes.Add(block, entry.Index, replaced, entry.CreatedElements);
             }
             else
             {
-                writes.Add(entry.InlineRow, entry.Replaced.Span);
+                writes.Add(entry.InlineRow, replaced);
             }
         }
     }

@@ -47,6 +47,26 @@ internal sealed class EntryOverlay(List<Entry> entries)
         return Flush.Index > 0 ? new ReadResult(null, Flush) : null;
     }
 
+    /// <summary>Returns a test of whether a key's row on disk is outdated. The keys must come in order.</summary>
+    /// <param name="start">The first key that may come.</param>
+    public Func<ReadOnlySpan<byte>, bool> CreateKeyFilter(ReadOnlySpan<byte> start)
+    {
+        var writes = KeyWrites;
+        var isFlushed = Flush.Index > 0;
+        var found = Search(writes, start);
+        var position = found < 0 ? ~found : found;
+        return key =>
+        {
+            var order = 1;
+            while (position < writes.Count && (order = key.SequenceCompareTo(writes[position].Key.Span)) > 0)
+            {
+                position++;
+            }
+
+            return isFlushed || order == 0;
+        };
+    }
+
     /// <summary>Enumerates the rows that exist in a range, even if they have expired.</summary>
     /// <param name="applied">The range's rows on disk, in key order.</param>
     public IEnumerable<StateRow> Scan(KeyRange range, IEnumerable<StateRow> applied) =>

@@ -13,6 +13,9 @@ internal sealed class KeyIndexer
     private int _namespace;
     private KeyCounts _countsOfNamespace;
 
+    /// <summary>Whether the expiry index is not needed.</summary>
+    public bool CountsOnly { get; init; }
+
     /// <summary>The counts of all keys that have been added.</summary>
     public NamespaceCounts Counts => _counts.With(_namespace, _countsOfNamespace);
 
@@ -36,8 +39,8 @@ internal sealed class KeyIndexer
         }
 
         var summary = KeySummary.OfStored(row);
-        _countsOfNamespace = _countsOfNamespace.Replace(KeySummary.Missing, summary);
-        if (summary.NextExpiryMs > 0)
+        _countsOfNamespace = _countsOfNamespace.Replace(KeySummary.Missing, summary, KeySize.OfStored(key, row));
+        if (summary.NextExpiryMs > 0 && !CountsOnly)
         {
             _expiringKeys.Add((ns, summary.NextExpiryMs, _keyBytes.WrittenCount, key.Length));
             _keyBytes.Write(key);

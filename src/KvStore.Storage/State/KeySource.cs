@@ -37,6 +37,18 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// <inheritdoc cref="StateMachine.DefaultKeyspaceEvents"/>
     internal KeyspaceEventFlags DefaultKeyspaceEvents => state.DefaultKeyspaceEvents;
 
+    /// <summary>The limits and the eviction policies that apply to the view.</summary>
+    public EvictionSettings Eviction => GetEviction(Catalog);
+
+    /// <inheritdoc cref="StateMachine.DefaultEviction"/>
+    public EvictionSettings DefaultEviction => state.DefaultEviction;
+
+    /// <summary>Whether all nodes can read the sizes of collections, and the eviction settings.</summary>
+    public bool SupportsEviction => Format >= FormatVersions.Eviction;
+
+    /// <inheritdoc cref="StateMachine.Accesses"/>
+    internal AccessTable? Accesses => state.Accesses;
+
     /// <summary>An object that is replaced with the cache, as when the log is truncated.</summary>
     public object Generation => Cache.Identity;
 
@@ -99,6 +111,10 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// <param name="hash">The collection's <see cref="HashCollection"/>.</param>
     /// <param name="since">The start sequence of the transaction that has read the collection.</param>
     public bool MayHaveChanged(int hash, long since) => !Changes.IsReservedUnchanged(hash, since);
+
+    /// <summary>Returns the eviction settings that apply under a catalog.</summary>
+    internal EvictionSettings GetEviction(DatabaseCatalog catalog) =>
+        SupportsEviction ? catalog.Eviction.Over(DefaultEviction) : EvictionSettings.None;
 
     /// <summary>Reads a <see cref="StoredKey"/> if that takes no call to the storage engine.</summary>
     internal bool TryReadFromMemory(ReadOnlySpan<byte> key, int hash, ValueBuffer? values, out ReadResult result)

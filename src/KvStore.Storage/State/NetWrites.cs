@@ -30,6 +30,9 @@ internal sealed class NetWrites
     /// <summary>The part of the entries' <see cref="Entry.ReplacedBytes"/> that they have written themselves.</summary>
     public long SupersededBytes { get; private set; }
 
+    /// <summary>Whether the sizes in <see cref="Counts"/> are off; see <see cref="ReplacedKeys.IsInexact"/>.</summary>
+    public bool HasInexactSizes { get; private set; }
+
     /// <summary>Starts without writes.</summary>
     /// <param name="counts">The counts before the entries.</param>
     /// <param name="rowCount">The number of rows to expect, if that is known.</param>
@@ -37,25 +40,22 @@ internal sealed class NetWrites
     {
         _rows.EnsureCapacity(rowCount + (rowCount / 8));
         (_counts, _namespace, _countsOfNamespace) = (counts, 0, counts[0]);
-        (ExpiredKeyCount, SupersededBytes) = (0, 0);
+        (ExpiredKeyCount, SupersededBytes, HasInexactSizes) = (0, 0, false);
     }
 
     /// <summary>Adds the only row of an entry.</summary>
-    /// <param name="replaced">See <see cref="Entry.Replaced"/>.</param>
-    public void Add(in StateRow row, ReadOnlySpan<byte> replaced) => AddKey(row, KeySummary.Decode(replaced));
+    public void Add(in StateRow row, ReplacedKeys replaced) => AddKey(row, ref replaced);
 
     /// <summary>Adds the rows of the entry at an index.</summary>
-    /// <param name="replaced">See <see cref="Entry.Replaced"/>.</param>
     /// <param name="createdElements">See <see cref="Entry.CreatedElements"/>.</param>
-    public void Add(RowBlock block, long index, ReadOnlySpan<byte> replaced, ulong createdElements)
+    public void Add(RowBlock block, long index, ReplacedKeys replaced, ulong createdElements)
     {
         for (var i = 0; i < block.KeyCount; i++)
         {
-            var before = KeySummary.Decode(replaced);
-            replaced = replaced[before.EncodedBytes..];
-            AddKey(block[i] with { Index = index }, before);
+            AddKey(block[i] with { Index = index }, ref replaced);
         }
 
+        HasInexactSizes |= replaced.IsInexact;
         for (var i = block.KeyCount; i < block.Count; i++, createdElements >>= 1)
         {
             Set(block[i] with { Index = index }, isNew: (createdElements & 1) != 0);
@@ -130,24 +130,26 @@ internal sealed class NetWrites
         Array.Clear(_slots);
     }
 
-    private void AddKey(in StateRow row, in KeySummary before)
+    private void AddKey(in StateRow row, ref ReplacedKeys replaced)
     {
+        var key = row.Key.Span;
+        var (before, replacedBytes) = replaced.Read(key);
         SupersededBytes += Set(row, isNew: !before.Exists);
         ExpiredKeyCount += row.IsExpiration ? 1 : 0;
         var after = KeySummary.Of(row);
-        if (before == after)
+        var addedBytes = KeySize.Of(row) - replacedBytes;
+        if (before == after && addedBytes == 0)
         {
             return;
         }
 
-        var key = row.Key.Span;
         if (StoredKey.GetNamespace(key) is var ns && ns != _namespace)
         {
             _counts = Counts;
             (_namespace, _countsOfNamespace) = (ns, _counts[ns]);
         }
 
-        _countsOfNamespace = _countsOfNamespace.Replace(before, after);
+        _countsOfNamespace = _countsOfNamespace.Replace(before, after, addedBytes);
         if (before.NextExpiryMs != after.NextExpiryMs && before.NextExpiryMs > 0)
         {
             Set(StateRow.Deletion(ExpiryIndexRow.CreateKey(before.NextExpiryMs, key)), isNew: false);

@@ -12,6 +12,9 @@ namespace KvStore.Storage;
 /// </remarks>
 public sealed class PinnedState : IDisposable
 {
+    /// <summary>What a row counts toward a limit on reading if it takes a lookup of its own: one page.</summary>
+    internal const int UnreadRowBytes = 4 << 10;
+
     // A search of the keys reads this much at a time. An open iterator keeps memtables and deleted files alive.
     private const int SearchBatchBytes = 4 << 20;
 
@@ -89,6 +92,59 @@ public sealed class PinnedState : IDisposable
     internal IEnumerable<(ReadOnlyMemory<byte> Key, KeySummary Summary)> SearchKeys(
         KeyRange range, Func<ReadOnlySpan<byte>, bool> isMatch) =>
         _overlay.ScanKeys(range, isMatch, SearchDisk(range, isMatch)).Select(row => (row.Key, KeySummary.Of(row)));
+
+    /// <summary>
+    /// Describes the first keys of a range, even if they have expired, in no order. The limits apply to the rows on
+    /// disk, and the unapplied keys among them come on top.
+    /// </summary>
+    /// <param name="unread">Receives instead the keys whose rows would take a disk read of their own.</param>
+    /// <returns>The key at which the rest of the range starts; null if there is no more.</returns>
+    internal byte[]? ReadKeyHeaders(
+        KeyRange range, int maxRows, long maxBytes, List<KeyHeader> headers, List<ReadOnlyMemory<byte>> unread)
+    {
+        byte[]? next = null;
+        var (start, end) = TreeId.Keys.ToStoredRange(range);
+        var isOutdated = _overlay.CreateKeyFilter(start);
+        if (HasLargeData)
+        {
+            _disk.ScanKeys(_cache.Family, start, end, Visit);
+        }
+        else
+        {
+            _disk.Scan(_cache.Family, start, end, isReverse: false, cacheOnly: false, Visit);
+        }
+
+        var written = _overlay.ScanKeys(range with { End = next ?? range.End }, static _ => true, applied: []);
+        headers.AddRange(written.Select(static row => KeyHeader.Of(row)));
+        return next;
+
+        bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> stored)
+        {
+            if (maxRows <= 0 || maxBytes <= 0)
+            {
+                next = key.ToArray();
+                return false;
+            }
+
+            maxBytes -= key.Length + (stored.IsEmpty ? UnreadRowBytes : stored.Length);
+            if (isOutdated(key))
+            {
+                return true;
+            }
+
+            maxRows--;
+            if (stored.IsEmpty)
+            {
+                unread.Add(key.ToArray());
+            }
+            else
+            {
+                headers.Add(KeyHeader.OfStored(key, stored));
+            }
+
+            return true;
+        }
+    }
 
     /// <inheritdoc cref="StateCache.GetLatestChange"/>
     internal LogPosition GetLatestChange(TreeId id)

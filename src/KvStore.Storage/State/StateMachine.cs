@@ -47,6 +47,8 @@ public sealed class StateMachine
     private CacheWriter _writer; // Of _cache, or of an installed snapshot's cache until that is durable.
     private ApplyBatch? _applying;
     private long _lastBulkIndex;
+    private bool _hasExactSizes; // If not, the sizes are not stored, and have to be measured.
+    private SizeMeasurement? _measurement;
 
     /// <param name="random">The source of collection IDs.</param>
     /// <param name="cacheBytes">The memory for cached rows.</param>
@@ -64,7 +66,7 @@ public sealed class StateMachine
         var isFamilyB = engine.Get(ColumnFamily.Meta, MetaRow.ActiveFamilyKey) is [1];
         var family = isFamilyB ? ColumnFamily.StateB : ColumnFamily.StateA;
         _intendedIndex = MetaRow.ReadIndex(engine, MetaRow.ApplyIntentKey);
-        _writer = CreateWriter(family, appliedIndex, StoredCounts.Load(engine, appliedIndex));
+        _writer = CreateWriter(family, appliedIndex, StoredCounts.Load(engine, appliedIndex, out _hasExactSizes));
         _cache = _writer.Cache;
         Idempotency.Load(engine);
     }
@@ -110,6 +112,13 @@ public sealed class StateMachine
         private set => Volatile.Write(ref field, value);
     }
 
+    /// <summary>The number of evictions that have been added since the store was opened. Thread-safe.</summary>
+    public long EvictedKeyCount
+    {
+        get => Volatile.Read(ref field);
+        private set => Volatile.Write(ref field, value);
+    }
+
     /// <summary>The size and the counters of the cache. Thread-safe.</summary>
     public CacheUsage CacheUsage =>
         _cacheCounters.GetUsage(_cacheBudget.TotalBytes, _cache.Table.UsedBytes, _engine.MeasureMemory());
@@ -119,6 +128,9 @@ public sealed class StateMachine
 
     /// <summary>What applies while <see cref="DatabaseCatalog.KeyspaceEvents"/> is null. Set at startup.</summary>
     public KeyspaceEventFlags DefaultKeyspaceEvents { get; set; }
+
+    /// <summary>What applies where <see cref="DatabaseCatalog.Eviction"/> says nothing. Set at startup.</summary>
+    public EvictionSettings DefaultEviction { get; set; } = EvictionSettings.None;
 
     /// <summary>
     /// Called on the replication loop with each entry that becomes visible, and with null when any key may have
@@ -134,6 +146,9 @@ public sealed class StateMachine
     /// files costs more than it saves. Tests lower the value.
     /// </summary>
     internal int MinIngestRows { get; set; } = 10_000;
+
+    /// <summary>The keys that clients have used lately; null unless <see cref="TrackAccesses"/>. Thread-safe.</summary>
+    internal AccessTable? Accesses { get; private set; }
 
     /// <summary>The cache that readers use, with all entries indexed. It can be replaced. Thread-safe.</summary>
     internal StateCache Cache =>
@@ -195,6 +210,7 @@ public sealed class StateMachine
         Idempotency.Add(entry);
         _lastBulkIndex = IsBulkWrite(entry) ? entry.Index : _lastBulkIndex;
         LastEventIndex = entry.Events.IsEmpty ? LastEventIndex : entry.Index;
+        EvictedKeyCount += entry.EvictedKeyCount;
     }
 
     /// <summary>Adds encoded entries, like <see cref="Add(Entry, Memory{byte})"/>.</summary>
@@ -202,8 +218,9 @@ public sealed class StateMachine
     {
         lock (_indexLock)
         {
-            if (_unindexed?.TryAdd(slice) == true)
+            if (_unindexed is not null && _unindexed.TryAdd(slice, out var evictedKeyCount))
             {
+                EvictedKeyCount += evictedKeyCount;
                 LastEventIndex = Math.Max(LastEventIndex, _unindexed.LastEventIndex);
                 return;
             }
@@ -220,6 +237,16 @@ public sealed class StateMachine
     {
         _cacheBudget.EngineBytes = _engine.MeasureMemory().BorrowedBytes;
         _cache.Table.Trim();
+    }
+
+    /// <summary>Starts or stops recording which keys clients use. The record takes its memory from the cache.</summary>
+    public void TrackAccesses(bool isEnabled)
+    {
+        if (isEnabled != (Accesses is not null))
+        {
+            Accesses = isEnabled ? new AccessTable(_cacheBudget.TotalBytes) : null;
+            _cacheBudget.AccessTableBytes = Accesses?.Bytes ?? 0;
+        }
     }
 
     /// <summary>Returns whether a key has been read since the last call.</summary>
@@ -242,7 +269,7 @@ public sealed class StateMachine
         foreach (var row in _log.RecentRows)
         {
             var slice = row.Slice(AppliedIndex + 1, long.MaxValue);
-            if (slice.FirstIndex != unindexed.LastIndex + 1 || !unindexed.TryAdd(slice))
+            if (slice.FirstIndex != unindexed.LastIndex + 1 || !unindexed.TryAdd(slice, out _))
             {
                 return false;
             }
@@ -351,6 +378,54 @@ public sealed class StateMachine
             .Sum(ns => tail.Counts[ns].Keys);
     }
 
+    /// <summary>Takes the next step toward exact sizes, if a build before format 6 has left them inexact.</summary>
+    /// <returns>Slow work for any thread, after which to call this again; null if there is none now.</returns>
+    public Action? ContinueSizeMeasurement()
+    {
+        // While an earlier build can still lead, the sizes would go wrong again.
+        if (_hasExactSizes || _applying is not null || Format < FormatVersions.Eviction)
+        {
+            return null;
+        }
+
+        if (_measurement is null)
+        {
+            _measurement = new SizeMeasurement(_engine.OpenReader(), Family, _writer.Cache.Entries.AppliedCounts);
+            return _measurement.Run;
+        }
+
+        if (_measurement.IsComplete)
+        {
+            lock (_indexLock)
+            {
+                _writer.Cache.Entries.CorrectCounts(_measurement.Correct);
+            }
+
+            (_hasExactSizes, _measurement) = (true, null);
+            using var batch = _engine.CreateBatch();
+            StoredCounts.Put(batch, AppliedIndex, _writer.Cache.Entries.AppliedCounts);
+            _engine.Commit(batch, sync: false);
+        }
+
+        return null;
+    }
+
+    /// <summary>Sums the counts of some databases, which lag like those of <see cref="CountKeys"/>.</summary>
+    /// <param name="catalog">Where the databases are; null for the catalog of the log tail.</param>
+    /// <remarks>Thread-safe.</remarks>
+    public KeyCounts GetTotals(ReadOnlySpan<int> databases, DatabaseCatalog? catalog = null)
+    {
+        var tail = _writer.Cache.Entries.Tail;
+        var totals = default(KeyCounts);
+        foreach (var database in databases)
+        {
+            var counts = tail.Counts[(catalog ?? tail.Catalog).GetNamespace(database)];
+            totals = counts.Keys == 0 ? totals : totals.Add(counts);
+        }
+
+        return totals;
+    }
+
     /// <summary>Returns the catalog as of the applied index or of a later entry.</summary>
     public DatabaseCatalog GetCatalogAt(long index) =>
         IsIndexing ? Entries.GetCatalogAt(index) : _cache.Entries.Tail.Catalog;
@@ -418,6 +493,7 @@ public sealed class StateMachine
 
         // After a crash during ingestion, the state machine may contain rows past the applied index. Finish that apply.
         Apply(_intendedIndex, int.MaxValue);
+        EvictedKeyCount = 0;
 
         // The inactive family may hold a partial snapshot, or the state machine that a snapshot replaced.
         ClearInactiveFamily();
@@ -475,6 +551,7 @@ public sealed class StateMachine
         StoredCounts.Put(batch, index, counts);
         _writer = CreateWriter(InactiveFamily, index, counts);
         _applying?.IsObsolete = true;
+        (_hasExactSizes, _measurement) = (true, null);
     }
 
     /// <summary>Shows readers the snapshot that a commit has made durable, if there is one.</summary>
@@ -526,6 +603,7 @@ public sealed class StateMachine
             _applying = new ApplyBatch(_engine, _writer, batch, _netWrites)
             {
                 Slices = slices,
+                HadExactSizes = _hasExactSizes,
                 MinIngested = (MinIngestRows, MaxBatchBytes),
             };
             return _applying;
@@ -568,6 +646,7 @@ public sealed class StateMachine
         _applying = new ApplyBatch(_engine, _writer, batch, _netWrites)
         {
             Entries = candidates[..count].ToArray(),
+            HadExactSizes = _hasExactSizes,
             MinIngested = (isIngested ? 1 : int.MaxValue, long.MaxValue),
         };
         return _applying;
@@ -588,6 +667,12 @@ public sealed class StateMachine
         batch.Commit(_intendedIndex);
         _log.OnApplied(batch.LastIndex);
         ExpiredKeyCount += batch.ExpiredKeyCount;
+        if (batch.HasInexactSizes || Array.Exists(batch.Entries, static entry => entry.Entry.DeletesAll))
+        {
+            _hasExactSizes &= !batch.HasInexactSizes;
+            _measurement = null; // Its correction no longer applies.
+        }
+
         _engine.OnApplied(Family, batch.Bytes);
 
         // This must follow the commit, because readers check the cache first and the engine second.
@@ -645,8 +730,9 @@ public sealed class StateMachine
         PublishCache(changesData: false);
     }
 
-    private bool IsBulkWrite(Entry entry) =>
-        !entry.PackedRows.IsEmpty && entry.RowCount >= Math.Min(RowBlock.MinLargeRows, MinIngestRows);
+    // Bulk writes are applied late, and writers can be waiting for the space that an eviction frees.
+    private bool IsBulkWrite(Entry entry) => entry is { PackedRows.IsEmpty: false, EvictedKeyCount: 0 }
+        && entry.RowCount >= Math.Min(RowBlock.MinLargeRows, MinIngestRows);
 
     private CacheWriter CreateWriter(
         ColumnFamily family, long appliedIndex, NamespaceCounts counts, DatabaseCatalog? catalog = null)

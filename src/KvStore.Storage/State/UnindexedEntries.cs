@@ -19,8 +19,10 @@ internal sealed class UnindexedEntries(long appliedIndex)
     public long LastEventIndex { get; private set; }
 
     /// <summary>Appends the entries that follow <see cref="LastIndex"/>, unless one of them is not ordinary.</summary>
-    public bool TryAdd(LogSlice slice)
+    /// <param name="evictedKeyCount">The sum of their <see cref="Entry.EvictedKeyCount"/>.</param>
+    public bool TryAdd(LogSlice slice, out int evictedKeyCount)
     {
+        evictedKeyCount = 0;
         for (var rest = slice.Batch.Memory; !rest.IsEmpty;)
         {
             if (!EncodedEntry.TryRead(ref rest, out var entry))
@@ -29,6 +31,7 @@ internal sealed class UnindexedEntries(long appliedIndex)
             }
 
             LastEventIndex = entry.HasEvents ? entry.Index : LastEventIndex;
+            evictedKeyCount += entry.EvictedKeyCount;
         }
 
         _slices.Add(slice);

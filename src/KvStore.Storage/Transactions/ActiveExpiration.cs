@@ -11,6 +11,9 @@ public static class ActiveExpiration
     private const int MaxFieldsPerEntry = 2_000; // With their keys, they fit the budget of a shared thread.
     private const int MaxBytesPerEntry = 1 << 20;
 
+    // The values of expired fields are read, because the hash's size needs their lengths. This is 400 MB of them.
+    private const int MaxStepsPerEntry = 100_000;
+
     /// <summary>
     /// Finds stored keys that have expired, may have expired hash fields or are abandoned, and whose deletion is not in
     /// the log yet. The search may read the disk.
@@ -65,7 +68,8 @@ public static class ActiveExpiration
             }
 
             txn.Clock.NextExpiryMs = long.MaxValue; // Whatever expires meanwhile is left to the next sweep.
-            if (remainingFields == 0 || txn.Budget.WrittenBytes >= MaxBytesPerEntry)
+            if (remainingFields == 0
+                || txn.Budget is { WrittenBytes: >= MaxBytesPerEntry } or { Steps: >= MaxStepsPerEntry })
             {
                 return true;
             }
@@ -130,8 +134,11 @@ public static class ActiveExpiration
         foreach (var indexRow in expiryIndex.Scan(range, limit: maxCount))
         {
             expired.Add(indexRow);
+            var name = FieldExpiryRow.GetField(indexRow.Key);
+            var length = hash.HasElementBytes ? fields.GetValueLength(name.Span) : 0;
+            hash.CountElements(-1, -(name.Length + length));
             bytes += 2L * indexRow.Key.Length;
-            if (bytes >= MaxBytesPerEntry)
+            if (bytes >= MaxBytesPerEntry || txn.Budget.Steps >= MaxStepsPerEntry)
             {
                 break;
             }

@@ -98,8 +98,15 @@ internal sealed class ChunkedString(Transaction txn, CollectionMetadata metadata
 
     /// <summary>Writes the metadata under a key. The caller deletes the elements of any other value there.</summary>
     /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
-    public void Save(ReadOnlyMemory<byte> key, long expiresAtMs) =>
+    public void Save(ReadOnlyMemory<byte> key, long expiresAtMs)
+    {
+        if (_txn.Source.SupportsEviction)
+        {
+            Metadata.ElementBytes = Metadata.StringBytes;
+        }
+
         _txn.PutRow(key, Metadata.Encode(), DataType.ChunkedString, expiresAtMs, _rows.Version);
+    }
 
     /// <summary>Deletes all extents and pages without reading any, since their names follow from the length.</summary>
     public void DeleteRows()

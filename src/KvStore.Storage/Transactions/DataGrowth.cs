@@ -17,6 +17,9 @@ public struct DataGrowth
     /// <summary>Whether anything was written while <see cref="IsAddingData"/> was set.</summary>
     public bool HasAddedData { get; set; }
 
+    /// <summary>Whether a key was moved to another database, which adds no data but grows that database.</summary>
+    public bool HasMovedKey { get; set; }
+
     /// <summary>Whether the transaction has run a script or a function.</summary>
     public bool HasRunScript { get; set; }
 

@@ -13,6 +13,8 @@ internal struct EntryBuilder
     private List<ByteString>? _droppedCollectionIds;
     private KeyspaceEventList? _events;
     private int? _flushedDatabase;
+    private int? _replacedNamespace; // Of the first key that existed.
+    private bool _needsReplacedSizes;
 
     /// <summary>The last write to each key, in the order in which the keys were first written.</summary>
     public readonly ReadOnlySpan<KeyWrite> Keys => _keyWrites is null ? default : _keyWrites.Items;
@@ -22,6 +24,9 @@ internal struct EntryBuilder
 
     /// <summary>The size of the stored keys and values that the writes delete or overwrite.</summary>
     public long ReplacedBytes { get; private set; }
+
+    /// <inheritdoc cref="Entry.EvictedKeyCount"/>
+    public int EvictedKeyCount { get; set; }
 
     /// <summary>Forgets all writes.</summary>
     public void Clear() => this = new() { _keyWrites = _keyWrites?.TryClear() == true ? _keyWrites : null };
@@ -36,9 +41,18 @@ internal struct EntryBuilder
     /// <param name="stored">What the key holds before the transaction.</param>
     public void Add(in StateRow row, in ReadResult stored)
     {
-        ReplacedBytes += stored.Value is { } value ? row.Key.Length + value.Length : 0;
+        var size = KeySize.Of(row.Key.Length, stored);
+        if (stored.Value is { } value)
+        {
+            var ns = StoredKey.GetNamespace(row.Key.Span);
+            var rowBytes = row.Key.Length + value.Length;
+            ReplacedBytes += rowBytes;
+            _replacedNamespace ??= ns;
+            _needsReplacedSizes |= size != rowBytes || ns != _replacedNamespace;
+        }
+
         _keyWrites ??= new WriteSet<KeyWrite>(capacity: 1);
-        _keyWrites.Set(new KeyWrite(row, KeySummary.Of(stored)));
+        _keyWrites.Set(new KeyWrite(row, KeySummary.Of(stored), size));
     }
 
     /// <summary>Replaces an earlier write to the same key.</summary>
@@ -99,6 +113,7 @@ internal struct EntryBuilder
         {
             entry = Entry.FromRow(only.Row);
             entry.Replaced = only.Replaced.Encode();
+            entry.ReplacedSizes = EncodeReplacedSizes(order: [0]);
         }
         else
         {
@@ -107,6 +122,7 @@ internal struct EntryBuilder
 
         entry?.IsLocal = true;
         entry?.ReplacedBytes = ReplacedBytes;
+        entry?.EvictedKeyCount = EvictedKeyCount;
         if (_flushedDatabase is { } database)
         {
             entry!.FlushedDatabase = database;
@@ -148,6 +164,32 @@ internal struct EntryBuilder
         return UnsafeByteOperations.UnsafeWrap(replaced);
     }
 
+    private readonly ByteString EncodeReplacedSizes(ReadOnlySpan<int> order)
+    {
+        if (!_needsReplacedSizes)
+        {
+            return ByteString.Empty;
+        }
+
+        var length = 0;
+        foreach (ref readonly var write in Keys)
+        {
+            length += write.Replaced.Exists ? CodedOutputStream.ComputeInt64Size(write.ReplacedSize) : 0;
+        }
+
+        var sizes = new byte[length];
+        var offset = 0;
+        foreach (var position in order)
+        {
+            if (Keys[position].Replaced.Exists)
+            {
+                Varint.Write(sizes, ref offset, Keys[position].ReplacedSize);
+            }
+        }
+
+        return UnsafeByteOperations.UnsafeWrap(sizes);
+    }
+
     private readonly Entry? CreateMultiRowEntry(in OpenCollections collections, in ExecutionBudget budget)
     {
         var keys = Keys;
@@ -171,6 +213,7 @@ internal struct EntryBuilder
         {
             DeletesAll = DeletesAll,
             Replaced = EncodeReplaced(order),
+            ReplacedSizes = EncodeReplacedSizes(order),
             CreatedElements = block.CreatedElements,
 
             // A large string has no ranks to keep, and caching it would cost a copy for every SET.
@@ -194,7 +237,8 @@ internal struct EntryBuilder
     /// <summary>The last write to one key.</summary>
     /// <param name="Row">The write. Its index is the version of the collection that it describes, if any.</param>
     /// <param name="Replaced">What the key held before the transaction.</param>
-    public readonly record struct KeyWrite(StateRow Row, KeySummary Replaced) : IKeyed
+    /// <param name="ReplacedSize">Its size then; see <see cref="KeySize"/>.</param>
+    public readonly record struct KeyWrite(StateRow Row, KeySummary Replaced, long ReplacedSize) : IKeyed
     {
         public ReadOnlyMemory<byte> Key => Row.Key;
     }

@@ -36,7 +36,7 @@ public static class KeyOperations
     /// <exception cref="WrongTypeException">The key holds a different type.</exception>
     public static ReadResult Read(this Transaction txn, ReadOnlySpan<byte> key, DataType type)
     {
-        var result = txn.Read(key);
+        var result = txn.Use(key);
         if (result.Value is not null && result.Type != type)
         {
             return type == DataType.String && result.IsString
@@ -97,6 +97,12 @@ public static class KeyOperations
         {
             txn.Delete(key);
             return;
+        }
+
+        // For LRU, the new row's index says enough. The first write is not counted, because a miss has preceded it.
+        if (txn.Source.Accesses is not null && txn.GetEvictionGroup().Policy.IsLfu && txn.Read(key.Span).IsString)
+        {
+            txn.Use(key.Span);
         }
 
         txn.NotifyOverwriting(key, DataType.String);

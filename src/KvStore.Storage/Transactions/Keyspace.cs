@@ -156,6 +156,13 @@ public sealed class Keyspace
             ? []
             : _expiryIndex.Scan(GetDueRange()).Select(row => ExpiryIndexRow.GetKey(row.Key));
 
+    /// <summary>Lazily enumerates the namespace's rows in the expiry index, from a name or from the first.</summary>
+    internal RowCursor ScanExpiryIndex(byte[]? start)
+    {
+        var range = ExpiryIndexRow.GetDueRange(_txn.Namespace, long.MaxValue - 1);
+        return _expiryIndex.Scan(new KeyRange(start is null ? range.Start : start, KeyRange.WithPrefix(range.End).End));
+    }
+
     /// <summary>Reflects a write of the transaction to a stored key in any namespace.</summary>
     internal void OnWrite(ReadOnlyMemory<byte> key, KeySummary summary)
     {

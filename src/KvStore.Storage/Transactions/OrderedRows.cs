@@ -120,6 +120,14 @@ public sealed class OrderedRows
         }
     }
 
+    /// <summary>Returns the length of a row's value, or 0, without counting it toward the read limit.</summary>
+    internal int GetValueLength(ReadOnlySpan<byte> key)
+    {
+        var length = Peek(key)?.Value.Length ?? 0;
+        _txn.Budget.ChargeCopy(length);
+        return length;
+    }
+
     /// <summary>Lazily enumerates a range.</summary>
     /// <param name="skip">The number of rows to leave out at the beginning of the scan, which costs O(log n).</param>
     /// <param name="limit">The maximum number of rows to return.</param>

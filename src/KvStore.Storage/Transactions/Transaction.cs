@@ -170,6 +170,9 @@ public sealed class Transaction(KeySource source)
     /// <summary>The sum of the <see cref="OrderedRows.LoadedBytes"/> of the open collections.</summary>
     internal long LoadedBytes { get; set; }
 
+    /// <inheritdoc cref="EntryBuilder.Keys"/>
+    internal ReadOnlySpan<EntryBuilder.KeyWrite> KeyWrites => _writes.Keys;
+
     /// <summary>Whether events need the names of the hash fields that they affect.</summary>
     internal bool RecordsFields => (EventFlags & KeyspaceEventFlags.FieldChannels) != 0;
 
@@ -525,6 +528,9 @@ public sealed class Transaction(KeySource source)
 
         AddWrite(new StateRow(StoredKey.Encode(Namespace, key), version, value, expiresAtMs, type));
     }
+
+    /// <summary>Counts the latest deletion toward <see cref="Entry.EvictedKeyCount"/>.</summary>
+    internal void CountEviction() => _writes.EvictedKeyCount++;
 
     /// <summary>Deletes all rows under one collection ID by range.</summary>
     internal void DropRows(OrderedRows rows)

@@ -12,7 +12,7 @@ public static class CollectionElements
     public static IEnumerable<ReadOnlyMemory<byte>> Enumerate(
         Transaction txn, ReadOnlyMemory<byte> key, bool isReverse = false, long skip = 0, long limit = long.MaxValue)
     {
-        var value = txn.Read(key.Span);
+        var value = txn.Use(key.Span);
         if (value.Value is null)
         {
             return [];

@@ -78,6 +78,6 @@ internal static class InsertionOrder
     public static long Decode(ReadOnlySpan<byte> bytes, out int length)
     {
         length = 0;
-        return VarintReader.Read(bytes, ref length);
+        return Varint.Read(bytes, ref length);
     }
 }

@@ -114,7 +114,7 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
     /// <returns>False if the field was missing or expired.</returns>
     public bool Remove(ReadOnlyMemory<byte> name)
     {
-        if (FindField(name.Span) is not { } field)
+        if (Collection.Rows.Peek(name.Span) is not { } field || !Collection.IsLive(field))
         {
             return false;
         }
@@ -123,6 +123,7 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
         Collection.RemoveRow(name);
         Collection.TrackField(name);
         Metadata.Count--;
+        Metadata.CountElements(-1, -(name.Length + field.Value.Length));
         if (Metadata.NextFieldExpiryMs != 0 && Transaction.HaveAllExpired(ExpiryIndex, Metadata))
         {
             // Only expired fields remain. The key is deleted now, as it would be had they been deleted already.
@@ -133,6 +134,22 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
         }
 
         return true;
+    }
+
+    /// <summary>Returns what the fields that have expired, but are still stored, count toward the key's size.</summary>
+    public long MeasureExpiredFields()
+    {
+        var bytes = 0L;
+        if (Transaction.Clock.HasExpired(Metadata.NextFieldExpiryMs))
+        {
+            var expired = FieldExpiryRow.GetExpiredRange(Metadata.NextFieldExpiryMs, Transaction.StartTimeMs);
+            foreach (var name in ExpiryIndex.ScanUncharged(expired).Select(row => FieldExpiryRow.GetField(row.Key)))
+            {
+                bytes += KeySize.OverheadBytes + name.Length + Collection.Rows.GetValueLength(name.Span);
+            }
+        }
+
+        return bytes;
     }
 
     private RowCursor ScanStored() => Collection.Rows.Scan(KeyRange.All, limit: Collection.Count);
@@ -180,10 +197,12 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
         if (previous is { } replaced)
         {
             Transaction.Growth.CountReplacedElement(replaced);
+            Metadata.CountElements(0, value.Length - replaced.Value.Length);
         }
         else
         {
             Metadata.Count++;
+            Metadata.CountElements(1, name.Length + value.Length);
         }
 
         UpdateExpiryIndex(name.Span, previous?.ExpiresAtMs ?? 0, expiresAtMs);

@@ -64,12 +64,14 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
 
         Collection.PutRow(EncodePosition(isLeft ? Metadata.HeadPosition : Metadata.TailPosition), value, isNew: true);
         Metadata.Count++;
+        Metadata.CountElements(1, value.Length);
     }
 
     /// <summary>Removes and returns the element at the head (left) or the tail. The list must not be empty.</summary>
     public ReadOnlyMemory<byte> Pop(bool isLeft)
     {
         var value = Get(isLeft ? 0 : Count - 1);
+        Metadata.CountElements(-1, -value.Length);
         RemoveFromEnd(1, isLeft);
         return value;
     }
@@ -79,8 +81,8 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
     {
         if (count >= Count / 2)
         {
-            RemoveFromEnd(Count - from - count, isLeft: false);
-            RemoveFromEnd(from, isLeft: true);
+            TrimEnd(Count - from - count, isLeft: false);
+            TrimEnd(from, isLeft: true);
             return;
         }
 
@@ -91,8 +93,12 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
     }
 
     /// <summary>Replaces the element at a valid index.</summary>
-    public void Set(long index, ReadOnlyMemory<byte> value) =>
-        Collection.PutRow(EncodePosition(GetPosition(index)), value);
+    public void Set(long index, ReadOnlyMemory<byte> value)
+    {
+        var element = EncodePosition(GetPosition(index));
+        Metadata.CountElements(0, value.Length - Collection.Rows.GetValueLength(element));
+        Collection.PutRow(element, value);
+    }
 
     /// <summary>Inserts a value before or after the first element that equals <paramref name="pivot"/>.</summary>
     /// <returns>False if the pivot was not found.</returns>
@@ -131,6 +137,7 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
 
         matches.ForEach(position => Collection.RemoveRow(EncodePosition(position)));
         Metadata.Count -= matches.Count;
+        Metadata.CountElements(-matches.Count, -(long)matches.Count * value.Length);
         if (matches.Contains(Metadata.HeadPosition))
         {
             Metadata.HeadPosition = FindPosition(0);
@@ -172,6 +179,18 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
 
         Collection.IgnoreValue(row);
         return DecodePosition(row);
+    }
+
+    private void TrimEnd(long count, bool isLeft)
+    {
+        var remainingReadBytes = Transaction.Budget.RemainingReadBytes;
+        foreach (var row in Scan(limit: Metadata.HasElementBytes ? count : 0, isReverse: !isLeft))
+        {
+            Metadata.CountElements(-1, -row.Value.Length);
+            Transaction.Budget.RemainingReadBytes = remainingReadBytes; // Nothing of it is kept.
+        }
+
+        RemoveFromEnd(count, isLeft);
     }
 
     private void RemoveFromEnd(long count, bool isLeft)
@@ -245,6 +264,7 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
 
         Metadata.TailPosition = step is null ? position : Metadata.TailPosition;
         Metadata.Count++;
+        Metadata.CountElements(1, value.Length);
         Metadata.IsSparse = true;
     }
 }

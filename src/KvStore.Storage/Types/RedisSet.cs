@@ -106,6 +106,7 @@ public sealed class RedisSet(StoredCollection collection) : RedisCollection(coll
         var hasSequence = Count < InsertionOrder.MaxSetMembers
             && (HasSequences || !IntegerText.TryParse(member.Span, out _));
         Metadata.Count++;
+        Metadata.CountElements(1, 2 * member.Length);
         AssignSlot(member, slotElement, hasSequence ? ++Metadata.LastSequence : 0);
     }
 
@@ -121,6 +122,7 @@ public sealed class RedisSet(StoredCollection collection) : RedisCollection(coll
 
         // The member in the last slot moves into the freed one, so that no gap remains.
         Metadata.Count--;
+        Metadata.CountElements(-1, -2 * member.Length);
         var lastSlotElement = GetSlotElement(Count);
         var freedSlotElement = memberValue[..Math.Min(SlotElementBytes, memberValue.Length)];
         if (!freedSlotElement.Span.SequenceEqual(lastSlotElement))

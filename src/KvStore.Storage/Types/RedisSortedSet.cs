@@ -116,6 +116,7 @@ public sealed class RedisSortedSet(StoredCollection collection) : RedisCollectio
         else
         {
             Metadata.Count++;
+            Metadata.CountElements(1, 2 * member.Length);
         }
 
         var element = GetScoreElement(Score.ToSortable(score), member);
@@ -152,6 +153,7 @@ public sealed class RedisSortedSet(StoredCollection collection) : RedisCollectio
         {
             Collection.RemoveRow(GetMemberElement(member.Member.Span));
             Collection.RemoveRow(GetScoreElement(member));
+            Metadata.CountElements(-1, -2 * member.Member.Length);
         }
 
         Metadata.Count -= members.Count;

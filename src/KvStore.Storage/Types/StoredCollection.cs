@@ -21,6 +21,8 @@ public sealed class StoredCollection(
     // Set operations look one stored member up in many collections, and each lookup copies and compares it.
     private const int ElementBytesPerStep = 1 << 10;
 
+    private const int SampledElements = 16;
+
     private OrderedRows? _rows;
     private bool _isModified;
     private List<ReadOnlyMemory<byte>>? _changedFields;
@@ -61,11 +63,16 @@ public sealed class StoredCollection(
     /// <summary>Creates an empty collection that replaces the key's current value when it is saved.</summary>
     /// <param name="expiresAtMs">The key's expiry in cluster time, or 0 for no TTL.</param>
     public static StoredCollection Create(
-        Transaction txn, ReadOnlyMemory<byte> key, DataType type, long expiresAtMs = 0) =>
-        new(txn, key, type, new CollectionMetadata { Id = txn.CreateCollectionId() }, expiresAtMs, version: 0)
+        Transaction txn, ReadOnlyMemory<byte> key, DataType type, long expiresAtMs = 0)
+    {
+        var metadata = new CollectionMetadata { Id = txn.CreateCollectionId() };
+        if (txn.Source.SupportsEviction)
         {
-            ReplacesKey = true,
-        };
+            metadata.ElementBytes = 0;
+        }
+
+        return new StoredCollection(txn, key, type, metadata, expiresAtMs, version: 0) { ReplacesKey = true };
+    }
 
     /// <summary>
     /// Replaces a key's value with a new collection, as the commands that store a result do. An empty result deletes
@@ -184,6 +191,26 @@ public sealed class StoredCollection(
         MarkModified();
     }
 
+    /// <summary>
+    /// Estimates <see cref="CollectionMetadata.ElementBytes"/> from the first elements, for a collection that was last
+    /// changed before format 6.
+    /// </summary>
+    public long EstimateElementBytes()
+    {
+        var sizes = Rows.ScanUncharged(KeyRange.All, limit: Math.Min(Count, SampledElements))
+            .Select(row => KeySize.OverheadBytes + type switch
+            {
+                DataType.Hash => (long)row.Key.Length + row.Value.Length,
+                DataType.Set or DataType.SortedSet => 2 * RedisSet.GetMember(row).Length,
+                _ => row.Value.Length,
+            })
+            .Order()
+            .ToList();
+
+        // One large element must not be taken for typical.
+        return sizes is [] ? 0 : sizes.Sum() + ((Count - sizes.Count) * sizes[sizes.Count / 2]);
+    }
+
     /// <summary>Schedules the metadata to be written. Methods that write element rows call this themselves.</summary>
     public void MarkModified()
     {
@@ -246,6 +273,7 @@ public sealed class StoredCollection(
         txn.DeleteRows(Rows, isLarge: Count > KeyOperations.MaxPointDeletes);
         metadata.Id = txn.CreateCollectionId();
         metadata.Count = 0;
+        metadata.CountElements(count: 0, -metadata.ElementBytes);
         _rows = null;
         MarkModified();
     }
@@ -270,6 +298,11 @@ public sealed class StoredCollection(
 
         if (Count > 0 || type == DataType.Stream)
         {
+            if ((!metadata.HasElementBytes || Count == 0) && txn.Source.SupportsEviction)
+            {
+                metadata.ElementBytes = EstimateElementBytes();
+            }
+
             txn.PutRow(key, metadata.Encode(), type, expiresAtMs, version);
         }
         else

@@ -53,7 +53,7 @@ public sealed class StoredString
 
     /// <summary>Opens the string under a key. A missing key opens as an empty string.</summary>
     /// <exception cref="WrongTypeException">The key holds a different type.</exception>
-    public static StoredString Open(Transaction txn, ReadOnlyMemory<byte> key) => Open(txn, key, txn.Read(key.Span));
+    public static StoredString Open(Transaction txn, ReadOnlyMemory<byte> key) => Open(txn, key, txn.Use(key.Span));
 
     /// <summary>Opens the string under a key whose row has been read. A missing key opens as an empty string.</summary>
     /// <exception cref="WrongTypeException">The key holds a different type.</exception>

@@ -33,7 +33,7 @@ internal static class ClientCommands
             new("kill", arity: -3, AclCategories.Admin, KillUsage, Kill),
             new("list", arity: -2, AclCategories.Admin, "LIST [TYPE <type>] [ID <id> ...]", List),
             new("no-evict", arity: 3, AclCategories.Admin, "NO-EVICT ON|OFF", IgnoreSwitch),
-            new("no-touch", arity: 3, AclCategories.None, "NO-TOUCH ON|OFF", IgnoreSwitch),
+            new("no-touch", arity: 3, AclCategories.None, "NO-TOUCH ON|OFF", SetNoTouch),
             new("pause", arity: -3, AclCategories.Admin, "PAUSE <milliseconds> [WRITE|ALL]", Pause) { MaxArity = 4 },
             new("reply", arity: 3, AclCategories.None, "REPLY ON|OFF|SKIP", SetReplyMode) { IsNoMulti = true },
             new("setinfo", arity: 4, AclCategories.None, "SETINFO LIB-NAME|LIB-VER <text>", SetInfo),
@@ -97,7 +97,14 @@ internal static class ClientCommands
         return Reply.Ok;
     }
 
-    // NO-EVICT and NO-TOUCH have no effect, because the store neither evicts nor tracks access times.
+    private static Reply SetNoTouch(RedisConnection connection, Arguments request)
+    {
+        CommandException.ThrowIf(!request.Is(2, "ON"u8) && !request.Is(2, "OFF"u8));
+        connection.IsNoTouch = request.Is(2, "ON"u8);
+        return Reply.Ok;
+    }
+
+    // NO-EVICT has no effect: any client can be disconnected when the memory for clients runs out.
     private static Reply IgnoreSwitch(RedisConnection connection, Arguments request)
     {
         CommandException.ThrowIf(!request.Is(2, "ON"u8) && !request.Is(2, "OFF"u8));

@@ -20,8 +20,6 @@ internal static class ConfigCommands
         ["latency-monitor-threshold"] = "0",
         ["latency-tracking"] = "yes",
         ["latency-tracking-info-percentiles"] = "50 99 99.9",
-        ["maxmemory"] = "0",
-        ["maxmemory-policy"] = "noeviction",
         ["proto-max-bulk-len"] = $"{Limits.MaxValueBytes}",
         ["replica-read-only"] = "yes",
         ["save"] = "",
@@ -60,10 +58,13 @@ internal static class ConfigCommands
         ["lazyfree-lazy-expire"] = "no",
         ["lazyfree-lazy-server-del"] = "no",
         ["lazyfree-lazy-user-del"] = "no",
+        ["lfu-decay-time"] = "1",
+        ["lfu-log-factor"] = "10",
         ["list-compress-depth"] = "0",
         ["list-max-listpack-size"] = "-2",
         ["list-max-ziplist-size"] = "-2",
         ["lua-time-limit"] = "5000", // In Redis it does not end a script either.
+        ["maxmemory-eviction-tenacity"] = "10",
         ["maxmemory-samples"] = "5",
         ["set-max-intset-entries"] = "512",
         ["set-max-listpack-entries"] = "128",
@@ -100,7 +101,13 @@ internal static class ConfigCommands
             .Select(i => Encoding.UTF8.GetBytes(request.GetString(i).ToLowerInvariant()))
             .ToList();
         var fields = new List<Reply>();
-        var parameters = GetImmutableParameters(connection)
+        var eviction = connection.Server.Visible.Eviction;
+        var parameters = EvictionParameter.All
+            .Where(parameter => parameter.Database is null
+                || eviction.IsSet(parameter)
+                || patterns.Exists(pattern => Ascii.Equals(pattern, parameter.Name)))
+            .Select(parameter => KeyValuePair.Create(parameter.Name, eviction.Format(parameter)))
+            .Concat(GetImmutableParameters(connection))
             .Concat(MutableParameters)
             .Concat(NodeParameters.ToDictionary(
                 parameter => parameter.Key, parameter => $"{parameter.Value.GetDefault(connection.Server.Options)}"))
@@ -141,9 +148,21 @@ internal static class ConfigCommands
             parameters[name] = value;
         }
 
-        if (parameters.Remove(KeyspaceEventsParameter, out var letters))
+        var events = parameters.Remove(KeyspaceEventsParameter, out var letters)
+            ? KeyspaceEventSetting.Parse(letters)
+            : null;
+        var eviction = new List<(EvictionParameter, string)>();
+        foreach (var parameter in EvictionParameter.All)
         {
-            var reply = await SetKeyspaceEventsAsync(connection, KeyspaceEventSetting.Parse(letters)!.Value);
+            if (parameters.Remove(parameter.Name, out var text))
+            {
+                eviction.Add((parameter, text));
+            }
+        }
+
+        if (events is not null || eviction.Count > 0)
+        {
+            var reply = await SetReplicatedAsync(connection, events, eviction);
             if (reply.Kind == ReplyKind.Error)
             {
                 return reply;
@@ -163,21 +182,40 @@ internal static class ConfigCommands
     private static KeyspaceEventFlags GetKeyspaceEvents(RedisConnection connection) =>
         connection.Server.Visible.Catalog.KeyspaceEvents ?? connection.Server.Options.KeyspaceEvents;
 
-    // The setting is replicated, because applications set it once and rely on it after a failover.
-    private static async Task<Reply> SetKeyspaceEventsAsync(RedisConnection connection, KeyspaceEventFlags flags)
+    // These settings are replicated, because applications set them once and rely on them after a failover.
+    private static async Task<Reply> SetReplicatedAsync(
+        RedisConnection connection, KeyspaceEventFlags? events, List<(EvictionParameter, string)> eviction)
     {
         var write = new SubmittedCommand(connection, "config", isWrite: true, key: default, Set, request: default);
         var reply = await write.RunAsync();
 
-        // Some clients configure every node that they connect to, so a follower accepts the value that it has.
+        // Some clients configure every node that they connect to, so a follower accepts the values that it has.
         var isFollower = reply.Kind == ReplyKind.Error && reply.Text.Span.StartsWith("READONLY"u8);
-        return isFollower && flags == GetKeyspaceEvents(connection) ? Reply.Ok : reply;
+        var keepsEvents = events is null || events == GetKeyspaceEvents(connection);
+        return isFollower && keepsEvents && KeepsEviction(connection.Server.Visible) ? Reply.Ok : reply;
 
         Reply Set(Transaction txn, Arguments request)
         {
-            txn.SetKeyspaceEvents(flags);
+            if (txn.Source.SupportsEviction)
+            {
+                txn.SetEviction(eviction);
+            }
+            else if (!KeepsEviction(txn.Source))
+            {
+                return Reply.Error($"ERR CONFIG SET failed - {EvictionOperations.UnsupportedMessage}");
+            }
+
+            if (events is { } flags)
+            {
+                txn.SetKeyspaceEvents(flags);
+            }
+
             return Reply.Ok;
         }
+
+        bool KeepsEviction(KeySource source) => eviction is []
+            || source.Catalog.Eviction.With(eviction).Over(source.DefaultEviction).Groups
+                .SequenceEqual(source.Eviction.Groups);
     }
 
     // Returns why the value is invalid, or null if it is valid. Throws if the parameter is unknown.
@@ -193,6 +231,12 @@ internal static class ConfigCommands
             return KeyspaceEventSetting.Parse(value) is null
                 ? $"Invalid event class character. Use '{KeyspaceEventSetting.ValidLetters}'."
                 : null;
+        }
+
+        if (EvictionParameter.Find(name) is { } eviction)
+        {
+            var subject = eviction.IsPolicy ? "argument(s)" : "argument";
+            return eviction.IsValid(value) ? null : $"{subject} must be {eviction.Expected}";
         }
 
         var parameter = NodeParameters.GetValueOrDefault(name);

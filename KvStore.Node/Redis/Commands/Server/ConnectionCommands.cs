@@ -160,6 +160,7 @@ internal static class ConnectionCommands
         connection.WatchedKeys = null;
         connection.Database = 0;
         connection.Name = "";
+        connection.IsNoTouch = false;
         connection.Replies.IsResp3 = false;
         connection.Session.Reset();
 

@@ -186,6 +186,7 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
     {
         Collection.PutRow(StreamRow.CreateKey(EntryPrefix, id), entry, isNew: true);
         Metadata.Count++;
+        Metadata.CountElements(1, entry.Length);
         Metadata.EntriesAdded++;
         LastId = id;
     }
@@ -204,8 +205,7 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
             LowerBound = id.Next;
         }
 
-        Collection.RemoveRow(StreamRow.CreateKey(EntryPrefix, id));
-        Metadata.Count--;
+        RemoveEntry(id);
         MaxDeletedId = id > MaxDeletedId ? id : MaxDeletedId;
         return true;
     }
@@ -215,12 +215,7 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
     /// <param name="kept">The first entry that the trim skipped, which may precede some of the IDs, or null.</param>
     public void Trim(List<StreamId> ids, StreamId? kept = null)
     {
-        foreach (var id in ids)
-        {
-            Collection.RemoveRow(StreamRow.CreateKey(EntryPrefix, id));
-        }
-
-        Metadata.Count -= ids.Count;
+        ids.ForEach(RemoveEntry);
         if (ids is [.., var lastTrimmed])
         {
             LowerBound = kept < lastTrimmed ? kept.Value : lastTrimmed.Next;
@@ -319,7 +314,20 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
         Collection.Clear();
         Metadata.Count = entryCount;
         kept.ForEach(row => Collection.PutRow(row.Key, row.Value));
+        foreach (var entry in kept.TakeWhile(static row => row.Key.Span.StartsWith(EntryPrefix)))
+        {
+            Metadata.CountElements(1, entry.Value.Length);
+        }
+
         return true;
+    }
+
+    private void RemoveEntry(StreamId id)
+    {
+        var key = StreamRow.CreateKey(EntryPrefix, id);
+        Metadata.Count--;
+        Metadata.CountElements(-1, -Collection.Rows.GetValueLength(key));
+        Collection.RemoveRow(key);
     }
 
     private long GetMaxDeletedRows() =>

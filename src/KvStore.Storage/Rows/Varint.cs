@@ -2,8 +2,8 @@ using System.Runtime.CompilerServices;
 
 namespace KvStore.Storage;
 
-/// <summary>Reads the variable-length integers of Protocol Buffers in place.</summary>
-internal static class VarintReader
+/// <summary>Reads and writes the variable-length integers of Protocol Buffers in place.</summary>
+internal static class Varint
 {
     /// <summary>Reads a varint, and advances the position past it. The end of the bytes also ends the number.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -21,5 +21,17 @@ internal static class VarintReader
         }
 
         return number;
+    }
+
+    /// <summary>Writes a varint, and advances the position past it.</summary>
+    public static void Write(Span<byte> bytes, ref int position, long number)
+    {
+        var rest = (ulong)number;
+        for (; rest >= 0x80; rest >>= 7)
+        {
+            bytes[position++] = (byte)(rest | 0x80);
+        }
+
+        bytes[position++] = (byte)rest;
     }
 }

@@ -1,0 +1,114 @@
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// Decides how much is evicted because the disk or the quota is nearly full. Used only on the replication loop.
+/// </summary>
+/// <remarks>
+/// An evicted key frees its space only with the next compaction, so evicting until the headroom returns would empty
+/// the cache. Eviction therefore goes in steps of an eighth of the keys. The next step comes when writers have replaced
+/// what the last has evicted, or when a write still does not fit after the time that a compaction needs. Steps of the
+/// second kind double, until nothing is left to evict.
+/// </remarks>
+internal sealed class QuotaEviction(DiskQuota quota)
+{
+    private const int StepDivisor = 8;
+
+    // The first step comes while this fraction of the quota is left, unless that is much for the size of the cache.
+    private const int QuotaMarginDivisor = 16;
+    private const int CacheMarginDivisor = 4;
+
+    // A cautious estimate, on top of the time to apply the deletions and to notice them.
+    private const double CompactedBytesPerSecond = 32 << 20;
+
+    // Writes wait long enough for the four steps that evict everything, up to a limit for very large data.
+    private const int MaxStepsPerWait = 6;
+    private static readonly TimeSpan MaxWaitTime = TimeSpan.FromMinutes(5);
+
+    private static readonly TimeSpan MinReclaimTime = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan DemandTimeout = TimeSpan.FromSeconds(1);
+
+    private long _sizeBeforeStep;
+    private int _nextDivisor = StepDivisor;
+    private TimeSpan _reclaimedAt;
+    private TimeSpan? _shortSince; // When a write first did not fit; null if that shortage is over.
+    private TimeSpan _lastDemandAt; // When a write last did not fit.
+    private bool _hasDemand; // Whether that was since the last check.
+
+    private TimeSpan ReclaimTime =>
+        MinReclaimTime + TimeSpan.FromSeconds(quota.Status.UsedBytes / CompactedBytesPerSecond);
+
+    /// <summary>Returns whether a write that does not fit should wait for eviction, rather than be refused.</summary>
+    /// <param name="neededBytes">The headroom that it needs.</param>
+    public bool TryHold(SizeLimit[] limits, long neededBytes, TimeSpan now)
+    {
+        // A write that could never fit evicts nothing. The sizes are uncompressed, and so only an upper bound.
+        var evictableBytes = limits.Sum(static limit => limit.CandidateCount > 0 ? limit.SizeBytes : 0);
+        if (neededBytes >= quota.GetHeadroomBytes() + Math.Min(evictableBytes, quota.Status.UsedBytes))
+        {
+            return now < _reclaimedAt && neededBytes < quota.Status.LimitBytes && !HasTimedOut(now);
+        }
+
+        _shortSince ??= now;
+        (_lastDemandAt, _hasDemand) = (now, true);
+        return !HasTimedOut(now);
+    }
+
+    /// <summary>Starts the next step if it is due.</summary>
+    public void Check(SizeLimit[] limits, TimeSpan now)
+    {
+        var headroomBytes = quota.GetHeadroomBytes();
+        var marginBytes = quota.Status.LimitBytes / QuotaMarginDivisor;
+        var hasDemand = _hasDemand;
+        _hasDemand = false;
+        if (now - _lastDemandAt >= DemandTimeout)
+        {
+            EndShortage();
+        }
+
+        if (_shortSince is null && headroomBytes >= 2 * marginBytes)
+        {
+            Reset(limits);
+        }
+        else if (Array.Exists(limits, static limit => limit.OwedKeys > 0))
+        {
+            _reclaimedAt = now + ReclaimTime;
+        }
+        else if ((hasDemand || headroomBytes < marginBytes) && !quota.ShouldTransferLeadership)
+        {
+            StartStepIfDue(limits, hasDemand, headroomBytes, now);
+        }
+    }
+
+    /// <summary>Records that a held write fits, or that none waits. The next step is a small one again.</summary>
+    public void EndShortage() => (_shortSince, _nextDivisor, _hasDemand) = (null, StepDivisor, false);
+
+    /// <summary>Forgets the steps so far, because there is space, or because another node leads.</summary>
+    public void Reset(SizeLimit[] limits)
+    {
+        EndShortage();
+        _sizeBeforeStep = 0;
+        Array.ForEach(limits, static limit => limit.OwedKeys = 0);
+    }
+
+    private bool HasTimedOut(TimeSpan now) =>
+        now - _shortSince is { } waitTime && (waitTime >= MaxStepsPerWait * ReclaimTime || waitTime >= MaxWaitTime);
+
+    private void StartStepIfDue(SizeLimit[] limits, bool hasDemand, long headroomBytes, TimeSpan now)
+    {
+        var sizeBytes = limits.Sum(static limit => limit.SizeBytes);
+        var isDue = hasDemand
+            ? sizeBytes >= _sizeBeforeStep || now >= _reclaimedAt
+            : sizeBytes >= _sizeBeforeStep
+                && headroomBytes < limits.Sum(static limit => limit.EvictableBytes) / CacheMarginDivisor;
+        if (!isDue)
+        {
+            return;
+        }
+
+        var divisor = hasDemand ? _nextDivisor : StepDivisor;
+        _nextDivisor = hasDemand ? Math.Max(1, divisor / 2) : _nextDivisor;
+        _sizeBeforeStep = sizeBytes;
+        _reclaimedAt = now + ReclaimTime;
+        Array.ForEach(limits, limit => limit.OwedKeys = (limit.CandidateCount + divisor - 1) / divisor);
+    }
+}

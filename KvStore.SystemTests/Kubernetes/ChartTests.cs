@@ -230,6 +230,19 @@ public sealed class ChartTests
     }
 
     [Fact]
+    public async Task Limits_and_policies_reach_the_nodes()
+    {
+        var chart = await RenderedChart.CreateAsync(
+            "eviction: [{database: 0, policy: noeviction}, {database: shared, maxSize: 2Gi, policy: allkeys-lru}]");
+
+        var variables = chart.Nodes.Spec.Template.Spec.Containers[0].Env
+            .Where(variable => variable.Name.StartsWith("MAXMEMORY", StringComparison.Ordinal));
+        Assert.Equal(
+            ["MAXMEMORY_POLICY_DB0=noeviction", "MAXMEMORY_POLICY=allkeys-lru", "MAXMEMORY=2048mb"],
+            variables.Select(variable => $"{variable.Name}={variable.Value}"));
+    }
+
+    [Fact]
     public async Task The_alert_rules_are_copied_unchanged()
     {
         var file = Repository.GetPath("deploy", "monitoring", "alerts.yml");
@@ -248,6 +261,9 @@ public sealed class ChartTests
     [InlineData("writeQuorum: 0", "must be from 1 to 2 for replicas=3")]
     [InlineData("storage: {size: 10000000}", "storage/size")]
     [InlineData("cache: {size: '512'}", "cache/size")]
+    [InlineData("eviction: [{database: 1, policy: lru}]", "eviction/0/policy")]
+    [InlineData("eviction: [{policy: allkeys-lru}]", "database")]
+    [InlineData("eviction: [{database: 1, policy: noeviction}, {database: 1, policy: allkeys-lru}]", "two items")]
     [InlineData("extraEnv: [{name: A, value: 10000000}]", "extraEnv/0/value")]
     [InlineData("backup: {url: /backups}", "Set backup.existingClaim")]
     [InlineData("restore: {enabled: true}", "needs restore.url")]

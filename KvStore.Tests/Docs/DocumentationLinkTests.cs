@@ -22,7 +22,7 @@ public sealed partial class DocumentationLinkTests
     private static readonly string[] ForeignNames =
     [
         "AddKubernetesEnvironment", "BacklogPolicy", "EventSource", "LockTake", "RedisSentinel", "SentinelClient",
-        "WithRetry", "SSL_CERT_FILE",
+        "WithRetry", "SSL_CERT_FILE", "AddKeyedRedisDistributedCache", "AddKeyedRedisOutputCache",
         "KVSTORE_HOST", "KVSTORE_HTTPURI", "KVSTORE_PASSWORD", "KVSTORE_PORT", "KVSTORE_URI",
     ];
 

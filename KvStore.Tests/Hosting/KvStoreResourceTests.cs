@@ -1,3 +1,5 @@
+using KvStore.Storage;
+
 namespace KvStore.Tests.Hosting;
 
 /// <summary>Tests the application model that <c>AddKvStore</c> builds, without starting any node.</summary>
@@ -52,6 +54,29 @@ public sealed class KvStoreResourceTests
         var properties = ((IResourceWithConnectionString)cluster.Resource).GetConnectionProperties().ToList();
         Assert.Equal(["Host", "Port", "Uri", "HttpUri"], properties.Select(property => property.Key));
         Assert.All(properties, property => Assert.DoesNotContain("@", property.Value.ValueExpression));
+    }
+
+    [Fact]
+    public async Task A_database_has_a_number_a_connection_string_and_settings_that_a_node_accepts()
+    {
+        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        var cluster = builder.AddKvStore("shop");
+        cluster.AddDatabase("jobs", number: 1);
+
+        var cache = cluster.AddDatabase("cache");
+
+        Assert.EndsWith(",defaultDatabase=2", cache.Resource.ConnectionStringExpression.ValueExpression);
+        Assert.EndsWith("port}/2", cache.Resource.UriExpression.ValueExpression);
+        Assert.Throws<ArgumentException>(() => cluster.AddDatabase("other", number: 2));
+        Assert.Throws<ArgumentOutOfRangeException>(() => cluster.AddDatabase("other", number: 16));
+        foreach (var policy in Enum.GetValues<KvStoreEvictionPolicy>())
+        {
+            cache.WithEviction(maxMegabytes: 64, policy);
+            var environment = await builder.GetEnvironmentAsync(cluster.Resource.Nodes[1]);
+            Assert.Equal("64mb", environment["MAXMEMORY_DB2"]);
+            Assert.Equal(Enum.Parse<EvictionPolicy>($"{policy}").Name, environment["MAXMEMORY_POLICY_DB2"]);
+            Assert.DoesNotContain("MAXMEMORY_POLICY_DB1", environment.Keys);
+        }
     }
 
     [Fact]

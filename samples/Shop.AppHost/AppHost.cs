@@ -2,9 +2,13 @@ var builder = DistributedApplication.CreateBuilder(args);
 
 var kvstore = builder.AddKvStore("kvstore");
 
+// Sessions and cached values are evicted when they outgrow 64 MiB. The visitor count, in database 0, never is.
+var cache = kvstore.AddDatabase("cache").WithEviction(maxMegabytes: 64);
+
 builder.AddProject<Projects.Shop>("shop")
     .WithExternalHttpEndpoints()
     .WithReference(kvstore)
-    .WaitFor(kvstore);
+    .WithReference(cache)
+    .WaitFor(cache);
 
 builder.Build().Run();

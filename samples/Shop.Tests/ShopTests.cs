@@ -30,6 +30,14 @@ public sealed partial class ShopTests
 
         Assert.Contains("Hello, Ana", page, StringComparison.Ordinal);
         Assert.Equal("2", VisitorCountRegex().Match(page).Value);
+
+        // The cache is a database of its own, whose policy the new leader applies too.
+        var connectionString = await app.GetConnectionStringAsync("cache");
+        using var cache = await ConnectionMultiplexer.ConnectAsync($"{connectionString},allowAdmin=true");
+        Assert.True(await cache.GetDatabase().KeyExistsAsync("offer"));
+        Assert.False(await cache.GetDatabase().KeyExistsAsync("visitors"));
+        var info = await cache.GetDatabase().ScriptEvaluateAsync("return redis.call('INFO', 'memory')");
+        Assert.Contains("maxmemory_policy:allkeys-lru", $"{info}", StringComparison.Ordinal);
     }
 
     [Fact]

@@ -15,7 +15,7 @@ builder.Services.AddOpenTelemetry().WithTracing(tracing => tracing.AddAspNetCore
 // A failover is only a pause, so the shop needs no retries. Its timeout must outlast that pause.
 builder.AddRedisClient("kvstore", configureOptions: options => options.AsyncTimeout = 20_000);
 builder.Services.AddStackExchangeRedisCache(
-    cache => cache.Configuration = $"{builder.Configuration.GetConnectionString("kvstore")},asyncTimeout=20000");
+    cache => cache.Configuration = $"{builder.Configuration.GetConnectionString("cache")},asyncTimeout=20000");
 builder.Services.AddSession();
 
 var app = builder.Build();

@@ -150,6 +150,22 @@ public static class KvStoreBuilderExtensions
         return cluster;
     }
 
+    /// <summary>
+    /// Starts a resource that has no process of its own. It counts as running as soon as the application starts, and
+    /// its health check reports whether it is usable.
+    /// </summary>
+    internal static async Task MarkAsRunningAsync(
+        IResource resource, InitializeResourceEvent initialize, CancellationToken cancellationToken)
+    {
+        var beforeStarted = new BeforeResourceStartedEvent(resource, initialize.Services);
+        await initialize.Eventing.PublishAsync(beforeStarted, cancellationToken);
+        await initialize.Notifications.PublishUpdateAsync(resource, state => state with
+        {
+            State = KnownResourceStates.Running,
+            StartTimeStamp = DateTime.UtcNow,
+        });
+    }
+
     private static IResourceBuilder<KvStoreResource> WithIntegerSetting(
         this IResourceBuilder<KvStoreResource> cluster, string name, int value) =>
         cluster.WithEnvironment(name, value.ToString(CultureInfo.InvariantCulture));
@@ -170,19 +186,10 @@ public static class KvStoreBuilderExtensions
         }
     }
 
-    // The cluster resource has no process of its own. It counts as running as soon as the application starts, and its
-    // health check reports whether it is usable.
     private static async Task InitializeAsync(
         KvStoreResource cluster, InitializeResourceEvent initialize, CancellationToken cancellationToken)
     {
-        var beforeStarted = new BeforeResourceStartedEvent(cluster, initialize.Services);
-        await initialize.Eventing.PublishAsync(beforeStarted, cancellationToken);
-        await initialize.Notifications.PublishUpdateAsync(cluster, state => state with
-        {
-            State = KnownResourceStates.Running,
-            StartTimeStamp = DateTime.UtcNow,
-        });
-
+        await MarkAsRunningAsync(cluster, initialize, cancellationToken);
         if (cluster.IsDataTemporary)
         {
             var lifetime = initialize.Services.GetRequiredService<IHostApplicationLifetime>();

@@ -8,7 +8,7 @@ internal sealed record BenchSettings : IToolSettings
     private const long MaxDataSetBytes = 10_000_000_000;
     private const int MinKeysPerConnection = 7_500; // Each half of a large load must take several requests.
 
-    // The defaults of these options depend on --workloads, --new-member and --large-data.
+    // The defaults of these options depend on the benchmark.
     private readonly double? _seconds;
     private readonly int? _rounds;
     private readonly int? _keys;
@@ -25,23 +25,25 @@ internal sealed record BenchSettings : IToolSettings
 
     public bool LargeData { get; init; }
 
+    public bool Eviction { get; init; }
+
     public bool Alone { get; init; }
 
-    public int[] Connections { get => field ?? (Workloads ? [50] : LargeData ? [4] : [1, 50, 200]); init; }
+    public int[] Connections { get => field ?? (Workloads || Eviction ? [50] : LargeData ? [4] : [1, 50, 200]); init; }
 
-    public double Seconds { get => _seconds ?? (Workloads ? 1 : 5); init => _seconds = value; }
+    public double Seconds { get => _seconds ?? (Workloads ? 1 : Eviction ? 20 : 5); init => _seconds = value; }
 
-    public int Rounds { get => _rounds ?? (Workloads || LargeData ? 3 : 5); init => _rounds = value; }
+    public int Rounds { get => _rounds ?? (Workloads || LargeData || Eviction ? 3 : 5); init => _rounds = value; }
 
     public int Keys
     {
-        get => _keys ?? (LargeData ? 6_000_000 : NewMember ? 1_000_000 : Workloads ? 200_000 : 10_000);
+        get => _keys ?? (LargeData ? 6_000_000 : NewMember ? 1_000_000 : Workloads || Eviction ? 200_000 : 10_000);
         init => _keys = value;
     }
 
     public int ValueBytes { get => _valueBytes ?? (LargeData ? 500 : 100); init => _valueBytes = value; }
 
-    public int Followers { get => _followers ?? (LargeData ? 2 : 5); init => _followers = value; }
+    public int Followers { get => _followers ?? (LargeData || Eviction ? 2 : 5); init => _followers = value; }
 
     public string? Plot { get; init; }
 
@@ -82,6 +84,11 @@ internal sealed record BenchSettings : IToolSettings
             "Measure loading and reading data that is several times the size of a node's cache.",
             (settings, value) => settings with { LargeData = value })
         .Add<bool>(
+            "--eviction",
+            "Measure the hit rates of a cache alongside Redis, and writes that evict. Defaults: 200000 keys, 50 "
+            + "connections, 2 followers, and 3 rounds of 20 seconds.",
+            (settings, value) => settings with { Eviction = value })
+        .Add<bool>(
             "--alone",
             "Measure only KvStore. By default, the other stores are included if they are on the PATH.",
             (settings, value) => settings with { Alone = value })
@@ -119,7 +126,7 @@ internal sealed record BenchSettings : IToolSettings
         .Add<string>(
             "--rows NAMES",
             "With --workloads: the workloads to run, such as get,zrank,ycsb-a. With --large-data: the data sets, such "
-            + "as strings,hashes. Default: all.",
+            + "as strings,hashes. With --eviction: hit-rates,writes. Default: all.",
             (settings, value) => settings with { Rows = value })
         .Add<string>(
             "--systems NAMES",
@@ -131,7 +138,8 @@ internal sealed record BenchSettings : IToolSettings
             (settings, value) => settings with { Baseline = value })
         .Add<string>(
             "--node-modules DIRECTORY",
-            "With --workloads: also measure BullMQ, with the npm packages bullmq and ioredis in this directory.",
+            "With --workloads or --eviction: also run BullMQ, with the npm packages bullmq and ioredis in this "
+            + "directory.",
             (settings, value) => settings with { NodeModules = value })
         .Add<bool>(
             "--endpoint",
@@ -179,6 +187,9 @@ internal sealed record BenchSettings : IToolSettings
         { CacheSizeMb: < 1 } => "--cache-size-mb must be at least 1.",
         { Baseline: { } baseline } when !File.Exists(Path.Combine(baseline, KvStoreCluster.NodeAssembly)) =>
             $"--baseline must be a directory that contains {KvStoreCluster.NodeAssembly}.",
+        { NodeModules: { } path } when (Workloads || Eviction) && !Directory.Exists(Path.Combine(path, "bullmq")) =>
+            "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
+        { Eviction: true } => FindEvictionError(),
         { LargeData: true } => FindLargeDataError(),
         { Workloads: true } => FindWorkloadsError(),
         _ when (Rows ?? Baseline) is not null || CacheSizeMb is not null =>
@@ -192,6 +203,16 @@ internal sealed record BenchSettings : IToolSettings
         names?.Split(',').Except(knownNames).FirstOrDefault() is { } name
             ? $"{option} contains '{name}', which is not one of {string.Join(',', knownNames)}."
             : null;
+
+    private string? FindEvictionError() => this switch
+    {
+        _ when Workloads || LargeData || NewMember || Reads || CatchUp || Endpoint || Connections.Length > 1
+            || (Plot ?? Systems ?? Baseline) is not null || CacheSizeMb is not null =>
+            "--eviction takes only --rows, --keys, --value-bytes, --followers, --rounds, --seconds, --node-modules "
+            + "and one --connections.",
+        { Keys: < 10_000 } => "--keys must be at least 10000 with --eviction.",
+        _ => FindUnknownName("--rows", Rows, [EvictionBenchmark.HitRates, EvictionBenchmark.Writes]),
+    };
 
     private string? FindLargeDataError() => this switch
     {
@@ -209,8 +230,6 @@ internal sealed record BenchSettings : IToolSettings
     {
         _ when Reads || CatchUp || Plot is not null || Connections.Length > 1 =>
             "--workloads cannot be combined with --reads, --catch-up, --plot or a repeated --connections.",
-        { NodeModules: { } modules } when !Directory.Exists(Path.Combine(modules, "bullmq")) =>
-            "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
         { NodeModules: null } when Rows?.Contains("bullmq", StringComparison.Ordinal) == true =>
             "The BullMQ workloads need --node-modules.",
         _ => FindUnknownName("--rows", Rows, GetWorkloads().ConvertAll(row => row.Id))

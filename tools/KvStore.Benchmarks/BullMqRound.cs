@@ -6,7 +6,7 @@ namespace KvStore.Benchmarks;
 /// <summary>Runs one round of a BullMQ workload in Node.js. A request is a job that is added and completed.</summary>
 internal static class BullMqRound
 {
-    private const int JobCount = 10_000;
+    public const int JobCount = 10_000;
 
     private static readonly TimeSpan Timeout = TimeSpan.FromMinutes(5);
 

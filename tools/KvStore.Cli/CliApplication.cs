@@ -105,6 +105,16 @@ internal static class CliApplication
             },
         };
 
+        var eviction = new CliCommand("eviction", "Show or set the size limits and eviction policies of databases.")
+        {
+            Epilog = """
+                Examples:
+                  kvstore eviction show
+                  kvstore eviction set --db 1 --maxmemory 512mb --policy allkeys-lru
+                """,
+            Subcommands = { new EvictionShowCommand(context), new EvictionSetCommand(context) },
+        };
+
         var help = new HelpOption("--help", "-h");
         help.Action = new EpilogHelpAction((HelpAction)help.Action!);
 
@@ -121,7 +131,8 @@ internal static class CliApplication
 
                 Environment:
                   NODES, JOIN          Node addresses to use when --node is not given.
-                  CLUSTER_SECRET       For member, transfer-leader, backup create, snapshot save.
+                  CLUSTER_SECRET       For member, transfer-leader, eviction, backup create and
+                                       snapshot save.
                   CLUSTER_SECRET_FILE  A file that contains the secret.
                   REDIS_PASSWORD       Takes the secret's place if the cluster has none.
                   TLS_CA_CERT_FILE     Certificate authorities to trust (PEM).
@@ -138,7 +149,7 @@ internal static class CliApplication
             Options = { help, new VersionOption() },
             Subcommands =
             {
-                new StatusCommand(context), new TransferLeaderCommand(context), member, backup, snapshot,
+                new StatusCommand(context), new TransferLeaderCommand(context), member, eviction, backup, snapshot,
                 new ImportCommand(context),
             },
         };

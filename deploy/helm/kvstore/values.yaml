@@ -52,6 +52,10 @@ cache:
   # Such as 512Mi. The default is a quarter of the memory limit.
   size: ""
 
+# Databases that are caches, such as {database: 1, maxSize: 2Gi, policy: allkeys-lru}. The limit is on stored data,
+# not on memory. With "database: shared", an item applies to the sum of all databases that have none of their own.
+eviction: []
+
 resources:
   requests: {cpu: 100m, memory: 512Mi}
   limits: {memory: 1Gi}

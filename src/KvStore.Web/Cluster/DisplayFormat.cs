@@ -1,4 +1,5 @@
 using System.Text.Encodings.Web;
+using KvStore.Client;
 using Microsoft.AspNetCore.Components;
 
 namespace KvStore.Web.Cluster;
@@ -32,6 +33,16 @@ internal static class DisplayFormat
         < 1 << 30 => $"{bytes / (double)(1 << 20):N1} MiB",
         _ => $"{bytes / (double)(1 << 30):N1} GiB",
     };
+
+    /// <summary>Describes a database: <c>41.0 MiB of 64.0 MiB. Keys are evicted by allkeys-lru.</c></summary>
+    public static string DatabaseSize(DatabaseInfo database)
+    {
+        var limit = database.MaxBytes == 0 ? ", no limit"
+            : database.IsShared ? $" of {Size(database.MaxBytes)} that it shares with other databases"
+            : $" of {Size(database.MaxBytes)}";
+        var policy = database.Policy == "noeviction" ? "No key is evicted" : $"Keys are evicted by {database.Policy}";
+        return $"{Size(database.SizeBytes)}{limit}. {policy}.";
+    }
 
     /// <summary>Formats a number with thousands separators: <c>1,204</c>, <c>3.2</c>.</summary>
     public static string Number(double number) => $"{number:#,0.#}";

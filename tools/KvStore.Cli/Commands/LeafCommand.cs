@@ -57,7 +57,7 @@ internal abstract class LeafCommand : CliCommand
     /// <summary>Makes it a usage error to give both options.</summary>
     protected void RejectTogether(Option first, Option second) => Validators.Add(result =>
     {
-        if (result.GetResult(first) is not null && result.GetResult(second) is not null)
+        if (result.GetResult(first) is { Implicit: false } && result.GetResult(second) is { Implicit: false })
         {
             result.AddError($"Specify either {first.Name} or {second.Name}, not both.");
         }

@@ -31,6 +31,16 @@ env:
   {{- with .Values.storage.quota }}
   - {name: QUOTA_MB, value: {{ include "kvstore.mebibytes" . | quote }}}
   {{- end }}
+  {{- $suffixes := list }}
+  {{- range .Values.eviction }}
+  {{- $suffix := kindIs "string" .database | ternary "" (printf "_DB%d" (int .database)) }}
+  {{- if has $suffix $suffixes }}{{ fail (printf "eviction has two items for database %v." .database) }}{{ end }}
+  {{- $suffixes = append $suffixes $suffix }}
+  - {name: MAXMEMORY_POLICY{{ $suffix }}, value: {{ quote .policy }}}
+  {{- with .maxSize }}
+  - {name: MAXMEMORY{{ $suffix }}, value: "{{ include "kvstore.mebibytes" . }}mb"}
+  {{- end }}
+  {{- end }}
   {{- with .Values.backup.url }}
   - {name: BACKUP_URL, value: {{ quote . }}}
   - {name: BACKUP_INTERVAL_HOURS, value: {{ quote $.Values.backup.intervalHours }}}

@@ -1,5 +1,4 @@
 using Aspire.Hosting.ApplicationModel;
-using KvStore.Hosting;
 
 namespace Aspire.Hosting;
 
@@ -40,10 +39,11 @@ public static class KvStoreDatabaseExtensions
             Properties = [],
             State = KnownResourceStates.NotStarted,
         };
+
+        // It inherits its parent's health check. With that check added again, WaitFor would never see it as healthy.
         return cluster.ApplicationBuilder.AddResource(new KvStoreDatabaseResource(name, cluster.Resource, number.Value))
             .WithInitialState(initialState)
             .WithIconName("Database")
-            .WithHealthCheck(ClusterResourceExtensions.GetHealthCheckName(cluster.Resource))
             .OnInitializeResource(KvStoreBuilderExtensions.MarkAsRunningAsync);
     }
 

@@ -26,6 +26,7 @@ public sealed class EvictionCommandTests : IAsyncLifetime
         Assert.Matches(@"\nkvstore_evicted_keys_total(\{.*\})? 0\b", metrics);
         var page = (await _cluster.Client.FetchAsync("/admin/data?db=3")).Json;
         Assert.Equal("volatile-ttl", page.GetProperty("database").GetString("policy"));
+        Assert.Matches(@"\n0 .* 1.0 GiB", (await RunAsync("set --shared --maxmemory 1gb")).AssertSuccess().Output);
     }
 
     [Fact]
@@ -33,8 +34,9 @@ public sealed class EvictionCommandTests : IAsyncLifetime
     {
         object[] bodies =
         [
-            new { database = 16, maxmemory = "1mb" }, new { database = 1 }, new { maxmemory = 5 },
-            new { maxmemory = "1mb", maxmemory_policy = "lru" },
+            new { database = 16, maxmemory = "1mb" }, new { database = 1 }, new { shared = true, maxmemory = 5 },
+            new { shared = true, maxmemory = "1mb", maxmemory_policy = "lru" }, new { db = 1, maxmemory = "1mb" },
+            new { database = 1, shared = true, maxmemory = "1mb" },
         ];
         foreach (var body in bodies)
         {
@@ -44,7 +46,7 @@ public sealed class EvictionCommandTests : IAsyncLifetime
 
         using var redis = await RedisClient.ConnectAsync(_cluster.GetRedisPort("leader"));
         await redis.ExecuteAsync("ACL SETUSER default -config|set");
-        var denied = await _cluster.Client.PostAsync("/config/eviction", new { maxmemory = "1mb" });
+        var denied = await _cluster.Client.PostAsync("/config/eviction", new { shared = true, maxmemory = "1mb" });
 
         Assert.Equal(HttpStatusCode.Forbidden, denied.Status);
         Assert.EndsWith(" 0", await redis.ExecuteAsync("CONFIG GET maxmemory"));

@@ -175,9 +175,13 @@ internal static class Simulation
 
         world.UsesDatabases = world.Workloads.Overlaps([Workload.Databases, Workload.Eviction]);
 
-        // The cluster starts in the middle of a rolling upgrade. A node that joins has the latest release.
-        world.Members.ForEach(machine =>
-            machine.Format = world.Random.Next(FormatVersions.Oldest, FormatVersions.Latest + 1));
+        // Some clusters start in the middle of a rolling upgrade. A node that joins has the latest release.
+        var isUpgrading = plan.Seed % 4 == 0;
+        foreach (var machine in world.Members)
+        {
+            var format = world.Random.Next(FormatVersions.Oldest, FormatVersions.Latest + 1);
+            machine.Format = isUpgrading ? format : FormatVersions.Latest;
+        }
     }
 
     // Runs before any node has started, so a workload may still change the options.

@@ -93,6 +93,50 @@ public sealed class KeySizeTests
         Assert.InRange(store.Store.State.GetTotals([0]).SizeBytes, 6_000, 6_400);
     }
 
+    [Theory]
+    [InlineData("EXPIRE string 100", 20_000)]
+    [InlineData("RENAME list other", 5_000)]
+    [InlineData("COPY list copy", 5_000)]
+    [InlineData("COPY string copy", 20_000)]
+    public void A_value_of_format_5_is_measured_by_commands_that_keep_its_content(string command, int valueBytes)
+    {
+        using var store = Upgrade(["SET", "string", new('v', 20_000)], ["RPUSH", "list", new('v', 5_000)]);
+
+        store.Run(command.Split(' '));
+
+        store.AssertSizes();
+        Assert.InRange(store.Store.State.GetTotals([0]).SizeBytes, valueBytes, valueBytes + 400);
+    }
+
+    [Fact]
+    public void An_estimate_that_is_too_high_is_corrected_as_the_collection_shrinks()
+    {
+        var large = Enumerable.Repeat(new string('v', 10_000), 16);
+        using var store = Upgrade(["RPUSH", "list", .. large, .. Enumerable.Repeat("v", 984)]);
+        store.Run("LPOP", "list");
+        Assert.InRange(store.Store.State.GetTotals([0]).SizeBytes, 9_000_000, 11_000_000);
+
+        store.Run("LPOP", "list", "500");
+
+        store.AssertSizes();
+    }
+
+    [Fact]
+    public void A_large_trim_reads_only_a_part_of_what_it_removes()
+    {
+        using var store = new CommandHarness();
+        for (var i = 0; i < 60; i++)
+        {
+            store.Run("RPUSH", "list", new string('v', i < 17 ? 1 << 20 : 1));
+        }
+
+        store.Run("LTRIM", "list", "19", "-1");
+        Assert.InRange(store.Store.State.GetTotals([0]).SizeBytes, 0, 200); // The last two were taken for large.
+        store.Run("LPOP", "list", "10");
+
+        store.AssertSizes();
+    }
+
     [Fact]
     public void An_old_entry_that_replaces_keys_of_two_databases_needs_a_measurement_even_after_a_restart()
     {
@@ -111,5 +155,17 @@ public sealed class KeySizeTests
         store.Reopen();
         Assert.Null(store.Store.State.ContinueSizeMeasurement());
         store.AssertSizes();
+    }
+
+    private static CommandHarness Upgrade(params string[][] commands)
+    {
+        var disk = new MemoryDisk();
+        using (var old = new CommandHarness(disk: disk, format: FormatVersions.Oldest))
+        {
+            Array.ForEach(commands, command => old.Run(command));
+            old.Reopen();
+        }
+
+        return new CommandHarness(disk: disk);
     }
 }

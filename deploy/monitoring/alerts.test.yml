@@ -480,9 +480,15 @@ tests:
               summary: a uses 90% of its quota.
               runbook_url: docs/reference/alerts.md#kvstorequotanearlyused
 
-  - name: The quota is exceeded, or was between two scrapes, as opposed to long ago or on one follower
+  - name: The quota is exceeded, or was between two scrapes, as opposed to long ago, on one follower, or in a cache
     interval: 1m
     input_series:
+      - series: kvstore_leader{kvstore_cluster="cache", instance="cache1"}
+        values: 1x10
+      - series: kvstore_alarm{kvstore_cluster="cache", instance="cache1", kvstore_kind="quota"}
+        values: 1x10
+      - series: kvstore_evicted_keys_total{kvstore_cluster="cache", instance="cache1"}
+        values: 0+100x10
       - series: kvstore_alarm{kvstore_cluster="a", instance="a1", kvstore_kind="quota"}
         values: 1x10
       - series: kvstore_alarm{kvstore_cluster="a", instance="a2", kvstore_kind="quota"}

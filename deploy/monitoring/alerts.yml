@@ -209,6 +209,7 @@ groups:
       - alert: KvStoreQuotaExceeded
         expr: |
           cluster:kvstore_quota_alarm:current == 1
+            unless on (kvstore_cluster) increase(kvstore_evicted_keys_total[5m]) > 0 # Writes only wait for the space.
           or sum by (kvstore_cluster) (increase(kvstore_quota_rejections_total[5m])) > 0
         labels: {severity: critical}
         annotations:

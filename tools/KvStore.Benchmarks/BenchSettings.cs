@@ -147,7 +147,7 @@ internal sealed record BenchSettings : IToolSettings
             (settings, value) => settings with { Endpoint = value })
         .Add<int>(
             "--cache-size-mb MB",
-            "With --workloads or --large-data: the CACHE_SIZE_MB of each KvStore node. Default: 256 with "
+            "With --workloads, --large-data or --eviction: the CACHE_SIZE_MB of each KvStore node. Default: 256 with "
             + "--large-data, or else the node's own.",
             (settings, value) => settings with { CacheSizeMb = value })
         .Add<string>(
@@ -207,9 +207,9 @@ internal sealed record BenchSettings : IToolSettings
     private string? FindEvictionError() => this switch
     {
         _ when Workloads || LargeData || NewMember || Reads || CatchUp || Endpoint || Connections.Length > 1
-            || (Plot ?? Systems ?? Baseline) is not null || CacheSizeMb is not null =>
-            "--eviction takes only --rows, --keys, --value-bytes, --followers, --rounds, --seconds, --node-modules "
-            + "and one --connections.",
+            || (Plot ?? Systems ?? Baseline) is not null =>
+            "--eviction takes only --rows, --keys, --value-bytes, --followers, --rounds, --seconds, --node-modules, "
+            + "--cache-size-mb, --alone and one --connections.",
         { Keys: < 10_000 } => "--keys must be at least 10000 with --eviction.",
         _ => FindUnknownName("--rows", Rows, [EvictionBenchmark.HitRates, EvictionBenchmark.Writes]),
     };

@@ -24,6 +24,18 @@ internal sealed class EvictionBenchmark(IAnsiConsole console, BenchSettings sett
 
     private static readonly TimeSpan SampleInterval = TimeSpan.FromMilliseconds(50);
 
+    private enum WriteMode
+    {
+        /// <summary>New keys, under <c>allkeys-lru</c> with the size of the first keys as the limit.</summary>
+        Evicting,
+
+        /// <summary>The same requests without a limit.</summary>
+        Growing,
+
+        /// <summary>The first keys again, without a limit, so the data stays as small as under the limit.</summary>
+        Overwriting,
+    }
+
     /// <summary>Runs the benchmark, and prints its tables.</summary>
     /// <exception cref="AnalysisException">A request failed, or a node has exited.</exception>
     public async Task RunAsync(CancellationToken cancellationToken)
@@ -61,7 +73,7 @@ internal sealed class EvictionBenchmark(IAnsiConsole console, BenchSettings sett
                 server, policy, settings.Keys / KeysPerKeptKey, leaderId: null, cancellationToken);
             table.AddRow([$"{redisName}, {policy}", .. cells]);
 
-            using var cluster = new KvStoreCluster(maxDelayMs: 0, settings.Followers);
+            using var cluster = CreateCluster();
             using var proxy = new KvStoreProxy(cluster);
             await cluster.StartAsync(cancellationToken);
             await proxy.StartAsync(cancellationToken);
@@ -98,46 +110,55 @@ internal sealed class EvictionBenchmark(IAnsiConsole console, BenchSettings sett
 
     private async Task CompareWritesAsync(CancellationToken cancellationToken)
     {
-        var rounds = new List<(WriteRound Plain, WriteRound Evicting)>();
+        var modes = settings.Alone ? [WriteMode.Evicting] : Enum.GetValues<WriteMode>();
+        var rounds = modes.ToDictionary(mode => mode, _ => new List<WriteRound>());
         for (var round = 1; round <= settings.Rounds; round++)
         {
             console.WriteLine($"Measuring writes, round {round}");
-            rounds.Add((await MeasureWritesAsync(evicts: false, cancellationToken),
-                await MeasureWritesAsync(evicts: true, cancellationToken)));
+            foreach (var mode in modes)
+            {
+                rounds[mode].Add(await MeasureWritesAsync(mode, cancellationToken));
+            }
         }
 
-        var table = CreateTable($"New keys beyond the first {settings.Keys:N0}", "no limit", "allkeys-lru", "ratio");
+        var table = CreateTable(
+            $"Writes to a database of {settings.Keys:N0} keys",
+            [.. modes.Select(mode => mode.ToString().ToLowerInvariant())]);
         AddMedians("keys written per second", round => round.KeysPerSecond);
         AddMedians("CPU per key, leader (µs)", round => round.LeaderCpuUs);
         AddMedians("p99 of a request (ms)", round => round.P99Ms);
         AddMedians("BullMQ jobs completed in database 0", round => round.JobCount);
-        table.AddRow("peak size / limit", "", $"{rounds.Max(round => round.Evicting.PeakShare):0.000}", "");
+        table.AddRow("peak size / limit", $"{rounds[WriteMode.Evicting].Max(round => round.PeakShare):0.000}");
         table.Caption($"nodes: {settings.Followers + 1}; rounds: {settings.Rounds} of {settings.Seconds} s");
         console.Write(table);
 
         void AddMedians(string label, Func<WriteRound, double> get)
         {
-            var plain = SampleStatistics.Compute(rounds.Select(round => get(round.Plain))).Median;
-            var evicting = SampleStatistics.Compute(rounds.Select(round => get(round.Evicting))).Median;
-            if (plain > 0)
+            var medians = Array.ConvertAll(modes, mode => SampleStatistics.Compute(rounds[mode].Select(get)).Median);
+            if (medians is [> 0 and var evicting, .. var others])
             {
-                table.AddRow(label, $"{plain:#,0.#}", $"{evicting:#,0.#}", $"{evicting / plain:0.00}");
+                var cells = others.Select(other => $"{other:#,0.#} (evicting: {evicting / other:0.00})");
+                table.AddRow([label, $"{evicting:#,0.#}", .. cells]);
             }
         }
     }
 
-    private async Task<WriteRound> MeasureWritesAsync(bool evicts, CancellationToken cancellationToken)
+    private KvStoreCluster CreateCluster() =>
+        new(maxDelayMs: 0, settings.Followers) { CacheSizeMb = settings.CacheSizeMb };
+
+    private async Task<WriteRound> MeasureWritesAsync(WriteMode mode, CancellationToken cancellationToken)
     {
-        using var cluster = new KvStoreCluster(maxDelayMs: 0, settings.Followers);
+        using var cluster = CreateCluster();
         await cluster.StartAsync(cancellationToken);
         var leader = KvStoreCluster.GetUrl(cluster.Nodes[0]);
         var random = new Random(1);
+        var writtenCount = 0;
         var target = new BenchTarget(cluster.Name, cluster, RedisProtocol.CreateFactory(Write, 0, seed: 1));
         var connections = settings.Connections[0];
         var preloads = Enumerable.Repeat(0, settings.Keys / WritesPerRequest);
         Measurement.Preload(target, connections, preloads, cancellationToken);
         var limitBytes = await GetSizeAsync();
-        if (evicts)
+        if (mode == WriteMode.Evicting)
         {
             var change = new EvictionChange(CacheDatabase, $"{limitBytes}", "allkeys-lru");
             await KvStoreCluster.Client.SetEvictionAsync(leader, change, cancellationToken);
@@ -173,6 +194,8 @@ internal sealed class EvictionBenchmark(IAnsiConsole console, BenchSettings sett
             request.Command("SELECT", 1).Number(CacheDatabase);
             for (var i = 0; i < WritesPerRequest; i++)
             {
+                // The same sequence of names starts again.
+                random = mode == WriteMode.Overwriting && ++writtenCount % settings.Keys == 0 ? new Random(1) : random;
                 request.WriteCommand("SET", 2).Name("key", random.Next()).RandomValue(settings.ValueBytes);
             }
         }

@@ -10,6 +10,7 @@ namespace KvStore.Node.Http;
 internal static class EvictionEndpoints
 {
     private const string DatabaseField = "database";
+    private const string SharedField = "shared";
 
     public static void MapEvictionEndpoints(this IEndpointRouteBuilder app)
     {
@@ -69,6 +70,15 @@ internal static class EvictionEndpoints
         {
             body.AddFieldError(DatabaseField, $"must be from 0 to {DatabaseCatalog.DatabaseCount - 1}.");
             return [];
+        }
+
+        // A misspelt field must not put a job queue in another database at risk.
+        var isShared = body.Has(SharedField) && body.ReadBoolean(SharedField) == true;
+        if (isShared == database.HasValue)
+        {
+            body.AddFieldError(
+                DatabaseField,
+                $"must be given, or else '{SharedField}': true for all databases without a setting, but not both.");
         }
 
         var changes = new List<(EvictionParameter, string)>();

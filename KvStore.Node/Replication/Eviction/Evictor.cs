@@ -70,8 +70,8 @@ internal sealed class Evictor(
     /// <summary>Returns whether a write for which the quota has no room must <see cref="Hold"/>.</summary>
     /// <param name="neededBytes">The headroom that it needs.</param>
     public bool CanMakeRoom(PendingCommand command, long neededBytes) => _limits.Length > 0
-        && GetWaitTime(command) is not null
-        && _quotaEviction.TryHold(_limits, neededBytes, clock.Elapsed)
+        && GetWaitTime(command) is { } waitTime
+        && _quotaEviction.TryHold(_limits, neededBytes, waitTime, clock.Elapsed)
         && !commands.IsDraining;
 
     /// <summary>Sets a command aside, with the later ones of its connection, until there may be room.</summary>
@@ -125,11 +125,6 @@ internal sealed class Evictor(
         {
             var (command, neededBytes) = _held.Dequeue();
             var fits = neededBytes == 0 || neededBytes < quota.GetHeadroomBytes();
-            if (fits && neededBytes > 0)
-            {
-                _quotaEviction.EndShortage();
-            }
-
             if (canWrite && !fits && CanMakeRoom(command, neededBytes))
             {
                 _held.Enqueue((command, neededBytes));

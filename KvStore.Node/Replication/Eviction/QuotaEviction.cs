@@ -6,8 +6,8 @@ namespace KvStore.Node.Replication;
 /// <remarks>
 /// An evicted key frees its space only with the next compaction, so evicting until the headroom returns would empty
 /// the cache. Eviction therefore goes in steps of an eighth of the keys. The next step comes when writers have replaced
-/// what the last has evicted, or when a write still does not fit after the time that a compaction needs. Steps of the
-/// second kind double, until nothing is left to evict.
+/// what the last has evicted, or when a write still does not fit after the time that a compaction needs. A step
+/// doubles for each such time that a write has waited, until nothing is left to evict.
 /// </remarks>
 internal sealed class QuotaEviction(DiskQuota quota)
 {
@@ -28,29 +28,33 @@ internal sealed class QuotaEviction(DiskQuota quota)
     private static readonly TimeSpan DemandTimeout = TimeSpan.FromSeconds(1);
 
     private long _sizeBeforeStep;
-    private int _nextDivisor = StepDivisor;
     private TimeSpan _reclaimedAt;
-    private TimeSpan? _shortSince; // When a write first did not fit; null if that shortage is over.
-    private TimeSpan _lastDemandAt; // When a write last did not fit.
-    private bool _hasDemand; // Whether that was since the last check.
+    private TimeSpan? _lastDemandAt; // When a write last did not fit.
+    private TimeSpan? _longestWait; // Of the writes that did not fit since the last check; null if there were none.
 
     private TimeSpan ReclaimTime =>
         MinReclaimTime + TimeSpan.FromSeconds(quota.Status.UsedBytes / CompactedBytesPerSecond);
 
     /// <summary>Returns whether a write that does not fit should wait for eviction, rather than be refused.</summary>
     /// <param name="neededBytes">The headroom that it needs.</param>
-    public bool TryHold(SizeLimit[] limits, long neededBytes, TimeSpan now)
+    /// <param name="waitTime">How long it has waited so far.</param>
+    public bool TryHold(SizeLimit[] limits, long neededBytes, TimeSpan waitTime, TimeSpan now)
     {
+        if (waitTime >= MaxStepsPerWait * ReclaimTime || waitTime >= MaxWaitTime)
+        {
+            return false;
+        }
+
         // A write that could never fit evicts nothing. The sizes are uncompressed, and so only an upper bound.
         var evictableBytes = limits.Sum(static limit => limit.CandidateCount > 0 ? limit.SizeBytes : 0);
         if (neededBytes >= quota.GetHeadroomBytes() + Math.Min(evictableBytes, quota.Status.UsedBytes))
         {
-            return now < _reclaimedAt && neededBytes < quota.Status.LimitBytes && !HasTimedOut(now);
+            return now < _reclaimedAt && neededBytes < quota.Status.LimitBytes;
         }
 
-        _shortSince ??= now;
-        (_lastDemandAt, _hasDemand) = (now, true);
-        return !HasTimedOut(now);
+        _lastDemandAt = now;
+        _longestWait = _longestWait > waitTime ? _longestWait : waitTime;
+        return true;
     }
 
     /// <summary>Starts the next step if it is due.</summary>
@@ -58,14 +62,10 @@ internal sealed class QuotaEviction(DiskQuota quota)
     {
         var headroomBytes = quota.GetHeadroomBytes();
         var marginBytes = quota.Status.LimitBytes / QuotaMarginDivisor;
-        var hasDemand = _hasDemand;
-        _hasDemand = false;
-        if (now - _lastDemandAt >= DemandTimeout)
-        {
-            EndShortage();
-        }
-
-        if (_shortSince is null && headroomBytes >= 2 * marginBytes)
+        var longestWait = _longestWait;
+        _longestWait = null;
+        var isShort = now - _lastDemandAt < DemandTimeout;
+        if (!isShort && headroomBytes >= 2 * marginBytes)
         {
             Reset(limits);
         }
@@ -73,30 +73,24 @@ internal sealed class QuotaEviction(DiskQuota quota)
         {
             _reclaimedAt = now + ReclaimTime;
         }
-        else if ((hasDemand || headroomBytes < marginBytes) && !quota.ShouldTransferLeadership)
+        else if ((longestWait is not null || headroomBytes < marginBytes) && !quota.ShouldTransferLeadership)
         {
-            StartStepIfDue(limits, hasDemand, headroomBytes, now);
+            StartStepIfDue(limits, longestWait, headroomBytes, now);
         }
     }
-
-    /// <summary>Records that a held write fits, or that none waits. The next step is a small one again.</summary>
-    public void EndShortage() => (_shortSince, _nextDivisor, _hasDemand) = (null, StepDivisor, false);
 
     /// <summary>Forgets the steps so far, because there is space, or because another node leads.</summary>
     public void Reset(SizeLimit[] limits)
     {
-        EndShortage();
+        _longestWait = null;
         _sizeBeforeStep = 0;
         Array.ForEach(limits, static limit => limit.OwedKeys = 0);
     }
 
-    private bool HasTimedOut(TimeSpan now) =>
-        now - _shortSince is { } waitTime && (waitTime >= MaxStepsPerWait * ReclaimTime || waitTime >= MaxWaitTime);
-
-    private void StartStepIfDue(SizeLimit[] limits, bool hasDemand, long headroomBytes, TimeSpan now)
+    private void StartStepIfDue(SizeLimit[] limits, TimeSpan? longestWait, long headroomBytes, TimeSpan now)
     {
         var sizeBytes = limits.Sum(static limit => limit.SizeBytes);
-        var isDue = hasDemand
+        var isDue = longestWait is not null
             ? sizeBytes >= _sizeBeforeStep || now >= _reclaimedAt
             : sizeBytes >= _sizeBeforeStep
                 && headroomBytes < limits.Sum(static limit => limit.EvictableBytes) / CacheMarginDivisor;
@@ -105,8 +99,8 @@ internal sealed class QuotaEviction(DiskQuota quota)
             return;
         }
 
-        var divisor = hasDemand ? _nextDivisor : StepDivisor;
-        _nextDivisor = hasDemand ? Math.Max(1, divisor / 2) : _nextDivisor;
+        var doublings = Math.Round((longestWait ?? TimeSpan.Zero) / ReclaimTime);
+        var divisor = (int)Math.Max(1, StepDivisor / Math.Pow(2, doublings));
         _sizeBeforeStep = sizeBytes;
         _reclaimedAt = now + ReclaimTime;
         Array.ForEach(limits, limit => limit.OwedKeys = (limit.CandidateCount + divisor - 1) / divisor);

@@ -47,13 +47,15 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
 
     private KeyCounts Totals => state.GetTotals(group.Databases);
 
+    private bool IsEnforced => group.MaxBytes > 0 && state.HasExactSizes;
+
     private long SlackBytes => group.MaxBytes / SlackDivisor;
 
     /// <summary>Returns how much to evict now; zeros if nothing, or if nothing can be.</summary>
     public (long Bytes, long Keys) GetWanted()
     {
         var totals = Totals;
-        var excessBytes = group.MaxBytes > 0 ? totals.SizeBytes - group.MaxBytes : 0;
+        var excessBytes = IsEnforced ? totals.SizeBytes - group.MaxBytes : 0;
         var candidateCount = group.Policy.CountCandidates(totals);
         OwedKeys = Math.Min(OwedKeys, candidateCount);
         _creditBytes = excessBytes > SlackBytes ? _creditBytes : 0;
@@ -77,7 +79,7 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
         refusal = null;
 
         // A command such as RENAME or XACK can add a few bytes, and is not refused for that.
-        var isLimited = group.MaxBytes > 0 && txn.Growth is { HasAddedData: true } or { HasMovedKey: true };
+        var isLimited = IsEnforced && txn.Growth is { HasAddedData: true } or { HasMovedKey: true };
         var (growthBytes, largestKeyBytes) = isLimited ? txn.MeasureWrites(group) : default;
         if (growthBytes <= 0)
         {

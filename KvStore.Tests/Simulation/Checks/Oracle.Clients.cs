@@ -195,10 +195,10 @@ internal sealed partial class Oracle
     private string GetPolicy(ExpectedState state, int database)
     {
         var candidates =
-            from parameter in new EvictionParameter[] { new(database, IsPolicy: true), new(null, IsPolicy: true) }
-            from settings in new[] { state.Catalog.Eviction, world.Options.Eviction }
-            where settings.IsSet(parameter)
-            select settings.Format(parameter);
+            from scope in new int?[] { database, null }
+            from stored in state.Catalog.Eviction.Encode().Concat(world.Options.Eviction.Encode())
+            where stored.HasPolicy && (stored.HasDatabase ? stored.Database : null) == scope
+            select ((EvictionPolicy)stored.Policy).Name;
         return candidates.FirstOrDefault("noeviction");
     }
 

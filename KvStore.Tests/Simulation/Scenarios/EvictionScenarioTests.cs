@@ -134,8 +134,7 @@ public sealed class EvictionScenarioTests
     [Fact]
     public void A_full_quota_evicts_from_a_cache_to_make_room_for_another_database()
     {
-        _cluster = CreateCluster(new RaftLimits(), quotaBytes: 200_000);
-        Configure("0", "allkeys-lru");
+        UseCacheUnderQuota();
         Write(first: 0, count: 150);
         AssertAllSucceed(150);
 
@@ -152,8 +151,7 @@ public sealed class EvictionScenarioTests
     [Fact]
     public void A_write_that_exceeds_the_quota_by_itself_evicts_nothing()
     {
-        _cluster = CreateCluster(new RaftLimits(), quotaBytes: 200_000);
-        Configure("0", "allkeys-lru");
+        UseCacheUnderQuota();
         Write(first: 0, count: 50);
         AssertAllSucceed(50);
 
@@ -162,6 +160,52 @@ public sealed class EvictionScenarioTests
 
         Assert.True(_results.Count == 51 && IsRefused(_results[^1]));
         Assert.Equal(50 * KeyBytes, SizeBytes);
+    }
+
+    [Fact]
+    public void A_large_write_is_answered_while_a_cache_churns_at_the_quota()
+    {
+        UseCacheUnderQuota();
+        Write(first: 0, count: 140, database: 0);
+        AssertAllSucceed(140);
+        var isAnswered = false;
+
+        for (var second = 0; second < 90 && !isAnswered; second++)
+        {
+            Write(first: 10 * second, count: 10);
+            if (second == 10)
+            {
+                Leader.Propose(CreatePut(number: 140, valueBytes: 80_000, database: 0), _ => isAnswered = true);
+            }
+
+            _cluster.Wait(1);
+        }
+
+        Assert.True(isAnswered);
+    }
+
+    [Fact]
+    public void An_eviction_that_has_conflicted_with_a_busy_key_spares_it_and_takes_others()
+    {
+        Configure($"{Limit}", "allkeys-lrm");
+        Write(first: 0, count: 90);
+        AssertAllSucceed(90);
+        var logTail = Leader.Store!.State.LogTail;
+        var victims = new VictimQueue(logTail.Eviction.GetGroup(1));
+        using (var pinned = logTail.Pin())
+        {
+            victims.Fill(pinned, Leader.Replica!.NowMs, isUrgent: false);
+        }
+
+        Write(first: 0, count: 1);
+        AssertAllSucceed(91);
+        var txn = new Transaction(logTail);
+        txn.Begin(Leader.Replica.NowMs);
+
+        victims.Evict(txn, (Bytes: 0, Keys: 5), hasConflicted: true);
+
+        Assert.Equal(5, victims.EvictedCount);
+        Assert.NotNull(txn.Read(GetKey(0)).Value);
     }
 
     /// <summary>The oldest keys are in database 0, and the next have no TTL. Both kinds must stay.</summary>
@@ -196,30 +240,40 @@ public sealed class EvictionScenarioTests
         _cluster.Wait(1);
     }
 
+    private void UseCacheUnderQuota()
+    {
+        _cluster = CreateCluster(new RaftLimits(), quotaBytes: 200_000);
+        Configure("0", "allkeys-lru");
+    }
+
     // Each key has a client of its own, and all write at once.
     private void Write(int first, int count, int valueBytes = ValueBytes, int ttlSeconds = 0, int database = 1)
     {
         var leader = Leader;
         foreach (var number in Enumerable.Range(first, count))
         {
-            var command = new PendingCommand([], arrivedAt: 1)
-            {
-                Fingerprint = ++_lastId,
-                Execute = txn =>
-                {
-                    txn.Select(database);
-                    txn.BeginCommand(addsData: true);
-                    var expiresAtMs = ttlSeconds > 0 ? txn.NowMs + (ttlSeconds * 1_000) : 0;
-                    txn.Put(GetKey(number), new byte[valueBytes], expiresAtMs);
-                },
-            };
-            leader.Propose(command, result =>
+            leader.Propose(CreatePut(number, valueBytes, database, ttlSeconds), result =>
             {
                 _results.Add(result);
                 _peakBytes = Math.Max(_peakBytes, leader.Store!.State.GetTotals([1]).SizeBytes);
             });
         }
     }
+
+    private PendingCommand CreatePut(int number, int valueBytes, int database, int ttlSeconds = 0) => CreateCommand(
+        database,
+        txn => txn.Put(GetKey(number), new byte[valueBytes], ttlSeconds > 0 ? txn.NowMs + (ttlSeconds * 1_000) : 0));
+
+    private PendingCommand CreateCommand(int database, Action<Transaction> write) => new([], arrivedAt: 1)
+    {
+        Fingerprint = ++_lastId,
+        Execute = txn =>
+        {
+            txn.Select(database);
+            txn.BeginCommand(addsData: true);
+            write(txn);
+        },
+    };
 
     private void AssertAllSucceed(int count)
     {

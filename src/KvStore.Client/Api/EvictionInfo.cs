@@ -15,7 +15,8 @@ public sealed record EvictionInfo(IReadOnlyList<DatabaseInfo> Databases, long Ev
 public sealed record DatabaseInfo(int Database, long Keys, long SizeBytes, long MaxBytes, string Policy, bool IsShared);
 
 /// <summary>The body of <c>POST /config/eviction</c>. The value <c>default</c> removes a setting.</summary>
-/// <param name="Database">The database; null for all that have no setting of their own.</param>
+/// <param name="Database">The database; null with <paramref name="Shared"/>.</param>
 /// <param name="Maxmemory">The limit, such as <c>512mb</c>, or <c>0</c> for none; null to keep it.</param>
 /// <param name="MaxmemoryPolicy">The policy, such as <c>allkeys-lru</c>; null to keep it.</param>
-public sealed record EvictionChange(int? Database, string? Maxmemory, string? MaxmemoryPolicy);
+/// <param name="Shared">Whether the change is for all databases that have no setting of their own.</param>
+public sealed record EvictionChange(int? Database, string? Maxmemory, string? MaxmemoryPolicy, bool Shared = false);

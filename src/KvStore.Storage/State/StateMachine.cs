@@ -47,7 +47,6 @@ public sealed class StateMachine
     private CacheWriter _writer; // Of _cache, or of an installed snapshot's cache until that is durable.
     private ApplyBatch? _applying;
     private long _lastBulkIndex;
-    private bool _hasExactSizes; // If not, the sizes are not stored, and have to be measured.
     private SizeMeasurement? _measurement;
 
     /// <param name="random">The source of collection IDs.</param>
@@ -66,7 +65,8 @@ public sealed class StateMachine
         var isFamilyB = engine.Get(ColumnFamily.Meta, MetaRow.ActiveFamilyKey) is [1];
         var family = isFamilyB ? ColumnFamily.StateB : ColumnFamily.StateA;
         _intendedIndex = MetaRow.ReadIndex(engine, MetaRow.ApplyIntentKey);
-        _writer = CreateWriter(family, appliedIndex, StoredCounts.Load(engine, appliedIndex, out _hasExactSizes));
+        _writer = CreateWriter(family, appliedIndex, StoredCounts.Load(engine, appliedIndex, out var hasExactSizes));
+        HasExactSizes = hasExactSizes;
         _cache = _writer.Cache;
         Idempotency.Load(engine);
     }
@@ -118,6 +118,9 @@ public sealed class StateMachine
         get => Volatile.Read(ref field);
         private set => Volatile.Write(ref field, value);
     }
+
+    /// <summary>False after an upgrade, until <see cref="ContinueSizeMeasurement"/> has measured the keys.</summary>
+    public bool HasExactSizes { get; private set; }
 
     /// <summary>The size and the counters of the cache. Thread-safe.</summary>
     public CacheUsage CacheUsage =>
@@ -383,7 +386,7 @@ public sealed class StateMachine
     public Action? ContinueSizeMeasurement()
     {
         // While an earlier build can still lead, the sizes would go wrong again.
-        if (_hasExactSizes || _applying is not null || Format < FormatVersions.Eviction)
+        if (HasExactSizes || _applying is not null || Format < FormatVersions.Eviction)
         {
             return null;
         }
@@ -401,7 +404,7 @@ public sealed class StateMachine
                 _writer.Cache.Entries.CorrectCounts(_measurement.Correct);
             }
 
-            (_hasExactSizes, _measurement) = (true, null);
+            (HasExactSizes, _measurement) = (true, null);
             using var batch = _engine.CreateBatch();
             StoredCounts.Put(batch, AppliedIndex, _writer.Cache.Entries.AppliedCounts);
             _engine.Commit(batch, sync: false);
@@ -551,7 +554,7 @@ public sealed class StateMachine
         StoredCounts.Put(batch, index, counts);
         _writer = CreateWriter(InactiveFamily, index, counts);
         _applying?.IsObsolete = true;
-        (_hasExactSizes, _measurement) = (true, null);
+        (HasExactSizes, _measurement) = (true, null);
     }
 
     /// <summary>Shows readers the snapshot that a commit has made durable, if there is one.</summary>
@@ -603,7 +606,7 @@ public sealed class StateMachine
             _applying = new ApplyBatch(_engine, _writer, batch, _netWrites)
             {
                 Slices = slices,
-                HadExactSizes = _hasExactSizes,
+                HadExactSizes = HasExactSizes,
                 MinIngested = (MinIngestRows, MaxBatchBytes),
             };
             return _applying;
@@ -646,7 +649,7 @@ public sealed class StateMachine
         _applying = new ApplyBatch(_engine, _writer, batch, _netWrites)
         {
             Entries = candidates[..count].ToArray(),
-            HadExactSizes = _hasExactSizes,
+            HadExactSizes = HasExactSizes,
             MinIngested = (isIngested ? 1 : int.MaxValue, long.MaxValue),
         };
         return _applying;
@@ -669,7 +672,7 @@ public sealed class StateMachine
         ExpiredKeyCount += batch.ExpiredKeyCount;
         if (batch.HasInexactSizes || Array.Exists(batch.Entries, static entry => entry.Entry.DeletesAll))
         {
-            _hasExactSizes &= !batch.HasInexactSizes;
+            HasExactSizes &= !batch.HasInexactSizes;
             _measurement = null; // Its correction no longer applies.
         }
 

@@ -11,8 +11,8 @@ public static class ActiveExpiration
     private const int MaxFieldsPerEntry = 2_000; // With their keys, they fit the budget of a shared thread.
     private const int MaxBytesPerEntry = 1 << 20;
 
-    // The values of expired fields are read, because the hash's size needs their lengths. This is 400 MB of them.
-    private const int MaxStepsPerEntry = 100_000;
+    // An expired field's value is read, because the hash's size needs its length. A large one counts as several.
+    private const int ValueBytesPerField = 16 << 10;
 
     /// <summary>
     /// Finds stored keys that have expired, may have expired hash fields or are abandoned, and whose deletion is not in
@@ -68,8 +68,7 @@ public static class ActiveExpiration
             }
 
             txn.Clock.NextExpiryMs = long.MaxValue; // Whatever expires meanwhile is left to the next sweep.
-            if (remainingFields == 0
-                || txn.Budget is { WrittenBytes: >= MaxBytesPerEntry } or { Steps: >= MaxStepsPerEntry })
+            if (remainingFields <= 0 || txn.Budget.WrittenBytes >= MaxBytesPerEntry)
             {
                 return true;
             }
@@ -117,7 +116,7 @@ public static class ActiveExpiration
         return 0;
     }
 
-    /// <returns>The number of fields deleted. At least one field of the hash is still alive.</returns>
+    /// <returns>How many fields the deleted ones count as. At least one field of the hash is still alive.</returns>
     private static int DeleteExpiredFields(Transaction txn, ReadOnlyMemory<byte> key, ReadResult row, int maxCount)
     {
         var hash = CollectionMetadata.Parser.ParseFrom(row.Value!.Value.Span);
@@ -131,6 +130,7 @@ public static class ActiveExpiration
         var range = FieldExpiryRow.GetExpiredRange(hash.NextFieldExpiryMs, txn.StartTimeMs);
         var expired = new List<Row>();
         var bytes = txn.Budget.WrittenBytes;
+        var weight = 0;
         foreach (var indexRow in expiryIndex.Scan(range, limit: maxCount))
         {
             expired.Add(indexRow);
@@ -138,7 +138,8 @@ public static class ActiveExpiration
             var length = hash.HasElementBytes ? fields.GetValueLength(name.Span) : 0;
             hash.CountElements(-1, -(name.Length + length));
             bytes += 2L * indexRow.Key.Length;
-            if (bytes >= MaxBytesPerEntry || txn.Budget.Steps >= MaxStepsPerEntry)
+            weight += 1 + (length / ValueBytesPerField);
+            if (bytes >= MaxBytesPerEntry || weight >= maxCount)
             {
                 break;
             }
@@ -161,6 +162,6 @@ public static class ActiveExpiration
                 KeyspaceEventFlags.Hash, "hexpired", key, expired.Select(item => FieldExpiryRow.GetField(item.Key)));
         }
 
-        return expired.Count;
+        return weight;
     }
 }

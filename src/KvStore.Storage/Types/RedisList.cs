@@ -13,6 +13,9 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
     // At a million pushes per second on one side, the positions last for four years.
     private const long Spacing = 1 << 16;
 
+    // A trim reads this much to learn the size of what it removes, and extrapolates. Other writes can be waiting.
+    private const long MaxMeasuredBytes = 16 << 20;
+
     // The bounds keep a load from disk away from the tombstones of popped elements.
     private KeyRange AllRows => GetRange(Metadata.HeadPosition, Metadata.TailPosition);
 
@@ -184,10 +187,18 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
     private void TrimEnd(long count, bool isLeft)
     {
         var remainingReadBytes = Transaction.Budget.RemainingReadBytes;
-        foreach (var row in Scan(limit: Metadata.HasElementBytes ? count : 0, isReverse: !isLeft))
+        var (readCount, readBytes) = (0L, 0L);
+        var rows = Scan(limit: Metadata.HasElementBytes ? count : 0, isReverse: !isLeft);
+        for (; readBytes < MaxMeasuredBytes && rows.MoveNext(); readCount++)
         {
-            Metadata.CountElements(-1, -row.Value.Length);
+            readBytes += rows.Current.Value.Length;
             Transaction.Budget.RemainingReadBytes = remainingReadBytes; // Nothing of it is kept.
+        }
+
+        if (readCount > 0)
+        {
+            Metadata.CountElements(-count, -(readBytes + (readBytes / readCount * (count - readCount))));
+            Metadata.IsSizeEstimated |= readCount < count;
         }
 
         RemoveFromEnd(count, isLeft);

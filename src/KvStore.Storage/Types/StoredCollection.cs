@@ -23,6 +23,7 @@ public sealed class StoredCollection(
 
     private const int SampledElements = 16;
 
+    private readonly long _openedCount = metadata.Count;
     private OrderedRows? _rows;
     private bool _isModified;
     private List<ReadOnlyMemory<byte>>? _changedFields;
@@ -117,6 +118,22 @@ public sealed class StoredCollection(
         return value with { Value = copy.ToByteArray() };
     }
 
+    /// <summary>Returns a key's value with its size, which a value from before format 6 lacks.</summary>
+    internal static ReadOnlyMemory<byte> WithSize(Transaction txn, ReadOnlyMemory<byte> key, in ReadResult row)
+    {
+        var value = row.Value!.Value;
+        if (row.Type == DataType.String
+            || !txn.Source.SupportsEviction
+            || CollectionMetadata.ReadElementBytes(value.Span) != 0)
+        {
+            return value;
+        }
+
+        var collection = Open(txn, key, row);
+        collection.EstimateSize();
+        return collection.Metadata.Encode();
+    }
+
     // Whether the elements of the key's previous value have yet to be deleted. That waits until the collection is
     // saved, so that a command that fails after creating the collection writes nothing.
     private bool ReplacesKey { get; set; }
@@ -192,8 +209,7 @@ public sealed class StoredCollection(
     }
 
     /// <summary>
-    /// Estimates <see cref="CollectionMetadata.ElementBytes"/> from the first elements, for a collection that was last
-    /// changed before format 6.
+    /// Estimates <see cref="CollectionMetadata.ElementBytes"/> from the first elements. It is exact for up to 16.
     /// </summary>
     public long EstimateElementBytes()
     {
@@ -274,6 +290,7 @@ public sealed class StoredCollection(
         metadata.Id = txn.CreateCollectionId();
         metadata.Count = 0;
         metadata.CountElements(count: 0, -metadata.ElementBytes);
+        metadata.IsSizeEstimated = false;
         _rows = null;
         MarkModified();
     }
@@ -298,9 +315,11 @@ public sealed class StoredCollection(
 
         if (Count > 0 || type == DataType.Stream)
         {
-            if ((!metadata.HasElementBytes || Count == 0) && txn.Source.SupportsEviction)
+            // The error of an estimate would otherwise stay while the collection shrinks, and outweigh it.
+            var isOutdated = metadata.IsSizeEstimated && long.Log2(Count) != long.Log2(_openedCount);
+            if ((!metadata.HasElementBytes || isOutdated || Count == 0) && txn.Source.SupportsEviction)
             {
-                metadata.ElementBytes = EstimateElementBytes();
+                EstimateSize();
             }
 
             txn.PutRow(key, metadata.Encode(), type, expiresAtMs, version);
@@ -309,6 +328,12 @@ public sealed class StoredCollection(
         {
             txn.DeleteRow(key);
         }
+    }
+
+    private void EstimateSize()
+    {
+        metadata.ElementBytes = type == DataType.ChunkedString ? metadata.StringBytes : EstimateElementBytes();
+        metadata.IsSizeEstimated = Count > SampledElements && type != DataType.ChunkedString;
     }
 
     /// <returns>The new ID under which the copies are stored.</returns>

@@ -46,7 +46,10 @@ internal sealed class EvictionSetCommand : ClusterCommand
         var client = CreateClient();
         var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader();
         var change = new EvictionChange(
-            Parsed.GetValue(_database), Parsed.GetValue(_maxMemory), Parsed.GetValue(_policy));
+            Parsed.GetValue(_database),
+            Parsed.GetValue(_maxMemory),
+            Parsed.GetValue(_policy),
+            Parsed.GetValue(_isShared));
         var info = await client.Nodes.SetEvictionAsync(leader.Address, change, cancellationToken);
         WriteResult(info, EvictionShowCommand.WriteText);
         return ExitCode.Success;

@@ -39,7 +39,7 @@ public sealed class VictimQueue(EvictionGroup group)
 
     // These limit the log entry, which delays every write behind it, and fit the budget of a shared thread.
     private const int MaxStepsPerEntry = 2_500;
-    private const int MinStepsPerEntry = 10;
+    private const int MinStepsPerEntry = 250;
     private const int MaxBytesPerEntry = 512 << 10;
 
     private readonly Dictionary<int, ClockHand> _hands = [];
@@ -50,9 +50,6 @@ public sealed class VictimQueue(EvictionGroup group)
     private int _headAfterEviction;
     private int _stepsPerEntry = MaxStepsPerEntry;
     private long _visitedCount;
-
-    /// <summary>The group whose keys are evicted.</summary>
-    public EvictionGroup Group => group;
 
     /// <summary>Whether <see cref="Fill"/> must come before the next <see cref="Evict"/>.</summary>
     public bool IsEmpty => _head == _victims.Count;
@@ -110,21 +107,21 @@ public sealed class VictimQueue(EvictionGroup group)
     /// <summary>Deletes the first victims. It may run again. <see cref="OnEvicted"/> follows the last run.</summary>
     /// <param name="wanted">The size and the number of keys after both of which to stop.</param>
     /// <param name="hasConflicted">
-    /// Whether an earlier run has failed validation. This one is then on the replication loop, which must not wait for
-    /// so many reads. It deletes nothing, and the next tries fewer keys.
+    /// Whether an earlier run has failed validation. This one is then on the replication loop, where a busy key cannot
+    /// make it fail again. It takes only a few keys, because the loop must not wait, and the next takes fewer too.
     /// </param>
     public void Evict(Transaction txn, (long Bytes, long Keys) wanted, bool hasConflicted)
     {
         (EvictedBytes, EvictedCount, _headAfterEviction) = (0, 0, _head);
         _stepsPerEntry = hasConflicted ? Math.Max(MinStepsPerEntry, _stepsPerEntry / 2) : _stepsPerEntry;
-        if (hasConflicted || !txn.Source.GetEviction(txn.Catalog).Groups.Contains(group))
+        if (!txn.Source.GetEviction(txn.Catalog).Groups.Contains(group))
         {
             return;
         }
 
         while (_headAfterEviction < _victims.Count
             && (EvictedBytes < wanted.Bytes || EvictedCount < wanted.Keys)
-            && txn.Budget.Steps < _stepsPerEntry
+            && txn.Budget.Steps < (hasConflicted ? MinStepsPerEntry : _stepsPerEntry)
             && txn.Budget.WrittenBytes < MaxBytesPerEntry)
         {
             var bytes = TryEvict(txn, _victims[_headAfterEviction++]);

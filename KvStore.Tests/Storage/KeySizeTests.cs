@@ -116,7 +116,9 @@ public sealed class KeySizeTests
         store.Run("LPOP", "list");
         Assert.InRange(store.Store.State.GetTotals([0]).SizeBytes, 9_000_000, 11_000_000);
 
-        store.Run("LPOP", "list", "500");
+        store.Run(["RPUSH", "list", .. Enumerable.Repeat("v", 100)]);
+        Assert.InRange(store.Store.State.GetTotals([0]).SizeBytes, 9_000_000, 10_100_000);
+        store.Run("LPOP", "list", "600");
 
         store.AssertSizes();
     }
@@ -131,8 +133,8 @@ public sealed class KeySizeTests
         }
 
         store.Run("LTRIM", "list", "19", "-1");
-        Assert.InRange(store.Store.State.GetTotals([0]).SizeBytes, 0, 200); // The last two were taken for large.
-        store.Run("LPOP", "list", "10");
+        Assert.InRange(store.Store.State.GetTotals([0]).SizeBytes, 900_000, 1 << 20); // One was taken for average.
+        store.Run("LPOP", "list", "21");
 
         store.AssertSizes();
     }

@@ -30,6 +30,7 @@ internal sealed class QuotaEviction(DiskQuota quota)
     private long _sizeBeforeStep;
     private TimeSpan _reclaimedAt;
     private TimeSpan? _lastDemandAt; // When a write last did not fit.
+    private (TimeSpan HeldSince, TimeSpan At, long NeededBytes)? _timeout; // Of the last write that has waited in vain.
     private TimeSpan? _longestWait; // Of the writes that did not fit since the last check; null if there were none.
 
     private TimeSpan ReclaimTime =>
@@ -40,21 +41,25 @@ internal sealed class QuotaEviction(DiskQuota quota)
     /// <param name="waitTime">How long it has waited so far.</param>
     public bool TryHold(SizeLimit[] limits, long neededBytes, TimeSpan waitTime, TimeSpan now)
     {
-        if (waitTime >= MaxStepsPerWait * ReclaimTime || waitTime >= MaxWaitTime)
+        // A write like one that has just timed out continues its wait, or each of a pipeline would start its own.
+        if (_timeout is var (heldSince, at, bytes) && now - at < DemandTimeout && 2 * neededBytes >= bytes)
         {
-            return false;
+            waitTime = waitTime > now - heldSince ? waitTime : now - heldSince;
         }
+
+        var hasTimedOut = waitTime >= MaxStepsPerWait * ReclaimTime || waitTime >= MaxWaitTime;
+        _timeout = hasTimedOut ? (now - waitTime, now, neededBytes) : _timeout;
 
         // A write that could never fit evicts nothing. The sizes are uncompressed, and so only an upper bound.
         var evictableBytes = limits.Sum(static limit => limit.CandidateCount > 0 ? limit.SizeBytes : 0);
         if (neededBytes >= quota.GetHeadroomBytes() + Math.Min(evictableBytes, quota.Status.UsedBytes))
         {
-            return now < _reclaimedAt && neededBytes < quota.Status.LimitBytes;
+            return now < _reclaimedAt && neededBytes < quota.Status.LimitBytes && !hasTimedOut;
         }
 
         _lastDemandAt = now;
         _longestWait = _longestWait > waitTime ? _longestWait : waitTime;
-        return true;
+        return !hasTimedOut;
     }
 
     /// <summary>Starts the next step if it is due.</summary>

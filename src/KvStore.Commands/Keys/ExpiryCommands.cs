@@ -52,7 +52,7 @@ internal static class ExpiryCommands
             return 0;
         }
 
-        txn.SetExpiry(request[1], stored, expiresAtMs: 0);
+        txn.SetExpiry(request[1], StoredCollection.WithSize(txn, request[1], stored), expiresAtMs: 0);
         return 1;
     }
 
@@ -100,7 +100,7 @@ internal static class ExpiryCommands
             return txn.Delete(request[1]) ? 1 : 0;
         }
 
-        txn.SetExpiry(request[1], stored, expiresAtMs);
+        txn.SetExpiry(request[1], StoredCollection.WithSize(txn, request[1], stored), expiresAtMs);
         return 1;
     }
 

@@ -137,7 +137,7 @@ internal static class KeyCommands
         }
 
         txn.Growth.HasMovedKey = true;
-        txn.PutExisting(key, stored);
+        txn.PutExisting(key, StoredCollection.WithSize(txn, key, stored));
         txn.Select(selected);
         txn.DeleteRow(key);
         txn.Notify(KeyspaceEventFlags.Generic, "move_from", key);
@@ -162,7 +162,7 @@ internal static class KeyCommands
 
         // Only the key's own row moves: a collection's elements are stored under its ID, not its name.
         txn.DeleteRow(source);
-        txn.PutExisting(destination, stored);
+        txn.PutExisting(destination, StoredCollection.WithSize(txn, source, stored));
         NotifyIfRecreated(txn, destination, old);
         txn.Notify(KeyspaceEventFlags.Generic, "rename_from", source);
         txn.Notify(KeyspaceEventFlags.Generic, "rename_to", destination);

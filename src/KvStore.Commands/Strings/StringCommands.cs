@@ -180,7 +180,7 @@ internal static class StringCommands
             }
             else if (expiresAtMs != 0 || stored.ExpiresAtMs != 0)
             {
-                txn.SetExpiry(request[1], stored, expiresAtMs);
+                txn.SetExpiry(request[1], StoredCollection.WithSize(txn, request[1], stored), expiresAtMs);
             }
         }
 

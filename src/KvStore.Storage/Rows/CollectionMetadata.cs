@@ -3,6 +3,12 @@ namespace KvStore.Storage;
 /// <content>The members of a collection's metadata that are not generated from rows.proto.</content>
 public sealed partial class CollectionMetadata
 {
+    /// <summary>
+    /// Whether half of the elements have gone since the size was estimated. The estimate's error stays while they go,
+    /// and would come to outweigh the rest.
+    /// </summary>
+    internal bool IsEstimateOutdated => EstimatedCount > 0 && Count <= EstimatedCount / 2;
+
     /// <summary>Equals <c>ToByteArray</c>, but allocates nothing besides the result.</summary>
     internal byte[] Encode()
     {

@@ -155,6 +155,11 @@ public static class ActiveExpiration
         }
 
         hash.Count -= expired.Count;
+        if (hash.IsEstimateOutdated)
+        {
+            hash.ClearElementBytes(); // Like an untouched hash of format 5, it is estimated by its next change.
+        }
+
         txn.PutRow(key, hash.ToByteArray(), DataType.Hash, row.ExpiresAtMs, row.Position.Index);
         if (expired.Count > 0)
         {

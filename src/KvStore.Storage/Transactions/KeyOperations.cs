@@ -121,9 +121,8 @@ public static class KeyOperations
     /// </summary>
     public static void PutExisting(this Transaction txn, ReadOnlyMemory<byte> key, in ReadResult value)
     {
-        var sized = StoredCollection.WithSize(txn, key, value);
         txn.DeleteElements(key.Span);
-        txn.PutRow(key, sized, value.Type, value.ExpiresAtMs, value.Position.Index);
+        txn.PutRow(key, value.Value!.Value, value.Type, value.ExpiresAtMs, value.Position.Index);
     }
 
     /// <summary>Changes the expiry of an existing key, and records <c>expire</c> or <c>persist</c>.</summary>
@@ -131,7 +130,7 @@ public static class KeyOperations
     /// <param name="expiresAtMs">The expiry in cluster time, or 0 to remove the TTL.</param>
     public static void SetExpiry(this Transaction txn, ReadOnlyMemory<byte> key, in ReadResult value, long expiresAtMs)
     {
-        txn.PutRow(key, StoredCollection.WithSize(txn, key, value), value.Type, expiresAtMs, value.Position.Index);
+        txn.PutRow(key, value.Value!.Value, value.Type, expiresAtMs, value.Position.Index);
         txn.Notify(KeyspaceEventFlags.Generic, expiresAtMs == 0 ? "persist" : "expire", key);
     }
 

@@ -13,7 +13,7 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
     // At a million pushes per second on one side, the positions last for four years.
     private const long Spacing = 1 << 16;
 
-    // A trim reads this much to learn the size of what it removes, and extrapolates. Other writes can be waiting.
+    // A trim reads this much of what it removes, and takes the rest for average. Other writes can be waiting.
     private const long MaxMeasuredBytes = 16 << 20;
 
     // The bounds keep a load from disk away from the tombstones of popped elements.
@@ -195,10 +195,11 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
             Transaction.Budget.RemainingReadBytes = remainingReadBytes; // Nothing of it is kept.
         }
 
-        if (readCount > 0)
+        Metadata.CountElements(-readCount, -readBytes);
+        if (readCount < count && Metadata.HasElementBytes)
         {
-            Metadata.CountElements(-count, -(readBytes + (readBytes / readCount * (count - readCount))));
-            Metadata.IsSizeEstimated |= readCount < count;
+            Metadata.CountElements(0, -Metadata.ElementBytes / (Count - readCount) * (count - readCount));
+            Metadata.EstimatedCount = Count - count;
         }
 
         RemoveFromEnd(count, isLeft);

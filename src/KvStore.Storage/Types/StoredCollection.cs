@@ -23,7 +23,6 @@ public sealed class StoredCollection(
 
     private const int SampledElements = 16;
 
-    private readonly long _openedCount = metadata.Count;
     private OrderedRows? _rows;
     private bool _isModified;
     private List<ReadOnlyMemory<byte>>? _changedFields;
@@ -108,7 +107,7 @@ public sealed class StoredCollection(
             return value;
         }
 
-        var source = Open(txn, key, value);
+        var source = Open(txn, key, WithSize(txn, key, value));
         var copy = new CollectionMetadata(source.Metadata) { Id = source.CopyRows(source.Metadata.Id) };
         if (!copy.ExpiryIndexId.IsEmpty)
         {
@@ -118,20 +117,20 @@ public sealed class StoredCollection(
         return value with { Value = copy.ToByteArray() };
     }
 
-    /// <summary>Returns a key's value with its size, which a value from before format 6 lacks.</summary>
-    internal static ReadOnlyMemory<byte> WithSize(Transaction txn, ReadOnlyMemory<byte> key, in ReadResult row)
+    /// <summary>Adds its size to a value from before format 6, for a command that writes it again as it is.</summary>
+    /// <param name="row">The current value of <paramref name="key"/>.</param>
+    public static ReadResult WithSize(Transaction txn, ReadOnlyMemory<byte> key, in ReadResult row)
     {
-        var value = row.Value!.Value;
         if (row.Type == DataType.String
             || !txn.Source.SupportsEviction
-            || CollectionMetadata.ReadElementBytes(value.Span) != 0)
+            || CollectionMetadata.ReadElementBytes(row.Value!.Value.Span) != 0)
         {
-            return value;
+            return row;
         }
 
         var collection = Open(txn, key, row);
         collection.EstimateSize();
-        return collection.Metadata.Encode();
+        return row with { Value = collection.Metadata.Encode() };
     }
 
     // Whether the elements of the key's previous value have yet to be deleted. That waits until the collection is
@@ -290,7 +289,7 @@ public sealed class StoredCollection(
         metadata.Id = txn.CreateCollectionId();
         metadata.Count = 0;
         metadata.CountElements(count: 0, -metadata.ElementBytes);
-        metadata.IsSizeEstimated = false;
+        metadata.EstimatedCount = 0;
         _rows = null;
         MarkModified();
     }
@@ -315,9 +314,7 @@ public sealed class StoredCollection(
 
         if (Count > 0 || type == DataType.Stream)
         {
-            // The error of an estimate would otherwise stay while the collection shrinks, and outweigh it.
-            var isOutdated = metadata.IsSizeEstimated && long.Log2(Count) != long.Log2(_openedCount);
-            if ((!metadata.HasElementBytes || isOutdated || Count == 0) && txn.Source.SupportsEviction)
+            if ((!metadata.HasElementBytes || metadata.IsEstimateOutdated || Count == 0) && txn.Source.SupportsEviction)
             {
                 EstimateSize();
             }
@@ -330,10 +327,13 @@ public sealed class StoredCollection(
         }
     }
 
+    // A new sample never raises an estimate, because one that is too high would evict other keys.
     private void EstimateSize()
     {
-        metadata.ElementBytes = type == DataType.ChunkedString ? metadata.StringBytes : EstimateElementBytes();
-        metadata.IsSizeEstimated = Count > SampledElements && type != DataType.ChunkedString;
+        var isExact = Count <= SampledElements || type == DataType.ChunkedString;
+        var bytes = type == DataType.ChunkedString ? metadata.StringBytes : EstimateElementBytes();
+        metadata.ElementBytes = isExact || !metadata.HasElementBytes ? bytes : Math.Min(bytes, metadata.ElementBytes);
+        metadata.EstimatedCount = isExact ? 0 : Count;
     }
 
     /// <returns>The new ID under which the copies are stored.</returns>

@@ -6,6 +6,8 @@
 //   dotnet run --project KvStore.AppHost -- --Parameters:write-quorum=2 --Parameters:max-delay-ms=50
 // To run a single node, or any other number, with the same data:
 //   dotnet run --project KvStore.AppHost -- --Followers=0
+// To run three shards of three nodes, with data of their own:
+//   dotnet run --project KvStore.AppHost -- --Shards=3 --Followers=2
 // To generate the Docker Compose file:
 //   dotnet run --project KvStore.AppHost -- --operation publish --step publish --output-path OUT
 
@@ -31,23 +33,34 @@ var kvstore = builder.AddKvStore("kvstore", redisPassword, prefix: "")
     .WithEnvironment("CLIENT_MEMORY_MB", clientMemory)
     .WithEnvironment("TRACE_KEYS", traceKeys)
     .WithBackup(builder.AddSetting("backup-url", ""))
-    .WithoutHttpsCertificate() // The examples in docs/ use plaintext connections, which work on every machine.
-    .WithFixedPorts(primaryPorts: (Http: 8090, Redis: 6390), firstNodePorts: (Http: 8000, Redis: 6380), pagePort: 8010);
+    .WithoutHttpsCertificate(); // The examples in docs/ use plaintext connections, which work on every machine.
+var shardCount = builder.Configuration.GetValue("Shards", 1);
+if (shardCount != 1)
+{
+    kvstore.WithShards(shardCount);
+}
+
+kvstore.WithFixedPorts(primaryPorts: (Http: 8090, Redis: 6390), nodePorts: (Http: 8000, Redis: 6380), pagePort: 8010);
 
 // Only the nodes inherit the cluster's variables. A callback keeps these out of the dashboard's graph.
-builder.CreateResourceBuilder(kvstore.Resource.Primary).WithEnvironment(context =>
+foreach (var shard in kvstore.Resource.Shards)
 {
-    context.EnvironmentVariables["ALLOWED_HOSTS"] = allowedHosts.Resource;
-    context.EnvironmentVariables["CLIENT_MEMORY_MB"] = clientMemory.Resource;
-    context.EnvironmentVariables["TRACE_KEYS"] = traceKeys.Resource;
-});
+    builder.CreateResourceBuilder(shard.Primary).WithEnvironment(context =>
+    {
+        context.EnvironmentVariables["ALLOWED_HOSTS"] = allowedHosts.Resource;
+        context.EnvironmentVariables["CLIENT_MEMORY_MB"] = clientMemory.Resource;
+        context.EnvironmentVariables["TRACE_KEYS"] = traceKeys.Resource;
+    });
+}
+
 builder.CreateResourceBuilder(kvstore.Resource.Page)
     .WithEnvironment(context => context.EnvironmentVariables["ALLOWED_HOSTS"] = allowedHosts.Resource);
 
 // Containers keep their data in volumes instead.
 if (builder.ExecutionContext.IsRunMode)
 {
-    kvstore.WithDataBindMount(builder.Configuration["Data:Path"] ?? "data");
+    var defaultPath = shardCount == 1 ? "data" : $"data/{shardCount}-shards";
+    kvstore.WithDataBindMount(builder.Configuration["Data:Path"] ?? defaultPath);
 }
 
 builder.AddComposePublisher(kvstore);

@@ -58,16 +58,26 @@ internal static class ComposePublisher
     // A container cannot discover which host ports its own ports are mapped to, but needs them for redirects and links.
     private static void SetPublicAddresses(IDistributedApplicationBuilder builder, KvStoreResource cluster)
     {
-        foreach (var node in cluster.Nodes)
+        foreach (var node in cluster.Shards.SelectMany(shard => shard.Nodes))
         {
             SetVariable(node, "PUBLIC_URL", GetUrl(node.HttpEndpoint));
             SetVariable(node, "REDIS_PUBLIC_PORT", GetPort(node.RedisEndpoint));
+            if (cluster.Shards.Count > 1)
+            {
+                var shards = string.Join(',', cluster.Shards.Select(DescribeShard));
+                SetVariable(node, "SHARDS", "${SHARDS:-" + shards + "}");
+            }
         }
 
         SetVariable(cluster.Page, "ASPIRE_DASHBOARD_URL", "http://localhost:${DASHBOARD_PORT:-18888}");
         SetVariable(cluster.Page, "PUBLIC_URL", GetUrl(cluster.Page.HttpEndpoint));
         SetVariable(cluster.Page, "PRIMARY_URL", GetUrl(cluster.HttpEndpoint));
         SetVariable(cluster.Page, "PRIMARY_REDIS_URL", GetUrl(cluster.PrimaryEndpoint));
+
+        // Clients on the host use the mapped ports, and the other shards the service's own.
+        static string DescribeShard(KvStoreResource shard, int index) =>
+            $"shard{index + 1}=localhost:{GetPort(shard.PrimaryEndpoint)} {GetUrl(shard.HttpEndpoint)} "
+            + $"http://{shard.Primary.Name}:{shard.HttpEndpoint.TargetPort}";
 
         static string GetUrl(EndpointReference endpoint) => $"{endpoint.Scheme}://localhost:{GetPort(endpoint)}";
 

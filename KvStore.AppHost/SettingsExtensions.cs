@@ -3,6 +3,8 @@ using Microsoft.Extensions.Configuration;
 /// <summary>Adds the AppHost's overridable settings and the ports that the README documents.</summary>
 internal static class SettingsExtensions
 {
+    private const int PortsPerShard = 100;
+
     /// <summary>Adds a parameter that the operator can override, as in <c>--Parameters:write-quorum=2</c>.</summary>
     public static IResourceBuilder<ParameterResource> AddSetting(
         this IDistributedApplicationBuilder builder, string name, object defaultValue, bool isSecret = false)
@@ -15,13 +17,13 @@ internal static class SettingsExtensions
     }
 
     /// <summary>
-    /// Assigns consecutive ports to the nodes, and fixed ports to the primary endpoint and the cluster page. Does
-    /// nothing under <c>Aspire.Hosting.Testing</c>, which randomizes ports.
+    /// Assigns consecutive ports to the nodes, and fixed ports to the primary endpoint and the cluster page. Those of
+    /// each further shard are 100 higher. Does nothing under <c>Aspire.Hosting.Testing</c>, which randomizes ports.
     /// </summary>
     public static IResourceBuilder<KvStoreResource> WithFixedPorts(
         this IResourceBuilder<KvStoreResource> cluster,
         (int Http, int Redis) primaryPorts,
-        (int Http, int Redis) firstNodePorts,
+        (int Http, int Redis) nodePorts,
         int pagePort)
     {
         if (cluster.ApplicationBuilder.Configuration.GetValue<bool>("DcpPublisher:RandomizePorts"))
@@ -29,14 +31,19 @@ internal static class SettingsExtensions
             return cluster;
         }
 
-        foreach (var (index, node) in cluster.Resource.Nodes.Index())
+        foreach (var (shardIndex, shard) in cluster.Resource.Shards.Index())
         {
-            Expose(node.HttpEndpoint, firstNodePorts.Http + index);
-            Expose(node.RedisEndpoint, firstNodePorts.Redis + index);
+            var offset = shardIndex * PortsPerShard;
+            foreach (var (index, node) in shard.Nodes.Index())
+            {
+                Expose(node.HttpEndpoint, nodePorts.Http + offset + index);
+                Expose(node.RedisEndpoint, nodePorts.Redis + offset + index);
+            }
+
+            Expose(shard.HttpEndpoint, primaryPorts.Http + offset);
+            Expose(shard.PrimaryEndpoint, primaryPorts.Redis + offset);
         }
 
-        Expose(cluster.Resource.Primary.HttpEndpoint, primaryPorts.Http);
-        Expose(cluster.Resource.Primary.RedisEndpoint, primaryPorts.Redis);
         Expose(cluster.Resource.Page.HttpEndpoint, pagePort);
         return cluster;
     }

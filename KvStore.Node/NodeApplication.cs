@@ -11,6 +11,7 @@ using KvStore.Node.Peers;
 using KvStore.Node.Redis;
 using KvStore.Node.Replication;
 using KvStore.Node.Runtime;
+using KvStore.Node.Sharding;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 using KvStore.Transport;
@@ -80,6 +81,7 @@ internal static class NodeApplication
         admin.MapDataEndpoints();
         admin.MapMemberEndpoints();
         admin.MapScrubEndpoints();
+        app.UseSharding(admin);
         return app;
     }
 
@@ -115,6 +117,7 @@ internal static class NodeApplication
         services.AddSingleton<StateStreamer>();
         services.AddSingleton<WriteEndpoints>();
         services.AddSingleton<WatchEndpoint>();
+        services.AddSharding(options);
         services.ConfigureHttpJsonOptions(json =>
         {
             json.SerializerOptions.NumberHandling = JsonNumberHandling.Strict;

@@ -103,12 +103,14 @@ public static class ServiceExtensions
         var serviceName = builder.Configuration["NODE_ID"]?.Trim() is { Length: > 0 } nodeId
             ? nodeId
             : builder.Environment.ApplicationName;
+        var shard = builder.Configuration["SHARD"]?.Trim();
 
         // Later detectors take precedence, so OTEL_SERVICE_NAME overrides serviceName.
         var telemetry = builder.Services.AddOpenTelemetry()
             .ConfigureResource(resource => resource
                 .Clear()
                 .AddService(serviceName)
+                .AddAttributes(string.IsNullOrEmpty(shard) ? [] : [new("kvstore.shard", shard)])
                 .AddTelemetrySdk()
                 .AddEnvironmentVariableDetector())
             .WithMetrics(metrics => metrics

@@ -45,8 +45,9 @@ internal sealed record BackupOptions
     public int PartBytes { get; init; } = 2 << 20;
 
     /// <summary>Reads the <c>BACKUP_…</c> settings. Invalid values record errors.</summary>
+    /// <param name="shard">The node's shard, which gets a folder of its own in the target; null for none.</param>
     /// <returns>Null if <c>BACKUP_URL</c> is not set, or is invalid.</returns>
-    public static BackupOptions? Read(SettingsReader settings)
+    public static BackupOptions? Read(SettingsReader settings, string? shard = null)
     {
         var interval = settings.GetNumber("BACKUP_INTERVAL_HOURS", 0.001, MaxHours, 24, "the hours between snapshots");
         var retention = settings.GetNumber(
@@ -62,7 +63,7 @@ internal sealed record BackupOptions
         {
             return new BackupOptions
             {
-                Target = BackupTarget.Create(url, settings.GetString),
+                Target = BackupTarget.Create(shard is null ? url : $"{url.TrimEnd('/')}/{shard}", settings.GetString),
                 SnapshotInterval = TimeSpan.FromHours(interval),
                 Retention = TimeSpan.FromHours(retention),
                 MaxLogBytes = (long)maxLogMb << 20,

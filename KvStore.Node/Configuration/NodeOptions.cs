@@ -90,6 +90,9 @@ internal sealed record NodeOptions : ReplicaOptions
     /// <summary>The <c>BACKUP_…</c> settings; null if <c>BACKUP_URL</c> is not set.</summary>
     public BackupOptions? Backup { get; init; }
 
+    /// <summary><c>SHARD</c> and <c>SHARDS</c>; null unless the node belongs to a shard.</summary>
+    public ShardOptions? Sharding { get; init; }
+
     /// <summary>The zero-based position of this node in <c>NODES</c>; 0 if it uses <c>JOIN</c>.</summary>
     public int NodeIndex => Nodes.TakeWhile(node => node != NodeId).Count();
 
@@ -111,7 +114,8 @@ internal sealed record NodeOptions : ReplicaOptions
         var followers = nodes.Count == 0 ? MaxFollowers : nodes.Count - 1;
         var minQuorum = nodes.Count > 1 ? 1 : 0;
         var defaultCacheMb = GetDefaultCacheMb(ContainerMemory.ReadLimitBytes());
-        var backup = BackupOptions.Read(settings);
+        var sharding = ShardOptions.Read(settings);
+        var backup = BackupOptions.Read(settings, sharding?.Name);
         var options = new NodeOptions
         {
             NodeId = nodeId,
@@ -161,6 +165,7 @@ internal sealed record NodeOptions : ReplicaOptions
             KeyspaceEvents = GetKeyspaceEvents(settings),
             Eviction = GetEviction(settings),
             Backup = backup,
+            Sharding = sharding,
             Limits = new RaftLimits { MaxUnarchivedLogBytes = backup?.MaxLogBytes ?? 0 },
         };
         options.ValidateCombinations(settings);
@@ -344,6 +349,12 @@ internal sealed record NodeOptions : ReplicaOptions
                 $"at least {MinSecretLength} characters long, such as the output of 'openssl rand -hex 32'. To keep "
                 + "this one until you can restart all nodes with another, set ALLOW_SHORT_SECRET=true",
                 isSecret: true);
+        }
+
+        var plainShard = Sharding?.Shards.FirstOrDefault(shard => shard.PeerUrl.Scheme != Uri.UriSchemeHttps);
+        if (PeerUrl.Scheme == Uri.UriSchemeHttps && plainShard is not null)
+        {
+            settings.AddError("SHARDS", $"a list with an https URL for {plainShard.Name}, which is sent the secret");
         }
 
         if (PeerUrl.Scheme == Uri.UriSchemeHttps && Certificates?.LocalCertificate is null)

@@ -11,6 +11,7 @@ internal sealed record Handshake
     private const string ProcessHeader = "KvStore-Process";
     private const string SequenceHeader = "KvStore-Sequence";
     private const string ClusterHeader = "KvStore-Cluster";
+    private const string ShardHeader = "KvStore-Shard";
     private const string CommitHeader = "KvStore-Commit";
     private const string UrlHeader = "KvStore-Url";
     private const string RedisHeader = "KvStore-Redis";
@@ -37,6 +38,9 @@ internal sealed record Handshake
 
     /// <summary>The sender's cluster; null if its store is empty.</summary>
     public string? ClusterId { get; init; }
+
+    /// <summary>The sender's <c>SHARD</c>; null if it has none.</summary>
+    public string? Shard { get; init; }
 
     /// <summary>The sender's commit index.</summary>
     public long CommitIndex { get; init; }
@@ -74,6 +78,7 @@ internal sealed record Handshake
             ProcessId = getHeader(ProcessHeader),
             Sequence = GetNumber<long>(SequenceHeader),
             ClusterId = getHeader(ClusterHeader),
+            Shard = getHeader(ShardHeader) is { } shard && NodeAddress.IsValidId(shard) ? shard : null,
             CommitIndex = GetNumber<long>(CommitHeader),
             PublicUrl = GetUrl(UrlHeader, "http", "https"),
             RedisUrl = GetUrl(RedisHeader, "redis"),
@@ -110,6 +115,7 @@ internal sealed record Handshake
             (ProcessHeader, ProcessId),
             (SequenceHeader, $"{Sequence}"),
             (ClusterHeader, ClusterId),
+            (ShardHeader, Shard),
             (CommitHeader, $"{CommitIndex}"),
             (UrlHeader, PublicUrl),
             (RedisHeader, RedisUrl),

@@ -28,6 +28,7 @@ internal sealed class Handshaker(
             ProcessId = _processId,
             Sequence = Interlocked.Increment(ref _sequence),
             ClusterId = status.ClusterId,
+            Shard = options.Sharding?.Name,
             CommitIndex = status.CommitIndex,
             PublicUrl = addresses.GetPublicUrl(),
             RedisUrl = addresses.RedisUrl,
@@ -81,6 +82,13 @@ internal sealed class Handshaker(
     /// </remarks>
     public string? ValidateCluster(Handshake peer, string peerId)
     {
+        // Such a member would route requests wrongly once it leads.
+        if (peer.Shard != options.Sharding?.Name)
+        {
+            return $"SHARD is '{peer.Shard}' on {peerId}, but '{options.Sharding?.Name}' on {options.NodeId}: give all "
+                + "nodes of a shard the same SHARD and SHARDS.";
+        }
+
         var status = nodeStatus.Current;
         var isForeign = status is { ClusterId: not null, CommitIndex: > 0 }
             && peer is { ClusterId: not null, CommitIndex: > 0 }

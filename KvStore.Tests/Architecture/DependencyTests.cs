@@ -37,9 +37,9 @@ public sealed partial class DependencyTests
     private static readonly Dictionary<string, string> FolderOrders = new()
     {
         ["KvStore.Node"] = """
-            . Http/Endpoints Http/Requests Http/Routing Http/Contract
-            Redis/Listener Redis/Commands ExactlyOnce Redis/Dispatch Redis/Reports Redis/Connection
-            ExactlyOnce/Sessions Redis/Acl Redis/PubSub Redis/Tracking Redis/Monitoring Redis
+            . Http/Endpoints Http/Requests Redis/Listener Redis/Commands Sharding/Api Http/Routing Http/Contract
+            ExactlyOnce Redis/Dispatch Redis/Reports Redis/Connection
+            Sharding ExactlyOnce/Sessions Redis/Acl Redis/PubSub Redis/Tracking Redis/Monitoring Redis
             Peers Backups Listeners
             Replication/Loop Replication/Watch Replication Replication/Writes ExactlyOnce/Recovery Replication/Reads
             Replication/Eviction Replication/Policies Replication/Status

@@ -62,7 +62,7 @@ public sealed class StatusCommandTests
         Assert.Equal(
             [
                 "healthy", "leader", "preferred_leader", "term", "write_quorum", "simulated_lag", "cluster_id",
-                "backup", "nodes", "non_members",
+                "backup", "nodes", "non_members", "shard", "shards",
             ],
             status.EnumerateObject().Select(property => property.Name));
         Assert.Equal(

@@ -24,6 +24,9 @@ public sealed class UsageTests
     [InlineData("snapshot")]
     [InlineData("snapshot save")]
     [InlineData("snapshot restore")]
+    [InlineData("shard")]
+    [InlineData("shard exec")]
+    [InlineData("shard diff")]
     [InlineData("import")]
     public async Task Every_command_has_help_with_an_example(string command)
     {

@@ -9,7 +9,7 @@ public sealed partial class ReferenceTests
     private static readonly string[] ServerProjects = ["KvStore.Node", "src/KvStore.Proxy"];
 
     // Settings and command options that start a string literal in the same way as an error code.
-    private static readonly string[] NotErrorCodes = ["JOIN", "NODES", "STORE", "WEIGHTS"];
+    private static readonly string[] NotErrorCodes = ["JOIN", "NODES", "SHARD", "STORE", "WEIGHTS"];
 
     [Fact]
     public void The_supported_commands_are_those_of_the_command_table()

@@ -80,6 +80,26 @@ public sealed class KvStoreResourceTests
     }
 
     [Fact]
+    public async Task Shards_share_the_settings_that_come_before_and_after_them()
+    {
+        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+
+        var cluster = builder.AddKvStore("shop").WithLag(1, 2).WithShards(3).WithFollowers(2).WithWriteQuorum(2);
+
+        var shards = cluster.Resource.Shards;
+        Assert.Equal(["shop-leader", "shop-shard2-leader", "shop-shard3-leader"], shards.Select(s => s.Nodes[0].Name));
+        Assert.Equal(9, builder.Resources.OfType<KvStoreNodeResource>().Count(node => shards.Contains(node.Cluster)));
+        Assert.StartsWith(
+            "{shop-primary.bindings.redis.host}:{shop-primary.bindings.redis.port},{shop-shard2-primary.",
+            cluster.Resource.ConnectionStringExpression.ValueExpression);
+        var environment = await builder.GetEnvironmentAsync(shards[2].Nodes[1]);
+        Assert.Equal("shard3", environment["SHARD"]);
+        Assert.Equal("2", environment["MAX_DELAY_MS"]);
+        Assert.Equal("2", environment["WRITE_QUORUM"]);
+        Assert.Throws<InvalidOperationException>(() => cluster.WithShards(2));
+    }
+
+    [Fact]
     public async Task WithHostPort_sets_the_port_of_the_connection_string()
     {
         await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();

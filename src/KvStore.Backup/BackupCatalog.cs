@@ -32,6 +32,9 @@ public sealed record RestorePoint(DateTimeOffset? Time = null, long? Index = nul
 /// <param name="Histories">One for each cluster. The one with the latest point that can be restored is last.</param>
 public sealed record BackupCatalog(string Location, IReadOnlyList<BackupHistory> Histories)
 {
+    /// <summary>The names of the folders that hold the backups of a shard each, in order.</summary>
+    public IReadOnlyList<string> Shards { get; private init; } = [];
+
     /// <summary>Lists a target. It reads no object.</summary>
     /// <exception cref="BackupTargetException">The target failed.</exception>
     public static async Task<BackupCatalog> LoadAsync(IBackupTarget target, CancellationToken cancellationToken)
@@ -42,7 +45,10 @@ public sealed record BackupCatalog(string Location, IReadOnlyList<BackupHistory>
             .Select(objects => new BackupHistory(objects.Key, [.. objects]))
             .Where(history => history.AllSnapshots.Any() || history.Segments.Count > 0)
             .OrderBy(history => history.Ranges is [.., var last] ? last.LastTimeMs : 0);
-        return new BackupCatalog(target.Location, [.. histories]);
+        var shards = listing
+            .Select(item => item.Name.Split('/', 4) is [var shard, _, "log" or "snapshots", _] ? shard : null)
+            .OfType<string>();
+        return new BackupCatalog(target.Location, [.. histories]) { Shards = [.. shards.Distinct()] };
     }
 
     /// <summary>Returns the history of one cluster, or all histories if the ID is null.</summary>
@@ -51,7 +57,9 @@ public sealed record BackupCatalog(string Location, IReadOnlyList<BackupHistory>
     {
         if (Histories.Count == 0)
         {
-            throw new BackupException($"{Location} holds no backups. Use the cluster's BACKUP_URL.");
+            throw new BackupException(Shards is [var first, ..]
+                ? $"{Location} holds the backups of {string.Join(", ", Shards)}. Choose one, as in {Location}/{first}."
+                : $"{Location} holds no backups. Use the cluster's BACKUP_URL.");
         }
 
         var histories = Histories.Where(history => clusterId is null || history.ClusterId == clusterId).ToList();

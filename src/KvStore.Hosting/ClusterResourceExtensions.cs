@@ -33,25 +33,9 @@ internal static class ClusterResourceExtensions
     /// <summary>Adds, removes and updates nodes to match the number of followers and the data's location.</summary>
     internal static IResourceBuilder<KvStoreResource> UpdateNodes(this IResourceBuilder<KvStoreResource> cluster)
     {
-        var builder = cluster.ApplicationBuilder;
-        var nodes = cluster.Resource.AllNodes;
-        var storedCount = builder.ExecutionContext.IsRunMode ? CountStoredNodes(cluster.Resource) : 0;
-        var count = Math.Max(cluster.Resource.FollowerCount + 1, storedCount);
-        while (nodes.Count > count)
+        foreach (var shard in cluster.Resource.Shards)
         {
-            // The lookup is by name because in publish mode a container resource has replaced the node.
-            builder.Resources.Remove(builder.Resources.Single(resource => resource.Name == nodes[^1].Name));
-            nodes.RemoveAt(nodes.Count - 1);
-        }
-
-        while (nodes.Count < count)
-        {
-            cluster.AddNode(KvStoreNodeResource.GetId(nodes.Count));
-        }
-
-        if (builder.ExecutionContext.IsPublishMode)
-        {
-            nodes.ForEach(UpdateMounts);
+            cluster.ApplicationBuilder.CreateResourceBuilder(shard).UpdateOwnNodes();
         }
 
         return cluster;
@@ -89,7 +73,9 @@ internal static class ClusterResourceExtensions
 
         return cluster.SubscribeHttpsEndpointsUpdate(_ =>
         {
-            foreach (var program in cluster.Resource.AllNodes.Append<ExecutableResource>(cluster.Resource.Primary))
+            var programs =
+                cluster.Resource.Shards.SelectMany(shard => shard.AllNodes.Append<ExecutableResource>(shard.Primary));
+            foreach (var program in programs)
             {
                 EnableRedisTls(cluster.Resource, cluster.ApplicationBuilder.CreateResourceBuilder(program));
             }
@@ -145,6 +131,32 @@ internal static class ClusterResourceExtensions
     private static HealthCheckRegistration CreateRegistration(IResource resource, IHealthCheck check) =>
         new(GetHealthCheckName(resource), check, failureStatus: null, tags: null);
 
+    private static void UpdateOwnNodes(this IResourceBuilder<KvStoreResource> cluster)
+    {
+        var builder = cluster.ApplicationBuilder;
+        var nodes = cluster.Resource.AllNodes;
+        var storedCount = builder.ExecutionContext.IsRunMode ? CountStoredNodes(cluster.Resource) : 0;
+        var count = Math.Max(cluster.Resource.FollowerCount + 1, storedCount);
+        while (nodes.Count > count)
+        {
+            // The lookup is by name because in publish mode a container resource has replaced the node.
+            builder.Resources.Remove(builder.Resources.Single(resource => resource.Name == nodes[^1].Name));
+            nodes.RemoveAt(nodes.Count - 1);
+        }
+
+        while (nodes.Count < count)
+        {
+            cluster.AddNode(KvStoreNodeResource.GetId(nodes.Count));
+        }
+
+        if (builder.ExecutionContext.IsPublishMode)
+        {
+            nodes.ForEach(UpdateMounts);
+        }
+
+        cluster.WithClusterCommands();
+    }
+
     // Returns the length of the shortest list of nodes that includes every node with a data directory.
     private static int CountStoredNodes(KvStoreResource cluster) =>
         Enumerable.Range(1, KvStoreResource.MaxFollowers + 1).LastOrDefault(count =>
@@ -161,7 +173,7 @@ internal static class ClusterResourceExtensions
             .WithIconName("Database")
             .WithHealthCheck(GetHealthCheckName(node))
             .WithNodeCommands()
-            .WithArgs(context => AddClusterArgumentsAsync(cluster.Resource, context))
+            .WithArgs(context => AddClusterArgumentsAsync(cluster.Resource.Root, context))
             .WithEnvironment(context => AddNodeEnvironmentAsync(node, isPublishMode, context));
     }
 
@@ -186,7 +198,7 @@ internal static class ClusterResourceExtensions
             .WithEnvironment(AddCommonEnvironment)
             .PublishAsDockerFile(container => container
                 .WithDockerfile(Path.GetDirectoryName(program.WorkingDirectory)!, stage: dockerfileStage)
-                .WithVolume($"{cluster.Resource.Prefix}cluster-secret", ContainerSecretDirectory)
+                .WithVolume($"{cluster.Resource.Root.Prefix}cluster-secret", ContainerSecretDirectory)
                 .WithEnvironment("CLUSTER_SECRET_FILE", $"{ContainerSecretDirectory}/cluster-secret")
                 .WithEnvironment("ASPNETCORE_FORWARDEDHEADERS_ENABLED", "true"));
 
@@ -197,6 +209,11 @@ internal static class ClusterResourceExtensions
             AddNodeAddresses(cluster.Resource, isPublishMode, variables);
             variables["CLUSTER_SECRET"] = cluster.Resource.SecretParameter;
             variables["OTEL_DOTNET_EXPERIMENTAL_OTLP_RETRY"] = "in_memory"; // The dashboard may start later.
+            if (cluster.Resource.ShardName is { } shard && program is not KvStorePageResource)
+            {
+                variables["SHARD"] = shard;
+            }
+
             var port = new EndpointReference(program, "http").Property(EndpointProperty.TargetPort);
             if (isPublishMode)
             {
@@ -240,11 +257,12 @@ internal static class ClusterResourceExtensions
             node.Annotations.Remove(mount);
         }
 
-        node.Annotations.Add(node.Cluster.CreateDataMount(node));
-        if (node.Cluster.HasBackupVolume)
+        var root = node.Cluster.Root;
+        node.Annotations.Add(root.CreateDataMount(node));
+        if (root.HasBackupVolume)
         {
             node.Annotations.Add(new ContainerMountAnnotation(
-                $"{node.Cluster.Prefix}backups", ContainerBackupDirectory, ContainerMountType.Volume, false));
+                $"{root.Prefix}backups", ContainerBackupDirectory, ContainerMountType.Volume, false));
         }
     }
 
@@ -270,12 +288,12 @@ internal static class ClusterResourceExtensions
     {
         var variables = context.EnvironmentVariables;
         variables["NODE_ID"] = node.Id;
-        variables["DATA_DIR"] = isPublishMode ? $"{ContainerDataDirectory}/{node.Id}" : node.DataPath;
+        variables["DATA_DIR"] = isPublishMode ? $"{ContainerDataDirectory}/{node.QualifiedId}" : node.DataPath;
         variables["PUBLIC_URL"] = node.HttpEndpoint;
 
         // The empty value overrides a variable that the node would inherit from the AppHost's environment.
         variables["REDIS_PASSWORD"] = (object?)node.Cluster.PasswordParameter ?? "";
-        foreach (var annotation in node.Cluster.Annotations.OfType<EnvironmentCallbackAnnotation>())
+        foreach (var annotation in node.Cluster.Root.Annotations.OfType<EnvironmentCallbackAnnotation>())
         {
             await annotation.Callback(context);
         }

@@ -29,31 +29,11 @@ public static class KvStoreBuilderExtensions
             PasswordParameter = password?.Resource ?? builder.AddGeneratedSecret($"{name}-password"),
             IsPasswordGenerated = password is null,
             SecretParameter = builder.AddGeneratedSecret($"{prefix}cluster-secret"),
+            FollowerCount = DefaultFollowers,
             CreateDataMount = node => KvStoreDataExtensions.CreateVolumeMount(node, name: null),
         };
-        var initialState = new CustomResourceSnapshot
-        {
-            ResourceType = "KvStore",
-            Properties = [],
-            State = KnownResourceStates.NotStarted,
-        };
-        var cluster = builder.AddResource(resource)
-            .WithInitialState(initialState)
-            .WithIconName("DatabaseMultiple")
-            .WithHealthCheck(ClusterResourceExtensions.GetHealthCheckName(resource))
-            .WithLag(0, 0)
-            .OnInitializeResource(InitializeAsync)
-            .WithRedisTls()
-            .WithFollowers(DefaultFollowers);
-        cluster.AddPrimary();
+        var cluster = builder.AddCluster(resource).WithLag(0, 0).WithRedisTls();
         cluster.AddPage();
-        resource.AddHealthChecks(builder.Services);
-        if (builder.ExecutionContext.IsRunMode)
-        {
-            // AddHostedService would register only the first cluster's services.
-            builder.Services.AddSingleton<IHostedService>(services => new ClusterMonitor(resource, services));
-            builder.Services.AddSingleton<IHostedService>(services => new ClusterResizer(resource, services));
-        }
 
         // Validated at startup, because WithWriteQuorum and WithFollowers can be called in either order.
         builder.Eventing.Subscribe<BeforeStartEvent>((start, _) =>
@@ -86,7 +66,7 @@ public static class KvStoreBuilderExtensions
         ArgumentOutOfRangeException.ThrowIfNegative(count);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(count, KvStoreResource.MaxFollowers);
         cluster.Resource.FollowerCount = count;
-        return cluster.UpdateNodes().WithClusterCommands();
+        return cluster.UpdateNodes();
     }
 
     /// <summary>
@@ -150,6 +130,34 @@ public static class KvStoreBuilderExtensions
         return cluster;
     }
 
+    /// <summary>Adds a cluster or one of its further shards, with its nodes and its primary endpoint.</summary>
+    internal static IResourceBuilder<KvStoreResource> AddCluster(
+        this IDistributedApplicationBuilder builder, KvStoreResource resource)
+    {
+        var initialState = new CustomResourceSnapshot
+        {
+            ResourceType = resource.IsRoot ? "KvStore" : "KvStore shard",
+            Properties = [],
+            State = KnownResourceStates.NotStarted,
+        };
+        var cluster = builder.AddResource(resource)
+            .WithInitialState(initialState)
+            .WithIconName("DatabaseMultiple")
+            .WithHealthCheck(ClusterResourceExtensions.GetHealthCheckName(resource))
+            .OnInitializeResource(InitializeAsync)
+            .UpdateNodes();
+        cluster.AddPrimary();
+        resource.AddHealthChecks(builder.Services);
+        if (builder.ExecutionContext.IsRunMode)
+        {
+            // AddHostedService would register only the first cluster's services.
+            builder.Services.AddSingleton<IHostedService>(services => new ClusterMonitor(resource, services));
+            builder.Services.AddSingleton<IHostedService>(services => new ClusterResizer(resource, services));
+        }
+
+        return cluster;
+    }
+
     /// <summary>
     /// Starts a resource that has no process of its own. It counts as running as soon as the application starts, and
     /// its health check reports whether it is usable.
@@ -190,7 +198,7 @@ public static class KvStoreBuilderExtensions
         KvStoreResource cluster, InitializeResourceEvent initialize, CancellationToken cancellationToken)
     {
         await MarkAsRunningAsync(cluster, initialize, cancellationToken);
-        if (cluster.IsDataTemporary)
+        if (cluster is { IsRoot: true, IsDataTemporary: true })
         {
             var lifetime = initialize.Services.GetRequiredService<IHostApplicationLifetime>();
             lifetime.ApplicationStopped.Register(() => DeleteTemporaryData(cluster.DataPath));

@@ -52,7 +52,7 @@ public static partial class KvStoreDataExtensions
 
     /// <summary>Creates the mount of a node's own volume. The nodes may be deployed to different hosts.</summary>
     internal static ContainerMountAnnotation CreateVolumeMount(KvStoreNodeResource node, string? name) =>
-        CreateMount(name is null ? $"{node.Name}-data" : $"{name}-{node.Id}", ContainerMountType.Volume);
+        CreateMount(name is null ? $"{node.Name}-data" : $"{name}-{node.QualifiedId}", ContainerMountType.Volume);
 
     private static ContainerMountAnnotation CreateMount(string source, ContainerMountType type) =>
         new(source, ClusterResourceExtensions.ContainerDataDirectory, type, isReadOnly: false);

@@ -16,6 +16,9 @@ public static class FormatVersions
     /// <summary>The first format in which a collection records its size, and a database can have a limit.</summary>
     public const int Eviction = 6;
 
+    /// <summary>The first format in which a store can be a shard.</summary>
+    public const int Sharding = 6;
+
     /// <summary>The latest format that this release can read.</summary>
     public const int Latest = 6;
 }

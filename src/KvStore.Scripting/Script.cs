@@ -33,6 +33,7 @@ public sealed class Script
         Code = LuaCompiler.Compile(DecodeCode(source), chunkName);
         MaxConstantLength = GetMaxConstantLength(Code);
         IsLibrary = isLibrary;
+        Flags = !isLibrary && source.StartsWith("#!"u8) ? flags : null;
         IsReadOnly = flags.Contains(ScriptHeader.ReadOnlyFlag);
         AllowsOom = flags.Contains(ScriptHeader.AllowOomFlag);
     }
@@ -47,6 +48,9 @@ public sealed class Script
 
     /// <summary>Whether the source was given to <c>FUNCTION LOAD</c>.</summary>
     internal bool IsLibrary { get; }
+
+    /// <summary>The flags in a script's shebang line; null without such a line, and for a library.</summary>
+    internal string[]? Flags { get; }
 
     /// <summary>Whether a script declares the <c>no-writes</c> flag. Always false for a library.</summary>
     internal bool IsReadOnly { get; }

@@ -44,6 +44,7 @@ public sealed class ScriptEngine
     /// The function to call, compared without case, or null to run a script. The library is reloaded for every call.
     /// </param>
     /// <param name="memory">Lets the transaction's checkpoint see the script's memory; null if it need not.</param>
+    /// <param name="onFlags">Receives the flags of a function or of a shebang line first, and may refuse them.</param>
     /// <exception cref="CommandException">The function does not exist, or may write in a read-only call.</exception>
     /// <exception cref="ScriptLimitException">The script has exceeded a limit.</exception>
     /// <exception cref="ExecutionInterruptedException">The script has exceeded this thread's step budget.</exception>
@@ -55,8 +56,14 @@ public sealed class ScriptEngine
         int keyCount,
         bool isReadOnly,
         string? functionName = null,
-        ScriptMemory? memory = null)
+        ScriptMemory? memory = null,
+        Action<IReadOnlyList<string>>? onFlags = null)
     {
+        if (script.Flags is { } flags)
+        {
+            onFlags?.Invoke(flags);
+        }
+
         txn.Budget.RequireDedicatedThreadIfLarge(request.ByteCount);
         txn.CopiesSlices = txn.Budget.MaxSteps == long.MaxValue; // A shared thread ends the script soon enough.
         var firstArgumentIndex = FirstKeyIndex + keyCount;
@@ -66,6 +73,7 @@ public sealed class ScriptEngine
         {
             IsReadOnly = isReadOnly || script.IsReadOnly,
             AllowsOom = script.AllowsOom,
+            OnFlags = onFlags,
         };
 
         for (var i = FirstKeyIndex; i < request.Count; i++)
@@ -226,6 +234,7 @@ public sealed class ScriptEngine
         var isReadOnly = function.Flags.Contains(ScriptHeader.ReadOnlyFlag);
         CommandException.ThrowIf(
             context.IsReadOnly && !isReadOnly, "ERR Can not execute a script with write flag using *_ro command.");
+        context.OnFlags?.Invoke(function.Flags);
         context.IsReadOnly = isReadOnly;
         context.AllowsOom = function.Flags.Contains(ScriptHeader.AllowOomFlag);
         return LuaCall.GetResult(_state.CallAsync(function.Callback, [keys, arguments])).FirstOrDefault();

@@ -115,6 +115,16 @@ internal static class CliApplication
             Subcommands = { new EvictionShowCommand(context), new EvictionSetCommand(context) },
         };
 
+        var shard = new CliCommand("shard", "Change or compare the users, functions and settings of all shards.")
+        {
+            Epilog = """
+                Examples:
+                  kvstore shard exec CONFIG SET notify-keyspace-events KEA
+                  kvstore shard diff
+                """,
+            Subcommands = { ShardCommand.CreateExec(context), ShardCommand.CreateDiff(context) },
+        };
+
         var help = new HelpOption("--help", "-h");
         help.Action = new EpilogHelpAction((HelpAction)help.Action!);
 
@@ -131,8 +141,8 @@ internal static class CliApplication
 
                 Environment:
                   NODES, JOIN          Node addresses to use when --node is not given.
-                  CLUSTER_SECRET       For member, transfer-leader, eviction, backup create and
-                                       snapshot save.
+                  CLUSTER_SECRET       For member, transfer-leader, eviction, shard, backup
+                                       create and snapshot save.
                   CLUSTER_SECRET_FILE  A file that contains the secret.
                   REDIS_PASSWORD       Takes the secret's place if the cluster has none.
                   TLS_CA_CERT_FILE     Certificate authorities to trust (PEM).
@@ -150,7 +160,7 @@ internal static class CliApplication
             Subcommands =
             {
                 new StatusCommand(context), new TransferLeaderCommand(context), member, eviction, backup, snapshot,
-                new ImportCommand(context),
+                shard, new ImportCommand(context),
             },
         };
     }

@@ -53,7 +53,8 @@ internal static class ConfigEndpoints
         var redisUrl = addresses.RedisPort is { } port
             ? $"{scheme}://{(isDirect ? $"{host.Host}:{port}" : new Uri(addresses.RedisUrl).Authority)}"
             : null;
-        return JsonResponse.Create(new LocationsInfo(options.Backup?.Target.Location, redisUrl));
+        var backupUrl = options.Backup?.Target.Location;
+        return JsonResponse.Create(new LocationsInfo(backupUrl, redisUrl, options.Sharding?.Name));
     }
 
     private static async Task<IResult> GetQuorumAsync(NodeStatus nodeStatus)

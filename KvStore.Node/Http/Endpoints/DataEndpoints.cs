@@ -2,6 +2,7 @@ using KvStore.Client;
 using KvStore.Node.Execution;
 using KvStore.Node.Listeners;
 using KvStore.Node.Replication;
+using KvStore.Node.Sharding;
 using KvStore.Storage;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Mvc;
@@ -68,6 +69,11 @@ internal static class DataEndpoints
         HttpContext context, [FromQuery(Name = "key_base64")] string? keyBase64, string? cursor, string? limit)
     {
         var key = KeyEncoding.ParseBase64("key_base64", keyBase64 ?? "");
+        if (context.FindRedirection([key]) is { } redirection)
+        {
+            return Task.FromResult<IResult>(redirection);
+        }
+
         var count = RequestParameter.ParseLimit(limit, DataPages.MaxCount);
         if (!UInt128.TryParse(cursor ?? "0", CultureInfo.InvariantCulture, out var start))
         {
@@ -91,6 +97,11 @@ internal static class DataEndpoints
     {
         var database = Caller.Authenticate(context).SelectDatabase();
         var edit = await JsonBodyReader.ReadAsync(context, body => EditRequest.Read(body, database));
+        if (context.FindRedirection([edit.Key]) is { } redirection)
+        {
+            return redirection;
+        }
+
         await PausedWrites.HoldAsync(context, pause);
         ClusterSecret.ThrowIfNotOperator(context);
         var span = Activity.Current is { IsAllDataRequested: true } sampled ? sampled : null;

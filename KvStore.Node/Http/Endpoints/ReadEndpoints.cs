@@ -2,6 +2,7 @@ using System.IO.Hashing;
 using System.Runtime.InteropServices;
 using KvStore.Client;
 using KvStore.Node.Replication;
+using KvStore.Node.Sharding;
 using KvStore.Storage;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Mvc;
@@ -68,6 +69,10 @@ internal static class ReadEndpoints
         var key = context.GetKey();
         var database = caller.SelectDatabase();
         caller.Authorize("get", key);
+        if (context.FindRedirection([key]) is { } redirection)
+        {
+            return redirection;
+        }
 
         var consistency = latest == "true" ? ReadConsistency.Linearizable
             : session is null ? ReadConsistency.Local
@@ -93,7 +98,7 @@ internal static class ReadEndpoints
 
         // The data type is known only now, and a collection needs the permission of its own read command as well.
         caller.Authorize(GetReadCommand(result.Type), key);
-        var token = sessionPosition.Max(result.Position).ToString();
+        var token = SessionToken.Format(context, sessionPosition.Max(result.Position));
         if (result.Value is null)
         {
             return ApiProblem.KeyNotFound with { Token = token };
@@ -185,7 +190,7 @@ internal static class ReadEndpoints
 
         page ??= TakePage(view!.Rows(database, withStrings: false, prefixBytes, after).Select(row => row.Key));
 
-        var token = view!.Token.ToString();
+        var token = SessionToken.Format(context, view!.Token);
         context.Response.Headers[ApiHeaders.SessionToken] = token;
         return JsonResponse.Create(page with { Token = token });
 

@@ -74,7 +74,7 @@ internal sealed class StateStreamer(ReplicationLoop loop, NodeStatus nodeStatus,
             caller.Authorize("scan");
             _ = caller.SelectDatabase();
 
-            var token = view.Token.ToString();
+            var token = SessionToken.Format(context, view.Token);
             var response = context.Response;
             response.ContentType = ApiJson.ContentType;
             response.Headers[ApiHeaders.SessionToken] = token;

@@ -4,6 +4,7 @@ using KvStore.Node.Execution;
 using KvStore.Node.Listeners;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
+using KvStore.Node.Sharding;
 using KvStore.Node.Telemetry;
 using KvStore.Transport;
 
@@ -80,8 +81,8 @@ internal sealed class WriteEndpoints(
     }
 
     // A session never moves backwards, although a retried write can be older than what the client has read since.
-    private static string CreateToken(LogPosition sessionPosition, LogPosition position) =>
-        sessionPosition.Max(position).ToString();
+    private static string CreateToken(HttpContext context, LogPosition sessionPosition, LogPosition position) =>
+        SessionToken.Format(context, sessionPosition.Max(position));
 
     private async Task<IResult> WriteAsync(HttpContext context, Func<HttpContext, ValueTask<WriteRequest>> readRequest)
     {
@@ -119,6 +120,12 @@ internal sealed class WriteEndpoints(
                 return ApiProblem.Unavailable("The outcome of the earlier attempt cannot be established.");
         }
 
+        // This follows the recovery, so that a proxy learns that no earlier attempt has taken effect.
+        if (context.FindRedirection(request.Writes.Select(static write => write.Key)) is { } redirection)
+        {
+            return redirection;
+        }
+
         var activity = Activity.Current is { IsAllDataRequested: true } sampled ? sampled : null;
         var command = new PendingCommand(request.Writes[0].Key, time.GetTimestamp())
         {
@@ -144,7 +151,7 @@ internal sealed class WriteEndpoints(
             return CreateSuccessResponse(context, success, request, sessionPosition, startedAt);
         }
 
-        var problem = CreateProblem(result, request, sessionPosition);
+        var problem = CreateProblem(context, result, request, sessionPosition);
         return relayed is not null && result.NeedsAnotherLeader ? problem with { IsNotLeader = true } : problem;
     }
 
@@ -156,7 +163,7 @@ internal sealed class WriteEndpoints(
         long startedAt)
     {
         var position = new LogPosition(result.Term, result.Index);
-        var token = CreateToken(sessionPosition, position);
+        var token = CreateToken(context, sessionPosition, position);
         var headers = context.Response.Headers;
         headers[ApiHeaders.SessionToken] = token;
         headers.ETag = Precondition.FormatETag(position);
@@ -181,16 +188,20 @@ internal sealed class WriteEndpoints(
             token));
     }
 
-    private ApiProblem CreateProblem(WriteResult result, WriteRequest request, LogPosition session) => result switch
+    private ApiProblem CreateProblem(
+        HttpContext context, WriteResult result, WriteRequest request, LogPosition session) => result switch
     {
-        WriteResult.Unknown unknown => WriteProblems.Unknown(unknown, session),
+        WriteResult.Unknown unknown => WriteProblems.Unknown(unknown, session) with
+        {
+            Token = CreateToken(context, session, new LogPosition(unknown.Term, unknown.Index)),
+        },
         WriteResult.Rejected rejected => WriteProblems.Rejected(rejected) with { IsNotLeader = rejected.IsFinal },
         WriteResult.NotLeader(var leaderId) =>
             ApiProblem.WriteRejected("This node is no longer the leader.").AsNotLeader(peers.Find(leaderId)?.Url),
 
         // A request changes nothing only if it has failed or it deletes a key that does not exist.
         WriteResult.Unchanged unchanged =>
-            (request.Failure ?? ApiProblem.KeyNotFound) with { Token = CreateToken(session, unchanged.At) },
+            (request.Failure ?? ApiProblem.KeyNotFound) with { Token = CreateToken(context, session, unchanged.At) },
         WriteResult.SessionLost => SessionToken.SessionLost(session) with { Outcome = ApiProblem.RejectedOutcome },
         WriteResult.IdempotencyConflict => WriteProblems.Unprocessable(
             $"The {ApiHeaders.IdempotencyKey} was already used for a different write. Use a new one."),

@@ -1,3 +1,4 @@
+using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 using KvStore.Transport;
 
@@ -7,8 +8,13 @@ namespace KvStore.Node.Http;
 /// Handles session tokens. A token is the newest <see cref="LogPosition"/> that a client has observed. A client that
 /// sends its latest token with each request gets read-your-writes and monotonic reads on any node.
 /// </summary>
+/// <remarks>On a shard, a token ends with <c>@</c> and the shard's name, and other shards ignore it.</remarks>
 internal static class SessionToken
 {
+    /// <summary>Formats the token of a response.</summary>
+    public static string Format(HttpContext context, LogPosition position) =>
+        GetShard(context) is { } shard ? $"{position}@{shard}" : position.ToString();
+
     /// <summary>Reads the token from the <c>after</c> query parameter or, failing that, from the header.</summary>
     /// <param name="allowQuery">False for an endpoint whose <c>after</c> parameter has another meaning.</param>
     /// <returns>The session's log position; null if the request has no token.</returns>
@@ -21,6 +27,16 @@ internal static class SessionToken
         if (token is null)
         {
             return null;
+        }
+
+        if (token.Split('@', 2) is [var position, var shard] && GetShard(context) is { } own)
+        {
+            if (shard != own)
+            {
+                return null;
+            }
+
+            token = position;
         }
 
         return LogPosition.Parse(token) ?? throw new ApiException(ApiProblem.Unprocessable(
@@ -54,4 +70,7 @@ internal static class SessionToken
                 + "Retry in a moment, or use another node."),
         });
     }
+
+    private static string? GetShard(HttpContext context) =>
+        context.RequestServices.GetRequiredService<NodeOptions>().Sharding?.Name;
 }

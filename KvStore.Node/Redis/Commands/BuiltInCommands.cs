@@ -1,4 +1,5 @@
 using KvStore.Commands;
+using KvStore.Node.Sharding;
 
 namespace KvStore.Node.Redis;
 
@@ -18,6 +19,7 @@ internal static class BuiltInCommands
         .. FunctionCommands.All,
         .. AclCommands.All,
         .. ClientCommands.All,
+        .. ClusterCommands.All,
         .. ConfigCommands.All,
         .. ConnectionCommands.All,
         .. IntrospectionCommands.All,

@@ -1,4 +1,5 @@
 using KvStore.Commands;
+using KvStore.Node.Sharding;
 using KvStore.Resp;
 using KvStore.Storage;
 
@@ -26,6 +27,9 @@ internal sealed class MultiState
 
     /// <summary>An estimate of the memory that the queued commands occupy, and need to execute.</summary>
     public long HeldBytes { get; private set; }
+
+    /// <summary>On a shard, the hash slot of all queued commands together.</summary>
+    public int Slot { get; set; } = RequestSlots.None;
 
     /// <summary>Why <c>EXEC</c> must abort although every command was answered with <c>QUEUED</c>, or null.</summary>
     public string? Error { get; private set; }

@@ -5,6 +5,7 @@ using KvStore.Node.Execution;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
 using KvStore.Node.Runtime;
+using KvStore.Node.Sharding;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 using KvStore.Transport;
@@ -12,6 +13,7 @@ using KvStore.Transport;
 namespace KvStore.Node.Redis;
 
 /// <summary>The state that all Redis clients of a node share.</summary>
+/// <param name="Shards">Null unless the node belongs to a shard.</param>
 internal sealed record RedisServer(
     NodeOptions Options,
     ReplicationLoop Loop,
@@ -35,13 +37,17 @@ internal sealed record RedisServer(
     IInfoReport Info,
     MemoryBudget Memory,
     TcpKeepAlive KeepAlive,
-    IHostApplicationLifetime Lifetime) : IDisposable
+    IHostApplicationLifetime Lifetime,
+    ShardRouter? Shards = null) : IDisposable
 {
     /// <inheritdoc cref="NodeStatus.Current"/>
     public ReplicaStatus Status => Node.Current;
 
     /// <inheritdoc cref="StateMachine.Visible"/>
     public KeySource Visible => Store.State.Visible;
+
+    /// <summary>The server's mode in <c>HELLO</c> and <c>INFO</c>.</summary>
+    public string Mode => Shards is null ? "standalone" : "cluster";
 
     /// <summary>The address at which Redis clients reach this node.</summary>
     public Uri Url => new(Addresses.RedisUrl);

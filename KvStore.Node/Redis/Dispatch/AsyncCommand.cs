@@ -26,7 +26,10 @@ internal sealed class AsyncCommand : Command, IExecutableCommand
     public AsyncCommand(
         string name, int arity, CommandFlags flags, AclCategories categories, Subcommand<AsyncHandler>[] subcommands)
         : base(name, arity, flags, categories, KeySpec.None, subcommands) =>
-        _handler = (connection, request) => SelectHandler<AsyncHandler>(request)(connection, request);
+        _handler = (connection, request) => SelectHandler(request, Fallback)(connection, request);
+
+    /// <inheritdoc cref="ConnectionCommand.Fallback"/>
+    public AsyncHandler? Fallback { get; init; }
 
     /// <summary>Adapts a synchronous handler.</summary>
     public static AsyncHandler Sync(ConnectionHandler handler) =>

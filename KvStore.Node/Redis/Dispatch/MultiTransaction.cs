@@ -1,4 +1,5 @@
 using KvStore.Commands;
+using KvStore.Node.Sharding;
 using KvStore.Resp;
 using KvStore.Storage;
 
@@ -82,7 +83,8 @@ internal sealed class MultiTransaction(MultiState multi)
     /// <summary>Validates a request, and queues it.</summary>
     /// <returns>Null on success; otherwise the error, after which <c>EXEC</c> must abort.</returns>
     /// <exception cref="CommandException">An argument is too long, with the same consequence.</exception>
-    public static string? CheckAndQueue(MultiState multi, Arguments request, IRedisCaller caller)
+    public static string? CheckAndQueue(
+        MultiState multi, Arguments request, IRedisCaller caller, ShardRouter? shards = null)
     {
         multi.OnReceived(request);
         if (!CommandDispatcher.TryResolve(caller.Commands, request, out var command, out var error))
@@ -100,6 +102,16 @@ internal sealed class MultiTransaction(MultiState multi)
         if (command.Has(CommandFlags.NoMulti) || command.FindSubcommand(request) is { IsNoMulti: true })
         {
             return "ERR Command not allowed inside a transaction";
+        }
+
+        if (shards is not null)
+        {
+            if (shards.Route(command, request) is { } redirection)
+            {
+                return redirection;
+            }
+
+            multi.Slot = RequestSlots.Combine(multi.Slot, RequestSlots.Find(command, request));
         }
 
         multi.Add(command, request);

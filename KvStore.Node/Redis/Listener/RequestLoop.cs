@@ -442,7 +442,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             var found = _server.Commands.Find(request[0].Span);
             if (found is null || !found.Has(CommandFlags.NeverQueued))
             {
-                if (MultiTransaction.CheckAndQueue(multi, request, connection) is { } refusal)
+                if (MultiTransaction.CheckAndQueue(multi, request, connection, _server.Shards) is { } refusal)
                 {
                     Reject(request, refusal);
                     return ValueTask.CompletedTask;
@@ -482,6 +482,12 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 request,
                 $"ERR Can't execute '{command.Name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET "
                 + "are allowed in this context");
+            return ValueTask.CompletedTask;
+        }
+
+        if (_server.Shards?.Route(command, request) is { } redirection)
+        {
+            Reject(request, redirection);
             return ValueTask.CompletedTask;
         }
 

@@ -40,6 +40,9 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     private int _killedCount;
     private long _patternOperations; // The sum of GetMaxOperations over the distinct patterns.
 
+    /// <summary>Receives each message that a client of this node publishes. It must not block.</summary>
+    public Action<Publication>? OnPublished { get; set; }
+
     /// <summary>Whether any client of this node has subscribed to a keyspace channel or to a pattern.</summary>
     public bool MayHaveKeyspaceSubscribers => Volatile.Read(ref _keyspaceSubscriptionCount) > 0;
 
@@ -139,8 +142,8 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         {
             foreach (var publication in reply.Publications)
             {
-                relay.Send(publication);
-                receiverCount = DeliverLocally(publication);
+                OnPublished?.Invoke(publication);
+                receiverCount = Broadcast(publication);
             }
 
             // In the reply to EXEC, the reply of each queued command carries its own publications.
@@ -151,6 +154,14 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         }
 
         return reply.Kind == ReplyKind.ReceiverCount ? receiverCount : reply;
+    }
+
+    /// <summary>Delivers a message to the subscribers on all nodes.</summary>
+    /// <returns>The number of receivers on this node.</returns>
+    public int Broadcast(Publication publication)
+    {
+        relay.Send(publication);
+        return DeliverLocally(publication);
     }
 
     /// <summary>Returns what <see cref="DeliverLocally"/> would return now, without delivering anything.</summary>

@@ -41,7 +41,7 @@ internal sealed class InfoReport(
         AppendSection("Commandstats", GetCommandStatsSection, isDefault: false);
         AppendSection("Errorstats", GetErrorStatsSection);
         AppendSection("Latencystats", GetLatencyStatsSection, isDefault: false);
-        AppendSection("Cluster", _ => ["cluster_enabled:0"]);
+        AppendSection("Cluster", server => [$"cluster_enabled:{(server.Shards is null ? 0 : 1)}"]);
         AppendSection("Keyspace", _ => GetKeyspaceSection(txn));
         return text.ToString();
 
@@ -139,7 +139,10 @@ internal sealed class InfoReport(
         return
         [
             $"redis_version:{Reply.RedisVersion}",
-            $"redis_mode:{(isSentinelClient ? "sentinel" : "standalone")}",
+            $"redis_mode:{(isSentinelClient ? "sentinel" : server.Mode)}",
+
+            // StackExchange.Redis selects a database in a cluster only if the server is Valkey.
+            server.Shards is null ? "" : "valkey_version:9.0.0",
             $"os:{RuntimeInformation.OSDescription}",
             "arch_bits:64",
             $"process_id:{Environment.ProcessId}",

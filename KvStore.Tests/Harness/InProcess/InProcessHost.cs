@@ -19,6 +19,8 @@ public abstract class InProcessHost : NodeEndpoint
         ["Logging:LogLevel:Default"] = "None",
         ["NODES"] = "",
         ["JOIN"] = "",
+        ["SHARD"] = "",
+        ["SHARDS"] = "",
         ["PEER_URL"] = "",
         ["PREFERRED_LEADER"] = "",
         ["PUBLIC_URL"] = "",

@@ -68,6 +68,10 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
         {
             // The write has reached the leader, which still accepts the deletions that free space.
         }
+        catch (NodeException e) when (e.StatusCode == HttpStatusCode.TemporaryRedirect)
+        {
+            // Another shard has the key. This one knows that from a slot map that it has written.
+        }
     }
 
     // Aspire waits up to 5 s before it repeats a failed check, and the application would start that much later.
@@ -80,12 +84,18 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
             try
             {
                 await client.CheckPrimaryAsync(primary, cancellationToken);
-                return;
+                if (cluster.ShardName is null
+                    || await new ShardClient(client).GetShardAsync(primary, cancellationToken) is { Problem: null })
+                {
+                    return;
+                }
             }
             catch (NodeException)
             {
-                await Task.Delay(StartupPollInterval, cancellationToken);
+                // The check itself reports why.
             }
+
+            await Task.Delay(StartupPollInterval, cancellationToken);
         }
     }
 

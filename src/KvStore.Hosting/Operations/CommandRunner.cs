@@ -35,7 +35,7 @@ internal sealed class CommandRunner(KvStoreResource cluster, ExecuteCommandConte
     public async Task<ExecuteCommandResult> BackUpAsync()
     {
         var backup = await SendAsync((client, leader) => client.CreateBackupAsync(leader.Address, Token));
-        return Success($"Backed up the cluster at index {backup.Version}.", backup);
+        return Success($"Backed up {cluster.ShardName ?? "the cluster"} at index {backup.Version}.", backup);
     }
 
     public async Task<ExecuteCommandResult> RemoveMemberAsync(string id)

@@ -23,6 +23,9 @@ public sealed class KvStoreNodeResource : ExecutableResource
     /// <summary>The endpoint for Redis clients.</summary>
     public EndpointReference RedisEndpoint => new(this, "redis");
 
+    /// <summary>A name that no node of another shard has.</summary>
+    internal string QualifiedId => Cluster.IsRoot ? Id : $"{Cluster.ShardName}-{Id}";
+
     /// <summary>The node's data directory in run mode.</summary>
     internal string DataPath => Path.Combine(Cluster.DataPath, Id);
 

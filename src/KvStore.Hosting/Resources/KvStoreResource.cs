@@ -7,17 +7,26 @@ namespace Aspire.Hosting.ApplicationModel;
 /// which always reaches the leader. Arguments and environment variables set on this resource apply to every node, and a
 /// certificate also to the primary endpoint.
 /// </summary>
+/// <remarks>With <c>WithShards</c>, it is the first of the <see cref="Shards"/>, which share its settings.</remarks>
 [AspireExport(ExposeProperties = true)]
 public sealed class KvStoreResource
     : Resource, IResourceWithConnectionString, IResourceWithArgs, IResourceWithEnvironment, IResourceWithWaitSupport
 {
     internal const int MaxFollowers = 8;
 
-    internal KvStoreResource(string name, string prefix)
+    /// <param name="name">The name of the resource.</param>
+    /// <param name="prefix">See <see cref="Prefix"/>.</param>
+    /// <param name="root">The first shard, if this is a further one.</param>
+    internal KvStoreResource(string name, string prefix, KvStoreResource? root = null)
         : base(name)
     {
         Prefix = prefix;
+        Root = root ?? this;
+        Shards = [this];
     }
+
+    /// <summary>All shards, each with nodes and a primary endpoint of its own. Without shards, only this.</summary>
+    public IReadOnlyList<KvStoreResource> Shards { get => IsRoot ? field : Root.Shards; internal set; }
 
     /// <summary>The nodes. The first is the preferred leader, which takes over whenever it is available.</summary>
     public IReadOnlyList<KvStoreNodeResource> Nodes => [.. AllNodes.Take(FollowerCount + 1)];
@@ -26,10 +35,10 @@ public sealed class KvStoreResource
     public KvStorePrimaryResource Primary { get; internal set; } = null!;
 
     /// <summary>The cluster page: the web UI that shows the state of the nodes.</summary>
-    public KvStorePageResource Page { get; internal set; } = null!;
+    public KvStorePageResource Page { get => IsRoot ? field : Root.Page; internal set; } = null!;
 
     /// <summary>The password for Redis and HTTP clients, or null if they need none.</summary>
-    public ParameterResource? PasswordParameter { get; internal set; }
+    public ParameterResource? PasswordParameter { get => IsRoot ? field : Root.PasswordParameter; internal set; }
 
     /// <summary>The cluster secret, which authenticates peers and admin requests.</summary>
     public required ParameterResource SecretParameter { get; init; }
@@ -54,17 +63,27 @@ public sealed class KvStoreResource
 
     /// <summary>
     /// A StackExchange.Redis connection string for the primary endpoint: <c>host:port,password=…</c>, followed by
-    /// <c>ssl=true</c> if TLS is enabled.
+    /// <c>ssl=true</c> if TLS is enabled. With shards it names each primary endpoint, so that any may be down.
     /// </summary>
     public ReferenceExpression ConnectionStringExpression
     {
         get
         {
-            var address = PrimaryEndpoint.Property(EndpointProperty.HostAndPort);
+            var text = new ReferenceExpressionBuilder();
+            foreach (var (index, shard) in Shards.Index())
+            {
+                text.AppendLiteral(index == 0 ? "" : ",");
+                text.Append($"{shard.PrimaryEndpoint.Property(EndpointProperty.HostAndPort)}");
+            }
+
+            if (PasswordParameter is not null)
+            {
+                text.Append($",password={PasswordParameter}");
+            }
+
             var tls = PrimaryEndpoint.GetTlsValue(ReferenceExpression.Create($",ssl=true"), ReferenceExpression.Empty);
-            return PasswordParameter is null
-                ? ReferenceExpression.Create($"{address}{tls}")
-                : ReferenceExpression.Create($"{address},password={PasswordParameter}{tls}");
+            text.Append($"{tls}");
+            return text.Build();
         }
     }
 
@@ -74,8 +93,16 @@ public sealed class KvStoreResource
     /// </summary>
     internal List<KvStoreNodeResource> AllNodes { get; } = [];
 
+    /// <summary>The resource that <c>AddKvStore</c> has returned, which has the settings of all shards.</summary>
+    internal KvStoreResource Root { get; }
+
+    internal bool IsRoot => Root == this;
+
+    /// <summary>The value of <c>SHARD</c>; null without shards.</summary>
+    internal string? ShardName { get; set; }
+
     /// <summary>The count passed to <c>WithFollowers</c>.</summary>
-    internal int FollowerCount { get; set; }
+    internal int FollowerCount { get => IsRoot ? field : Root.FollowerCount; set; }
 
     /// <summary>The status as of the last poll.</summary>
     internal ClusterStatus Status { get; set; } = new([]);
@@ -90,13 +117,14 @@ public sealed class KvStoreResource
     internal string Prefix { get; }
 
     /// <summary>The quorum passed to <c>WithWriteQuorum</c>, or null if that method was not called.</summary>
-    internal int? WriteQuorum { get; set; }
+    internal int? WriteQuorum { get => IsRoot ? field : Root.WriteQuorum; set; }
 
     /// <summary>The directory that contains each node's data directory in run mode.</summary>
-    internal string DataPath { get; set; } = Path.Combine(Path.GetTempPath(), $"kvstore-{Path.GetRandomFileName()}");
+    internal string DataPath { get => IsRoot ? field : Path.Combine(Root.DataPath, ShardName!); set; } =
+        Path.Combine(Path.GetTempPath(), $"kvstore-{Path.GetRandomFileName()}");
 
     /// <summary>Whether <see cref="DataPath"/> is deleted when the application stops.</summary>
-    internal bool IsDataTemporary { get; set; } = true;
+    internal bool IsDataTemporary { get => IsRoot ? field : Root.IsDataTemporary; set; } = true;
 
     /// <summary>Whether the nodes' containers share a volume for backups.</summary>
     internal bool HasBackupVolume { get; set; }

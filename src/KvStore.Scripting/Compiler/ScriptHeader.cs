@@ -19,7 +19,7 @@ internal static class ScriptHeader
         "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long";
 
     /// <summary>
-    /// The flags that Redis accepts. Only the first two have an effect; the others concern server states that a node
+    /// The flags that Redis accepts. The last two concern only shards, and <c>allow-stale</c> a state that a node
     /// does not have.
     /// </summary>
     public static readonly string[] KnownFlags =

@@ -75,6 +75,9 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     /// <summary>Whether the script may add data above the quota.</summary>
     public bool AllowsOom { get; set; }
 
+    /// <summary>Receives the flags of a function before it runs; null if they concern only the engine.</summary>
+    public Action<IReadOnlyList<string>>? OnFlags { get; init; }
+
     /// <summary>Whether the script has selected RESP3 replies with <c>redis.setresp</c>.</summary>
     public bool IsResp3 { get; set; }
 

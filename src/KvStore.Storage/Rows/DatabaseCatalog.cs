@@ -8,8 +8,8 @@ namespace KvStore.Storage;
 /// The catalog is one row of the state machine, so snapshots and backups include it. Until that row is written,
 /// database n is in namespace n. A flushed database gets a namespace that has never been used, and the keys of its
 /// abandoned namespace are deleted in the background by active expiration.
-/// The catalog also holds <see cref="KeyspaceEvents"/> and <see cref="Eviction"/>, because every transaction has it at
-/// hand and validates it.
+/// The catalog also holds <see cref="KeyspaceEvents"/>, <see cref="Eviction"/> and <see cref="Slots"/>, because every
+/// transaction has it at hand and validates it.
 /// </remarks>
 public sealed class DatabaseCatalog
 {
@@ -39,6 +39,7 @@ public sealed class DatabaseCatalog
         Index = index;
         KeyspaceEvents = stored.HasKeyspaceEvents ? (KeyspaceEventFlags)stored.KeyspaceEvents : null;
         Eviction = EvictionSettings.Decode(stored.Eviction);
+        Slots = stored.Slots is null ? null : SlotMap.Decode(stored.Slots);
     }
 
     /// <summary>The log index of the entry that wrote the catalog, or 0 if no entry has.</summary>
@@ -53,6 +54,9 @@ public sealed class DatabaseCatalog
     /// <summary>What clients have set of the limits and policies. They stay with the databases' numbers.</summary>
     public EvictionSettings Eviction { get; }
 
+    /// <summary>The owners of the hash slots; null unless the store is a shard.</summary>
+    public SlotMap? Slots { get; }
+
     /// <summary>Whether the entry that wrote the catalog gave any database another namespace.</summary>
     internal bool HasNewAssignments => _stored.Databases.Any(database => database.AssignedIndex == Index);
 
@@ -60,7 +64,8 @@ public sealed class DatabaseCatalog
     internal bool IsValid => _stored.Databases.Count == DatabaseCount
         && _stored.Databases.DistinctBy(database => database.Namespace).Count() == DatabaseCount
         && _stored.Databases.All(database => database.Namespace >= 0 && database.Namespace < _stored.NextNamespace)
-        && _stored.Eviction.All(EvictionSettings.IsValid);
+        && _stored.Eviction.All(EvictionSettings.IsValid)
+        && (Slots is null || SlotMap.FindError(Slots.Ranges) is null);
 
     internal static DatabaseCatalog Decode(in StateRow row, long term = 0)
     {
@@ -140,6 +145,9 @@ public sealed class DatabaseCatalog
         stored.Eviction.AddRange(settings.Encode());
         return new DatabaseCatalog(stored, Index);
     }
+
+    internal DatabaseCatalog WithSlots(SlotMap slots) =>
+        new(new StoredCatalog(_stored) { Slots = slots.Encode() }, Index);
 
     private StoredDatabase Assign(int database, int ns) =>
         new() { Namespace = ns, AssignedIndex = OwnIndex, PreviousAssignedIndex = GetAssignedIndex(database) };

@@ -109,6 +109,9 @@ public sealed class Keyspace
         }
     }
 
+    /// <summary>Returns whether any namespace has a key, even one that has expired.</summary>
+    internal bool HasAnyRow() => _counts.Namespaces.Any(ns => _counts[ns].Keys > 0);
+
     /// <summary>Decodes one of the <see cref="Rows"/>, or returns null if its key has expired.</summary>
     public KeySummary? Resolve(in Row row)
     {

@@ -581,6 +581,17 @@ public sealed class Transaction(KeySource source)
         _modifiedCollections.Add(collection);
     }
 
+    // Requests are routed before they run. This keeps a shard from touching another's key on any path that is not.
+    private static void ThrowIfNotOwned(SlotMap slots, ReadOnlySpan<byte> storedKey)
+    {
+        var slot = HashSlot.Of(storedKey[StoredKey.GetPrefixBytes(storedKey)..]);
+        if (!slots.Owns(slot))
+        {
+            throw new ExecutionAbortedException(
+                $"ERR A key is in slot {slot}, which belongs to {slots.GetOwner(slot)}. Nothing was changed.");
+        }
+    }
+
     private void Reset(long nowUs)
     {
         _reads.Begin(Pinned);
@@ -598,6 +609,11 @@ public sealed class Transaction(KeySource source)
 
     private ReadResult ReadFromSource(ReadOnlySpan<byte> storedKey)
     {
+        if (_startCatalog.Slots is { } slots)
+        {
+            ThrowIfNotOwned(slots, storedKey); // A write comes here too, for the row that it replaces.
+        }
+
         if (_budget.IsTooLarge || _writes.DeletesAll)
         {
             return default;

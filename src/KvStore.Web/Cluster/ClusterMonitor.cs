@@ -16,6 +16,7 @@ internal sealed class ClusterMonitor : BackgroundService
     private readonly NodeClient _client;
     private readonly ConcurrentDictionary<Uri, Poll> _polls = [];
     private readonly Lock _failoverLock = new();
+    private long _unshardedTerm = -1; // Without shards, one question in each term is enough.
 
     public ClusterMonitor(ClusterDiscovery discovery, NodeClient client)
     {
@@ -29,6 +30,9 @@ internal sealed class ClusterMonitor : BackgroundService
 
     /// <summary>The latest view of the cluster.</summary>
     public ClusterStatus Current { get; private set; }
+
+    /// <summary>All shards, as the leader or else any node sees them; null if the cluster has none.</summary>
+    public ShardsInfo? Shards { get; private set; }
 
     /// <summary>The timeline of the latest failover.</summary>
     public FailoverTimeline Failover { get; } = new();
@@ -120,6 +124,12 @@ internal sealed class ClusterMonitor : BackgroundService
             var writes = status.Role == "leader" && !isJoinUrl
                 ? await _client.GetWriteStatisticsAsync(address, cancellationToken)
                 : null;
+            if ((status.Role == "leader" || status.Leader is null) && status.Term != _unshardedTerm)
+            {
+                Shards = await new ShardClient(_client).GetShardsAsync(address, key: null, cancellationToken);
+                _unshardedTerm = Shards is null ? status.Term : -1;
+            }
+
             return new Poll(status, writes);
         }
         catch (NodeException e) when (e.GetBaseException() is SocketException socket)

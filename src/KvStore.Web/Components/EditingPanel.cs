@@ -55,10 +55,14 @@ public abstract class EditingPanel : ClusterPanel
         {
             var leader = Monitor.Current.Leader
                 ?? throw new NodeException("The cluster has no leader. Nothing was written.");
+            var shards = Monitor.Shards is null
+                ? null
+                : await new ShardClient(Client).GetShardsAsync(leader.Address, edit.KeyBase64, CancellationToken.None);
+            var address = shards?.FindOther(shards.KeyShard)?.PeerUrl ?? leader.Address;
             try
             {
                 // Canceling would not take the write back, only hide its outcome. The client's timeout ends the wait.
-                await new DataClient(Client, database).EditAsync(leader.Address, edit, CancellationToken.None);
+                await new DataClient(Client, database).EditAsync(address, edit, CancellationToken.None);
             }
             catch (NodeException e) when (e.StatusCode == HttpStatusCode.PreconditionFailed)
             {

@@ -5,6 +5,9 @@ namespace KvStore.Web.Keys;
 /// <summary>What the Data view is to show.</summary>
 public sealed record DataQuery(int Database, byte[] Prefix)
 {
+    /// <summary>The shard whose keys are listed; null without shards. The selected key may be on any.</summary>
+    public string? Shard { get; init; }
+
     /// <summary>The last key of each earlier page of the list.</summary>
     public ImmutableStack<byte[]> KeyCursors { get; init; } = [];
 

@@ -3,7 +3,7 @@ using KvStore.Client;
 namespace KvStore.Web.Keys;
 
 /// <summary>The immutable result of a <see cref="DataQuery"/>.</summary>
-/// <param name="Source">The node that the keys and the value come from: the leader, if there is one.</param>
+/// <param name="Source">The node that the keys come from: the leader, if there is one.</param>
 /// <param name="Value">Null if no key is selected.</param>
 /// <param name="Replicas">The start of the selected value on each node, including the learners.</param>
 public sealed record DataView(
@@ -12,10 +12,16 @@ public sealed record DataView(
     private const int PageSize = 50;
     private const int PreviewSize = 3;
 
+    /// <summary>The node that the value comes from, which differs if the key is on another shard.</summary>
+    public PolledNode ValueSource { get; init; } = Source;
+
+    /// <summary>All shards, and that of the selected key or else of the prefix; null without shards.</summary>
+    public ShardsInfo? Shards { get; init; }
+
     /// <summary>Returns whether a node lacks a change to the selected key that the source has.</summary>
     public bool IsStale(ReplicaValue replica) =>
         replica.Value is { Key: var own }
-        && Replicas.FirstOrDefault(other => other.Node == Source)?.Value is { Key: var latest }
+        && Replicas.FirstOrDefault(other => other.Node == ValueSource)?.Value is { Key: var latest }
         && own?.Etag != latest?.Etag
         && !(own?.Version > latest?.Version);
 
@@ -24,26 +30,43 @@ public sealed record DataView(
     public static async Task<DataView> LoadAsync(
         NodeClient nodes, ClusterStatus cluster, DataQuery query, CancellationToken cancellationToken)
     {
-        var source = cluster.Leader
-            ?? cluster.Nodes.FirstOrDefault(node => !node.IsLearner && node.Status is not null)
-            ?? throw new NodeException("No node is reachable.");
+        var shards = query.Shard is null
+            ? null
+            : await new ShardClient(nodes).GetShardsAsync(
+                FindSource(cluster).Address, query.Key ?? query.Prefix, cancellationToken);
+        var source = FindSource(await GetShardAsync(query.Shard));
         var client = new DataClient(nodes, query.Database);
         var after = query.KeyCursors.FirstOrDefault();
         var keys = await client.ListAsync(source.Address, query.Prefix, after, cancellationToken);
         if (query.Key is not { } key)
         {
-            return new DataView(query, source, keys, Value: null, Replicas: []);
+            return new DataView(query, source, keys, Value: null, Replicas: []) { Shards = shards };
         }
 
-        var replicas = await Task.WhenAll(cluster.Nodes.Select(ReadReplicaAsync));
-        var value = Array.Find(replicas, replica => replica.Node == source)?.Value;
+        var owner = await GetShardAsync(shards?.KeyShard);
+        var valueSource = FindSource(owner);
+        var replicas = await Task.WhenAll(owner.Nodes.Select(ReadReplicaAsync));
+        var value = Array.Find(replicas, replica => replica.Node == valueSource)?.Value;
         if (value is not { Next: null } || !query.ValueCursors.IsEmpty)
         {
             var cursor = query.ValueCursors.FirstOrDefault();
-            value = await client.ReadAsync(source.Address, key, cursor, PageSize, cancellationToken);
+            value = await client.ReadAsync(valueSource.Address, key, cursor, PageSize, cancellationToken);
         }
 
-        return new DataView(query, source, keys, value, replicas);
+        return new DataView(query, source, keys, value, replicas) { ValueSource = valueSource, Shards = shards };
+
+        // Of another shard, the page knows only the leader behind its primary endpoint.
+        async Task<ClusterStatus> GetShardAsync(string? name)
+        {
+            if (shards?.FindOther(name) is not { PeerUrl: var url })
+            {
+                return cluster;
+            }
+
+            var status = await nodes.GetReplicationAsync(url, isLoadBalancer: false, cancellationToken);
+            var members = status.Members?.Where(member => member.Id == status.Id) ?? [];
+            return new ClusterStatus([.. members.Select(member => new PolledNode(member, url, status))]);
+        }
 
         async Task<ReplicaValue> ReadReplicaAsync(PolledNode node)
         {
@@ -70,6 +93,10 @@ public sealed record DataView(
             }
         }
     }
+
+    private static PolledNode FindSource(ClusterStatus cluster) => cluster.Leader
+        ?? cluster.Nodes.FirstOrDefault(node => !node.IsLearner && node.Status is not null)
+        ?? throw new NodeException("No node is reachable.");
 }
 
 /// <summary>What one node holds under the selected key, or why that is unknown.</summary>

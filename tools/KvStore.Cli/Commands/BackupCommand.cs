@@ -59,7 +59,21 @@ internal abstract class BackupCommand : ClusterCommand
     /// <exception cref="BackupException">There are none.</exception>
     protected async Task<IReadOnlyList<BackupHistory>> LoadHistoriesAsync(
         IBackupTarget target, CancellationToken cancellationToken) =>
-        (await BackupCatalog.LoadAsync(target, cancellationToken)).GetHistories(ClusterId);
+        (await LoadCatalogAsync(target, cancellationToken)).GetHistories(ClusterId);
+
+    /// <summary>Lists the target, and warns if the backups of shards lie unused beside those of a cluster.</summary>
+    protected async Task<BackupCatalog> LoadCatalogAsync(IBackupTarget target, CancellationToken cancellationToken)
+    {
+        var catalog = await BackupCatalog.LoadAsync(target, cancellationToken);
+        if (catalog is { Histories.Count: > 0, Shards.Count: > 0 })
+        {
+            Context.WriteWarnings(
+                $"The backups in the folders {string.Join(", ", catalog.Shards)} are left out. To use one of them, "
+                + "add its name to --url.");
+        }
+
+        return catalog;
+    }
 
     /// <summary>Prints what can and cannot be restored, in the order of the log.</summary>
     protected void WriteRanges(BackupHistory history)
@@ -91,7 +105,10 @@ internal abstract class BackupCommand : ClusterCommand
         {
             var cluster = CreateClient();
             var node = NodeResponse.FindBestInformed(await cluster.PollSeedsAsync(cancellationToken))!;
-            return (await cluster.Nodes.GetLocationsAsync(node.Address, cancellationToken)).BackupUrl
+            var locations = await cluster.Nodes.GetLocationsAsync(node.Address, cancellationToken);
+
+            // The backups of one shard must not pass for those of the whole cluster.
+            return locations.BackupUrl?.TrimEnd('/')[..^(locations.Shard?.Length + 1 ?? 0)]
                 ?? throw new CliException(
                     "The cluster makes no backups. To turn them on, set BACKUP_URL on every node, or start the AppHost "
                     + "with --Parameters:backup-url=backups. To read earlier backups, pass --url.");

@@ -28,6 +28,28 @@ internal sealed class BackupCreateCommand : ClusterCommand
     {
         var client = CreateClient();
         var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader();
+        if (await FindShardsAsync(client, leader, cancellationToken) is not { } shards)
+        {
+            var (json, text) = await BackUpAsync(client, leader, cancellationToken);
+            WriteResult(json, text);
+            return ExitCode.Success;
+        }
+
+        var results = new List<(object Json, string Text)>();
+        foreach (var (name, shard) in shards)
+        {
+            var status = await shard.GetStatusAsync(cancellationToken);
+            var (json, text) = await BackUpAsync(shard, status.GetReachableLeader(), cancellationToken);
+            results.Add((new { Name = name, Snapshot = json }, $"{name}: {text}"));
+        }
+
+        WriteResult(new { Shards = results.Select(shard => shard.Json) }, [.. results.Select(shard => shard.Text)]);
+        return ExitCode.Success;
+    }
+
+    private async Task<(object Json, string Text)> BackUpAsync(
+        ClusterClient client, PolledNode leader, CancellationToken cancellationToken)
+    {
         Context.Error.WriteLine($"Waiting for {leader.Id} to write a snapshot.");
         BackupInfo snapshot;
         try
@@ -41,10 +63,9 @@ internal sealed class BackupCreateCommand : ClusterCommand
         }
 
         var time = BackupRange.Format(snapshot.Time);
-        WriteResult(
+        return (
             new { snapshot.ClusterId, Index = snapshot.Version, Time = time, snapshot.SizeBytes },
             $"Backed up cluster {snapshot.ClusterId} at index {snapshot.Version} "
             + $"({time}, {ByteSize.Format(snapshot.SizeBytes)}).");
-        return ExitCode.Success;
     }
 }

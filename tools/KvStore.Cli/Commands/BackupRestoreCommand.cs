@@ -1,6 +1,7 @@
 using System.CommandLine;
 using KvStore.Backup;
 using KvStore.Cli.Infrastructure;
+using KvStore.Storage;
 
 namespace KvStore.Cli.Commands;
 
@@ -25,6 +26,9 @@ internal sealed class BackupRestoreCommand : BackupCommand
             other node on an empty one. They form a new cluster. To bring keys back without
             stopping the cluster, run 'kvstore backup restore-keys' instead.
 
+            With the BACKUP_URL of a cluster that has shards, it creates one directory for
+            each shard below --data.
+
             Examples:
               kvstore backup restore --time 2026-03-01T09:30:00Z --data data/leader
               kvstore backup restore --index 48210 --data data/leader
@@ -40,19 +44,103 @@ internal sealed class BackupRestoreCommand : BackupCommand
     {
         var directory = Parsed.GetRequiredValue(_dataDirectory);
         var point = new RestorePoint(Parsed.GetValue(_time), Parsed.GetValue(_index), ClusterId);
+        var catalog = await LoadCatalogAsync(target, cancellationToken);
+        if (catalog is { Histories.Count: 0, Shards.Count: > 0 } && ClusterId is null)
+        {
+            var shards = await RestoreShardsAsync(catalog, point, directory, cancellationToken);
+            WriteResult(
+                new { Shards = shards.Select(shard => shard.Json) },
+                [.. shards.Select(shard => shard.Text), RestoreDirectory.NextStep.Replace("this", "its shard's")]);
+            return ExitCode.Success;
+        }
+
+        var restored = await RestoreAsync(target, catalog, point, directory, cancellationToken);
+        if (restored.Slots is { } slots)
+        {
+            Context.WriteWarnings($"This is only {slots.Self}. To restore all shards, leave its name out of --url.");
+        }
+
+        WriteResult(restored.Json, restored.Text, RestoreDirectory.NextStep);
+        return ExitCode.Success;
+    }
+
+    private static void ThrowIfIncomplete(List<Restored> shards)
+    {
+        var map = shards[0].Slots;
+        var names = shards.Select(shard => shard.Slots?.Id == map?.Id ? shard.Slots?.Self : null).ToList();
+        var missing = map?.Ranges.Select(range => range.Shard).Distinct().Except(names).ToList();
+        if (missing is not [] || names.Contains(null))
+        {
+            throw new CliException(
+                (missing is [_, ..]
+                    ? $"The backups lack {string.Join(", ", missing)} of this cluster at that point. "
+                    : "At that point, the folders are not all shards of one cluster. ")
+                + "Choose another time, or restore each shard with its name at the end of --url.");
+        }
+    }
+
+    private async Task<List<Restored>> RestoreShardsAsync(
+        BackupCatalog root, RestorePoint point, string directory, CancellationToken cancellationToken)
+    {
+        if (point.Index is not null)
+        {
+            throw new CliException(
+                "Each shard has a log of its own. Use --time, or add the name of one shard to the end of --url.");
+        }
+
+        return await RestoreDirectory.FillAsync(directory, async () =>
+        {
+            var shards = new List<Restored>();
+            foreach (var shard in root.Shards)
+            {
+                using var target = Context.CreateBackupTarget($"{root.Location}/{shard}");
+                var catalog = await BackupCatalog.LoadAsync(target, cancellationToken);
+
+                var path = Path.Combine(directory, shard);
+                var shardPoint = FindShardPoint(shard, catalog, point);
+                shards.Add(await RestoreAsync(target, catalog, shardPoint, path, cancellationToken));
+            }
+
+            ThrowIfIncomplete(shards);
+            return shards;
+        });
+    }
+
+    // A shard that was idle has archived nothing since its last write.
+    private RestorePoint FindShardPoint(string shard, BackupCatalog catalog, RestorePoint point)
+    {
+        var timeMs = point.Time?.ToUnixTimeMilliseconds();
+        var history = catalog.Histories.LastOrDefault(
+            history => history.Ranges is [var first, ..] && first.FirstTimeMs <= timeMs);
+        if (history is null || timeMs <= history.Ranges[^1].LastTimeMs)
+        {
+            return point;
+        }
+
+        Context.WriteWarnings($"The backups of {shard} end before {point}. Restoring their last write.");
+        return new RestorePoint(ClusterId: history.ClusterId);
+    }
+
+    private async Task<Restored> RestoreAsync(
+        IBackupTarget target,
+        BackupCatalog catalog,
+        RestorePoint point,
+        string directory,
+        CancellationToken cancellationToken)
+    {
         if (point is { IsLatest: true, ClusterId: null })
         {
             // After the loss of all disks, the most recent cluster may be an empty one that started by itself.
-            WarnOfOtherClusters(await LoadHistoriesAsync(target, cancellationToken));
+            WarnOfOtherClusters(catalog.GetHistories(clusterId: null));
         }
 
-        var (result, keyCount) = await RestoreDirectory.CreateAsync(directory, async store =>
+        var (result, keyCount, slots) = await RestoreDirectory.CreateAsync(directory, async store =>
         {
             using var progress = new BackupProgressReporter(Context, "restored");
             var restored = await new BackupRestorer(target, point, store, progress).RunAsync(cancellationToken);
 
             // The count tells the operator at once whether the point lies before or after a flush.
-            return (restored, store.State.CountKeys());
+            return (restored, store.State.CountKeys(), store.State.LogTail.Catalog.Slots);
         });
 
         Context.WriteWarnings(result.Warnings);
@@ -69,7 +157,8 @@ internal sealed class BackupRestoreCommand : BackupCommand
         };
         var keys = FormatKeys(keyCount);
         var text = $"Restored {keys} of cluster {result.ClusterId} at index {result.Index} ({time}) to {directory}.";
-        WriteResult(json, text, RestoreDirectory.NextStep);
-        return ExitCode.Success;
+        return new Restored(json, text, slots);
     }
+
+    private sealed record Restored(object Json, string Text, SlotMap? Slots);
 }

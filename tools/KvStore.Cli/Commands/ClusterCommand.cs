@@ -65,6 +65,30 @@ internal abstract class ClusterCommand : LeafCommand
         return new ClusterClient(nodes, addresses) { SeedsHint = SeedsHint };
     }
 
+    /// <summary>Creates a client for each shard, or returns null if the cluster has none.</summary>
+    /// <param name="node">A node of any shard.</param>
+    protected async Task<List<(string Name, ClusterClient Client)>?> FindShardsAsync(
+        ClusterClient client, PolledNode node, CancellationToken cancellationToken)
+    {
+        var info = await new ShardClient(client.Nodes).GetShardsAsync(node.Address, key: null, cancellationToken);
+        return info?.Shards
+            .Select(shard => (shard.Name, shard.Name == info.Self ? client : CreateShardClient(client, shard)))
+            .ToList();
+    }
+
+    /// <summary>Creates a client for another shard. In a container, its public addresses may lead nowhere.</summary>
+    protected ClusterClient CreateShardClient(ClusterClient client, ShardSummary shard) =>
+        new(client.Nodes, [Context.IsOnShard ? shard.LeaderUrl ?? shard.PeerUrl : shard.Url]);
+
+    /// <summary>Warns that a command concerns only one shard, if the cluster has shards.</summary>
+    protected async Task WarnIfShardAsync(ClusterClient client, Uri node, CancellationToken cancellationToken)
+    {
+        if (await new ShardClient(client.Nodes).GetShardsAsync(node, key: null, cancellationToken) is { } shards)
+        {
+            Context.WriteWarnings($"This concerns only {shards.Self}. Repeat it with --node for each other shard.");
+        }
+    }
+
     private static Uri[] GetLocalAddresses() =>
         [.. Enumerable.Range(FirstLocalPort, LocalNodeCount).Select(port => new Uri($"http://localhost:{port}"))];
 

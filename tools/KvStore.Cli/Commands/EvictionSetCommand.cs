@@ -45,6 +45,7 @@ internal sealed class EvictionSetCommand : ClusterCommand
     {
         var client = CreateClient();
         var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader();
+        await WarnIfShardAsync(client, leader.Address, cancellationToken);
         var change = new EvictionChange(
             Parsed.GetValue(_database),
             Parsed.GetValue(_maxMemory),

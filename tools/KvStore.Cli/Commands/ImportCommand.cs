@@ -44,6 +44,9 @@ internal sealed class ImportCommand : LeafCommand
             Every database keeps its number. If either side names a database, only one is
             copied: from the source's (default 0) to the target's (default the same).
 
+            Either side may be a Redis Cluster or a KvStore with shards. Name any of its
+            nodes, and do not move slots during the import.
+
             Examples:
               kvstore import redis://:PASSWORD@old-redis:6379 --to localhost:6380
               kvstore import dump.rdb --to localhost:6380
@@ -142,13 +145,39 @@ internal sealed class ImportCommand : LeafCommand
         var database = Parsed.GetValue(_database) ?? GetNamedDatabase(source);
         var target = new ImportTarget(endpoint);
         var databases = new DatabaseMap(database, endpoint.Database, target, abort);
-        var importer = new Importer(target, databases, Context, abort);
         var import = Task.Run(
-            () => isFile ? importer.ImportFile(source) : importer.ImportServer(CreateEndpoint(source), stopStreaming),
-            abort);
+            async () => isFile ? CreateImporter(master: null).ImportFile(source) : await ImportServerAsync(), abort);
 
         // The importer uses blocking sockets and notices cancellation only between batches, so an abort does not wait.
         return await import.WaitAsync(abort);
+
+        Importer CreateImporter(ClusterMaster? master) =>
+            new(target, databases, Context, abort) { SourceMaster = master };
+
+        async Task<ImportReport> ImportServerAsync()
+        {
+            target.CheckConnection();
+            var server = CreateEndpoint(source);
+            if (ClusterMaster.FindAll(server) is not { } masters)
+            {
+                return CreateImporter(master: null).ImportServer(server, stopStreaming);
+            }
+
+            // The first failure ends the command, rather than waiting for the Ctrl+C that ends the other streams.
+            var reports = new List<ImportReport>();
+            await foreach (var finished in Task.WhenEach(masters.ConvertAll(StartImport)))
+            {
+                reports.Add(await finished);
+            }
+
+            return ImportReport.Combine(reports);
+        }
+
+        Task<ImportReport> StartImport(ClusterMaster master) => Task.Factory.StartNew(
+            () => CreateImporter(master).ImportServer(master.Endpoint, stopStreaming),
+            abort,
+            TaskCreationOptions.LongRunning,
+            TaskScheduler.Default);
     }
 
     private void AnnounceVerification() =>

@@ -19,7 +19,15 @@ internal static class RestoreDirectory
 
     /// <summary>Creates a store in the directory and fills it. A failure leaves the directory as it was.</summary>
     /// <exception cref="CliException">The directory is not empty.</exception>
-    public static async Task<T> CreateAsync<T>(string path, Func<NodeStore, Task<T>> restore)
+    public static Task<T> CreateAsync<T>(string path, Func<NodeStore, Task<T>> restore) => FillAsync(path, async () =>
+    {
+        using var store = NodeStore.Open(Path.GetFullPath(path), nodeId: null);
+        return await restore(store);
+    });
+
+    /// <summary>Creates the directory and has it filled. A failure leaves it as it was.</summary>
+    /// <exception cref="CliException">The directory is not empty.</exception>
+    public static async Task<T> FillAsync<T>(string path, Func<Task<T>> fill)
     {
         var directory = new DirectoryInfo(path);
         var existed = directory.Exists;
@@ -31,8 +39,7 @@ internal static class RestoreDirectory
         directory.Create();
         try
         {
-            using var store = NodeStore.Open(directory.FullName, nodeId: null);
-            return await restore(store);
+            return await fill();
         }
         catch
         {

@@ -97,6 +97,7 @@ internal sealed class SnapshotSaveCommand : ClusterCommand
         var responses = await client.PollSeedsAsync(cancellationToken);
         var node = responses.FirstOrDefault(response => response.IsVoter) ?? responses[0];
         await client.Nodes.DownloadSnapshotAsync(node.Address, file, cancellationToken);
+        await WarnIfShardAsync(client, node.Address, cancellationToken);
         return node.Info.Id;
     }
 

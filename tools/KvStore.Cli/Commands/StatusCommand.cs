@@ -29,13 +29,73 @@ internal sealed class StatusCommand : ClusterCommand
     {
         var client = CreateClient(credentials: null);
         var status = await client.GetStatusAsync(cancellationToken);
-        WriteResult(ToJson(status), (output, _) => WriteText(output, status));
-        return status.IsHealthy ? ExitCode.Success : ExitCode.ProblemsFound;
+        var shards = await TryGetShardsAsync(client, status, cancellationToken);
+        var isHealthy = status.IsHealthy && shards?.Shards.Any(shard => shard.Problem is not null) != true;
+        WriteResult(ToJson(status, shards, isHealthy), (output, _) =>
+        {
+            WriteShards(output, shards);
+            WriteText(output, status);
+        });
+        return isHealthy ? ExitCode.Success : ExitCode.ProblemsFound;
     }
 
-    private static object ToJson(ClusterStatus status) => new
+    // The table's problems include those of each other shard's nodes.
+    private async Task<ShardsInfo?> TryGetShardsAsync(
+        ClusterClient client, ClusterStatus status, CancellationToken cancellationToken)
     {
-        Healthy = status.IsHealthy,
+        var node = status.Leader ?? status.Nodes.FirstOrDefault(node => node.Status is not null);
+        ShardsInfo? info;
+        try
+        {
+            var shards = new ShardClient(client.Nodes);
+            info = node is null ? null : await shards.GetShardsAsync(node.Address, key: null, cancellationToken);
+        }
+        catch (NodeException)
+        {
+            return null; // A node that has just failed must not hide the status of the others.
+        }
+
+        return info is null ? null : info with { Shards = await Task.WhenAll(info.Shards.Select(CheckNodesAsync)) };
+
+        async Task<ShardSummary> CheckNodesAsync(ShardSummary shard)
+        {
+            try
+            {
+                return shard.Name == info.Self
+                    || shard.Problem is not null
+                    || (await CreateShardClient(client, shard).GetStatusAsync(cancellationToken)).IsHealthy
+                        ? shard
+                        : shard with { Problem = $"It is degraded: see kvstore status --node {shard.Url}" };
+            }
+            catch (NodeException e)
+            {
+                return shard with { Problem = e.Message };
+            }
+        }
+    }
+
+    private static void WriteShards(TextWriter output, ShardsInfo? shards)
+    {
+        if (shards is null)
+        {
+            return;
+        }
+
+        var rows = shards.Shards.Select(shard => new[]
+        {
+            shard.Name, shard.RedisAddress, shard.Slots, shard.Leader ?? NoValue, Format(shard.Keys),
+            Format(shard.CommandsPerSecond), shard.Problem ?? NoValue,
+        });
+        TextTable.Write(output, [["SHARD", "ADDRESS", "SLOTS", "LEADER", "KEYS", "COMMANDS/S", "PROBLEM"], .. rows]);
+        output.WriteLine();
+        output.WriteLine($"The nodes of {shards.Self} follow. For those of another shard, pass its URL with --node.");
+
+        static string Format(long? number) => number?.ToString("N0", CultureInfo.InvariantCulture) ?? NoValue;
+    }
+
+    private static object ToJson(ClusterStatus status, ShardsInfo? shards, bool isHealthy) => new
+    {
+        Healthy = isHealthy,
         Leader = status.LeaderId,
         status.LatestReport?.PreferredLeader,
         status.Term,
@@ -45,6 +105,8 @@ internal sealed class StatusCommand : ClusterCommand
         status.Leader?.Status?.Backup,
         Nodes = status.Nodes.Select(node => ToJson(status, node)),
         NonMembers = status.NonMembers.Select(node => ToJson(status, node)),
+        Shard = shards?.Self,
+        shards?.Shards,
     };
 
     private static object ToJson(ClusterStatus status, PolledNode node) => new

@@ -17,4 +17,12 @@ internal sealed record ImportReport(
     IReadOnlyList<ReportItem> ExtraKeys)
 {
     public bool Complete => Missing.Count == 0;
+
+    /// <summary>Merges the reports on the masters of a cluster.</summary>
+    public static ImportReport Combine(IReadOnlyList<ImportReport> reports) => new(
+        reports.Sum(report => report.KeysCopied),
+        reports.Sum(report => report.KeysVerified),
+        [.. reports.SelectMany(report => report.Missing)],
+        [.. reports.SelectMany(report => report.Skipped)],
+        [.. reports.SelectMany(report => report.ExtraKeys)]);
 }

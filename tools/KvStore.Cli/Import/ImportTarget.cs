@@ -2,7 +2,7 @@ using KvStore.Resp;
 
 namespace KvStore.Cli.Import;
 
-/// <summary>The destination of an import: a KvStore cluster or a single Redis server. Thread-safe.</summary>
+/// <summary>The destination of an import: KvStore or Redis, with or without shards. Thread-safe.</summary>
 /// <remarks>
 /// Every KvStore node also acts as a Redis Sentinel. The target learns the other nodes through <c>SENTINEL</c>, so it
 /// can still find the leader after the node that the operator named has failed.
@@ -12,8 +12,15 @@ internal sealed class ImportTarget(RedisEndpoint endpoint) : IWriteTarget
     private const string MasterName = "mymaster";
 
     private volatile IReadOnlyList<RedisEndpoint> _knownNodes = [endpoint];
+    private List<ClusterMaster>? _masters;
 
-    /// <summary>Reports a wrong address or password at once, which retries would hide for a minute.</summary>
+    /// <inheritdoc/>
+    /// <remarks>Valid after <see cref="CheckConnection"/>.</remarks>
+    public IReadOnlyList<IWriteTarget> Shards => (IReadOnlyList<IWriteTarget>?)_masters ?? [this];
+
+    public bool HasSlots => _masters is not null;
+
+    /// <summary>Finds the shards. It reports a wrong address or password at once, which retries would hide.</summary>
     /// <exception cref="IOException">The target is unreachable or rejects the credentials.</exception>
     public void CheckConnection()
     {
@@ -23,6 +30,8 @@ internal sealed class ImportTarget(RedisEndpoint endpoint) : IWriteTarget
         {
             throw new IOException($"{endpoint} requires a password. Pass it as redis://:PASSWORD@{endpoint}.");
         }
+
+        _masters ??= ClusterMaster.FindAll(endpoint);
     }
 
     /// <summary>Asks the known nodes in turn for the leader, and connects to it.</summary>

@@ -16,6 +16,9 @@ internal sealed class Importer(
     private readonly List<ReportItem> _missing = [];
     private readonly List<ReportItem> _skipped = [];
 
+    /// <summary>The source, if it is one master of a cluster. Other importers copy the others meanwhile.</summary>
+    public ClusterMaster? SourceMaster { get; init; }
+
     /// <summary>Imports the keys and the function libraries of an RDB file.</summary>
     /// <exception cref="IOException">The file is unreadable, or the target is unavailable.</exception>
     /// <exception cref="RdbException">The file is corrupt, or its format is too new.</exception>
@@ -63,7 +66,10 @@ internal sealed class Importer(
         if (replication is not null)
         {
             var streamDatabase = replication.Snapshot.StreamDatabase;
-            replication.StartForwarding(new WriteForwarder(target, databases, streamDatabase, cancellationToken));
+            replication.StartForwarding(new WriteForwarder(target, databases, streamDatabase, cancellationToken)
+            {
+                SourceMaster = SourceMaster,
+            });
             StreamWrites(replication, source, stopStreaming);
         }
 
@@ -74,12 +80,13 @@ internal sealed class Importer(
         var verified = Verify(Scan(source, sizes), keys => Reread(source, replication, keys), () => keyCount);
         if (replication?.SkippedCount != skippedCount)
         {
-            var reason = "keys that came from a database that is not imported while the copy was verified; "
-                + "stop writing to the source and run the import again";
+            var reason = "keys that came from a database that is not imported, or from another slot, while the "
+                + "copy was verified; stop writing to the source and run the import again";
             _missing.Add(new ReportItem(Database: null, reason));
         }
 
-        return new ImportReport(copied, verified, _missing, _skipped, FindExtraKeys(source));
+        List<ReportItem> extraKeys = [.. target.Shards.SelectMany(shard => FindExtraKeys(source, shard))];
+        return new ImportReport(copied, verified, _missing, _skipped, extraKeys);
     }
 
     private static SortedDictionary<int, long> ReadDatabaseSizes(RedisEndpoint source)
@@ -203,13 +210,16 @@ internal sealed class Importer(
 
     private void CopyFunctionLibraries(IEnumerable<ReadOnlyMemory<byte>> libraries)
     {
-        using var connection = new TargetConnection(target, cancellationToken);
-        foreach (var library in libraries)
+        foreach (var shard in target.Shards)
         {
-            var reply = connection.Send(RespClient.Command("FUNCTION LOAD REPLACE", library))[0];
-            if (reply.Kind == ReplyKind.Error)
+            using var connection = new TargetConnection(shard, cancellationToken);
+            foreach (var library in libraries)
             {
-                _missing.Add(new ReportItem(Database: null, $"a function library: {reply.ToText()}"));
+                var reply = connection.Send(RespClient.Command("FUNCTION LOAD REPLACE", library))[0];
+                if (reply.Kind == ReplyKind.Error)
+                {
+                    _missing.Add(new ReportItem(Database: null, $"a function library: {reply.ToText()}"));
+                }
             }
         }
     }
@@ -221,16 +231,18 @@ internal sealed class Importer(
         (databases.IsSourceChosen ? _skipped : _missing).AddRange(DescribeOmittedDatabases(sizes));
 
     /// <summary>Finds keys that only the target has, such as those deleted from the source between two runs.</summary>
-    private List<ReportItem> FindExtraKeys(RedisEndpoint sourceEndpoint)
+    private List<ReportItem> FindExtraKeys(RedisEndpoint sourceEndpoint, IWriteTarget shard)
     {
         using var source = new RespClient(sourceEndpoint);
-        using var leader = target.ConnectToLeader();
+        using var leader = shard.ConnectToLeader();
         var sourceSizes = KeyReader.ReadDatabaseSizes(source);
         var extraKeys = new List<ReportItem>();
         foreach (var (database, keyCount) in KeyReader.ReadDatabaseSizes(leader))
         {
+            // With slots on either side, the two counts are not of the same keys.
+            var areCountsComparable = SourceMaster is null && !target.HasSlots;
             if (databases.ToSource(database) is not { } sourceDatabase
-                || keyCount <= sourceSizes.GetValueOrDefault(sourceDatabase))
+                || (areCountsComparable && keyCount <= sourceSizes.GetValueOrDefault(sourceDatabase)))
             {
                 continue;
             }
@@ -238,7 +250,8 @@ internal sealed class Importer(
             leader.Select(database);
             foreach (var page in KeyReader.ScanNames(leader))
             {
-                var names = Array.FindAll(page, name => !ExactlyOnceWriter.IsMarker(name));
+                var names = Array.FindAll(
+                    page, name => !ExactlyOnceWriter.IsMarker(name) && SourceMaster?.Owns(name.Span) != false);
 
                 // If the source has no keys in this database, it may not be able to select it.
                 var absent = sourceSizes.ContainsKey(sourceDatabase) ? FindAbsent(sourceDatabase, names) : names;

@@ -24,15 +24,22 @@ internal static class KeyBatches
         Parallel.ForEach(
             Partitioner.Create(SplitIntoBatches(keys), EnumerablePartitionerOptions.NoBuffering),
             new ParallelOptions { MaxDegreeOfParallelism = ConnectionCount, CancellationToken = cancellationToken },
-            localInit: () => new TargetConnection(target, cancellationToken),
-            body: (batch, _, connection) =>
+            localInit: () => target.Shards.Select(shard => new TargetConnection(shard, cancellationToken)).ToList(),
+            body: (batch, _, connections) =>
             {
-                connection.Database = toTarget(batch[0].Database);
-                action(connection, batch);
+                foreach (var (shard, connection) in target.Shards.Zip(connections))
+                {
+                    connection.Database = toTarget(batch[0].Database);
+                    if (batch.FindAll(key => shard.Owns(key.Name.Span)) is [_, ..] owned)
+                    {
+                        action(connection, owned);
+                    }
+                }
+
                 progress.Add(batch.Count);
-                return connection;
+                return connections;
             },
-            localFinally: connection => connection.Dispose());
+            localFinally: connections => connections.ForEach(connection => connection.Dispose()));
     }
 
     // The keys of a batch are all in the same database.

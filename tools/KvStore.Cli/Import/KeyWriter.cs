@@ -39,8 +39,8 @@ internal static class KeyWriter
 
         // A transaction is a single log entry, which costs a cluster far less than one entry per key. But one rejected
         // command aborts the whole transaction, so the batch is then split to let the other keys through.
-        var replies = target.Send([RespClient.Command("MULTI"), .. commands, RespClient.Command("EXEC")])[^1].Items;
-        if (replies is null && keys.Count > MaxKeysWithoutTransaction)
+        var replies = target.HasSlots ? null : SendTransaction(target, commands);
+        if (replies is null && !target.HasSlots && keys.Count > MaxKeysWithoutTransaction)
         {
             return [.. keys.Chunk((keys.Count + 1) / 2).SelectMany(half => Write(target, half, replaces))];
         }
@@ -49,6 +49,13 @@ internal static class KeyWriter
         var errors = keys.Select((key, i) => GetError(key, replies[commandRanges[i]])).ToList();
         RebuildUnsupportedPayloads(target, keys, errors);
         return errors;
+    }
+
+    private static Reply[]? SendTransaction(TargetConnection target, List<ReadOnlyMemory<byte>[]> commands)
+    {
+        var reply = target.Send([RespClient.Command("MULTI"), .. commands, RespClient.Command("EXEC")])[^1];
+        target.HasSlots = reply.Kind == ReplyKind.Error && reply.Text.Span.StartsWith("CROSSSLOT"u8);
+        return reply.Items;
     }
 
     private static string? GetReasonNotToSend(RdbKey key) =>

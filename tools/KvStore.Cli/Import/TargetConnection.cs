@@ -16,6 +16,9 @@ internal sealed class TargetConnection(IWriteTarget target, CancellationToken ca
     /// <summary>The database of the commands. None is sent until the target has selected it.</summary>
     public int Database { get; set; }
 
+    /// <inheritdoc cref="IWriteTarget.HasSlots"/>
+    public bool HasSlots { get; set; } = target.HasSlots;
+
     /// <summary>How many attempts have failed, any of which may have taken effect.</summary>
     public int FailureCount { get; private set; }
 

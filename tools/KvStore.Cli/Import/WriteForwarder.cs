@@ -24,18 +24,23 @@ internal sealed class WriteForwarder(
     private const int MaxBatchCommands = 1_000;
     private const int MaxBatchBytes = 1 << 20;
 
-    private readonly TargetConnection _connection = new(target, cancellationToken);
+    private readonly List<(IWriteTarget Shard, TargetConnection Connection)> _shards =
+        [.. target.Shards.Select(shard => (shard, new TargetConnection(shard, cancellationToken)))];
+
     private readonly List<(int Database, ReadOnlyMemory<byte>[] Command)> _batch = [];
     private long _batchBytes;
     private int? _selected = databases.ToTarget(streamDatabase); // The target's database for the stream's current one.
     private int _skippedCount;
+
+    /// <summary>The source, if it is one master of a cluster. A flush then deletes only its own keys.</summary>
+    public ClusterMaster? SourceMaster { get; init; }
 
     public bool IsBatchFull => _batch.Count >= MaxBatchCommands || _batchBytes > MaxBatchBytes;
 
     /// <summary>How many commands have been left to verification so far.</summary>
     public int SkippedCount => Volatile.Read(ref _skippedCount);
 
-    private ExactlyOnceWriter Writer => field ??= new ExactlyOnceWriter(_connection);
+    private ExactlyOnceWriter Writer => field ??= new ExactlyOnceWriter(_shards[0].Connection);
 
     /// <summary>Takes the next command of the stream. It is sent with the next batch at the latest.</summary>
     public void Add(ReadOnlyMemory<byte>[] command)
@@ -48,7 +53,7 @@ internal sealed class WriteForwarder(
                 _selected = ToTarget(command[1]);
                 break;
             case "FUNCTION" or "SCRIPT": // These belong to no database.
-                Execute(database: 0, command);
+                ExecuteOnAll(database: 0, command);
                 break;
             case "MOVE":
                 Move(command);
@@ -76,15 +81,24 @@ internal sealed class WriteForwarder(
     {
         foreach (var writes in _batch.GroupBy(write => write.Database, write => write.Command))
         {
-            _connection.Database = writes.Key;
-            Writer.Write(writes.ToList());
+            _shards.ForEach(shard => shard.Connection.Database = writes.Key);
+            if (!target.HasSlots)
+            {
+                Writer.Write(writes.ToList());
+                continue;
+            }
+
+            foreach (var commands in writes.SelectMany(ShardRouting.Split).GroupBy(FindConnection))
+            {
+                Interlocked.Add(ref _skippedCount, ShardRouting.Send(commands.Key, [.. commands]));
+            }
         }
 
         _batch.Clear();
         _batchBytes = 0;
     }
 
-    public void Dispose() => _connection.Dispose();
+    public void Dispose() => _shards.ForEach(shard => shard.Connection.Dispose());
 
     private int? ToTarget(ReadOnlyMemory<byte> source) =>
         databases.ToTarget(int.Parse(source.Span, CultureInfo.InvariantCulture));
@@ -135,15 +149,19 @@ internal sealed class WriteForwarder(
 
     private void Swap(int? first, int? second)
     {
-        if (first is not null && second is not null)
+        if (first is not null && second is not null && !target.HasSlots)
         {
             SendBatch();
             Append(database: 0, RespClient.Command($"SWAPDB {first} {second}"));
             SendBatch();
         }
-        else if ((first ?? second) is { } database)
+        else if ((first ?? second) is not null)
         {
-            Clear(database);
+            foreach (var database in new[] { first, second }.OfType<int>())
+            {
+                Clear(database);
+            }
+
             Skip();
         }
     }
@@ -155,10 +173,10 @@ internal sealed class WriteForwarder(
         {
             Clear(databases.ToTarget(source)!.Value);
         }
-        else if (Execute(database: 0, RespClient.Command("FLUSHALL")).Kind == ReplyKind.Error)
+        else if (!TryFlush(database: 0, "FLUSHALL"))
         {
-            var keyspace = Execute(database: 0, RespClient.Command("INFO keyspace"));
-            foreach (var database in KeyReader.ParseDatabaseSizes(keyspace).Keys)
+            var keyspaces = ExecuteOnAll(database: 0, RespClient.Command("INFO keyspace"));
+            foreach (var database in keyspaces.SelectMany(info => KeyReader.ParseDatabaseSizes(info).Keys).Distinct())
             {
                 DeleteKeys(database);
             }
@@ -167,39 +185,56 @@ internal sealed class WriteForwarder(
 
     private void Clear(int database)
     {
-        if (Execute(database, RespClient.Command("FLUSHDB")).Kind == ReplyKind.Error)
+        if (!TryFlush(database, "FLUSHDB"))
         {
             DeleteKeys(database);
         }
     }
 
+    private bool TryFlush(int database, string command) => SourceMaster is null
+        && ExecuteOnAll(database, RespClient.Command(command)).TrueForAll(reply => reply.Kind != ReplyKind.Error);
+
     // A cluster may refuse to flush (ALLOW_FLUSH), but must not keep the keys that the source has deleted.
     private void DeleteKeys(int database)
     {
-        var cursor = "0";
-        while (Execute(database, RespClient.Command($"SCAN {cursor} COUNT 500")).Items is [var next, var page])
+        foreach (var (_, connection) in _shards)
         {
-            if (page.Items is [_, ..] names)
+            var cursor = "0";
+            while (Execute(connection, database, RespClient.Command($"SCAN {cursor} COUNT 500")).Items
+                is [var next, var page])
             {
-                Execute(database, RespClient.Command("DEL", [.. names.Select(name => name.Text)]));
-            }
+                var names = page.Items!.Select(name => name.Text).Where(name => SourceMaster?.Owns(name.Span) != false);
+                if (RespClient.Command("DEL", [.. names]) is [_, _, ..] deletion)
+                {
+                    connection.Send(target.HasSlots ? [.. ShardRouting.Split(deletion)] : [deletion]);
+                }
 
-            cursor = next.ToText();
-            if (cursor == "0")
-            {
-                return;
+                cursor = next.ToText();
+                if (cursor == "0")
+                {
+                    break;
+                }
             }
         }
     }
 
     private void Skip() => Interlocked.Increment(ref _skippedCount);
 
+    private TargetConnection FindConnection(ReadOnlyMemory<byte>[] command) =>
+        _shards.Find(shard => shard.Shard.Owns(ShardRouting.GetKey(command).Span)).Connection;
+
+    private List<Reply> ExecuteOnAll(int database, ReadOnlyMemory<byte>[] command) =>
+        _shards.ConvertAll(shard => Execute(shard.Connection, database, command));
+
+    private void Execute(int database, params ReadOnlyMemory<byte>[] command) =>
+        Execute(FindConnection(command), database, command);
+
     // Sends a command on its own, after the batch. It must be idempotent, because a retry can repeat it.
-    private Reply Execute(int database, params ReadOnlyMemory<byte>[] command)
+    private Reply Execute(TargetConnection connection, int database, ReadOnlyMemory<byte>[] command)
     {
         SendBatch();
-        _connection.Database = database;
-        return _connection.Send(command)[0];
+        connection.Database = database;
+        return connection.Send(command)[0];
     }
 
     private void Append(int database, ReadOnlyMemory<byte>[] command)

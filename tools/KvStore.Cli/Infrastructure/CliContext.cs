@@ -50,6 +50,9 @@ internal sealed class CliContext(Func<string, string?> environment, TextWriter o
     /// </summary>
     public bool IsWriteQuorumDefault => environment("WRITE_QUORUM_IS_DEFAULT") == "true";
 
+    /// <summary>Whether the tool runs with the environment of a shard's node, as in its container.</summary>
+    public bool IsOnShard => !string.IsNullOrEmpty(environment("SHARDS"));
+
     public void WriteJson<T>(T value) => output.WriteLine(JsonSerializer.Serialize(value, JsonOptions));
 
     public void WriteErrors(params IEnumerable<string> messages) => WriteMessages("Error", messages);

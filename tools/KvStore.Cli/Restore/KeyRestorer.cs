@@ -1,6 +1,7 @@
 using KvStore.Cli.Import;
 using KvStore.Rdb;
 using KvStore.Resp;
+using KvStore.Storage;
 
 namespace KvStore.Cli.Restore;
 
@@ -110,10 +111,19 @@ internal sealed class KeyRestorer(bool replaces, bool isDryRun)
         return replies[^1].Number < 0 ? RemovedError : null;
     }
 
+    // A shard renames a key only within its slot.
+    private static byte[] CreateStagingName(int slot)
+    {
+        var prefix = $"{StagingPrefix}{Guid.NewGuid():N}";
+        return Enumerable.Range(0, int.MaxValue)
+            .Select(number => Encoding.UTF8.GetBytes($"{prefix}{number}"))
+            .First(name => HashSlot.Of(name) == slot);
+    }
+
     // The value takes many writes, so it is built under a name of its own, which expires if this run is killed.
     private string? WriteLarge(TargetConnection connection, RdbKey key)
     {
-        var staging = Encoding.UTF8.GetBytes($"{StagingPrefix}{Guid.NewGuid():N}");
+        var staging = CreateStagingName(HashSlot.Of(key.Name.Span));
         try
         {
             return Stage(connection, staging, key.Value!) ?? Publish(connection, staging, key);

@@ -1,4 +1,5 @@
 using KvStore.Commands;
+using KvStore.Node.Sharding;
 using KvStore.Resp;
 using KvStore.Scripting;
 using KvStore.Storage;
@@ -74,7 +75,7 @@ internal static class ScriptCommands
     public static Reply Run(
         Script script, Transaction txn, Arguments request, int keyCount, bool isReadOnly, string? functionName) =>
         txn.Budget.MaxSteps < long.MaxValue || txn.Budget.Checkpoint is null
-            ? ScriptEngine.Run(script, ExecuteFromScript, txn, request, keyCount, isReadOnly, functionName)
+            ? RunInEngine(script, txn, request, keyCount, isReadOnly, functionName, memory: null)
             : RunKillable(script, txn, request, keyCount, isReadOnly, functionName);
 
     /// <summary>Handles <c>SCRIPT KILL</c> and <c>FUNCTION KILL</c> in <c>MULTI</c>, which runs on its own.</summary>
@@ -91,8 +92,27 @@ internal static class ScriptCommands
         IRedisCaller.Require(txn).RunningScripts.Run(
             txn,
             isFunction: functionName is not null,
-            memory => ScriptEngine.Run(
-                script, ExecuteFromScript, txn, request, keyCount, isReadOnly, functionName, memory));
+            memory => RunInEngine(script, txn, request, keyCount, isReadOnly, functionName, memory));
+
+    private static Reply RunInEngine(
+        Script script,
+        Transaction txn,
+        Arguments request,
+        int keyCount,
+        bool isReadOnly,
+        string? functionName,
+        ScriptMemory? memory)
+    {
+        if (txn.Catalog.Slots is not { } slots)
+        {
+            return ScriptEngine.Run(
+                script, ExecuteFromScript, txn, request, keyCount, isReadOnly, functionName, memory);
+        }
+
+        var guard = new ScriptSlotGuard(slots, IRedisCaller.Require(txn).Commands, ExecuteFromScript, request);
+        return ScriptEngine.Run(
+            script, guard.Execute, txn, request, keyCount, isReadOnly, functionName, memory, guard.OnFlags);
+    }
 
     private static Reply Eval(Transaction txn, Arguments request, bool isReadOnly)
     {

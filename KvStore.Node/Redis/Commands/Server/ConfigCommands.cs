@@ -16,6 +16,7 @@ internal static class ConfigCommands
     private static readonly Dictionary<string, string> ImmutableParameters = new()
     {
         ["appendonly"] = "yes",
+        ["cluster-databases"] = $"{DatabaseCatalog.DatabaseCount}",
         ["databases"] = $"{DatabaseCatalog.DatabaseCount}",
         ["latency-monitor-threshold"] = "0",
         ["latency-tracking"] = "yes",
@@ -93,7 +94,11 @@ internal static class ConfigCommands
     ];
 
     private static Dictionary<string, string> GetImmutableParameters(RedisConnection connection) =>
-        new(ImmutableParameters) { ["maxclients"] = $"{connection.Server.Admission.MaxClients}" };
+        new(ImmutableParameters)
+        {
+            ["cluster-enabled"] = connection.Server.Shards is null ? "no" : "yes",
+            ["maxclients"] = $"{connection.Server.Admission.MaxClients}",
+        };
 
     private static Reply Get(RedisConnection connection, Arguments request)
     {

@@ -77,7 +77,7 @@ internal static class ConnectionCommands
             "version", Reply.RedisVersion,
             "proto", protocol,
             "id", connection.Id,
-            "mode", "standalone",
+            "mode", connection.Server.Mode,
             "role", isMaster ? "master" : "replica",
             "modules", Array.Empty<Reply>());
     }

@@ -5,41 +5,14 @@ using static KvStore.Commands.CommandFlags;
 
 namespace KvStore.Node.Redis;
 
-/// <summary>
-/// The commands that describe the server, and stubs for Redis Cluster and modules, which clients probe.
-/// </summary>
+/// <summary>The commands that describe the server, and a stub for modules, which clients probe.</summary>
 internal static class ServerCommands
 {
-    private static readonly string[] ClusterQueries =
-    [
-        "countkeysinslot", "getkeysinslot", "info", "keyslot", "links", "myid", "myshardid", "nodes", "shards",
-        "slot-stats", "slots",
-    ];
-
-    private static readonly string[] ClusterAdminSubcommands =
-    [
-        "addslots", "addslotsrange", "bumpepoch", "count-failure-reports", "delslots", "delslotsrange", "failover",
-        "flushslots", "forget", "meet", "migration", "replicas", "replicate", "reset", "saveconfig", "set-config-epoch",
-        "setslot", "slaves", "syncslots",
-    ];
-
     public static Command[] All { get; } =
     [
         new KeyspaceCommand("info", arity: -1, Loading | Stale | Sentinel, AclCategories.Dangerous, Info),
         new DataCommand("time", arity: 1, Loading | Stale | Fast, AclCategories.None, KeySpec.None, Time),
         new DataCommand("lastsave", arity: 1, Loading | Stale | Fast, AclCategories.Admin, KeySpec.None, LastSave),
-        new ConnectionCommand(
-            "readonly", arity: -1, NoScript | Loading | Stale | Fast, AclCategories.Connection, ClusterDisabled),
-        new ConnectionCommand(
-            "readwrite", arity: -1, NoScript | Loading | Stale | Fast, AclCategories.Connection, ClusterDisabled),
-        new ConnectionCommand("cluster", arity: -1, NoScript | Loading | Stale, AclCategories.None,
-        [
-            .. ClusterQueries.Select(name => new Subcommand<ConnectionHandler>(name, AclCategories.None)),
-            .. ClusterAdminSubcommands.Select(name => new Subcommand<ConnectionHandler>(name, AclCategories.Admin)),
-        ])
-        {
-            Fallback = ClusterDisabled,
-        },
         new ConnectionCommand("module", arity: -2, NoScript | Loading | Stale, AclCategories.None,
         [
             new("list", arity: -2, AclCategories.Admin, "LIST", (_, _) => Array.Empty<Reply>()),
@@ -66,7 +39,4 @@ internal static class ServerCommands
 
     // Every acknowledged write is already on disk, so the last save is always now.
     private static Reply LastSave(Transaction txn, Arguments request) => txn.NowMs / 1_000;
-
-    private static Reply ClusterDisabled(RedisConnection connection, Arguments request) =>
-        Reply.Error("ERR This instance has cluster support disabled");
 }

@@ -1,5 +1,6 @@
 using KvStore.Commands;
 using KvStore.Node.Execution;
+using KvStore.Node.Sharding;
 using KvStore.Resp;
 using KvStore.Storage;
 using static KvStore.Commands.CommandFlags;
@@ -81,6 +82,7 @@ internal static class TransactionCommands
                     queued.Error is { } error ? $"{Aborted}: {error}" : $"{Aborted} previous errors.");
             }
 
+            CommandException.ThrowIf(queued.Slot == RequestSlots.Several, RequestSlots.CrossSlotError);
             connection.Calls.FeedMonitors(request);
             connection.Memory.OnExecuting();
             if (queued.IsExpensive)

@@ -1,0 +1,197 @@
+using System.Security.Cryptography;
+using KvStore.Commands;
+using KvStore.Node.Configuration;
+using KvStore.Node.Redis;
+using KvStore.Resp;
+using KvStore.Storage;
+using static KvStore.Commands.CommandFlags;
+
+namespace KvStore.Node.Sharding;
+
+/// <summary>
+/// The commands of Redis Cluster. Each shard appears as one master without replicas, at its primary endpoint, so a
+/// failover changes nothing that a client can see. Without shards they all fail, which is how clients tell.
+/// </summary>
+internal static class ClusterCommands
+{
+    private const CommandFlags Common = NoScript | Loading | Stale;
+    private const int NodeIdBytes = 20;
+
+    private static readonly string[] AdminSubcommands =
+    [
+        "addslots", "addslotsrange", "bumpepoch", "count-failure-reports", "delslots", "delslotsrange", "failover",
+        "flushslots", "forget", "meet", "migration", "reset", "replicate", "saveconfig", "set-config-epoch", "setslot",
+        "syncslots",
+    ];
+
+    private static readonly string[] Help =
+    [
+        "CLUSTER <subcommand> [<arg> ...]. Subcommands are:", "COUNTKEYSINSLOT <slot>", "GETKEYSINSLOT <slot> <count>",
+        "INFO", "KEYSLOT <key>", "LINKS", "MYID", "MYSHARDID", "NODES", "REPLICAS <node-id>", "SHARDS", "SLOTS",
+    ];
+
+    private delegate Reply ShardHandler(ShardRouter router, RedisConnection connection, Arguments request);
+
+    public static Command[] All { get; } =
+    [
+        new ConnectionCommand("readonly", arity: -1, Common | Fast, AclCategories.Connection, AcceptReadMode),
+        new ConnectionCommand("readwrite", arity: -1, Common | Fast, AclCategories.Connection, AcceptReadMode),
+        new AsyncCommand("cluster", arity: -1, Common, AclCategories.None,
+        [
+            Declare("info", arity: 2, (router, _, _) => Reply.Verbatim(FormatInfo(router))),
+            Declare("keyslot", arity: 3, (_, _, request) => HashSlot.Of(request[2].Span)),
+            Declare("links", arity: 2, (_, _, _) => Array.Empty<Reply>()),
+            Declare("myid", arity: 2, (router, _, _) => GetId(router, router.Options.Name)),
+            Declare("myshardid", arity: 2, (router, _, _) => GetId(router, router.Options.Name)),
+            Declare("nodes", arity: 2, (router, _, _) => Reply.Verbatim(FormatNodes(router))),
+            Declare("replicas", arity: 3, ListReplicas, AclCategories.Admin),
+            Declare("shards", arity: 2, (router, _, _) => ListShards(router)),
+            Declare("slaves", arity: 3, ListReplicas, AclCategories.Admin),
+            Declare("slots", arity: 2, (router, _, _) => ListSlots(router)),
+            new("countkeysinslot", arity: 3, AclCategories.None, usage: null, CountKeysAsync),
+            new("getkeysinslot", arity: 4, AclCategories.None, usage: null, ListKeysAsync),
+            new("slot-stats", AclCategories.None),
+            .. AdminSubcommands.Select(name => new Subcommand<AsyncHandler>(name, AclCategories.Admin)),
+        ])
+        {
+            Fallback = AsyncCommand.Sync(HandleOther),
+        },
+    ];
+
+    private static Subcommand<AsyncHandler> Declare(
+        string name, int arity, ShardHandler handler, AclCategories categories = AclCategories.None) => new(
+        name,
+        arity,
+        categories,
+        usage: null,
+        AsyncCommand.Sync((connection, request) => handler(GetRouter(connection), connection, request)));
+
+    private static ShardRouter GetRouter(RedisConnection connection) =>
+        connection.Server.Shards ?? throw new CommandException("ERR This instance has cluster support disabled");
+
+    // No replica is listed, so a client that prefers replicas reads from the master.
+    private static Reply AcceptReadMode(RedisConnection connection, Arguments request)
+    {
+        _ = GetRouter(connection);
+        return request.Count == 1 ? Reply.Ok : Reply.Error(CommandException.DescribeWrongArity(request));
+    }
+
+    private static Reply HandleOther(RedisConnection connection, Arguments request)
+    {
+        _ = GetRouter(connection);
+        CommandException.ThrowIf(request.Count == 1, CommandException.DescribeWrongArity(request));
+        var command = connection.Server.Commands.Get(request);
+        command.ValidateSubcommand(request);
+        return request.Is(1, "HELP"u8)
+            ? Array.ConvertAll(Help, Reply.Status)
+            : Reply.Error(
+                $"ERR CLUSTER {command.FindSubcommand(request)!.Name.ToUpperInvariant()} is not supported: the setting "
+                + "SHARDS assigns the slots, and each shard elects its own leader");
+    }
+
+    // Every shard derives the same ID, which survives failovers and restores.
+    private static string GetId(ShardRouter router, string shard) =>
+        Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{router.Map?.Id} {shard}"))[..NodeIdBytes]);
+
+    // A shard that is down is listed like any other: its clients have nothing to do but to connect again.
+    private static List<ListedShard> GetShards(ShardRouter router) =>
+    [
+        .. from shard in router.Options.Shards
+           let isServed = router.Problem is null && router.FindFault(shard.Name) is null
+           let ranges = isServed ? router.Map!.Ranges.Where(range => range.Shard == shard.Name).ToList() : []
+           where ranges.Count > 0 || shard.Name == router.Options.Name
+           select new ListedShard(GetId(router, shard.Name), shard, ranges, shard.Name == router.Options.Name),
+    ];
+
+    private static string FormatInfo(ShardRouter router)
+    {
+        var shards = GetShards(router);
+        var slotCount = shards.SelectMany(shard => shard.Ranges).Sum(range => range.Last - range.First + 1);
+        string[] lines =
+        [
+            $"cluster_state:{(router.Problem is null ? "ok" : "fail")}",
+            $"cluster_slots_assigned:{slotCount}",
+            $"cluster_slots_ok:{slotCount}",
+            "cluster_slots_pfail:0",
+            "cluster_slots_fail:0",
+            $"cluster_known_nodes:{shards.Count}",
+            $"cluster_size:{shards.Count(shard => shard.Ranges.Count > 0)}",
+            $"cluster_current_epoch:{shards.Max(shard => shard.Epoch)}",
+            $"cluster_my_epoch:{shards.Single(shard => shard.IsSelf).Epoch}",
+            "cluster_stats_messages_sent:0",
+            "cluster_stats_messages_received:0",
+            "total_cluster_links_buffer_limit_exceeded:0",
+        ];
+        return string.Concat(lines.Select(line => $"{line}\r\n"));
+    }
+
+    // The shards talk to each other over HTTP, so that port stands for the cluster bus.
+    private static string FormatNodes(ShardRouter router) => string.Concat(GetShards(router).Select(shard =>
+        $"{shard.Id} {shard.Address.RedisAddress}@{shard.Address.PeerUrl.Port} {(shard.IsSelf ? "myself," : "")}master "
+        + $"- 0 0 {shard.Epoch} connected{string.Concat(shard.Ranges.Select(range => $" {range}"))}\n"));
+
+    private static Reply ListSlots(ShardRouter router) => Reply.Array(
+        from shard in GetShards(router)
+        from range in shard.Ranges
+        orderby range.First
+        let node = new Reply[] { shard.Address.Host, shard.Address.Port, shard.Id, Reply.Map() }
+        select (Reply)new Reply[] { range.First, range.Last, node });
+
+    private static Reply ListShards(ShardRouter router) => Reply.Array(
+        from shard in GetShards(router)
+        let slots = shard.Ranges.SelectMany(range => new Reply[] { range.First, range.Last })
+        let node = Reply.Map(
+            "id", shard.Id,
+            "port", shard.Address.Port,
+            "ip", shard.Address.Host,
+            "endpoint", shard.Address.Host,
+            "role", "master",
+            "replication-offset", 0,
+            "health", "online")
+        select Reply.Map("slots", slots.ToArray(), "nodes", new[] { node }));
+
+    private static Reply ListReplicas(ShardRouter router, RedisConnection connection, Arguments request) =>
+        GetShards(router).Exists(shard => shard.Id == request.GetExcerpt(2))
+            ? Array.Empty<Reply>()
+            : Reply.Error($"ERR Unknown node {request.GetExcerpt(2)}");
+
+    private static Task<Reply> CountKeysAsync(RedisConnection connection, Arguments request)
+    {
+        _ = GetRouter(connection);
+        var slot = request.GetInteger(2);
+        CommandException.ThrowIf(slot is < 0 or >= HashSlot.Count, "ERR Invalid slot");
+        return connection.Reads.ReadAsync((txn, _) => FindKeys(txn, (int)slot).LongCount(), request);
+    }
+
+    private static Task<Reply> ListKeysAsync(RedisConnection connection, Arguments request)
+    {
+        _ = GetRouter(connection);
+        var slot = request.GetInteger(2);
+        var count = request.GetInteger(3);
+        CommandException.ThrowIf(slot is < 0 or >= HashSlot.Count || count < 0, "ERR Invalid slot or number of keys");
+        return connection.Reads.ReadAsync(List, request);
+
+        Reply List(Transaction txn, Arguments request)
+        {
+            var keys = new List<Reply>();
+            foreach (var key in FindKeys(txn, (int)slot).Take(int.CreateSaturating(count)))
+            {
+                txn.Budget.RemainingReadBytes -= ExecutionBudget.ElementOverheadBytes + key.Length;
+                keys.Add(key.ToArray());
+            }
+
+            return keys.ToArray();
+        }
+    }
+
+    // Keys are stored in their own order, which KEYS and the Data view need. So this reads all keys of the database.
+    private static IEnumerable<ReadOnlyMemory<byte>> FindKeys(Transaction txn, int slot) =>
+        txn.Catalog.Slots?.Owns(slot) == true
+            ? txn.Keyspace.Search(txn.Keyspace.GetRange(), key => HashSlot.Of(key) == slot)
+            : [];
+
+    private sealed record ListedShard(string Id, ShardAddress Address, List<SlotRange> Ranges, bool IsSelf)
+    {
+        public long Epoch => Ranges.Count == 0 ? 0 : Ranges.Max(range => range.Epoch);
+    }
+}

@@ -1,0 +1,116 @@
+using KvStore.Client;
+using KvStore.Node.Http;
+using KvStore.Node.Peers;
+using KvStore.Node.Redis;
+using KvStore.Node.Replication;
+using KvStore.Storage;
+using KvStore.Transport;
+using Microsoft.AspNetCore.Mvc;
+
+namespace KvStore.Node.Sharding;
+
+/// <summary>The endpoints with which shards check on each other, and pass pub/sub messages on.</summary>
+internal static class ShardEndpoints
+{
+    // The body, and the messages as they are encoded for the subscribers and for the other nodes.
+    private const int MessageCopies = 3;
+
+    public static void MapShardEndpoints(this IEndpointRouteBuilder app, RouteGroupBuilder admin)
+    {
+        admin.MapGet("/shard", DescribeAsync)
+            .WithSummary("Get this shard's slot map, keys and load")
+            .RequireLeader()
+            .Produces<ShardInfo>();
+        app.MapGet("/shards", List)
+            .WithSummary("List all shards with their slots, keys and load, and find that of a key")
+            .Produces<ShardsInfo>();
+        admin.MapPost("/shard/messages", PublishAsync).RequireLeader().ExcludeFromDescription();
+    }
+
+    // The read is linearizable, because another shard may copy the map, and no failover may then take it back.
+    private static async Task<IResult> DescribeAsync(
+        ShardRouter router,
+        ShardMonitor monitor,
+        ReadExecutor reads,
+        NodeStatus node,
+        AdvertisedAddresses addresses,
+        ServerStatistics statistics)
+    {
+        SlotMap? map = null;
+        var keyCount = 0L;
+        var read = await reads.ReadAsync(Read, ReadConsistency.Linearizable);
+        if (read.Outcome != ReadOutcome.Ready)
+        {
+            return ApiProblem.Unavailable("The node cannot confirm that it leads. Try again.").AsNotLeader();
+        }
+
+        var status = node.Current;
+        return JsonResponse.Create(new ShardInfo(
+            map?.Self ?? router.Options.Name,
+            status.ClusterId,
+            map?.Id,
+            SetupReport.Describe(map?.Ranges ?? router.Options.InitialSlots),
+            monitor.Polls.ToDictionary(poll => poll.Address.Name, poll => poll.Info?.ClusterId),
+            status.NodeId,
+            addresses.GetPeerUrl(),
+            keyCount,
+            statistics.Rates.Calls,
+            router.Problem));
+
+        void Read(Transaction txn)
+        {
+            map = txn.Catalog.Slots;
+            keyCount = 0;
+            for (var database = 0; database < DatabaseCatalog.DatabaseCount; database++)
+            {
+                txn.Select(database);
+                keyCount += txn.Keyspace.RowCount;
+            }
+        }
+    }
+
+    private static IResult List(
+        [FromQuery(Name = KeyEncoding.KeyParameter)] string? keyBase64, ShardRouter router, ShardMonitor monitor)
+    {
+        int? slot = keyBase64 is null
+            ? null
+            : HashSlot.Of(KeyEncoding.ParseBase64(KeyEncoding.KeyParameter, keyBase64));
+        var ranges = router.Map?.Ranges ?? [];
+        var shards =
+            from poll in monitor.Polls
+            let name = poll.Address.Name
+            let info = poll.Error is null ? poll.Info : null
+            select new ShardSummary(
+                name,
+                poll.Address.RedisAddress,
+                new Uri(poll.Address.Url),
+                poll.Address.PeerUrl,
+                string.Join(' ', ranges.Where(range => range.Shard == name)),
+                info?.Leader,
+                info?.LeaderUrl,
+                info?.Keys,
+                info?.CommandsPerSecond,
+                router.FindFault(name) ?? poll.Error ?? info?.Problem);
+        var owner = slot is null ? null : router.Map?.GetOwner(slot.Value);
+        return JsonResponse.Create(new ShardsInfo(router.Options.Name, [.. shards], slot, owner));
+    }
+
+    private static async Task<IResult> PublishAsync(
+        HttpContext context, [FromQuery(Name = "map_id")] string? mapId, ShardRouter router, PubSubBroker broker)
+    {
+        if (mapId is null || mapId != router.Map?.Id)
+        {
+            return new ApiProblem(StatusCodes.Status409Conflict, "The sender is not a shard of this cluster.");
+        }
+
+        var body = await HttpMemory.Of(context).ReadBodyAsync(context, MessageCopies, isAdmitted: true);
+        await Task.Yield(); // Delivering thousands of messages would hold up a socket thread.
+        if (MessageForwarder.Decode(body) is not { } messages)
+        {
+            return ApiProblem.Unprocessable("The body is not a list of channels and messages.");
+        }
+
+        messages.ForEach(message => broker.Broadcast(message));
+        return Results.NoContent();
+    }
+}

@@ -1,0 +1,86 @@
+using System.Diagnostics.Metrics;
+using KvStore.Client;
+using KvStore.Node.Configuration;
+using KvStore.Node.Redis;
+using KvStore.Node.Replication;
+using KvStore.Node.Telemetry;
+using KvStore.Storage;
+
+namespace KvStore.Node.Sharding;
+
+/// <summary>The part of the composition root that makes a node a member of a shard.</summary>
+internal static class ShardServices
+{
+    // A primary endpoint holds a request for this long while its shard elects a leader.
+    private static readonly TimeSpan PublishTimeout = TimeSpan.FromSeconds(15);
+
+    /// <summary>Registers the services of a shard. A node without <c>SHARD</c> gets none.</summary>
+    public static void AddSharding(this IServiceCollection services, NodeOptions options)
+    {
+        if (options.Sharding is null)
+        {
+            return;
+        }
+
+        services.AddSingleton(options.Sharding);
+        services.AddSingleton<ShardRouter>();
+        services.AddSingleton(_ => new HttpMessageInvoker(NodeClient.CreateHandler(options.Certificates)));
+        services.AddSingleton(provider => new NodeClient(provider.GetRequiredService<HttpMessageInvoker>())
+        {
+            Credentials = options.AdminCredentials,
+            CredentialsHint = "Give all shards the same CLUSTER_SECRET.",
+            OperationTimeout = PublishTimeout,
+            SuppressesTracing = true,
+        });
+        services.AddSingleton<ShardClient>();
+        services.AddSingleton<ShardMonitor>();
+        services.AddHostedService(provider => provider.GetRequiredService<ShardMonitor>());
+        services.AddSingleton<MessageForwarder>();
+        services.AddHostedService(provider => provider.GetRequiredService<MessageForwarder>());
+    }
+
+    /// <summary>Connects the services of a shard to the node, whose replica must have started.</summary>
+    /// <exception cref="SettingsException">The store is that of another shard. The application is disposed.</exception>
+    public static void UseSharding(this WebApplication app, RouteGroupBuilder admin)
+    {
+        var services = app.Services;
+        var router = services.GetService<ShardRouter>();
+        var map = services.GetRequiredService<NodeStore>().State.LogTail.Catalog.Slots;
+        if (ShardRouter.FindMismatch(router?.Options, map) is { } mismatch)
+        {
+            ((IDisposable)app).Dispose();
+            throw new SettingsException([mismatch]);
+        }
+
+        if (router is null)
+        {
+            return;
+        }
+
+        app.MapShardEndpoints(admin);
+        var forwarder = services.GetRequiredService<MessageForwarder>();
+        var catchUp = services.GetRequiredService<NodeStatus>().CatchUp;
+
+        // A node that has not caught up may have admitted clients that the cluster has since locked out.
+        services.GetRequiredService<PubSubBroker>().OnPublished = publication =>
+        {
+            if (catchUp.HasCaughtUp)
+            {
+                forwarder.Forward(publication);
+            }
+        };
+        var meter = services.GetRequiredService<NodeMetrics>().Meter;
+        meter.CreateObservableCounter(
+            "kvstore.shard.dropped_messages",
+            () => forwarder.DroppedCount,
+            description: "Messages that were published on this node, and may have missed another shard.");
+        meter.CreateObservableGauge(
+            "kvstore.shard.slots",
+            () => new Measurement<int>(CountServedSlots(router), [new("kvstore.shard", router.Options.Name)]),
+            description: "The hash slots that this node's shard serves; 0 while its setup is incomplete or wrong.");
+    }
+
+    private static int CountServedSlots(ShardRouter router) => router is { Problem: null, Map: { } map }
+        ? map.Ranges.Where(range => range.Shard == map.Self).Sum(range => range.Last - range.First + 1)
+        : 0;
+}

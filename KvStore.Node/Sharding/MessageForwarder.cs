@@ -1,0 +1,137 @@
+using System.Threading.Channels;
+using KvStore.Client;
+using KvStore.Node.Configuration;
+using KvStore.Resp;
+
+namespace KvStore.Node.Sharding;
+
+/// <summary>Passes what this node's clients <c>PUBLISH</c> on to the primary endpoints of the other shards.</summary>
+/// <remarks>
+/// Each shard has one request in flight, with the messages that have gathered since the last, so they stay in order.
+/// As between the nodes of one shard, delivery is at most once: a failed request is not repeated, and a shard that is
+/// too far behind loses messages. No publisher ever waits.
+/// </remarks>
+internal sealed class MessageForwarder(ShardRouter router, ShardClient client) : BackgroundService
+{
+    private const int MaxQueuedBytes = 32 << 20;
+
+    private readonly Outbox[] _outboxes =
+        [.. router.Options.Shards.Where(shard => shard.Name != router.Options.Name).Select(shard => new Outbox(shard))];
+
+    /// <summary>How many messages may have missed a shard, counted once for each. Thread-safe.</summary>
+    public long DroppedCount => _outboxes.Sum(outbox => outbox.DroppedCount);
+
+    /// <summary>Decodes the body of a request from another shard. The messages refer to its memory.</summary>
+    /// <returns>Null if it is malformed.</returns>
+    public static List<Publication>? Decode(ReadOnlyMemory<byte> body)
+    {
+        var messages = new List<Publication>();
+        while (!body.IsEmpty)
+        {
+            if (!TryRead(ref body, out var channel) || !TryRead(ref body, out var message))
+            {
+                return null;
+            }
+
+            messages.Add(new Publication(PublicationKind.Plain, channel, message));
+        }
+
+        return messages;
+    }
+
+    /// <summary>Queues a message for all other shards, unless it is for a shard channel. Thread-safe.</summary>
+    public void Forward(Publication publication)
+    {
+        foreach (var outbox in publication.Kind == PublicationKind.Plain ? _outboxes : [])
+        {
+            outbox.Add(publication);
+        }
+    }
+
+    protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
+        Task.WhenAll(_outboxes.Select(outbox => SendAllAsync(outbox, stoppingToken)));
+
+    private static bool TryRead(ref ReadOnlyMemory<byte> body, out ReadOnlyMemory<byte> bytes)
+    {
+        var isValid = BinaryPrimitives.TryReadInt32BigEndian(body.Span, out var length)
+            && length >= 0
+            && length <= body.Length - sizeof(int);
+        bytes = isValid ? body.Slice(sizeof(int), length) : default;
+        body = isValid ? body[(sizeof(int) + length)..] : default;
+        return isValid;
+    }
+
+    private static void Write(ArrayBufferWriter<byte> body, ReadOnlySpan<byte> bytes)
+    {
+        BinaryPrimitives.WriteInt32BigEndian(body.GetSpan(sizeof(int)), bytes.Length);
+        body.Advance(sizeof(int));
+        body.Write(bytes);
+    }
+
+    private async Task SendAllAsync(Outbox outbox, CancellationToken stoppingToken)
+    {
+        while (await outbox.WaitAsync(stoppingToken))
+        {
+            var (body, count) = outbox.DequeueBatch();
+            if (router.Map is not { } map || (router.Problem ?? router.FindFault(outbox.Shard.Name)) is not null)
+            {
+                outbox.OnDropped(count);
+                continue;
+            }
+
+            try
+            {
+                await client.PublishAsync(outbox.Shard.PeerUrl, map.Id, body, stoppingToken);
+            }
+            catch (NodeException)
+            {
+                outbox.OnDropped(count); // They may have been delivered. ShardMonitor logs why a shard does not answer.
+            }
+        }
+    }
+
+    private sealed class Outbox(ShardAddress shard)
+    {
+        private readonly Channel<Publication> _queue =
+            Channel.CreateUnbounded<Publication>(new() { SingleReader = true });
+
+        private long _queuedBytes;
+        private long _droppedCount;
+
+        public ShardAddress Shard => shard;
+
+        public long DroppedCount => Interlocked.Read(ref _droppedCount);
+
+        public void OnDropped(int count) => Interlocked.Add(ref _droppedCount, count);
+
+        public void Add(Publication publication)
+        {
+            var bytes = publication.SizeInBytes;
+            if (Interlocked.Add(ref _queuedBytes, bytes) > MaxQueuedBytes || !_queue.Writer.TryWrite(publication))
+            {
+                Interlocked.Add(ref _queuedBytes, -bytes);
+                OnDropped(1);
+            }
+        }
+
+        public ValueTask<bool> WaitAsync(CancellationToken cancellationToken) =>
+            _queue.Reader.WaitToReadAsync(cancellationToken);
+
+        public (ReadOnlyMemory<byte> Body, int Count) DequeueBatch()
+        {
+            var count = 0;
+            var body = new ArrayBufferWriter<byte>();
+            while (_queue.Reader.TryPeek(out var next)
+                && (count == 0 || body.WrittenCount + next.SizeInBytes <= RequestSlots.MaxPublishBytes))
+            {
+                _queue.Reader.TryRead(out _);
+                Interlocked.Add(ref _queuedBytes, -next.SizeInBytes);
+                Write(body, next.Channel.Span);
+                Write(body, next.Body.Span);
+                count++;
+            }
+
+            return (body.WrittenMemory, count);
+        }
+    }
+}

@@ -1,0 +1,136 @@
+using KvStore.Client;
+using KvStore.Node.Execution;
+using KvStore.Node.Replication;
+using KvStore.Storage;
+using KvStore.Transport;
+
+namespace KvStore.Node.Sharding;
+
+/// <summary>
+/// Polls the primary endpoints of all shards, and tells the <see cref="ShardRouter"/> of addresses that lead to the
+/// wrong place. On the leader, it also gives a new shard its slots. A shard that is down changes nothing.
+/// </summary>
+internal sealed partial class ShardMonitor(
+    ShardRouter router,
+    ShardClient client,
+    NodeStatus status,
+    CommandExecutor executor,
+    TimeProvider time,
+    ILogger<ShardMonitor> logger) : BackgroundService
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan StartupPollInterval = TimeSpan.FromMilliseconds(250);
+
+    // A follower needs its result only for its own clients, and for when it is elected.
+    private static readonly TimeSpan FollowerPollInterval = TimeSpan.FromSeconds(10);
+
+    private volatile ShardPoll[] _polls =
+        [.. router.Options.Shards.Select(shard => new ShardPoll(shard, Info: null, "It has not been asked yet."))];
+
+    private HashSet<string> _logged = [];
+
+    /// <summary>The last poll of each shard, in the order of <c>SHARDS</c>. Thread-safe.</summary>
+    public IReadOnlyList<ShardPoll> Polls => _polls;
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        while (!stoppingToken.IsCancellationRequested)
+        {
+            router.Setup = await CheckAsync(stoppingToken);
+            var checkedAt = time.GetTimestamp();
+            do
+            {
+                await Task.Delay(StartupPollInterval, time, stoppingToken);
+            }
+            while (time.GetElapsedTime(checkedAt) < GetPollInterval());
+        }
+    }
+
+    [LoggerMessage(4901, LogLevel.Information, "{Shard} owns the slots {Slots}")]
+    private static partial void LogAssigned(ILogger logger, string shard, string slots);
+
+    [LoggerMessage(EventId = 4902, Message = "{Problem}")]
+    private static partial void LogProblem(ILogger logger, LogLevel level, string problem);
+
+    private TimeSpan GetPollInterval() => status.Current switch
+    {
+        { IsLeader: true } when router.Map is null => StartupPollInterval,
+        { IsLeader: false, HasLeader: true } when router.Problem is null => FollowerPollInterval,
+        _ => PollInterval,
+    };
+
+    private async Task<SetupReport> CheckAsync(CancellationToken stoppingToken)
+    {
+        _polls = await Task.WhenAll(_polls.Select(poll => PollAsync(poll, stoppingToken)));
+        var report = SetupReport.Create(router.Options, status.Current.ClusterId, router.Map, _polls);
+        if (report.NewMap is { } map && status.Current.IsLeader && !await TryAssignAsync(map))
+        {
+            report = report with
+            {
+                Problem = $"{map.Self} has keys from before it was a shard. Start it without SHARD and SHARDS, and "
+                    + "create the shards with empty data directories.",
+            };
+        }
+
+        if (status.Current.IsLeader)
+        {
+            LogNewProblems(report);
+        }
+
+        return report;
+    }
+
+    private void LogNewProblems(SetupReport report)
+    {
+        // Shards normally start at different times.
+        var isWaiting = report.Faults.Count == 0 && router.Map is null && _polls.Any(poll => poll.Error is not null);
+        var outages =
+            from poll in _polls
+            where poll.Error is not null && router.Map is not null
+            select $"{poll.Address.Name} does not answer, and misses what is published here. {poll.Error}";
+        var problems = report.Faults.Values.Append(report.Problem).OfType<string>().Concat(outages).ToHashSet();
+        foreach (var problem in problems.Except(_logged))
+        {
+            LogProblem(logger, isWaiting ? LogLevel.Information : LogLevel.Warning, problem);
+        }
+
+        _logged = problems;
+    }
+
+    private async Task<ShardPoll> PollAsync(ShardPoll previous, CancellationToken stoppingToken)
+    {
+        var address = previous.Address;
+        try
+        {
+            return new ShardPoll(address, await client.GetShardAsync(address.PeerUrl, stoppingToken), Error: null);
+        }
+        catch (NodeException e) when (e.Message == ApiProblem.NotFound.Detail)
+        {
+            return new ShardPoll(address, Info: null, e.Message, IsUnsharded: true);
+        }
+        catch (Exception e) when (e is NodeException or OperationCanceledException)
+        {
+            return previous with { Error = e.Message, IsUnsharded = false };
+        }
+    }
+
+    // Returns false if the store has keys. If nothing is written otherwise, the next check tries again.
+    private async Task<bool> TryAssignAsync(SlotMap map)
+    {
+        var isEmpty = true;
+        var command = new PendingCommand(key: [], time.GetTimestamp())
+        {
+            Execute = txn => isEmpty = txn.Source.Format < FormatVersions.Sharding || txn.TryAssignSlots(map),
+            RequiresCommit = true,
+        };
+        await executor.SubmitAsync(command);
+        var result = await command.Completion;
+        await Task.Yield(); // The completing thread has clients' replies to send.
+        if (result is WriteResult.Success)
+        {
+            LogAssigned(logger, map.Self, string.Join(' ', map.Ranges.Where(range => range.Shard == map.Self)));
+        }
+
+        return isEmpty;
+    }
+}

@@ -1,0 +1,10 @@
+using KvStore.Client;
+using KvStore.Node.Configuration;
+
+namespace KvStore.Node.Sharding;
+
+/// <summary>What has come from the address of one shard.</summary>
+/// <param name="Info">The last answer, even if later polls have failed; null if there has been none.</param>
+/// <param name="Error">Why the last poll has failed; null if it has succeeded.</param>
+/// <param name="IsUnsharded">Whether it has failed because the nodes there are no shard.</param>
+internal sealed record ShardPoll(ShardAddress Address, ShardInfo? Info, string? Error, bool IsUnsharded = false);

@@ -1,0 +1,149 @@
+using System.Net;
+using KvStore.Client;
+using KvStore.Node.Configuration;
+
+namespace KvStore.Tests.Sharding;
+
+/// <summary>How shards get their slots, and how they refuse a wrong setup. Of two, the first has the key b.</summary>
+public sealed class ShardSetupTests
+{
+    [Theory]
+    [InlineData("a=h:1 http://h:2 0-9000,b=h:3 http://h:4 9000-16383", "both a and b have 9000.")]
+    [InlineData("a=h:1 http://h:2 0-8000,b=h:3 http://h:4 9000-16383", "no shard has 8001-8999.")]
+    [InlineData("a=h:1 http://h:2 0-16382", "no shard has 16383.")]
+    [InlineData("a=h:1 http://h:2 0-16383,b=h:3 http://h:4", "b has no slots")]
+    [InlineData("a=h:1 http://h:2 0-16384", "'0-16384' of a is not a range")]
+    [InlineData("a=h:1 http://h:2 9-1", "'9-1' of a is not a range")]
+    [InlineData("a=:6390 http://h:2", "a lacks the host and the port")]
+    [InlineData("a=0.0.0.0:6390 http://h:2", "a lacks the host and the port")]
+    [InlineData("a=h http://h:2", "a lacks the host and the port")]
+    [InlineData("a=h:1", "a lacks the URL")]
+    [InlineData("h:1 http://h:2", "does not start with a name")]
+    [InlineData("a=h:1 http://h:2,b=h:1 http://h:4", "two shards have h:1")]
+    [InlineData("b=h:1 http://h:2", "SHARD is 'a', but must be a name in SHARDS: b")]
+    [InlineData("", "there are not 1 to 256 shards")]
+    public void An_invalid_list_of_shards_is_refused(string shards, string error) =>
+        Assert.Contains(error, Assert.Single(Assert.Throws<SettingsException>(() => Read(shards)).Errors));
+
+    [Fact]
+    public void A_shard_can_have_an_IPv6_address_a_URL_for_peers_and_several_ranges()
+    {
+        var options = Read("a=[::1]:6390 http://[::1]:8090/ https://inner 0-9 11-16383, b=h:1 http://h:2 10");
+
+        Assert.Equal(new ShardAddress("a", "::1", 6390, "http://[::1]:8090", new("https://inner")), options.Shards[0]);
+        Assert.Equal(["0-9 a", "10 b", "11-16383 a"], options.InitialSlots.Select(range => $"{range} {range.Shard}"));
+    }
+
+    [Fact]
+    public async Task A_new_shard_waits_for_all_others_but_later_serves_without_them()
+    {
+        await using TestShard first = new("shard1"), second = new("shard2");
+        await first.StartAsync(first, second);
+        await first.WaitForAsync("SET b 1", "-CLUSTERDOWN shard1 has no slots yet, and waits for shard2.");
+        Assert.StartsWith("-CLUSTERDOWN", await first.Primary.ExecuteAsync("""EVAL "redis.call('set','a',1)" 0"""));
+        (await first.Primary.Client.PutKeyAsync("b", "1")).AssertProblem(HttpStatusCode.ServiceUnavailable);
+        await second.StartAsync(first, second);
+        await second.WaitForAsync("SET a 1", "+OK");
+        await first.WaitForAsync("SET b 1", "+OK");
+
+        await second.Nodes.StopAllAsync();
+        await first.RestartAsync(first, second);
+
+        Assert.Equal(":2", await first.Primary.ExecuteAsync("INCR b"));
+        Assert.Equal($"-MOVED 15495 {second.RedisAddress}", await first.Primary.ExecuteAsync("GET a"));
+    }
+
+    [Fact]
+    public async Task Shards_that_divide_the_slots_differently_do_not_start()
+    {
+        await using TestShard first = new("shard1"), second = new("shard2");
+
+        await Task.WhenAll(first.StartAsync(first, second), second.StartAsync(second, first));
+
+        await first.WaitForAsync("GET b", "shard1 and shard2 divide the slots differently");
+        await second.WaitForAsync("GET b", "shard2 and shard1 divide the slots differently");
+    }
+
+    [Fact]
+    public async Task The_stored_slots_outlast_the_settings_and_neither_a_further_shard_nor_a_twin_gets_any()
+    {
+        await using TestShard first = new("shard1"), second = new("shard2");
+        await using TestShard third = new("shard3"), twin = new("shard2");
+        await TestShard.StartAllAsync(first, second);
+
+        await first.RestartAsync(third, second, first);
+        await Task.WhenAll(third.StartAsync(third, second, first), twin.StartAsync(first, second));
+
+        await third.WaitForAsync("GET b", "The slots already belong to shard1, shard2");
+        await twin.WaitForAsync("GET a", "leads to other nodes with that name");
+        Assert.Equal("+OK", await first.Primary.ExecuteAsync("SET b 1"));
+        await first.RestartAsync(first);
+        await first.WaitForAsync("GET a", "-CLUSTERDOWN shard2 has slots, but no address");
+    }
+
+    [Fact]
+    public async Task A_new_shard_does_not_copy_the_slots_of_a_cluster_that_has_another_of_its_name()
+    {
+        await using TestShard first = new("shard1"), second = new("shard2"), stranger = new("shard2");
+        await TestShard.StartAllAsync(first, second);
+
+        await stranger.StartAsync(first, stranger);
+
+        await stranger.WaitForAsync("SET a 1", "shard1 does not find these nodes at its address for shard2");
+    }
+
+    [Fact]
+    public async Task A_node_without_the_name_of_a_shard_cannot_become_its_member()
+    {
+        await using TestShard shard = new("shard1", size: 3);
+        await TestShard.StartAllAsync(shard);
+        await shard.Nodes.StopNodeAsync("follower1");
+
+        await shard.Nodes.StartNodeAsync("follower1", new() { ["SHARD"] = "", ["SHARDS"] = "" }, wipeData: true);
+
+        await shard.Nodes.WaitForFollowerCauseAsync("follower1", "the same SHARD and SHARDS");
+    }
+
+    [Fact]
+    public async Task No_client_is_sent_to_a_shard_of_another_cluster()
+    {
+        await using TestShard first = new("shard1"), second = new("shard2");
+        await using TestShard third = new("shard3"), other = new("shard3");
+        await Task.WhenAll(TestShard.StartAllAsync(first, second, third), TestShard.StartAllAsync(other));
+
+        await Task.WhenAll(first.RestartAsync(first, second, other), other.RestartAsync(first, second, other));
+
+        await first.WaitForAsync("GET a", "leads to a shard of another cluster. Correct SHARDS.");
+        await other.WaitForAsync("GET a", "-CLUSTERDOWN shard3 has the data of another cluster");
+        Assert.StartsWith("*2 ", await first.Primary.ExecuteAsync("CLUSTER SLOTS"));
+        Assert.Equal("+OK", await first.Primary.ExecuteAsync("SET b 1"));
+    }
+
+    [Fact]
+    public async Task A_cluster_with_keys_does_not_become_a_shard_and_a_shard_does_not_start_without_its_name()
+    {
+        await using TestShard first = new("shard1"), second = new("shard2");
+        await Task.WhenAll(first.StartAsync(), second.StartAsync(first, second));
+        await first.Primary.ExecuteAsync("SET a kept");
+        await second.WaitForAsync("GET a", "leads to a cluster without shards");
+
+        await first.RestartAsync(first, second);
+        await first.WaitForAsync("GET b", "shard1 has keys from before it was a shard");
+        Assert.StartsWith("-CLUSTERDOWN", await first.Primary.ExecuteAsync("FLUSHALL"));
+        await first.RestartAsync();
+        Assert.Equal("$4 kept", await first.Primary.ExecuteAsync("GETDEL a"));
+        await first.RestartAsync(first, second);
+        await first.WaitForAsync("SET b 1", "+OK");
+
+        var error = await Assert.ThrowsAsync<SettingsException>(() => first.RestartAsync());
+        Assert.StartsWith("The data is that of shard1, but SHARD is ''.", Assert.Single(error.Errors));
+    }
+
+    private static ShardOptions Read(string shards)
+    {
+        var settings = new SettingsReader(name => name == "SHARD" ? "a" : shards);
+        var options = ShardOptions.Read(settings);
+        settings.ThrowIfInvalid();
+        return options!;
+    }
+}

@@ -1,0 +1,137 @@
+using System.Text.RegularExpressions;
+using KvStore.Cli.Import;
+using KvStore.Tests.Cli;
+
+namespace KvStore.Tests.Sharding;
+
+/// <summary>The <c>kvstore</c> tool with two shards. The first has the keys b and f, and the second has a.</summary>
+public sealed class ShardToolTests : IAsyncLifetime, IDisposable
+{
+    private readonly TemporaryFolder _folder = new();
+    private readonly TestShard _first = new("shard1");
+    private readonly TestShard _second = new("shard2");
+
+    private string BackupUrl => Path.Combine(_folder.Path, "backups");
+
+    public Task InitializeAsync()
+    {
+        _first.Nodes.Settings["BACKUP_URL"] = BackupUrl;
+        _second.Nodes.Settings["BACKUP_URL"] = BackupUrl;
+        return TestShard.StartAllAsync(_first, _second);
+    }
+
+    public Task DisposeAsync() => Task.WhenAll(_first.DisposeAsync().AsTask(), _second.DisposeAsync().AsTask());
+
+    public void Dispose() => _folder.Dispose();
+
+    [Fact]
+    public async Task One_command_changes_all_shards_and_reports_those_that_differ()
+    {
+        var changed = await RunAsync("shard exec ACL SETUSER shop on >password ~* +@all -@admin");
+        Assert.Matches(@"^shard1: OK\s+shard2: OK\s+All shards have the same", changed.AssertSuccess().Output);
+        await _second.Primary.ExecuteAsync("ACL SETUSER shop off");
+        await _second.Primary.ExecuteAsync("CONFIG SET notify-keyspace-events Kg");
+        await _first.Primary.ExecuteAsync("FUNCTION LOAD \"#!lua name=lib\nredis.register_function('f', type)\"");
+
+        var different = await RunAsync("shard diff");
+
+        Assert.Equal(3, different.ExitCode);
+        Assert.Matches(@"The library lib differs: version \w+ on shard1; missing on shard2\.", different.Output);
+        Assert.Contains("notify-keyspace-events differs: '' on shard1; 'gK' on shard2.", different.Output);
+        Assert.Contains("The user shop differs", different.Output);
+    }
+
+    [Fact]
+    public async Task A_shard_that_is_down_appears_in_the_status_and_stops_a_change()
+    {
+        await WaitForStatusAsync(exitCode: 0, @"shard2 +127\S+ +8192-16383 +leader +0 +\d+ +-");
+
+        await _second.Primary.DisposeAsync();
+
+        await WaitForStatusAsync(exitCode: 3, @"shard2 +127\S+ +8192-16383 +- +- +- +http");
+        (await RunAsync("shard exec CONFIG SET maxmemory 1gb")).AssertError(1, "Nothing was sent, because shard2");
+        Assert.EndsWith(" 0", await _first.Primary.ExecuteAsync("CONFIG GET maxmemory"));
+    }
+
+    [Fact]
+    public async Task One_command_backs_up_all_shards_and_one_restores_them()
+    {
+        await _first.Primary.ExecuteAsync("SET b first");
+        await _second.Primary.ExecuteAsync("SET a second");
+        (await RunAsync("backup create")).AssertSuccess();
+        (await RunAsync("backup verify")).AssertError(1, "holds the backups of shard1, shard2");
+        await using TestShard first = new("shard1"), second = new("shard2");
+        var data = Path.Combine(_folder.Path, "restored");
+
+        (await RunAsync($"backup restore --url {BackupUrl} --time 2999-01-01T00:00:00Z --data {data}")).AssertSuccess();
+
+        Directory.Move(Path.Combine(data, "shard1"), first.Nodes.GetDataDirectory("leader"));
+        Directory.Move(Path.Combine(data, "shard2"), second.Nodes.GetDataDirectory("leader"));
+        await TestShard.StartAllAsync(first, second);
+        Assert.Equal("$5 first", await first.Primary.ExecuteAsync("GET b"));
+        Assert.Equal("$6 second", await second.Primary.ExecuteAsync("GET a"));
+        await _second.Nodes.StopAllAsync();
+        Directory.Delete(Path.Combine(BackupUrl, "shard2"), recursive: true);
+        (await RunAsync($"backup restore --url {BackupUrl} --data {data}")).AssertError(1, "The backups lack shard2");
+        Assert.Empty(Directory.GetFileSystemEntries(data));
+    }
+
+    [Fact]
+    public async Task Keys_are_imported_into_the_shards_and_out_of_them()
+    {
+        await using TestShard source = new("source"), copy = new("copy");
+        await Task.WhenAll(source.StartAsync(), copy.StartAsync());
+        using var writer = await source.Primary.ConnectRedisAsync();
+        var pushes = Enumerable.Range(0, 200).Select(i => $"RPUSH k{i} {i}");
+        await writer.ExecutePipelineAsync([.. pushes, "SELECT 2", "SET a 2"]);
+        await _second.Primary.ExecuteAsync("SET {a}extra v");
+
+        await _first.Primary.ExecuteAsync("ACL SETUSER blind on >pw ~* +@all -cluster");
+        var blind = await KvStoreCli.RunAsync("import", $"blind:pw@{_first.RedisAddress}", "--to", copy.RedisAddress);
+        blind.AssertError(1, "is part of a cluster, but rejected CLUSTER SLOTS");
+        var into = await KvStoreCli.RunAsync(["import", source.RedisAddress, "--to", _first.RedisAddress, "--once"]);
+        var outOf = await KvStoreCli.RunAsync(["import", _second.RedisAddress, "--to", copy.RedisAddress, "--once"]);
+
+        Assert.Matches(@"(?s)only in the target.*\{a\}extra.*Keys verified: 201\.", into.AssertSuccess().Output);
+        Assert.StartsWith("The target has all of the source's data. Keys verified: 202.", outOf.AssertSuccess().Output);
+    }
+
+    [Fact]
+    public async Task Streamed_writes_go_to_their_shards_and_a_flush_of_one_master_spares_the_keys_of_others()
+    {
+        var endpoint = new RedisEndpoint(new Uri($"redis://{_first.RedisAddress}"), Certificates: null);
+        var target = new ImportTarget(endpoint);
+        target.CheckConnection();
+        var databases = new DatabaseMap(null, null, target, CancellationToken.None);
+        using var forwarder = new WriteForwarder(target, databases, streamDatabase: 0, CancellationToken.None)
+        {
+            SourceMaster = ClusterMaster.FindAll(endpoint)![1],
+        };
+
+        Forward("MSET a 1 b 2 f 3 {a}1 4", "INCR a", "DEL {a}1 {f}1", "RENAME f {a}2");
+        Forward("XGROUP CREATE {a}x g 0 MKSTREAM");
+
+        Assert.Equal(1, forwarder.SkippedCount);
+        Assert.Equal("*1 $1 b", await _first.Primary.ExecuteAsync("KEYS *"));
+        Assert.Equal("*2 $1 a $4 {a}x", await _second.Primary.ExecuteAsync("KEYS *"));
+        Forward("FLUSHALL");
+        Assert.Equal(":1", await _first.Primary.ExecuteAsync("DBSIZE"));
+        Assert.Equal(":0", await _second.Primary.ExecuteAsync("DBSIZE"));
+
+        void Forward(params string[] commands)
+        {
+            Array.ForEach(commands, command => forwarder.Add(RespClient.Command(command)));
+            forwarder.SendBatch();
+        }
+    }
+
+    private Task<CliResult> WaitForStatusAsync(int exitCode, string pattern) => Eventually.WaitForAsync(
+        () => RunAsync("status"),
+        result => result.ExitCode == exitCode && Regex.IsMatch(result.Output, pattern),
+        result => result.Output,
+        $"a status with {pattern}");
+
+    private Task<CliResult> RunAsync(string arguments) => KvStoreCli.RunAsync(
+        [.. arguments.Split(' '), "--node", _first.Nodes.GetUrl("leader")],
+        new() { ["CLUSTER_SECRET"] = TestShard.Secret });
+}

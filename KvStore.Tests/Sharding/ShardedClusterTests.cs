@@ -1,0 +1,183 @@
+using System.Net;
+using KvStore.Client;
+using KvStore.Storage;
+using Microsoft.Extensions.DependencyInjection;
+using StackExchange.Redis;
+
+namespace KvStore.Tests.Sharding;
+
+/// <summary>What clients see of three running shards.</summary>
+public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<ThreeShards>
+{
+    public static TheoryData<string> RedisReplies => [.. ClusterReplies.Lines];
+
+    private TestShard First => shards.All[0];
+
+    private TestShard Second => shards.All[1];
+
+    private TestShard Third => shards.All[2];
+
+    [Theory]
+    [MemberData(nameof(RedisReplies))]
+    public Task A_shard_answers_as_a_master_of_Redis_Cluster_does(string line) =>
+        ClusterReplies.AssertAsync(line, [.. shards.All.Select(shard => shard.RedisAddress)]);
+
+    [Fact]
+    public async Task All_shards_and_their_followers_describe_the_same_cluster()
+    {
+        var expected = await First.Primary.ExecuteAsync("CLUSTER SLOTS");
+        await Second.Nodes.WaitUntilVisibleEverywhereAsync();
+
+        foreach (var node in shards.All.SelectMany(shard => shard.Nodes.Nodes))
+        {
+            Assert.Equal(expected, await node.ExecuteAsync("CLUSTER SLOTS"));
+        }
+    }
+
+    [Fact]
+    public async Task A_cluster_client_counts_exactly_through_a_failover_and_in_a_numbered_database()
+    {
+        await using var redis = await ConnectionMultiplexer.ConnectAsync($"{Third.RedisAddress},asyncTimeout=90000");
+        var failureCount = 0;
+        redis.ConnectionFailed += (_, _) => Interlocked.Increment(ref failureCount);
+        var failover = FailOverAsync();
+
+        var count = 0;
+        for (var isLast = false; !isLast;)
+        {
+            isLast = failover.IsCompleted;
+            var counts = await Task.WhenAll("abc".Select(key => redis.GetDatabase(3).StringIncrementAsync($"{key}")));
+            count++;
+            Assert.Equal([count, count, count], counts);
+        }
+
+        await failover;
+        Assert.Equal(0, failureCount);
+
+        async Task FailOverAsync()
+        {
+            await Second.Nodes.StopNodeAsync("leader");
+            await Second.Nodes.WaitForLeaderAsync();
+            await Second.Nodes.StartNodeAsync("leader");
+            await Second.Nodes.RestorePreferredLeaderAsync();
+            await Second.Nodes.WaitUntilHealthyAsync();
+        }
+    }
+
+    [Fact]
+    public async Task A_message_reaches_all_shards_once_and_in_order_but_a_shard_message_stays()
+    {
+        using var publisher = await First.Primary.ConnectRedisAsync();
+        using var own = await First.Primary.ConnectRedisAsync();
+        using var remote = await Third.Primary.ConnectRedisAsync();
+        using var onFollower = await Second.Nodes.Followers[0].ConnectRedisAsync();
+        RedisClient[] subscribers = [own, remote, onFollower];
+        await Task.WhenAll(subscribers.Select(subscriber => subscriber.ExecuteAsync("SUBSCRIBE b")));
+        var numbers = Enumerable.Range(100, 500).ToList();
+
+        await publisher.ExecutePipelineAsync(
+        [
+            "SPUBLISH b local", .. numbers.Select(number => $"PUBLISH b {number}"),
+            """EVAL "redis.call('publish', 'b', 'end')" 0""",
+        ]);
+
+        string[] expected = [.. numbers.Select(number => $"{number}").Append("end").Select(Format)];
+        foreach (var subscriber in subscribers)
+        {
+            Assert.Equal(expected, await subscriber.ReadRepliesAsync(expected.Length));
+        }
+
+        static string Format(string message) => $"*3 $7 message $1 b $3 {message}";
+    }
+
+    [Fact]
+    public async Task A_message_that_could_not_reach_the_other_shards_is_refused()
+    {
+        using var subscriber = await Third.Primary.ConnectRedisAsync();
+        await subscriber.ExecuteAsync("SUBSCRIBE large");
+        var message = new string('m', (7 << 20) - 100);
+
+        Assert.Contains("Use SPUBLISH", await First.Primary.ExecuteAsync($"PUBLISH large {message}{message}"));
+        Assert.Equal(":0", await First.Primary.ExecuteAsync($"PUBLISH large {message}"));
+
+        Assert.EndsWith($"${message.Length} {message}", await subscriber.ReadReplyAsync(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task HTTP_redirects_to_the_owner_of_a_key()
+    {
+        using var handler = new SocketsHttpHandler { AllowAutoRedirect = false, UseProxy = false };
+        using var client = new HttpClient(handler) { BaseAddress = new Uri(First.Url) };
+        (HttpMethod, string)[] requests =
+        [
+            (HttpMethod.Get, "/keys/%7Ba%7D%2F1?db=2"), (HttpMethod.Delete, "/keys/a"),
+            (HttpMethod.Get, "/keys?key_base64=YQ%3D%3D"), (HttpMethod.Get, "/admin/data/value?key_base64=YQ%3D%3D"),
+        ];
+        foreach (var (method, path) in requests)
+        {
+            var response = await client.RequestAsync(method, path, secret: TestShard.Secret);
+            response.AssertProblem(HttpStatusCode.TemporaryRedirect);
+            Assert.Equal($"{Third.Url}{path}", response.Headers.Location!.OriginalString);
+        }
+
+        (await First.Primary.Client.PutKeyAsync("{a}http", "followed")).AssertOk();
+
+        Assert.Equal("$8 followed", await Third.Primary.ExecuteAsync("GET {a}http"));
+        Assert.Equal("followed", await Second.Primary.Client.GetValueAsync("{a}http"));
+    }
+
+    [Fact]
+    public async Task A_session_token_counts_only_on_its_own_shard()
+    {
+        var token = (await Third.Primary.Client.PutKeyAsync("{a}session", "v")).AssertOk().GetString("token");
+
+        Assert.EndsWith("@shard3", token);
+        (await First.Primary.Client.FetchAsync($"/keys/{{a}}session?after={token}")).AssertOk();
+        (await First.Primary.Client.FetchAsync("/keys/{b}none?after=99-99@shard3")).AssertKeyNotFound();
+    }
+
+    [Fact]
+    public async Task A_batch_needs_one_slot()
+    {
+        var writes = "bf".Select(key => new { key = $"{key}", value = "v" });
+
+        var response = await First.Primary.Client.PostAsync("/batch", new { writes });
+
+        var problem = response.AssertProblem(HttpStatusCode.UnprocessableEntity);
+        Assert.Contains("same hash tag", problem.GetString("detail"));
+    }
+
+    [Fact]
+    public async Task A_transaction_cannot_touch_a_key_of_another_shard_even_after_a_flush()
+    {
+        Assert.Equal("+OK", await First.Primary.ExecuteAsync("FLUSHALL"));
+        var txn = new Transaction(First.Nodes.Leader.Services.GetRequiredService<NodeStore>().State.LogTail);
+        txn.Begin(nowMs: 1);
+        txn.Select(5);
+        txn.DeleteAll();
+
+        txn.Put("b"u8.ToArray(), "v"u8.ToArray());
+
+        Assert.Throws<ExecutionAbortedException>(() => txn.Put("a"u8.ToArray(), "v"u8.ToArray()));
+        Assert.Throws<ExecutionAbortedException>(() => txn.Read("a"u8));
+    }
+
+    [Fact]
+    public async Task Every_leader_lists_all_shards_and_the_metrics_name_its_own()
+    {
+        using var http = new HttpMessageInvoker(NodeClient.CreateHandler(certificates: null));
+        var client = new ShardClient(new NodeClient(http) { StatusTimeout = Eventually.Deadline });
+        await Third.Primary.ExecuteAsync("SET {a}listed v");
+
+        var info = await Eventually.WaitForAsync(
+            () => client.GetShardsAsync(new Uri(First.Url), key: [(byte)'a'], CancellationToken.None),
+            info => info!.Shards[2].Keys > 0 && info.Shards.All(shard => shard.Problem is null),
+            info => string.Join(", ", info!.Shards),
+            "the key to be counted");
+
+        Assert.Equal(["0-5460", "5461-10922", "10923-16383"], info!.Shards.Select(shard => shard.Slots));
+        Assert.Equal((15495, "shard3"), (info.KeySlot, info.KeyShard));
+        var metrics = await First.Nodes.Client.GetStringAsync("/metrics");
+        Assert.Matches(@"\nkvstore_shard_slots\{.*kvstore_shard=""shard1"".*\} 5461\b", metrics);
+    }
+}

@@ -1,0 +1,66 @@
+namespace KvStore.Client;
+
+/// <summary>The response to <c>GET /admin/shard</c>: what a shard's leader has committed, and its load.</summary>
+/// <param name="Name">The leader's <c>SHARD</c>.</param>
+/// <param name="ClusterId">The ID of the shard's replication group, as in <see cref="NodeInfo"/>.</param>
+/// <param name="MapId">The ID that all shards of a cluster share; null until this one has its slots.</param>
+/// <param name="Slots">The owners of all slots, in order. Without a map, those that <c>SHARDS</c> names.</param>
+/// <param name="Peers">By name, the <paramref name="ClusterId"/> that answers at each shard's address.</param>
+/// <param name="Leader">The ID of the node that answers.</param>
+/// <param name="LeaderUrl">Where the shard's other nodes reach that one.</param>
+/// <param name="Keys">The number of keys in all databases.</param>
+/// <param name="CommandsPerSecond">The leader's recent rate of Redis commands.</param>
+/// <param name="Problem">Why the shard serves no keys, and what to change; null if it serves them.</param>
+public sealed record ShardInfo(
+    string Name,
+    string? ClusterId,
+    string? MapId,
+    IReadOnlyList<SlotRangeInfo> Slots,
+    IReadOnlyDictionary<string, string?> Peers,
+    string Leader,
+    Uri LeaderUrl,
+    long Keys,
+    long CommandsPerSecond,
+    string? Problem);
+
+/// <summary>Consecutive hash slots.</summary>
+/// <param name="First">The first, from 0.</param>
+/// <param name="Last">The last, inclusive; at most 16,383.</param>
+/// <param name="Shard">The name of their owner.</param>
+/// <param name="Epoch">Orders the claims to a slot: that with the higher epoch is the later one.</param>
+public sealed record SlotRangeInfo(int First, int Last, string Shard, long Epoch);
+
+/// <summary>The response to <c>GET /shards</c>: all shards, as one node has last seen them.</summary>
+/// <param name="Self">The name of that node's shard.</param>
+/// <param name="Shards">In the order of <c>SHARDS</c>.</param>
+/// <param name="KeySlot">The hash slot of the key that the request has named; null if it has named none.</param>
+/// <param name="KeyShard">The name of the shard that owns that slot; null without a key or a slot map.</param>
+public sealed record ShardsInfo(string Self, IReadOnlyList<ShardSummary> Shards, int? KeySlot, string? KeyShard)
+{
+    /// <summary>Returns a shard other than <see cref="Self"/>; null for that, and for a name that is unknown.</summary>
+    public ShardSummary? FindOther(string? name) =>
+        name == Self ? null : Shards.FirstOrDefault(shard => shard.Name == name);
+}
+
+/// <summary>One shard of a <see cref="ShardsInfo"/>.</summary>
+/// <param name="Name">Its name in <c>SHARDS</c>.</param>
+/// <param name="RedisAddress">Its primary endpoint for Redis clients, as <c>host:port</c>.</param>
+/// <param name="Url">Its primary endpoint for HTTP clients.</param>
+/// <param name="PeerUrl">The same endpoint, as the other shards reach it.</param>
+/// <param name="Slots">Its slots, such as <c>0-5460</c>, separated by spaces.</param>
+/// <param name="Leader">Its leader's ID. This and the next three are null if it does not answer.</param>
+/// <param name="LeaderUrl">Where its other nodes reach that leader.</param>
+/// <param name="Keys">The number of keys in all its databases.</param>
+/// <param name="CommandsPerSecond">Its leader's recent rate of Redis commands.</param>
+/// <param name="Problem">Why it serves no keys, and what to change; null if it serves them.</param>
+public sealed record ShardSummary(
+    string Name,
+    string RedisAddress,
+    Uri Url,
+    Uri PeerUrl,
+    string Slots,
+    string? Leader,
+    Uri? LeaderUrl,
+    long? Keys,
+    long? CommandsPerSecond,
+    string? Problem);

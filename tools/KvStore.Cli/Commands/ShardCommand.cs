@@ -1,0 +1,178 @@
+using System.CommandLine;
+using System.Security.Cryptography;
+using KvStore.Cli.Import;
+using KvStore.Cli.Infrastructure;
+using KvStore.Cli.Restore;
+using KvStore.Client;
+using KvStore.Resp;
+
+namespace KvStore.Cli.Commands;
+
+/// <summary>
+/// <c>kvstore shard exec</c> and <c>kvstore shard diff</c>. Each shard has its own users, functions and settings. The
+/// first command changes them on all shards, and both report what differs.
+/// </summary>
+internal sealed class ShardCommand : ClusterCommand
+{
+    private readonly Argument<string[]>? _command;
+
+    private ShardCommand(string name, string description, CliContext context, Argument<string[]>? command)
+        : base(name, description, context)
+    {
+        _command = command;
+        ExitCodes[ExitCode.Success] = "All shards have the same users, functions and settings.";
+        ExitCodes[ExitCode.Failure] = "A shard is unreachable, or the secret is wrong.";
+        ExitCodes[ExitCode.ProblemsFound] = command is null ? "They differ." : "They differ, or the command failed.";
+    }
+
+    public static ShardCommand CreateExec(CliContext context)
+    {
+        var command = new Argument<string[]>("command")
+        {
+            Description = "A Redis command and its arguments.",
+            Arity = ArgumentArity.OneOrMore,
+        };
+        return new ShardCommand("exec", "Run a Redis command on every shard, and compare the shards.", context, command)
+        {
+            Arguments = { command },
+            Epilog = """
+                Nothing is sent unless every shard answers. The change is not atomic: if a
+                shard fails meanwhile, run the command again. Put -- before a command that
+                has an argument such as -h.
+
+                Examples:
+                  kvstore shard exec ACL SETUSER shop on '>password' '~*' +@all -@admin
+                  kvstore shard exec FUNCTION LOAD REPLACE "$(cat shop.lua)"
+                  kvstore shard exec CONFIG SET maxmemory-db1 512mb
+                """,
+        };
+    }
+
+    public static ShardCommand CreateDiff(CliContext context) =>
+        new("diff", "List the users, functions and settings that differ between shards.", context, command: null)
+        {
+            Epilog = """
+                Examples:
+                  kvstore shard diff
+                  kvstore shard diff --node https://db1:8000 --json
+                """,
+        };
+
+    protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
+    {
+        var connections = new List<(string Shard, RespClient Client)>();
+        try
+        {
+            await ConnectAsync(connections, cancellationToken);
+            var command = _command is null ? null : Parsed.GetRequiredValue(_command);
+            var replies = command is null
+                ? []
+                : connections.ConvertAll(connection => Execute(connection.Shard, connection.Client, command));
+            var differences = Compare(connections);
+            WriteResult(new Result(replies, differences), WriteText);
+            var hasProblem = differences.Count > 0 || replies.Exists(reply => reply.IsError);
+            return hasProblem ? ExitCode.ProblemsFound : ExitCode.Success;
+        }
+        finally
+        {
+            connections.ForEach(connection => connection.Client.Dispose());
+        }
+    }
+
+    private static ShardReply Execute(string shard, RespClient client, string[] command)
+    {
+        var reply = client.Execute(command);
+        return new ShardReply(shard, Format(reply), reply.Kind == ReplyKind.Error);
+    }
+
+    private static string Format(Reply reply) => reply switch
+    {
+        { Items: { } items } => string.Join(' ', items.Select(Format)),
+        { Kind: ReplyKind.Integer } => $"{reply.Number}",
+        { Kind: ReplyKind.Null } => "(nil)",
+        _ => reply.ToText(),
+    };
+
+    private static List<Difference> Compare(List<(string Shard, RespClient Client)> connections)
+    {
+        var shards = connections.ConvertAll(connection => (connection.Shard, Items: ReadItems(connection.Client)));
+        var differences =
+            from item in shards.SelectMany(shard => shard.Items.Keys).Distinct().Order(StringComparer.Ordinal)
+            let versions = shards.GroupBy(shard => shard.Items.GetValueOrDefault(item, "missing"), shard => shard.Shard)
+            where versions.Count() > 1
+            select new Difference(item, [.. versions.Select(version => new Variant(version.Key, [.. version]))]);
+        return [.. differences];
+    }
+
+    // A user's rules include the hashes of its passwords, and a library is long, so both are shown as digests.
+    private static Dictionary<string, string> ReadItems(RespClient client)
+    {
+        var items = new Dictionary<string, string>();
+        foreach (var user in client.ExecuteOrThrow("ACL", "LIST").Items!)
+        {
+            items[$"user {user.ToText().Split(' ')[1]}"] = Digest(user.Text);
+        }
+
+        foreach (var library in client.ExecuteOrThrow("FUNCTION", "LIST", "WITHCODE").Items!)
+        {
+            items[$"library {library.Items![1].ToText()}"] = Digest(library.Items[^1].Text);
+        }
+
+        var settings = client.ExecuteOrThrow("CONFIG", "GET", "maxmemory*", "notify-keyspace-events").Items!;
+        foreach (var setting in settings.Chunk(2))
+        {
+            items[$"setting {setting[0].ToText()}"] = $"'{setting[1].ToText()}'";
+        }
+
+        return items;
+
+        static string Digest(ReadOnlyMemory<byte> text) =>
+            $"version {Convert.ToHexStringLower(SHA256.HashData(text.Span))[..8]}";
+    }
+
+    private static void WriteText(TextWriter output, Result result)
+    {
+        foreach (var reply in result.Replies)
+        {
+            output.WriteLine($"{reply.Shard}: {reply.Text}");
+        }
+
+        foreach (var (item, variants) in result.Differences)
+        {
+            var places = variants.Select(variant => $"{variant.Value} on {string.Join(", ", variant.Shards)}");
+            output.WriteLine($"The {item} differs: {string.Join("; ", places)}.");
+        }
+
+        if (result.Differences is [])
+        {
+            output.WriteLine("All shards have the same users, functions and settings.");
+        }
+    }
+
+    private async Task ConnectAsync(List<(string, RespClient)> connections, CancellationToken cancellationToken)
+    {
+        var client = CreateClient();
+        var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader();
+        var shards = await FindShardsAsync(client, leader, cancellationToken)
+            ?? throw new CliException("The cluster has no shards. Send the command with any Redis client.");
+        foreach (var (name, shard) in shards)
+        {
+            try
+            {
+                connections.Add((name, await new ClusterTarget(shard, Context, cancellationToken).ConnectAsync()));
+            }
+            catch (Exception e) when (e is NodeException or CliException or IOException)
+            {
+                throw new CliException($"Nothing was sent, because {name} is not available. {e.Message}", e);
+            }
+        }
+    }
+
+    private sealed record Result(List<ShardReply> Replies, List<Difference> Differences);
+
+    private sealed record ShardReply(string Shard, string Text, bool IsError);
+
+    private sealed record Difference(string Item, List<Variant> Variants);
+
+    private sealed record Variant(string Value, List<string> Shards);
+}

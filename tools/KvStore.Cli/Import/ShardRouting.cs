@@ -1,0 +1,45 @@
+using KvStore.Resp;
+
+namespace KvStore.Cli.Import;
+
+/// <summary>Sends the commands of a replication stream to a target with hash slots.</summary>
+/// <remarks>
+/// A batch cannot be one transaction there, so it is a plain pipeline for each shard. A primary endpoint executes that
+/// exactly once by itself, and verification repairs what a lost connection has repeated.
+/// </remarks>
+internal static class ShardRouting
+{
+    /// <summary>Returns the key by which a command of a replication stream is routed.</summary>
+    public static ReadOnlyMemory<byte> GetKey(ReadOnlyMemory<byte>[] command) => command.ElementAtOrDefault(
+        GetName(command) switch
+        {
+            "XGROUP" or "BITOP" or "MSETEX" => 2,
+            "EVAL" or "EVALSHA" => 3,
+            _ => 1,
+        });
+
+    /// <summary>Splits a command that treats each of its keys alike into one for each key.</summary>
+    public static IEnumerable<ReadOnlyMemory<byte>[]> Split(ReadOnlyMemory<byte>[] command) => GetName(command) switch
+    {
+        "DEL" or "UNLINK" => command.Skip(1).Select(key => RespClient.Command("DEL", key)),
+        "MSET" or "MSETNX" => command.Skip(1).Chunk(2).Select(pair => RespClient.Command("SET", pair)),
+        _ => [command],
+    };
+
+    /// <summary>Sends the commands for one shard.</summary>
+    /// <returns>How often keys were left to verification: refused for their slots, or perhaps written twice.</returns>
+    public static int Send(TargetConnection shard, List<ReadOnlyMemory<byte>[]> commands)
+    {
+        var failureCount = shard.FailureCount;
+
+        // Verification copies every key that the source has, but keeps one that a command such as RENAME has deleted.
+        var deletions = commands.Zip(shard.Send(commands))
+            .Where(pair => pair.Second.Kind == ReplyKind.Error && pair.Second.Text.Span.StartsWith("CROSSSLOT"u8))
+            .Select(pair => RespClient.Command("DEL", GetKey(pair.First)))
+            .ToList();
+        return (deletions is [] ? 0 : shard.Send(deletions).Length) + shard.FailureCount - failureCount;
+    }
+
+    private static string GetName(ReadOnlyMemory<byte>[] command) =>
+        Encoding.ASCII.GetString(command[0].Span).ToUpperInvariant();
+}

@@ -216,18 +216,17 @@ internal sealed class SnapshotScheduler(
     private async Task PruneAsync(BackupHistory history, CancellationToken cancellationToken)
     {
         // Older snapshots go only when the one that replaces them has just been read in full.
-        BackupSnapshot? verifiedBase = null;
+        List<string> expired = [];
         var windowStartMs = context.NowMs - (long)context.Options.Retention.TotalMilliseconds;
         foreach (var candidate in Retention.GetBaseCandidates(history, windowStartMs))
         {
             if (await CheckAsync(candidate, () => VerifyBaseAsync(candidate, cancellationToken)))
             {
-                verifiedBase = candidate;
+                expired.AddRange(Retention.FindExpired(history, candidate));
                 break;
             }
         }
 
-        var expired = Retention.FindExpired(history, verifiedBase).ToList();
         foreach (var name in expired)
         {
             await Target.DeleteAsync(name, cancellationToken);

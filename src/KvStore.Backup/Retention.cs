@@ -3,7 +3,9 @@ namespace KvStore.Backup;
 /// <summary>Decides which of a cluster's backups are no longer needed.</summary>
 /// <remarks>
 /// The <i>base</i> is the last intact snapshot from before the retention window. Every point in the window can be
-/// restored from the base or a later snapshot, so all that precedes the base can go.
+/// restored from the base or a later snapshot, so all that precedes the base can go. Nothing else can, not even the
+/// parts of a snapshot without a manifest: a former leader may complete it, and make it the base, while they are being
+/// deleted.
 /// </remarks>
 public static class Retention
 {
@@ -15,12 +17,9 @@ public static class Retention
             .Reverse();
 
     /// <summary>Returns the names of the objects to delete, in an order in which that can stop at any point.</summary>
-    /// <param name="verifiedBase">A candidate that has been read in full; null to delete only abandoned parts.</param>
-    public static IEnumerable<string> FindExpired(BackupHistory history, BackupSnapshot? verifiedBase)
-    {
-        var preceding = verifiedBase is null ? [] : FindPreceding(history, verifiedBase);
-        return preceding.Concat(FindAbandoned(history)).Select(item => item.Name).Distinct();
-    }
+    /// <param name="verifiedBase">A candidate that has been read in full.</param>
+    public static IEnumerable<string> FindExpired(BackupHistory history, BackupSnapshot verifiedBase) =>
+        FindPreceding(history, verifiedBase).Select(item => item.Name);
 
     private static IEnumerable<BackupObject> FindPreceding(BackupHistory history, BackupSnapshot kept)
     {
@@ -30,22 +29,6 @@ public static class Retention
         return snapshots.SelectMany(snapshot => snapshot.Objects)
             .Concat(segments.Select(segment => segment.Source))
             .Concat(markers.Select(marker => marker.Source));
-    }
-
-    private static IEnumerable<BackupObject> FindAbandoned(BackupHistory history)
-    {
-        if (history.Snapshots is not [var oldest, ..])
-        {
-            return [];
-        }
-
-        // Another node may still be writing a snapshot without a manifest, but a later one has made it redundant.
-        // One that precedes all complete snapshots stays: it may be the base, whose manifest the listing has missed.
-        var latest = history.Snapshots[^1];
-        return history.IncompleteSnapshots
-            .Where(snapshot => snapshot.Manifest is null && !Precedes(snapshot, oldest))
-            .Where(snapshot => snapshot.Index <= latest.Index && snapshot.TimeMs < latest.TimeMs)
-            .SelectMany(snapshot => snapshot.Objects);
     }
 
     private static bool Precedes(BackupSnapshot first, BackupSnapshot second) =>

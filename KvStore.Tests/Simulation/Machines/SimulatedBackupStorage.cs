@@ -31,17 +31,13 @@ internal enum BackupStorageFault
 internal sealed class SimulatedBackupStorage(World world)
 {
     private readonly Random _random = new(world.Random.Next());
-    private string _latestFolder = "";
 
     /// <summary>The stored objects, without latency or faults.</summary>
     public MemoryBackupTarget Contents { get; } = new();
 
     public BackupStorageFault Fault { get; set; }
 
-    /// <summary>
-    /// The objects that nothing may depend on: those stored with wrong bytes, and manifests that arrived after that of
-    /// a later snapshot, when their parts could already be deleted as orphans.
-    /// </summary>
+    /// <summary>The objects that nothing may depend on, because they are stored with wrong bytes.</summary>
     public HashSet<string> Unreliable { get; } = [];
 
     /// <summary>The objects that the nodes' listings miss.</summary>
@@ -69,18 +65,6 @@ internal sealed class SimulatedBackupStorage(World world)
             world.Count("garbled backup object");
             content[_random.Next(content.Length)] ^= 1;
             Unreliable.Add(name);
-        }
-
-        if (name.Split("/manifest-") is [var folder, _])
-        {
-            if (string.CompareOrdinal(folder, _latestFolder) >= 0)
-            {
-                _latestFolder = folder;
-            }
-            else
-            {
-                Unreliable.Add(name);
-            }
         }
 
         Contents.Objects[name] = content;

@@ -646,6 +646,21 @@ public sealed class BackupScenarioTests
     }
 
     [Fact]
+    public void Retention_leaves_the_parts_of_a_snapshot_that_a_former_leader_can_still_complete()
+    {
+        StartBackups();
+        WriteEverySecond(3);
+        var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
+        var late = BackupSnapshot.Create(location.ClusterId, location.Random, LastIndex, _cluster.World.Time.NowMs);
+        var part = Complete(late.WritePartAsync(location, new SnapshotChunk(), default));
+
+        WriteEverySecond(3);
+        TakeSnapshot();
+
+        Assert.Contains(part.Name, Target.Objects.Keys);
+    }
+
+    [Fact]
     public void Retention_finishes_a_deletion_that_was_interrupted()
     {
         StartBackups(options => options with { Retention = TimeSpan.FromSeconds(1) });

@@ -243,6 +243,27 @@ public sealed class ChartTests
     }
 
     [Fact]
+    public async Task Each_shard_selects_only_its_own_pods_and_names_all_shards()
+    {
+        var chart = await RenderedChart.CreateAsync($"{Everything}\nshards: 3");
+
+        var shards = chart.GetAll<V1StatefulSet>().Select(set => set.Spec).ToList();
+        Assert.Equal(3, shards.Count);
+        Assert.All(
+            shards.Select(shard => shard.Selector.MatchLabels),
+            selector => Assert.Single(chart.Pods, pod => selector.All(pod.Metadata.Labels.Contains)));
+        var services = chart.GetAll<V1Service>().Select(service => service.Metadata.Name).ToList();
+        foreach (var (index, pod) in shards.Select(shard => shard.Template.Spec).Index())
+        {
+            var variables = pod.Containers[0].Env.ToDictionary(variable => variable.Name, variable => variable.Value);
+            var options = ShardOptions.Read(new(variables.GetValueOrDefault))!;
+            Assert.Equal($"shard{index + 1}", options.Name);
+            Assert.All(options.Shards, shard => Assert.Contains(shard.Host.Split('.')[0], services));
+            Assert.Contains($"/backups/{options.Name}", pod.InitContainers[0].Args);
+        }
+    }
+
+    [Fact]
     public async Task The_alert_rules_are_copied_unchanged()
     {
         var file = Repository.GetPath("deploy", "monitoring", "alerts.yml");
@@ -256,6 +277,8 @@ public sealed class ChartTests
 
     [Theory]
     [InlineData("replicas: 10", "replicas")]
+    [InlineData("shards: 17", "shards")]
+    [InlineData("{shards: 2, restore: {enabled: true, url: /b, index: 5}}", "concern one shard")]
     [InlineData("replicaCount: 5", "replicaCount")]
     [InlineData("writeQuorum: 3", "must be from 1 to 2 for replicas=3")]
     [InlineData("writeQuorum: 0", "must be from 1 to 2 for replicas=3")]

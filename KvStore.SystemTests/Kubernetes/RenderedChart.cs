@@ -17,7 +17,7 @@ internal sealed class RenderedChart(IReadOnlyList<JsonNode> documents)
     /// <summary>The pods of all workloads, hooks and tests.</summary>
     public IEnumerable<V1PodTemplateSpec> Pods =>
     [
-        Nodes.Spec.Template,
+        .. GetAll<V1StatefulSet>().Select(set => set.Spec.Template),
         .. GetAll<V1Deployment>().Select(deployment => deployment.Spec.Template),
         .. GetAll<V1DaemonSet>().Select(daemonSet => daemonSet.Spec.Template),
         .. GetAll<V1Job>().Select(job => job.Spec.Template),

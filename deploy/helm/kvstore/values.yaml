@@ -2,6 +2,10 @@
 # `kubectl scale`. Three nodes survive the loss of one, and five the loss of two.
 replicas: 3
 
+# The number of shards, from 1 to 16. Each has `replicas` nodes and proxies of its own, and clients need the Redis Cluster
+# protocol for more than one. It cannot change after the installation.
+shards: 1
+
 # W, the number of followers that must acknowledge a write. The default is half of the nodes, rounded down.
 writeQuorum: null
 

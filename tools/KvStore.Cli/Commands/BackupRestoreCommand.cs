@@ -54,6 +54,8 @@ internal sealed class BackupRestoreCommand : BackupCommand
             return ExitCode.Success;
         }
 
+        // On Kubernetes, each shard restores itself to the same time.
+        point = Context.IsOnShard && ClusterId is null ? FindShardPoint(target.Location, catalog, point) : point;
         var restored = await RestoreAsync(target, catalog, point, directory, cancellationToken);
         if (restored.Slots is { } slots)
         {

@@ -1,5 +1,5 @@
 # Checks that all nodes are healthy, writes a key through the first address, and reads it through the second.
-# The key expires after a minute.
+# The key expires after a minute. Its hash tag puts it on the first shard, if there are several.
 # shellcheck shell=bash
 set -euo pipefail
 
@@ -34,7 +34,7 @@ expect() {
 value=$RANDOM-$RANDOM
 expect leader kvstore status
 echo "All nodes are healthy."
-expect $'+OK\r\n+OK\r\n+OK' redis "$1" "SET kvstore:helm-test $value EX 60"
+expect $'+OK\r\n+OK\r\n+OK' redis "$1" "SET kvstore:helm-test{demo} $value EX 60"
 echo "Wrote a key through $1."
-expect "$value" redis "$2" "GET kvstore:helm-test"
+expect "$value" redis "$2" "GET kvstore:helm-test{demo}"
 echo "Read it through $2."

@@ -37,22 +37,26 @@
 {{- sub .Values.replicas (max $majority (include "kvstore.writeQuorum" . | add1)) -}}
 {{- end }}
 
-{{/* The names that the certificate needs, as a JSON array. They include the nodes that may be added later. */}}
+{{/* The names that the certificate needs, as a JSON array. */}}
 {{- define "kvstore.hosts" -}}
+{{- $hosts := include "kvstore.forEachShard" (list . "kvstore.shardHosts") | splitList " " | compact -}}
+{{- concat (list "localhost") $hosts .Values.tls.extraHosts | toJson -}}
+{{- end }}
+
+{{/* Those of one shard, each followed by a space. They include the nodes that may be added later. */}}
+{{- define "kvstore.shardHosts" -}}
 {{- $fullname := include "kvstore.fullname" . -}}
-{{- $hosts := list "localhost" -}}
 {{- $services := list (include "kvstore.primaryName" .) (printf "%s-read" $fullname) -}}
-{{- if .Values.web.enabled -}}
+{{- if and .Values.web.enabled (not (include "kvstore.shardSuffix" .)) -}}
   {{- $services = append $services (printf "%s-web" $fullname) -}}
 {{- end -}}
 {{- range $services -}}
   {{- $host := printf "%s.%s" . $.Release.Namespace -}}
-  {{- $hosts = concat $hosts (list . $host (printf "%s.svc" $host) (printf "%s.svc.%s" $host $.Values.tls.clusterDomain)) -}}
+  {{- printf "%s %s %s.svc %s.svc.%s " . $host $host $host $.Values.tls.clusterDomain -}}
 {{- end -}}
 {{- range until (include "kvstore.maxReplicas" . | int) -}}
-  {{- $hosts = append $hosts (printf "%s-%d.%s.svc" $fullname . $.Release.Namespace) -}}
+  {{- printf "%s-%d.%s.svc " $fullname . $.Release.Namespace -}}
 {{- end -}}
-{{- concat $hosts .Values.tls.extraHosts | toJson -}}
 {{- end }}
 
 {{/*

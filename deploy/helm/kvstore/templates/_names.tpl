@@ -1,21 +1,27 @@
 {{/* Short enough for the suffixes of all Services, and for the revision label of the StatefulSet's pods. */}}
-{{- define "kvstore.fullname" -}}
+{{- define "kvstore.baseName" -}}
 {{- $default := ternary .Release.Name (printf "%s-kvstore" .Release.Name) (contains "kvstore" .Release.Name) -}}
 {{- /* A release name can start with a digit, but a Service name cannot. */ -}}
 {{- $default = ternary (printf "kvstore-%s" .Release.Name) $default (regexMatch "^[0-9]" .Release.Name) -}}
-{{- .Values.fullnameOverride | default $default | replace "." "-" | trunc 48 | trimSuffix "-" -}}
+{{- .Values.fullnameOverride | default $default | replace "." "-" | trunc (include "kvstore.isSharded" . | empty | ternary 48 40) | trimSuffix "-" -}}
+{{- end }}
+
+{{/* The prefix of one shard's names. Those of the first shard are the ones that a cluster without shards has. */}}
+{{- define "kvstore.fullname" -}}
+{{- include "kvstore.baseName" . }}{{ include "kvstore.shardSuffix" . -}}
 {{- end }}
 
 {{- define "kvstore.primaryName" -}}
-{{- .Values.primary.service.name | default (printf "%s-primary" (include "kvstore.fullname" .)) -}}
+{{- with .Values.primary.service.name }}{{ . }}{{ include "kvstore.shardSuffix" $ }}
+{{- else }}{{ include "kvstore.fullname" . }}-primary{{ end -}}
 {{- end }}
 
 {{- define "kvstore.secretName" -}}
-{{- .Values.auth.existingSecret | default (include "kvstore.fullname" .) -}}
+{{- .Values.auth.existingSecret | default (include "kvstore.baseName" .) -}}
 {{- end }}
 
 {{- define "kvstore.tlsSecretName" -}}
-{{- .Values.tls.existingSecret | default (printf "%s-tls" (include "kvstore.fullname" .)) -}}
+{{- .Values.tls.existingSecret | default (printf "%s-tls" (include "kvstore.baseName" .)) -}}
 {{- end }}
 
 {{/* The labels that select all pods of the release. */}}
@@ -28,6 +34,9 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- define "kvstore.selector" -}}
 {{ include "kvstore.releaseSelector" (first .) }}
 app.kubernetes.io/component: {{ last . }}
+{{- with (first .).Shard }}
+kvstore/shard: {{ . }}
+{{- end }}
 {{- end }}
 
 {{/* The labels of one component's resources. Takes (list $ component). */}}

@@ -21,6 +21,10 @@ env:
   - {name: ASPNETCORE_HTTP_PORTS, value: ""}
   - {name: REDIS_PORT, value: "6379"}
   - {name: DATA_DIR, value: /data/$(NODE_ID)}
+  {{- if .Shard }}
+  - {name: SHARD, value: {{ .Shard }}}
+  - {name: SHARDS, value: {{ include "kvstore.forEachShard" (list . "kvstore.shardEntry") | trimSuffix "," | quote }}}
+  {{- end }}
   - {name: PREFERRED_LEADER, value: none}
   - {name: MAX_DELAY_MS, value: "0"}
   - {name: ELECTION_TIMEOUT_MS, value: {{ .Values.electionTimeoutMs | default 2000 | int | quote }}}
@@ -70,10 +74,14 @@ volumeMounts:
 {{- if gt (list $restore.time $index $restore.snapshotFile | compact | len) 1 -}}
   {{- fail "Set only one of restore.time, restore.index and restore.snapshotFile." -}}
 {{- end -}}
+{{- if and .Shard (or $index $restore.cluster $restore.snapshotFile) -}}
+  {{- fail "restore.index, restore.cluster and restore.snapshotFile concern one shard. With shards, use restore.time or none." -}}
+{{- end -}}
 {{- if $restore.snapshotFile -}}
   {{- list "snapshot" "restore" $restore.snapshotFile | toJson -}}
 {{- else -}}
   {{- $url := $restore.url | default .Values.backup.url | required "restore.enabled needs restore.url, backup.url or restore.snapshotFile." -}}
+  {{- with .Shard }}{{ $url = printf "%s/%s" (trimSuffix "/" $url) . }}{{ end -}}
   {{- $arguments := list "backup" "restore" "--url" $url -}}
   {{- range $option, $value := dict "--time" $restore.time "--index" $index "--cluster" $restore.cluster -}}
     {{- if $value }}{{ $arguments = concat $arguments (list $option $value) }}{{ end -}}

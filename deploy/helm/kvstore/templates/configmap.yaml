@@ -1,7 +1,13 @@
+{{- define "kvstore.configMap" }}
+---
 {{- $fullname := include "kvstore.fullname" . }}
 {{- $installed := dig "data" "nodes" "" (lookup "v1" "ConfigMap" .Release.Namespace $fullname) }}
 {{- if and $installed (ne (contains "=https://" $installed) .Values.tls.enabled) }}
 {{- fail "tls.enabled cannot change in an upgrade, because nodes with and without TLS cannot form one cluster. See \"TLS\" in docs/how-to/install-on-kubernetes.md." }}
+{{- end }}
+{{- $installedShards := dig "data" "shards" "1" (lookup "v1" "ConfigMap" .Release.Namespace $fullname) }}
+{{- if and $installed (ne $installedShards (.Values.shards | default 1 | int | toString)) }}
+{{- fail (printf "shards cannot change in an upgrade, and must stay %s. Install another release, and import the data." $installedShards) }}
 {{- end }}
 # The values that depend on the number of nodes. They are not part of any pod template, so scaling restarts no pod.
 # NODES always lists every pod: a new cluster is bootstrapped only if none of them has data, so a pod with an empty
@@ -14,5 +20,10 @@ metadata:
   labels: {{- include "kvstore.labels" (list . "node") | nindent 4 }}
 data:
   replicas: {{ int .Values.replicas | quote }}
+  {{- if .Shard }}
+  shards: {{ int .Values.shards | quote }}
+  {{- end }}
   nodes: {{ include "kvstore.nodes" . | quote }}
   write-quorum: {{ include "kvstore.chosenWriteQuorum" . | quote }}
+{{- end }}
+{{- include "kvstore.forEachShard" (list . "kvstore.configMap") }}

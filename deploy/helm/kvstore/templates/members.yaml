@@ -1,3 +1,4 @@
+{{- define "kvstore.memberHooks" }}
 {{- $fullname := include "kvstore.fullname" . }}
 {{- /*
 Two hooks keep the members in step with the pods. The first removes members before their pods are deleted, and adds
@@ -67,3 +68,5 @@ spec:
             optional: {{ eq $phase "before" }}
         {{- end }}
 {{- end }}
+{{- end }}
+{{- include "kvstore.forEachShard" (list . "kvstore.memberHooks") }}

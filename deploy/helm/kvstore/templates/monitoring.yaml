@@ -1,3 +1,4 @@
+{{- define "kvstore.serviceMonitors" }}
 {{- $fullname := include "kvstore.fullname" . }}
 {{- $monitor := .Values.monitoring.serviceMonitor }}
 {{- if $monitor.enabled }}
@@ -25,17 +26,19 @@ spec:
       # The labels that the alert rules and the Grafana dashboard expect.
       relabelings:
         - {action: replace, targetLabel: job, replacement: {{ $job }}}
-        - {action: replace, targetLabel: kvstore_cluster, replacement: "{{ $.Release.Namespace }}/{{ $.Release.Name }}"}
+        - {action: replace, targetLabel: kvstore_cluster, replacement: "{{ $.Release.Namespace }}/{{ $.Release.Name }}{{ with $.Shard }}/{{ . }}{{ end }}"}
         - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
 {{- end }}
 {{- end }}
+{{- end }}
+{{- include "kvstore.forEachShard" (list . "kvstore.serviceMonitors") }}
 {{- with .Values.monitoring.prometheusRule }}
 {{- if .rules }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ $fullname }}
+  name: {{ include "kvstore.fullname" $ }}
   namespace: {{ $.Release.Namespace }}
   labels: {{- include "kvstore.labels" (list $ "node") | fromYaml | merge (dict) .labels | toYaml | nindent 4 }}
 spec:

@@ -1,3 +1,5 @@
+{{- define "kvstore.nodeResources" }}
+---
 {{- $fullname := include "kvstore.fullname" . }}
 {{- $scheme := include "kvstore.scheme" . }}
 {{- if and .Values.backup.url (not (hasPrefix "s3://" .Values.backup.url)) (not .Values.backup.existingClaim) (not .Values.extraVolumes) }}
@@ -25,7 +27,7 @@ spec:
       {{- include "kvstore.podSpec" . | nindent 6 }}
       {{- include "kvstore.placement" . | nindent 6 }}
       {{- include "kvstore.spread" (list . "node") | nindent 6 }}
-      serviceAccountName: {{ .Values.serviceAccount.name | default $fullname }}
+      serviceAccountName: {{ .Values.serviceAccount.name | default (include "kvstore.baseName" .) }}
       {{- if .Values.restore.enabled }}
       initContainers:
         - name: restore
@@ -97,3 +99,5 @@ spec:
   selector:
     matchLabels: {{- include "kvstore.selector" (list . "node") | nindent 6 }}
 {{- end }}
+{{- end }}
+{{- include "kvstore.forEachShard" (list . "kvstore.nodeResources") }}

@@ -1,3 +1,5 @@
+{{- define "kvstore.primaryResources" }}
+---
 {{- $name := printf "%s-primary" (include "kvstore.fullname" .) }}
 {{- $scheme := include "kvstore.scheme" . }}
 {{- $primary := .Values.primary }}
@@ -39,6 +41,9 @@ spec:
             - {name: redis, containerPort: 6390}
           env:
             {{- include "kvstore.env" . | nindent 12 }}
+            {{- with .Shard }}
+            - {name: SHARD, value: {{ . }}}
+            {{- end }}
             - {name: ASPNETCORE_URLS, value: "{{ $scheme }}://*:8090"}
             - {name: ASPNETCORE_HTTP_PORTS, value: ""}
             {{- include "kvstore.telemetryEnv" (list . $name) | nindent 12 }}
@@ -98,3 +103,5 @@ spec:
   selector:
     matchLabels: {{- include "kvstore.selector" (list . "primary") | nindent 6 }}
 {{- end }}
+{{- end }}
+{{- include "kvstore.forEachShard" (list . "kvstore.primaryResources") }}

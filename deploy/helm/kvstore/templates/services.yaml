@@ -1,3 +1,5 @@
+{{- define "kvstore.services" }}
+---
 {{- $fullname := include "kvstore.fullname" . }}
 # Governs the StatefulSet, and lists every node for Prometheus.
 apiVersion: v1
@@ -44,3 +46,5 @@ spec:
     - {name: http, port: 8080}
     - {name: redis, port: 6379}
 {{- end }}
+{{- end }}
+{{- include "kvstore.forEachShard" (list . "kvstore.services") }}

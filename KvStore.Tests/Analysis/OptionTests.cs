@@ -34,6 +34,10 @@ public class OptionTests
         { "--keys must be at least", new BenchSettings { LargeData = true, Keys = 10 } },
         { "hashes", new BenchSettings { LargeData = true, Keys = 100_000_000, ValueBytes = 1 } },
         { "--rows contains 'get'", new BenchSettings { LargeData = true, Rows = "get" } },
+        { "--shards takes only", new BenchSettings { Shards = true, Eviction = true } },
+        { "from 1 to 100", new BenchSettings { Shards = true, CpuPercent = 0 } },
+        { "needs --node-modules", new BenchSettings { Shards = true, Rows = "bullmq" } },
+        { "needs --shards", new BenchSettings { CpuPercent = 5 } },
     };
 
     [Theory]

@@ -14,6 +14,7 @@ internal sealed record BenchSettings : IToolSettings
     private readonly int? _keys;
     private readonly int? _valueBytes;
     private readonly int? _followers;
+    private readonly int? _cpuPercent;
 
     public bool Workloads { get; init; }
 
@@ -27,13 +28,25 @@ internal sealed record BenchSettings : IToolSettings
 
     public bool Eviction { get; init; }
 
+    public bool Shards { get; init; }
+
+    public int CpuPercent { get => _cpuPercent ?? 5; init => _cpuPercent = value; }
+
     public bool Alone { get; init; }
 
-    public int[] Connections { get => field ?? (Workloads || Eviction ? [50] : LargeData ? [4] : [1, 50, 200]); init; }
+    public int[] Connections
+    {
+        get => field ?? (Workloads || Eviction || Shards ? [50] : LargeData ? [4] : [1, 50, 200]);
+        init;
+    }
 
     public double Seconds { get => _seconds ?? (Workloads ? 1 : Eviction ? 20 : 5); init => _seconds = value; }
 
-    public int Rounds { get => _rounds ?? (Workloads || LargeData || Eviction ? 3 : 5); init => _rounds = value; }
+    public int Rounds
+    {
+        get => _rounds ?? (Workloads || LargeData || Eviction || Shards ? 3 : 5);
+        init => _rounds = value;
+    }
 
     public int Keys
     {
@@ -43,7 +56,7 @@ internal sealed record BenchSettings : IToolSettings
 
     public int ValueBytes { get => _valueBytes ?? (LargeData ? 500 : 100); init => _valueBytes = value; }
 
-    public int Followers { get => _followers ?? (LargeData || Eviction ? 2 : 5); init => _followers = value; }
+    public int Followers { get => _followers ?? (LargeData || Eviction || Shards ? 2 : 5); init => _followers = value; }
 
     public string? Plot { get; init; }
 
@@ -89,6 +102,15 @@ internal sealed record BenchSettings : IToolSettings
             + "connections, 2 followers, and 3 rounds of 20 seconds.",
             (settings, value) => settings with { Eviction = value })
         .Add<bool>(
+            "--shards",
+            "Measure four shards alongside one, Redis and Redis Cluster, with a CPU limit on every process. Needs "
+            + "Linux and root. Defaults: 50 connections and 2 followers for each shard, and 3 rounds.",
+            (settings, value) => settings with { Shards = value })
+        .Add<int>(
+            "--cpu-percent PERCENT",
+            "With --shards: the limit of each server process, as a percentage of one core. Default: 5.",
+            (settings, value) => settings with { CpuPercent = value })
+        .Add<bool>(
             "--alone",
             "Measure only KvStore. By default, the other stores are included if they are on the PATH.",
             (settings, value) => settings with { Alone = value })
@@ -126,7 +148,7 @@ internal sealed record BenchSettings : IToolSettings
         .Add<string>(
             "--rows NAMES",
             "With --workloads: the workloads to run, such as get,zrank,ycsb-a. With --large-data: the data sets, such "
-            + "as strings,hashes. With --eviction: hit-rates,writes. Default: all.",
+            + "as strings,hashes. With --eviction: hit-rates,writes. With --shards: set,hset,bullmq. Default: all.",
             (settings, value) => settings with { Rows = value })
         .Add<string>(
             "--systems NAMES",
@@ -138,8 +160,8 @@ internal sealed record BenchSettings : IToolSettings
             (settings, value) => settings with { Baseline = value })
         .Add<string>(
             "--node-modules DIRECTORY",
-            "With --workloads or --eviction: also run BullMQ, with the npm packages bullmq and ioredis in this "
-            + "directory.",
+            "With --workloads, --eviction or --shards: also run BullMQ, with the npm packages bullmq and ioredis in "
+            + "this directory.",
             (settings, value) => settings with { NodeModules = value })
         .Add<bool>(
             "--endpoint",
@@ -187,8 +209,11 @@ internal sealed record BenchSettings : IToolSettings
         { CacheSizeMb: < 1 } => "--cache-size-mb must be at least 1.",
         { Baseline: { } baseline } when !File.Exists(Path.Combine(baseline, KvStoreCluster.NodeAssembly)) =>
             $"--baseline must be a directory that contains {KvStoreCluster.NodeAssembly}.",
-        { NodeModules: { } path } when (Workloads || Eviction) && !Directory.Exists(Path.Combine(path, "bullmq")) =>
+        { NodeModules: { } path } when (Workloads || Eviction || Shards)
+            && !Directory.Exists(Path.Combine(path, "bullmq")) =>
             "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
+        { Shards: true } => FindShardsError(),
+        _ when _cpuPercent is not null => "--cpu-percent needs --shards.",
         { Eviction: true } => FindEvictionError(),
         { LargeData: true } => FindLargeDataError(),
         { Workloads: true } => FindWorkloadsError(),
@@ -203,6 +228,18 @@ internal sealed record BenchSettings : IToolSettings
         names?.Split(',').Except(knownNames).FirstOrDefault() is { } name
             ? $"{option} contains '{name}', which is not one of {string.Join(',', knownNames)}."
             : null;
+
+    private string? FindShardsError() => this switch
+    {
+        _ when Workloads || LargeData || Eviction || NewMember || Reads || CatchUp || Endpoint || Connections.Length > 1
+            || (Plot ?? Systems ?? Baseline) is not null || CacheSizeMb is not null =>
+            "--shards takes only --cpu-percent, --rows, --keys, --value-bytes, --followers, --rounds, --seconds, "
+            + "--node-modules, --alone and one --connections.",
+        { CpuPercent: < 1 or > 100 } => "--cpu-percent must be from 1 to 100.",
+        { NodeModules: null, Rows: not null } when IsSelected(ShardBenchmark.BullMq) => "BullMQ needs --node-modules.",
+        _ when !OperatingSystem.IsLinux() => "--shards needs Linux, whose control groups limit the CPU time.",
+        _ => FindUnknownName("--rows", Rows, ShardBenchmark.Rows),
+    };
 
     private string? FindEvictionError() => this switch
     {

@@ -13,12 +13,19 @@ internal static class BullMqRound
     /// <summary>Returns the throughput, and the latency of adding a job, without any CPU times.</summary>
     /// <param name="mode">The last argument of bullmq.js.</param>
     /// <param name="nodeModules">The directory that has the packages <c>bullmq</c> and <c>ioredis</c>.</param>
+    /// <param name="jobCount">The number of jobs.</param>
+    /// <param name="hashTag">The hash tag of the queue's keys, with its braces, or empty for none.</param>
     /// <exception cref="AnalysisException">Node.js is missing, or the script has failed or taken too long.</exception>
     public static async Task<Measurement> RunAsync(
-        int port, string mode, string nodeModules, CancellationToken cancellationToken)
+        int port,
+        string mode,
+        string nodeModules,
+        CancellationToken cancellationToken,
+        int jobCount = JobCount,
+        string hashTag = "")
     {
         var script = Path.Combine(AppContext.BaseDirectory, "bullmq.js");
-        using var process = Start(new ProcessStartInfo("node", [script, $"{port}", $"{JobCount}", mode])
+        using var process = Start(new ProcessStartInfo("node", [script, $"{port}", $"{jobCount}", hashTag, mode])
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,
@@ -39,7 +46,7 @@ internal static class BullMqRound
 
         var figures = Array.ConvertAll(output[0].Split(' '), text => double.Parse(text, CultureInfo.InvariantCulture));
         var latency = SampleStatistics.Compute(figures.Skip(1));
-        return new Measurement(JobCount, JobCount / figures[0], latency.Median, latency.P99);
+        return new Measurement(jobCount, jobCount / figures[0], latency.Median, latency.P99);
     }
 
     private static Process Start(ProcessStartInfo startInfo)

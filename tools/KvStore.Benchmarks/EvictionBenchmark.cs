@@ -29,7 +29,7 @@ internal sealed class EvictionBenchmark(IAnsiConsole console, BenchSettings sett
         /// <summary>New keys, under <c>allkeys-lru</c> with the size of the first keys as the limit.</summary>
         Evicting,
 
-        /// <summary>The same requests without a limit.</summary>
+        /// <summary>New keys, without a limit.</summary>
         Growing,
 
         /// <summary>The first keys again, without a limit, so the data stays as small as under the limit.</summary>

@@ -1,12 +1,12 @@
 // One round of a BullMQ workload: 20 producers add jobs, and a worker with a concurrency of 50 completes them.
-// Arguments: the port, the number of jobs, and "together" or "in-turn". Prints the seconds that it took, and then the
-// milliseconds that each job took to add.
+// Arguments: the port, the number of jobs, the queue's hash tag (may be empty), and "together" or "in-turn". Prints the
+// seconds that it took, and then the milliseconds that each job took to add.
 const { Queue, Worker } = require('bullmq');
 const Redis = require('ioredis');
 
-const [port, count] = process.argv.slice(-3).map(Number);
+const [port, count] = process.argv.slice(-4).map(Number);
 const connect = () => new Redis(port, '127.0.0.1', { maxRetriesPerRequest: null, retryStrategy: null });
-const name = `bench${process.pid}`;
+const name = `${process.argv.at(-2)}bench${process.pid}`;
 const latencies = [];
 
 async function produce(queues) {

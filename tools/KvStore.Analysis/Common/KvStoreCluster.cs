@@ -35,6 +35,9 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
     /// <summary>The time limit of a command, or null for the node's default.</summary>
     public TimeSpan? CommandTimeout { get; init; }
 
+    /// <summary>Further environment variables of each node.</summary>
+    public List<(string Name, string Value)> Settings { get; } = [];
+
     /// <summary>The leader's endpoint for Redis clients. A proxy finds those of the followers by itself.</summary>
     public override IPEndPoint RedisEndPoint { get; } = AllocateEndPoints(1)[0];
 
@@ -90,6 +93,7 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
             ("WRITE_QUORUM", $"{WriteQuorum}"),
             ("MIN_DELAY_MS", "0"),
             ("MAX_DELAY_MS", $"{maxDelayMs}"),
+            .. Settings,
         ];
         if (CacheSizeMb is not null)
         {

@@ -9,17 +9,28 @@ namespace KvStore.Benchmarks.Stores;
 internal sealed class RedisReplicationGroup(string program, string name, int followers)
     : LocalCluster(name, followers), IExpandableCluster
 {
-    /// <summary>
-    /// The settings that differ from Redis's defaults, as command-line options. Unless they are replaced, each server
-    /// fsyncs its append-only file (AOF) before it replies. Periodic snapshots are always off.
-    /// </summary>
-    public IReadOnlyList<string> Options { get; init; } =
+    /// <summary>The options with which a server fsyncs its append-only file (AOF) before it replies.</summary>
+    public static IReadOnlyList<string> DurableOptions { get; } =
     [
         "--appendonly", "yes",
         "--appendfsync", "always",
         "--repl-diskless-sync-delay", "0",
         "--client-output-buffer-limit", "replica 0 0 0", // A replica that lags is not disconnected.
     ];
+
+    /// <summary>The command-line options that differ from Redis's defaults. Snapshots are always off.</summary>
+    public IReadOnlyList<string> Options { get; init; } = DurableOptions;
+
+    /// <summary>Runs an inline command on a new connection, which <c>QUIT</c> closes after the reply.</summary>
+    public static async Task<string> ExecuteAsync(IPEndPoint node, string command, CancellationToken cancellationToken)
+    {
+        using var client = new TcpClient();
+        await client.ConnectAsync(node, cancellationToken);
+        await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes($"{command}\r\nQUIT\r\n"), cancellationToken);
+        using var reader = new StreamReader(client.GetStream(), Encoding.ASCII);
+        var replies = await reader.ReadToEndAsync(cancellationToken);
+        return replies.Replace("+OK\r\n", "").Trim().TrimStart('+');
+    }
 
     public Task PingAsync(IPEndPoint node, CancellationToken cancellationToken) =>
         ExecuteAsync(node, "PING", cancellationToken);
@@ -65,15 +76,4 @@ internal sealed class RedisReplicationGroup(string program, string name, int fol
 
     protected override Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>
         ExecuteAsync(node, "DEBUG DIGEST", cancellationToken);
-
-    // Runs an inline command on a new connection. QUIT makes the server close the connection after the reply.
-    private static async Task<string> ExecuteAsync(IPEndPoint node, string command, CancellationToken cancellationToken)
-    {
-        using var client = new TcpClient();
-        await client.ConnectAsync(node, cancellationToken);
-        await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes($"{command}\r\nQUIT\r\n"), cancellationToken);
-        using var reader = new StreamReader(client.GetStream(), Encoding.ASCII);
-        var replies = await reader.ReadToEndAsync(cancellationToken);
-        return replies.Replace("+OK\r\n", "").Trim().TrimStart('+');
-    }
 }

@@ -133,7 +133,7 @@ public sealed class KeySizeTests
         }
 
         store.Run("LTRIM", "list", "19", "-1");
-        Assert.InRange(store.Store.State.GetTotals([0]).SizeBytes, 900_000, 1 << 20); // One was taken for average.
+        Assert.InRange(store.Store.State.GetTotals([0]).SizeBytes, 0, 200); // A sample of the rest has corrected it.
         store.Run("LPOP", "list", "21");
 
         store.AssertSizes();

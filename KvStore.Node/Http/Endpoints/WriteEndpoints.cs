@@ -188,23 +188,23 @@ internal sealed class WriteEndpoints(
             token));
     }
 
-    private ApiProblem CreateProblem(
-        HttpContext context, WriteResult result, WriteRequest request, LogPosition session) => result switch
-    {
-        WriteResult.Unknown unknown => WriteProblems.Unknown(unknown, session) with
+    private ApiProblem CreateProblem(HttpContext http, WriteResult result, WriteRequest request, LogPosition session) =>
+        result switch
         {
-            Token = CreateToken(context, session, new LogPosition(unknown.Term, unknown.Index)),
-        },
-        WriteResult.Rejected rejected => WriteProblems.Rejected(rejected) with { IsNotLeader = rejected.IsFinal },
-        WriteResult.NotLeader(var leaderId) =>
-            ApiProblem.WriteRejected("This node is no longer the leader.").AsNotLeader(peers.Find(leaderId)?.Url),
+            WriteResult.Unknown unknown => WriteProblems.Unknown(unknown, session) with
+            {
+                Token = CreateToken(http, session, new LogPosition(unknown.Term, unknown.Index)),
+            },
+            WriteResult.Rejected rejected => WriteProblems.Rejected(rejected) with { IsNotLeader = rejected.IsFinal },
+            WriteResult.NotLeader(var leaderId) =>
+                ApiProblem.WriteRejected("This node is no longer the leader.").AsNotLeader(peers.Find(leaderId)?.Url),
 
-        // A request changes nothing only if it has failed or it deletes a key that does not exist.
-        WriteResult.Unchanged unchanged =>
-            (request.Failure ?? ApiProblem.KeyNotFound) with { Token = CreateToken(context, session, unchanged.At) },
-        WriteResult.SessionLost => SessionToken.SessionLost(session) with { Outcome = ApiProblem.RejectedOutcome },
-        WriteResult.IdempotencyConflict => WriteProblems.Unprocessable(
-            $"The {ApiHeaders.IdempotencyKey} was already used for a different write. Use a new one."),
-        _ => throw new UnreachableException(),
-    };
+            // A request changes nothing only if it has failed or it deletes a key that does not exist.
+            WriteResult.Unchanged unchanged =>
+                (request.Failure ?? ApiProblem.KeyNotFound) with { Token = CreateToken(http, session, unchanged.At) },
+            WriteResult.SessionLost => SessionToken.SessionLost(session) with { Outcome = ApiProblem.RejectedOutcome },
+            WriteResult.IdempotencyConflict => WriteProblems.Unprocessable(
+                $"The {ApiHeaders.IdempotencyKey} was already used for a different write. Use a new one."),
+            _ => throw new UnreachableException(),
+        };
 }

@@ -27,10 +27,10 @@ internal sealed class QuotaEviction(DiskQuota quota)
     private static readonly TimeSpan MinReclaimTime = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan DemandTimeout = TimeSpan.FromSeconds(1);
 
+    private readonly SharedTimeout _timeout = new();
     private long _sizeBeforeStep;
     private TimeSpan _reclaimedAt;
     private TimeSpan? _lastDemandAt; // When a write last did not fit.
-    private (TimeSpan HeldSince, TimeSpan At, long NeededBytes)? _timeout; // Of the last write that has waited in vain.
     private TimeSpan? _longestWait; // Of the writes that did not fit since the last check; null if there were none.
 
     private TimeSpan ReclaimTime =>
@@ -41,14 +41,8 @@ internal sealed class QuotaEviction(DiskQuota quota)
     /// <param name="waitTime">How long it has waited so far.</param>
     public bool TryHold(SizeLimit[] limits, long neededBytes, TimeSpan waitTime, TimeSpan now)
     {
-        // A write like one that has just timed out continues its wait, or each of a pipeline would start its own.
-        if (_timeout is var (heldSince, at, bytes) && now - at < DemandTimeout && 2 * neededBytes >= bytes)
-        {
-            waitTime = waitTime > now - heldSince ? waitTime : now - heldSince;
-        }
-
-        var hasTimedOut = waitTime >= MaxStepsPerWait * ReclaimTime || waitTime >= MaxWaitTime;
-        _timeout = hasTimedOut ? (now - waitTime, now, neededBytes) : _timeout;
+        var hasWaitedEnough = waitTime >= MaxStepsPerWait * ReclaimTime || waitTime >= MaxWaitTime;
+        var hasTimedOut = _timeout.AppliesTo(neededBytes, hasWaitedEnough, now);
 
         // A write that could never fit evicts nothing. The sizes are uncompressed, and so only an upper bound.
         var evictableBytes = limits.Sum(static limit => limit.CandidateCount > 0 ? limit.SizeBytes : 0);

@@ -199,7 +199,7 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
         if (readCount < count && Metadata.HasElementBytes)
         {
             Metadata.CountElements(0, -Metadata.ElementBytes / (Count - readCount) * (count - readCount));
-            Metadata.EstimatedCount = Count - count;
+            Metadata.EstimatedCount = 2 * Count; // Outdated at once, so that a sample can lower it.
         }
 
         RemoveFromEnd(count, isLeft);

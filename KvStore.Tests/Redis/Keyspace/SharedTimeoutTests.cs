@@ -1,0 +1,19 @@
+using KvStore.Node.Replication;
+
+namespace KvStore.Tests.Redis;
+
+public sealed class SharedTimeoutTests
+{
+    [Fact]
+    public void A_pipeline_of_mixed_sizes_waits_once_but_a_much_smaller_or_later_write_waits_again()
+    {
+        var timeout = new SharedTimeout();
+        Assert.False(timeout.AppliesTo(100, hasWaitedEnough: false, TimeSpan.Zero));
+        Assert.True(timeout.AppliesTo(100, hasWaitedEnough: true, TimeSpan.FromSeconds(30)));
+
+        Assert.True(timeout.AppliesTo(1000, hasWaitedEnough: false, TimeSpan.FromSeconds(30.6)));
+        Assert.True(timeout.AppliesTo(100, hasWaitedEnough: false, TimeSpan.FromSeconds(31.2)));
+        Assert.False(timeout.AppliesTo(10, hasWaitedEnough: false, TimeSpan.FromSeconds(31.3)));
+        Assert.False(timeout.AppliesTo(100, hasWaitedEnough: false, TimeSpan.FromSeconds(33)));
+    }
+}

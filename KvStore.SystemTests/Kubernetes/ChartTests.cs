@@ -278,6 +278,8 @@ public sealed class ChartTests
     [Theory]
     [InlineData("replicas: 10", "replicas")]
     [InlineData("shards: 17", "shards")]
+    [InlineData("{shards: 2, fullnameOverride: payments-session-cache-production-eu-kvstore}", "at most 40")]
+    [InlineData("{shards: 2, primary: {service: {type: LoadBalancer}}}", "must be ClusterIP")]
     [InlineData("{shards: 2, restore: {enabled: true, url: /b, index: 5}}", "concern one shard")]
     [InlineData("replicaCount: 5", "replicaCount")]
     [InlineData("writeQuorum: 3", "must be from 1 to 2 for replicas=3")]

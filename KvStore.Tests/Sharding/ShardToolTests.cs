@@ -70,6 +70,9 @@ public sealed class ShardToolTests : IAsyncLifetime, IDisposable
         await TestShard.StartAllAsync(first, second);
         Assert.Equal("$5 first", await first.Primary.ExecuteAsync("GET b"));
         Assert.Equal("$6 second", await second.Primary.ExecuteAsync("GET a"));
+        var tooFew = await KvStoreCli.RunAsync(
+            ["backup", "restore", "--url", $"{BackupUrl}/shard1", "--data", data], new() { ["SHARDS"] = "shard1=a:1" });
+        tooFew.AssertError(1, "The backups are of the shards shard1, shard2");
         await _second.Nodes.StopAllAsync();
         Directory.Delete(Path.Combine(BackupUrl, "shard2"), recursive: true);
         (await RunAsync($"backup restore --url {BackupUrl} --data {data}")).AssertError(1, "The backups lack shard2");

@@ -62,6 +62,24 @@ tests:
               summary: a has no leader and rejects writes.
               runbook_url: docs/reference/alerts.md#kvstorenoleader
 
+  - name: A shard serves no slots, as opposed to one node that has yet to copy the map
+    interval: 1m
+    input_series:
+      - series: kvstore_shard_slots{kvstore_cluster="a", instance="a1"}
+        values: 0x10
+      - series: kvstore_shard_slots{kvstore_cluster="b", instance="b1"}
+        values: 0x10
+      - series: kvstore_shard_slots{kvstore_cluster="b", instance="b2"}
+        values: 8192x10
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: KvStoreShardWithoutSlots
+        exp_alerts:
+          - exp_labels: {severity: critical, kvstore_cluster: a}
+            exp_annotations:
+              summary: The shard a serves no slots.
+              runbook_url: docs/reference/alerts.md#kvstoreshardwithoutslots
+
   - name: The write quorum is lost, as opposed to a deposed leader that has lost its followers
     interval: 1m
     input_series:

@@ -44,6 +44,14 @@ groups:
           summary: "{{ $labels.kvstore_cluster }} has no leader and rejects writes."
           runbook_url: docs/reference/alerts.md#kvstorenoleader
 
+      - alert: KvStoreShardWithoutSlots
+        expr: max by (kvstore_cluster) (kvstore_shard_slots) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The shard {{ $labels.kvstore_cluster }} serves no slots."
+          runbook_url: docs/reference/alerts.md#kvstoreshardwithoutslots
+
       - alert: KvStoreWriteQuorumLost
         expr: min by (kvstore_cluster) (cluster:kvstore_spare_followers:current{kvstore_quorum="write"}) < 0
         for: 1m

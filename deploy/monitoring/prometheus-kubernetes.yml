@@ -16,6 +16,11 @@ scrape_configs:
       - source_labels: [__meta_kubernetes_namespace, __meta_kubernetes_pod_label_app_kubernetes_io_instance]
         separator: /
         target_label: kvstore_cluster
+      # Each shard is a cluster of its own.
+      - source_labels: [kvstore_cluster, __meta_kubernetes_pod_label_kvstore_shard]
+        separator: /
+        regex: (.+/.+/.+)
+        target_label: kvstore_cluster
       # Unlike its address, a node's pod name survives a restart.
       - {source_labels: [__meta_kubernetes_pod_name], target_label: instance}
 

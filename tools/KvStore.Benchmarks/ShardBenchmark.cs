@@ -29,8 +29,13 @@ internal sealed class ShardBenchmark(IAnsiConsole console, BenchSettings setting
     {
         using var limit = new CpuLimit();
         using var clusters = new ClusterList();
-        var systems = CreateSystems().ToList();
-        clusters.AddRange(systems.SelectMany(system => system.Clusters));
+        List<ShardedSystem> systems = [];
+        foreach (var system in CreateSystems())
+        {
+            systems.Add(system);
+            clusters.AddRange(system.Clusters);
+        }
+
         foreach (var cluster in clusters)
         {
             await cluster.StartAsync(cancellationToken);
@@ -53,6 +58,7 @@ internal sealed class ShardBenchmark(IAnsiConsole console, BenchSettings setting
             await MeasureAsync(cell, round: 0, cancellationToken);
         }
 
+        await Task.WhenAll(clusters.Select(cluster => ResourceUsage.ReadWhenIdleAsync(cluster, cancellationToken)));
         limit.Apply(settings.CpuPercent);
         for (var round = 1; round <= settings.Rounds; round++)
         {
@@ -116,9 +122,7 @@ internal sealed class ShardBenchmark(IAnsiConsole console, BenchSettings setting
         var processes = system.Clusters.SelectMany(cluster => cluster.Processes).ToList();
         var cpuBeforeUs = processes.ConvertAll(process => process.GetCpuTimeUs());
         var machineBefore = ReadMachineTime();
-        var start = Stopwatch.GetTimestamp();
         var results = await Task.WhenAll(system.EndPoints.Zip(HashTags, LoadAsync));
-        var elapsedUs = Stopwatch.GetElapsedTime(start).TotalMicroseconds;
         var machine = ReadMachineTime();
         var busiestUs = processes.Zip(cpuBeforeUs, (process, before) => process.GetCpuTimeUs() - before).Max();
         if (results.Select(result => result.FirstError).FirstOrDefault(error => error is not null) is { } error)
@@ -130,7 +134,7 @@ internal sealed class ShardBenchmark(IAnsiConsole console, BenchSettings setting
         var seconds = results.Max(result => result.Requests / result.Throughput);
         return new Round(
             results.Sum(result => result.Requests) / seconds,
-            100 * busiestUs / elapsedUs,
+            100 * TimeSpan.FromMicroseconds(busiestUs).TotalSeconds / seconds,
             100 * (machine.Busy - machineBefore.Busy) / (machine.Total - machineBefore.Total));
 
         Task<Measurement> LoadAsync(IPEndPoint endPoint, string hashTag)

@@ -108,6 +108,18 @@ internal sealed class BackupRestoreCommand : BackupCommand
         });
     }
 
+    // With too few shards, the cluster would start, and refuse a part of the keys.
+    private void ThrowIfOtherShards(SlotMap? map)
+    {
+        var names = map?.Ranges.Select(range => range.Shard).ToHashSet();
+        if (Context.IsOnShard && names?.SetEquals(Context.ShardNames) == false)
+        {
+            throw new CliException(
+                $"The backups are of the shards {string.Join(", ", names)}, but SHARDS has others. Start a cluster "
+                + "with the same shards, or run the command without SHARDS.");
+        }
+    }
+
     // A shard that was idle has archived nothing since its last write.
     private RestorePoint FindShardPoint(string shard, BackupCatalog catalog, RestorePoint point)
     {
@@ -140,6 +152,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
         {
             using var progress = new BackupProgressReporter(Context, "restored");
             var restored = await new BackupRestorer(target, point, store, progress).RunAsync(cancellationToken);
+            ThrowIfOtherShards(store.State.LogTail.Catalog.Slots);
 
             // The count tells the operator at once whether the point lies before or after a flush.
             return (restored, store.State.CountKeys(), store.State.LogTail.Catalog.Slots);

@@ -53,6 +53,10 @@ internal sealed class CliContext(Func<string, string?> environment, TextWriter o
     /// <summary>Whether the tool runs with the environment of a shard's node, as in its container.</summary>
     public bool IsOnShard => !string.IsNullOrEmpty(environment("SHARDS"));
 
+    /// <summary>The names in <c>SHARDS</c>; none unless <see cref="IsOnShard"/>.</summary>
+    public IEnumerable<string> ShardNames =>
+        (environment("SHARDS") ?? "").Split(',').Select(entry => entry.Split('=')[0].Trim()).Where(name => name != "");
+
     public void WriteJson<T>(T value) => output.WriteLine(JsonSerializer.Serialize(value, JsonOptions));
 
     public void WriteErrors(params IEnumerable<string> messages) => WriteMessages("Error", messages);

@@ -2,6 +2,10 @@
 # shellcheck shell=bash
 set -euo pipefail
 [[ -n ${INSTALLED_REPLICAS:-} ]] || exit 0
+if [[ ${INSTALLED_SHARDS:-1} != "$SHARD_COUNT" ]]; then
+  echo "shards cannot change in an upgrade, and must stay ${INSTALLED_SHARDS:-1}. Install another release, and import the data."
+  exit 1
+fi
 if [[ $INSTALLED_REPLICAS != "$REPLICAS" ]]; then
   exec kvstore member sync --skip-catch-up --max-time 120 "$@"
 fi

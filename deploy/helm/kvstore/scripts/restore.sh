@@ -26,5 +26,9 @@ done
 # The pod can be killed at any time, so the directory gets its name only when it is complete.
 rm -rf "$DATA_DIR.partial"
 kvstore "$@" --data "$DATA_DIR.partial"
+if [[ ! -d $DATA_DIR.partial/db ]]; then
+  echo "These backups have shards. Install the release again, with shards set to their number."
+  exit 1
+fi
 mv "$DATA_DIR.partial" "$DATA_DIR"
 echo "Renamed the directory to $DATA_DIR. The cluster now starts from it by itself."

@@ -3,7 +3,11 @@
 {{- $default := ternary .Release.Name (printf "%s-kvstore" .Release.Name) (contains "kvstore" .Release.Name) -}}
 {{- /* A release name can start with a digit, but a Service name cannot. */ -}}
 {{- $default = ternary (printf "kvstore-%s" .Release.Name) $default (regexMatch "^[0-9]" .Release.Name) -}}
-{{- .Values.fullnameOverride | default $default | replace "." "-" | trunc (include "kvstore.isSharded" . | empty | ternary 48 40) | trimSuffix "-" -}}
+{{- $name := .Values.fullnameOverride | default $default | replace "." "-" | trunc 48 | trimSuffix "-" -}}
+{{- if and (include "kvstore.isSharded" .) (gt (len $name) 40) -}}
+  {{- fail (printf "With shards, the name %s can have at most 40 characters. Install a release with a shorter name." $name) -}}
+{{- end -}}
+{{- $name -}}
 {{- end }}
 
 {{/* The prefix of one shard's names. Those of the first shard are the ones that a cluster without shards has. */}}

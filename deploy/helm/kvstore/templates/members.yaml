@@ -50,6 +50,9 @@ spec:
             - {name: REPLICAS, value: {{ int $.Values.replicas | quote }}}
             - name: INSTALLED_REPLICAS
               valueFrom: {configMapKeyRef: {name: {{ $fullname }}, key: replicas, optional: true}}
+            - {name: SHARD_COUNT, value: {{ $.Values.shards | default 1 | int | quote }}}
+            - name: INSTALLED_SHARDS
+              valueFrom: {configMapKeyRef: {name: {{ $fullname }}, key: shards, optional: true}}
             - name: CLUSTER_SECRET
               valueFrom: {secretKeyRef: {name: {{ include "kvstore.secretName" $ }}, key: cluster-secret, optional: true}}
             {{- if $.Values.tls.enabled }}

@@ -83,6 +83,9 @@ metadata:
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
+  {{- if and .Shard (ne $primary.service.type "ClusterIP") }}
+  {{- fail "With shards, primary.service.type must be ClusterIP, because clients are redirected to the Services' names." }}
+  {{- end }}
   type: {{ $primary.service.type }}
   internalTrafficPolicy: {{ ternary "Local" "Cluster" $primary.onEveryMachine }}
   selector: {{- include "kvstore.selector" (list . "primary") | nindent 4 }}

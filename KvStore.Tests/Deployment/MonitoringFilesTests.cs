@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using KvStore.Tests.Proxy;
+using KvStore.Tests.Sharding;
 
 namespace KvStore.Tests.Deployment;
 
@@ -56,9 +57,12 @@ public sealed partial class MonitoringFilesTests
             new TestCluster { Size = 2, Scheme = "https", Settings = settings });
         await using var proxy = await cluster.StartProxyAsync();
         await cluster.Client.PutKeyAsync("city", "Soroca");
+        await using TestShard first = new("shard1"), second = new("shard2");
+        await TestShard.StartAllAsync(first, second);
+        HttpClient[] clients = [cluster.Client, proxy.Client, first.Nodes.Client];
 
         var exported = await Eventually.WaitForAsync(
-            async () => await cluster.Client.GetStringAsync("/metrics") + await proxy.Client.GetStringAsync("/metrics"),
+            async () => string.Concat(await Task.WhenAll(clients.Select(client => client.GetStringAsync("/metrics")))),
             text => used.IsSubsetOf(FindNames(text)),
             text => $"missing {string.Join(", ", used.Except(FindNames(text)))}",
             "every metric and label in use to be exported");

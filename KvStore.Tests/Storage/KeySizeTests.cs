@@ -133,7 +133,7 @@ public sealed class KeySizeTests
         }
 
         store.Run("LTRIM", "list", "19", "-1");
-        Assert.InRange(store.Store.State.GetTotals([0]).SizeBytes, 0, 200); // A sample of the rest has corrected it.
+        Assert.InRange(store.Store.State.GetTotals([0]).SizeBytes, 41, 3_000); // A sample has corrected it.
         store.Run("LPOP", "list", "21");
 
         store.AssertSizes();

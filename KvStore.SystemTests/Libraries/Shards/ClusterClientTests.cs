@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using StackExchange.Redis;
 using Xunit.Abstractions;
 
@@ -5,6 +6,7 @@ namespace KvStore.SystemTests.Libraries;
 
 /// <summary>Runs the cluster clients of several libraries against three shards whose leaders are killed.</summary>
 [Collection(ExclusiveTests.Name)]
+[SuppressMessage("Design", "CA1001", Justification = "xunit calls DisposeAsync.")]
 public sealed class ClusterClientTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int KillRounds = 10; // Each kills three leaders.

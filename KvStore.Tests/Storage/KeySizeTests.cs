@@ -133,10 +133,24 @@ public sealed class KeySizeTests
         }
 
         store.Run("LTRIM", "list", "19", "-1");
-        Assert.InRange(store.Store.State.GetTotals([0]).SizeBytes, 41, 3_000); // A sample has corrected it.
+        Assert.InRange(store.Store.State.GetTotals([0]).SizeBytes, 41, 3_000);
         store.Run("LPOP", "list", "21");
 
         store.AssertSizes();
+    }
+
+    [Fact]
+    public void A_large_trim_keeps_the_size_of_a_list_that_starts_with_small_elements()
+    {
+        using var store = new CommandHarness();
+        for (var i = 0; i < 16 + 40; i++)
+        {
+            store.Run("RPUSH", "list", new string('v', i < 16 ? 1 : 1 << 20));
+        }
+
+        store.Run("LTRIM", "list", "0", "-21");
+
+        Assert.InRange(store.Store.State.GetTotals([0]).SizeBytes, 20 << 20, 21 << 20);
     }
 
     [Fact]

@@ -42,11 +42,12 @@ internal sealed class QuotaEviction(DiskQuota quota)
     public bool TryHold(SizeLimit[] limits, long neededBytes, TimeSpan waitTime, TimeSpan now)
     {
         var hasWaitedEnough = waitTime >= MaxStepsPerWait * ReclaimTime || waitTime >= MaxWaitTime;
-        var hasTimedOut = _timeout.AppliesTo(neededBytes, hasWaitedEnough, now);
 
         // A write that could never fit evicts nothing. The sizes are uncompressed, and so only an upper bound.
         var evictableBytes = limits.Sum(static limit => limit.CandidateCount > 0 ? limit.SizeBytes : 0);
-        if (neededBytes >= quota.GetHeadroomBytes() + Math.Min(evictableBytes, quota.Status.UsedBytes))
+        var canFit = neededBytes < quota.GetHeadroomBytes() + Math.Min(evictableBytes, quota.Status.UsedBytes);
+        var hasTimedOut = _timeout.AppliesTo(neededBytes, hasWaitedEnough, now, canFit);
+        if (!canFit)
         {
             return now < _reclaimedAt && neededBytes < quota.Status.LimitBytes && !hasTimedOut;
         }

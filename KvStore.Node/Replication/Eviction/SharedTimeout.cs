@@ -12,16 +12,16 @@ internal sealed class SharedTimeout
     private long _neededBytes;
 
     /// <summary>Returns whether a write that does not fit has timed out, by itself or with an earlier one.</summary>
-    public bool AppliesTo(long neededBytes, bool hasWaitedEnough, TimeSpan now)
+    /// <param name="canFit">Whether eviction could make room for it. Retries of other writes prolong nothing.</param>
+    public bool AppliesTo(long neededBytes, bool hasWaitedEnough, TimeSpan now, bool canFit = true)
     {
         var isShared = now - _lastAt < MaxGap && 2 * neededBytes >= _neededBytes;
-        if (!isShared && !hasWaitedEnough)
+        if (hasWaitedEnough || (isShared && canFit))
         {
-            return false;
+            _neededBytes = isShared ? _neededBytes : neededBytes;
+            _lastAt = now;
         }
 
-        _neededBytes = isShared ? _neededBytes : neededBytes;
-        _lastAt = now;
-        return true;
+        return hasWaitedEnough || isShared;
     }
 }

@@ -16,4 +16,14 @@ public sealed class SharedTimeoutTests
         Assert.False(timeout.AppliesTo(10, hasWaitedEnough: false, TimeSpan.FromSeconds(31.3)));
         Assert.False(timeout.AppliesTo(100, hasWaitedEnough: false, TimeSpan.FromSeconds(33)));
     }
+
+    [Fact]
+    public void Retries_of_a_write_that_can_never_fit_do_not_prolong_the_timeout()
+    {
+        var timeout = new SharedTimeout();
+        timeout.AppliesTo(100, hasWaitedEnough: true, TimeSpan.FromSeconds(30));
+
+        Assert.True(timeout.AppliesTo(1000, hasWaitedEnough: false, TimeSpan.FromSeconds(30.6), canFit: false));
+        Assert.False(timeout.AppliesTo(100, hasWaitedEnough: false, TimeSpan.FromSeconds(31.2)));
+    }
 }

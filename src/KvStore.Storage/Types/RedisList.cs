@@ -13,8 +13,9 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
     // At a million pushes per second on one side, the positions last for four years.
     private const long Spacing = 1 << 16;
 
-    // A trim reads this much of what it removes, and takes the rest for average. Other writes can be waiting.
+    // A trim reads this much of what it removes, and a sample of the rest. Other writes can be waiting.
     private const long MaxMeasuredBytes = 16 << 20;
+    private const long MaxTrimSamples = 16;
 
     // The bounds keep a load from disk away from the tombstones of popped elements.
     private KeyRange AllRows => GetRange(Metadata.HeadPosition, Metadata.TailPosition);
@@ -198,8 +199,18 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
         Metadata.CountElements(-readCount, -readBytes);
         if (readCount < count && Metadata.HasElementBytes)
         {
-            Metadata.CountElements(0, -Metadata.ElementBytes / (Count - readCount) * (count - readCount));
-            Metadata.EstimatedCount = 2 * Count; // Outdated at once, so that a sample can lower it.
+            var unreadCount = count - readCount;
+            var sampleCount = Math.Min(unreadCount, MaxTrimSamples);
+            var sampleBytes = 0L;
+            for (var i = 0; i < sampleCount; i++)
+            {
+                var offset = readCount + (i * unreadCount / sampleCount);
+                sampleBytes += Get(isLeft ? offset : Count - 1 - offset).Length;
+                Transaction.Budget.RemainingReadBytes = remainingReadBytes;
+            }
+
+            Metadata.CountElements(-unreadCount, -sampleBytes * unreadCount / sampleCount);
+            Metadata.EstimatedCount = Count - count;
         }
 
         RemoveFromEnd(count, isLeft);

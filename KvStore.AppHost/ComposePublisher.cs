@@ -65,7 +65,7 @@ internal static class ComposePublisher
             if (cluster.Shards.Count > 1)
             {
                 var shards = string.Join(',', cluster.Shards.Select(DescribeShard));
-                SetVariable(node, "SHARDS", "${SHARDS:-" + shards + "}");
+                SetVariable(node, "SHARDS", shards); // Compose 1 cannot nest the ports in another variable.
             }
         }
 

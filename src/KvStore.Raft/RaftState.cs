@@ -139,8 +139,10 @@ internal sealed class RaftState(
     public bool CanCampaign => IsVoter && Quorum.OwnRole != MemberRole.Learner && !IsRemoved && !IsStopping;
 
     /// <summary>Whether this node is the preferred leader and is fit to lead.</summary>
-    public bool IsPreferredLeader => !IsDamaged
-        && (Log.ConfigAt(CommitIndex)?.Settings.PreferredLeader ?? BootstrapNodeId) == Options.NodeId;
+    public bool IsPreferredLeader => !IsDamaged && PreferredLeaderId == Options.NodeId;
+
+    /// <summary>The preferred leader of the committed configuration, or else the bootstrap node.</summary>
+    public string? PreferredLeaderId => Log.ConfigAt(CommitIndex)?.Settings.PreferredLeader ?? BootstrapNodeId;
 
     /// <summary>The node that creates the cluster if there is none; null if this node only joins one.</summary>
     public string? BootstrapNodeId => Options.Nodes is [var first, ..] ? first : null;

@@ -13,7 +13,10 @@ public sealed class ElectionTimeoutTests
             var cluster = new Scenario(seed: seed, configure: options => options with { Timeouts = timeouts });
             cluster.World.Network.MaxDelayMs = 20;
             cluster.Write("leader");
-            cluster.World.Network.Filter = (from, to, _) => from != "leader" && to != "leader";
+
+            // A node that misses a rival's pre-vote does not give way to it.
+            cluster.World.Network.Filter = (from, to, message) =>
+                from != "leader" && to != "leader" && !(message is PreVote && to[^1] == from[^1] + 1);
 
             cluster.Wait(2.9);
 
@@ -22,5 +25,24 @@ public sealed class ElectionTimeoutTests
         }
 
         Assert.NotEqual(0, splitCount);
+    }
+
+    // With four voters of six, two candidates always split the vote.
+    [Fact]
+    public void Nodes_that_time_out_together_do_not_split_the_vote()
+    {
+        var splitSeeds = Enumerable.Range(1, 40).Where(seed =>
+        {
+            var cluster = new Scenario(seed: seed);
+            cluster.World.Network.MaxDelayMs = 20;
+            cluster.World.Machines.ForEach(machine => machine.SyncTime = TimeSpan.FromMilliseconds(100));
+            cluster.Crash("leader", "follower4");
+
+            cluster.Wait(9);
+
+            return cluster.GetRaft(cluster.Leader).Term > 2;
+        });
+
+        Assert.Empty(splitSeeds);
     }
 }

@@ -145,11 +145,13 @@ public sealed class GrayFailureTests
         const int ClusterCount = 20;
         for (var seed = 1; seed <= ClusterCount; seed++)
         {
-            // With this latency and little jitter, many votes are split.
+            // With this latency and little jitter, votes are split once the first rounds have used up the tie-break.
             var timeouts = new RaftTimeouts(RaftTimeouts.Min);
             var cluster = new Scenario(
                 writeQuorum: 1, seed: seed, configure: options => options with { Timeouts = timeouts }, nodeCount: 3);
             cluster.World.Network.MaxDelayMs = 100;
+            cluster.World.Network.Filter = (_, to, message) => to != "leader" && message is not PreVoteResponse;
+            cluster.Wait(3);
             cluster.World.Network.Filter = (_, to, _) => to != "leader";
 
             cluster.WaitUntil(() => cluster.GetRaft("follower1").Term > 1);

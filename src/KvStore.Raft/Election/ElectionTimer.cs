@@ -6,6 +6,10 @@ internal sealed class ElectionTimer(RaftState state)
     /// <summary>Replaces the longer election timeout when no leader is known or connected.</summary>
     public static readonly TimeSpan NoLeaderTimeout = RaftTimeouts.Min;
 
+    // A peer that can never win keeps sending pre-votes, so what it can cost this node is bounded.
+    private bool _hasPostponedRound;
+    private bool _hasConceded; // Since the last timeout began.
+
     /// <summary>The time between pre-vote rounds, and also the maximum jitter that is added to a timeout.</summary>
     public TimeSpan PreVoteInterval => state.Timeouts.Heartbeat;
 
@@ -67,7 +71,32 @@ internal sealed class ElectionTimer(RaftState state)
     }
 
     /// <summary>Schedules the round after the one that starts now.</summary>
-    public void OnRoundStarted() => NextPreVoteAt = state.Now + PreVoteInterval;
+    public void OnRoundStarted()
+    {
+        NextPreVoteAt = state.Now + PreVoteInterval;
+        _hasPostponedRound = false;
+    }
+
+    /// <summary>Gives way to a peer that has this node's pre-vote, so that the two do not split the vote.</summary>
+    /// <remarks>
+    /// The peer's campaign arrives only after a round trip and an fsync. A round that is due meanwhile starts later.
+    /// </remarks>
+    /// <param name="winsTie">Whether the peer goes first if both have already started a round.</param>
+    public void OnPreVoteGranted(bool winsTie)
+    {
+        var headStart = PreVoteInterval / 4;
+        if (!_hasPostponedRound && NextPreVoteAt < state.Now + headStart)
+        {
+            NextPreVoteAt += headStart;
+            _hasPostponedRound = true;
+        }
+
+        if (!_hasConceded && IsPreCandidate && winsTie)
+        {
+            IsPreCandidate = false;
+            _hasConceded = true;
+        }
+    }
 
     /// <summary>Makes the next round of pre-votes due at once.</summary>
     public void ExpireNow() => NextPreVoteAt = state.Now;
@@ -78,5 +107,7 @@ internal sealed class ElectionTimer(RaftState state)
         var jitter = state.Random.NextDouble() * PreVoteInterval;
         NextPreVoteAt = state.Now + timeout + jitter;
         IsPreCandidate = false;
+        _hasPostponedRound = false;
+        _hasConceded = false;
     }
 }

@@ -110,6 +110,11 @@ internal sealed class PreVoting(
             && !crashLoops.IsCrashLooping(peer, state.Now)
             && !membership.IsFormerMember(peer, request.LastPosition);
         var isUpToDate = election.IsUpToDate(request.LastPosition);
+        if (couldVote && isUpToDate)
+        {
+            timer.OnPreVoteGranted(WinsTie(peer, request));
+        }
+
         state.Output.Send(peer, new PreVoteResponse(
             IsGranted: couldVote && isUpToDate,
             HasNewerLog: couldVote && !isUpToDate,
@@ -158,6 +163,10 @@ internal sealed class PreVoting(
             yield return response.Clock with { TimeMs = estimateMs };
         }
     }
+
+    private bool WinsTie(Peer peer, PreVote request) => state.Log.LastPosition.IsOlderThan(request.LastPosition)
+        || peer.Id == state.PreferredLeaderId
+        || (!state.IsPreferredLeader && string.CompareOrdinal(peer.Id, state.Options.NodeId) < 0);
 
     private void OnPreVotesChanged()
     {

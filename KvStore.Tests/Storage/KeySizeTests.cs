@@ -124,7 +124,7 @@ public sealed class KeySizeTests
     }
 
     [Fact]
-    public void A_large_trim_reads_only_a_part_of_what_it_removes()
+    public void Without_a_limit_a_large_trim_estimates_what_remains()
     {
         using var store = new CommandHarness();
         for (var i = 0; i < 60; i++)
@@ -140,17 +140,18 @@ public sealed class KeySizeTests
     }
 
     [Fact]
-    public void A_large_trim_keeps_the_size_of_a_list_that_starts_with_small_elements()
+    public void Under_a_limit_a_large_trim_keeps_the_size_exact()
     {
         using var store = new CommandHarness();
-        for (var i = 0; i < 16 + 40; i++)
+        store.Write(txn => txn.SetEviction([(new EvictionParameter(null, IsPolicy: false), "1gb")]));
+        for (var i = 0; i < 130; i++)
         {
-            store.Run("RPUSH", "list", new string('v', i < 16 ? 1 : 1 << 20));
+            store.Run("RPUSH", "list", new string('v', i < 64 && i % 2 == 1 ? 1 << 20 : 1));
         }
 
-        store.Run("LTRIM", "list", "0", "-21");
+        store.Run("LTRIM", "list", "64", "-1");
 
-        Assert.InRange(store.Store.State.GetTotals([0]).SizeBytes, 20 << 20, 21 << 20);
+        store.AssertSizes();
     }
 
     [Fact]

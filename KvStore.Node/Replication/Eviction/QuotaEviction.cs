@@ -43,7 +43,8 @@ internal sealed class QuotaEviction(DiskQuota quota)
     {
         var hasWaitedEnough = waitTime >= MaxStepsPerWait * ReclaimTime || waitTime >= MaxWaitTime;
 
-        // A write that could never fit evicts nothing. The sizes are uncompressed, and so only an upper bound.
+        // A write that could never fit evicts nothing, as far as the sizes tell. They are only an upper bound, because
+        // they are uncompressed, and include the keys without a TTL.
         var evictableBytes = limits.Sum(static limit => limit.CandidateCount > 0 ? limit.SizeBytes : 0);
         var canFit = neededBytes < quota.GetHeadroomBytes() + Math.Min(evictableBytes, quota.Status.UsedBytes);
         var hasTimedOut = _timeout.AppliesTo(neededBytes, hasWaitedEnough, now, canFit);

@@ -7,7 +7,9 @@ namespace KvStore.Node.Replication;
 internal sealed class SharedTimeout
 {
     private static readonly TimeSpan MaxGap = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan MaxDuration = TimeSpan.FromSeconds(5);
 
+    private TimeSpan? _timedOutAt;
     private TimeSpan? _lastAt;
     private long _neededBytes;
 
@@ -15,7 +17,8 @@ internal sealed class SharedTimeout
     /// <param name="canFit">Whether eviction could make room for it. Retries of other writes prolong nothing.</param>
     public bool AppliesTo(long neededBytes, bool hasWaitedEnough, TimeSpan now, bool canFit = true)
     {
-        var isShared = now - _lastAt < MaxGap && 2 * neededBytes >= _neededBytes;
+        var isShared = now - _lastAt < MaxGap && now - _timedOutAt < MaxDuration && 2 * neededBytes >= _neededBytes;
+        _timedOutAt = hasWaitedEnough ? now : _timedOutAt;
         if (hasWaitedEnough || (isShared && canFit))
         {
             _neededBytes = isShared ? _neededBytes : neededBytes;

@@ -26,4 +26,16 @@ public sealed class SharedTimeoutTests
         Assert.True(timeout.AppliesTo(1000, hasWaitedEnough: false, TimeSpan.FromSeconds(30.6), canFit: false));
         Assert.False(timeout.AppliesTo(100, hasWaitedEnough: false, TimeSpan.FromSeconds(31.2)));
     }
+
+    [Fact]
+    public void Under_steady_writes_the_timeout_lapses()
+    {
+        var timeout = new SharedTimeout();
+        timeout.AppliesTo(100, hasWaitedEnough: true, TimeSpan.Zero);
+
+        var refusedCount = Enumerable.Range(1, 60)
+            .Count(i => timeout.AppliesTo(100, hasWaitedEnough: false, TimeSpan.FromSeconds(i / 2.0)));
+
+        Assert.Equal(9, refusedCount);
+    }
 }

@@ -13,9 +13,8 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
     // At a million pushes per second on one side, the positions last for four years.
     private const long Spacing = 1 << 16;
 
-    // A trim reads this much of what it removes, and a sample of the rest. Other writes can be waiting.
+    // Unless a limit depends on the size, a trim reads only this much of what it removes. Other writes can be waiting.
     private const long MaxMeasuredBytes = 16 << 20;
-    private const long MaxTrimSamples = 16;
 
     // The bounds keep a load from disk away from the tombstones of popped elements.
     private KeyRange AllRows => GetRange(Metadata.HeadPosition, Metadata.TailPosition);
@@ -190,7 +189,8 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
         var remainingReadBytes = Transaction.Budget.RemainingReadBytes;
         var (readCount, readBytes) = (0L, 0L);
         var rows = Scan(limit: Metadata.HasElementBytes ? count : 0, isReverse: !isLeft);
-        for (; readBytes < MaxMeasuredBytes && rows.MoveNext(); readCount++)
+        var isLimited = Transaction.Source.Eviction.GetGroup(Transaction.Database).MaxBytes > 0;
+        for (; (isLimited || readBytes < MaxMeasuredBytes) && rows.MoveNext(); readCount++)
         {
             readBytes += rows.Current.Value.Length;
             Transaction.Budget.RemainingReadBytes = remainingReadBytes; // Nothing of it is kept.
@@ -199,18 +199,10 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
         Metadata.CountElements(-readCount, -readBytes);
         if (readCount < count && Metadata.HasElementBytes)
         {
-            var unreadCount = count - readCount;
-            var sampleCount = Math.Min(unreadCount, MaxTrimSamples);
-            var sampleBytes = 0L;
-            for (var i = 0; i < sampleCount; i++)
-            {
-                var offset = readCount + (i * unreadCount / sampleCount);
-                sampleBytes += Get(isLeft ? offset : Count - 1 - offset).Length;
-                Transaction.Budget.RemainingReadBytes = remainingReadBytes;
-            }
-
-            Metadata.CountElements(-unreadCount, -sampleBytes * unreadCount / sampleCount);
-            Metadata.EstimatedCount = Count - count;
+            // The rest counts as average, which also removes its share of an earlier estimate's error.
+            var averageBytes = Metadata.ElementBytes / (Count - readCount);
+            Metadata.CountElements(count: 0, -averageBytes * (count - readCount));
+            Metadata.EstimatedCount = 2 * Count; // Outdated, so a sample of what remains can lower it.
         }
 
         RemoveFromEnd(count, isLeft);

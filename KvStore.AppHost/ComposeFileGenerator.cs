@@ -19,11 +19,22 @@ internal static partial class ComposeFileGenerator
 
         """;
 
-    /// <summary>Returns the text of the Compose file.</summary>
-    public static async Task<string> GenerateAsync(PipelineStepContext context)
+    private const string TlsHeader = """
+        # Adds TLS to the Compose file. The directory CERTIFICATES must contain tls.crt, tls.key and ca.crt.
+        # docs/how-to/enable-tls.md lists the names that the certificate needs.
+
+        """;
+
+    private static readonly string[] TlsFiles = ["ca.crt", "tls.crt", "tls.key"];
+    private static readonly string[] UrlVariables =
+        ["NODES", "SHARDS", "PUBLIC_URL", "PRIMARY_URL", "PRIMARY_REDIS_URL"];
+
+    /// <summary>Returns the texts of the Compose file, and of the overlay that adds TLS to it.</summary>
+    public static async Task<(string File, string TlsOverlay)> GenerateAsync(PipelineStepContext context)
     {
         var model = context.Model;
         var services = new Dictionary<string, object>();
+        var tlsServices = new Dictionary<string, object>();
         foreach (var resource in model.Resources.OfType<IResourceWithEndpoints>())
         {
             var configuration = await ExecutionConfigurationBuilder.Create(resource)
@@ -34,6 +45,10 @@ internal static partial class ComposeFileGenerator
                 .ToDictionary(variable => variable.Key, variable => ResolvePlaceholders(model, variable.Value));
             var arguments = configuration.Arguments.Select(argument => argument.Value).ToArray();
             services[resource.Name] = CreateService(resource, arguments, environment);
+            if (GetProject(resource) is not null)
+            {
+                tlsServices[resource.Name] = new { environment = CreateTlsVariables(environment), secrets = TlsFiles };
+            }
         }
 
         var volumes = model.Resources
@@ -41,8 +56,22 @@ internal static partial class ComposeFileGenerator
             .Select(mount => mount.Source!)
             .Distinct()
             .ToDictionary(name => name, _ => new { });
-        var root = ToYaml(new { services, volumes });
+        var secrets = TlsFiles.ToDictionary(name => name, name => new { file = "${CERTIFICATES}/" + name });
+        return (
+            Format(model, new { services, volumes }),
+            TlsHeader + Format(model, new { services = tlsServices, secrets }));
+    }
 
+    /// <summary>Returns an endpoint's host port as a Compose variable, such as <c>${LEADER_PORT:-8000}</c>.</summary>
+    public static string GetHostPort(string resourceName, EndpointAnnotation endpoint)
+    {
+        var name = endpoint.Name == "http" ? $"{resourceName}_PORT" : $"{resourceName}_{endpoint.Name}_PORT";
+        return FormatVariable(name, $"{endpoint.Port}");
+    }
+
+    private static string Format(DistributedApplicationModel model, object document)
+    {
+        var root = ToYaml(document);
         var nodeServices = model.Resources
             .Where(IsNode)
             .Select(node => (YamlMappingNode)root["services"][node.Name])
@@ -56,11 +85,16 @@ internal static partial class ComposeFileGenerator
         return Header + Serialize(new YamlMappingNode(anchors.Concat(root)));
     }
 
-    /// <summary>Returns an endpoint's host port as a Compose variable, such as <c>${LEADER_PORT:-8000}</c>.</summary>
-    public static string GetHostPort(string resourceName, EndpointAnnotation endpoint)
+    private static Dictionary<string, string> CreateTlsVariables(Dictionary<string, string> plain)
     {
-        var name = endpoint.Name == "http" ? $"{resourceName}_PORT" : $"{resourceName}_{endpoint.Name}_PORT";
-        return FormatVariable(name, $"{endpoint.Port}");
+        var variables = UrlVariables.Where(plain.ContainsKey)
+            .ToDictionary(name => name, name => plain[name].Replace("://", "s://", StringComparison.Ordinal));
+        variables["ASPNETCORE_URLS"] = $"https://*:{plain["HTTP_PORTS"]}";
+        variables["HTTP_PORTS"] = "";
+        variables["TLS_CA_CERT_FILE"] = "/run/secrets/ca.crt";
+        variables["TLS_CERT_FILE"] = "/run/secrets/tls.crt";
+        variables["TLS_KEY_FILE"] = "/run/secrets/tls.key";
+        return variables;
     }
 
     private static string FormatVariable(string name, string? defaultValue) =>

@@ -102,8 +102,9 @@ internal static class ComposePublisher
         Environment.ExitCode = 1; // Otherwise `dotnet run` exits with 0 even if this step throws.
         var directory = context.Services.GetRequiredService<IPipelineOutputService>().GetOutputDirectory();
         var path = Path.Combine(Directory.CreateDirectory(directory).FullName, "docker-compose.yaml");
-        var yaml = await ComposeFileGenerator.GenerateAsync(context);
+        var (yaml, tlsOverlay) = await ComposeFileGenerator.GenerateAsync(context);
         await File.WriteAllTextAsync(path, yaml, context.CancellationToken);
+        await File.WriteAllTextAsync(Path.ChangeExtension(path, "tls.yaml"), tlsOverlay, context.CancellationToken);
         context.Summary.Add("Docker Compose", path);
         Environment.ExitCode = 0;
     }

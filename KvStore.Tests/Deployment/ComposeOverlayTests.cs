@@ -1,6 +1,6 @@
 namespace KvStore.Tests.Deployment;
 
-/// <summary>Checks that the hand-written TLS overlay agrees with the generated <c>docker-compose.yml</c>.</summary>
+/// <summary>Checks that the TLS overlay agrees with <c>docker-compose.yml</c>.</summary>
 public sealed class ComposeOverlayTests
 {
     [Fact]

@@ -7,10 +7,12 @@ public sealed class PublishTests
     [Fact]
     public async Task The_compose_file_in_the_repository_is_up_to_date()
     {
-        var published = await PublishAsync();
+        var (published, overlay) = await PublishAsync();
 
         var committed = await File.ReadAllTextAsync(Repository.GetPath("docker-compose.yml"));
         Assert.Equal(published, committed, ignoreLineEndingDifferences: true);
+        var committedOverlay = await File.ReadAllTextAsync(Repository.GetPath("docker-compose.tls.yml"));
+        Assert.Equal(overlay, committedOverlay, ignoreLineEndingDifferences: true);
     }
 
     [Fact]
@@ -18,7 +20,7 @@ public sealed class PublishTests
     {
         const string Secret = "a-secret-that-must-not-be-published";
 
-        var published = await PublishAsync("--Parameters:write-quorum=2", $"--Parameters:cluster-secret={Secret}");
+        var (published, _) = await PublishAsync("--Parameters:write-quorum=2", $"--Parameters:cluster-secret={Secret}");
 
         Assert.Contains("WRITE_QUORUM: ${WRITE_QUORUM:-2}", published, StringComparison.Ordinal);
         Assert.DoesNotContain(Secret, published, StringComparison.Ordinal);
@@ -26,7 +28,23 @@ public sealed class PublishTests
         Assert.All(variables, variable => Assert.Contains(":-", variable, StringComparison.Ordinal));
     }
 
-    private static async Task<string> PublishAsync(params string[] arguments)
+    [Fact]
+    public async Task Shards_name_each_other_with_and_without_TLS()
+    {
+        var (published, overlay) = await PublishAsync("--Shards=2", "--Followers=1");
+
+        foreach (var (text, scheme) in new[] { (published, "http"), (overlay, "https") })
+        {
+            var variables = YamlDocuments.Parse(text).Single()["services"]!["shard2-follower1"]!["environment"]!;
+            Assert.Contains($"={scheme}://shard2-leader:8080,", $"{variables["NODES"]}");
+            Assert.EndsWith(
+                $" {scheme}://primary:8090,shard2=localhost:${{SHARD2_PRIMARY_REDIS_PORT:-6490}} "
+                + $"{scheme}://localhost:${{SHARD2_PRIMARY_PORT:-8190}} {scheme}://shard2-primary:8090",
+                $"{variables["SHARDS"]}");
+        }
+    }
+
+    private static async Task<(string File, string TlsOverlay)> PublishAsync(params string[] arguments)
     {
         // The AppHost is built with the same configuration and target framework as the tests, such as Debug/net10.0.
         var framework = new DirectoryInfo(AppContext.BaseDirectory);
@@ -41,6 +59,8 @@ public sealed class PublishTests
             TimeSpan.FromMinutes(2));
 
         result.EnsureSuccess();
-        return await File.ReadAllTextAsync(Path.Combine(output.Path, "docker-compose.yaml"));
+        return (
+            await File.ReadAllTextAsync(Path.Combine(output.Path, "docker-compose.yaml")),
+            await File.ReadAllTextAsync(Path.Combine(output.Path, "docker-compose.tls.yaml")));
     }
 }

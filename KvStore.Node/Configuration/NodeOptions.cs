@@ -351,6 +351,13 @@ internal sealed record NodeOptions : ReplicaOptions
                 isSecret: true);
         }
 
+        // Otherwise the shards would log in to each other as the default user, which an operator can change.
+        if (Sharding is not null && ClusterSecret is null)
+        {
+            settings.AddError(
+                "CLUSTER_SECRET", "the same secret on all shards, such as the output of 'openssl rand -hex 32'");
+        }
+
         var plainShard = Sharding?.Shards.FirstOrDefault(shard => shard.PeerUrl.Scheme != Uri.UriSchemeHttps);
         if (PeerUrl.Scheme == Uri.UriSchemeHttps && plainShard is not null)
         {

@@ -44,10 +44,10 @@ internal sealed record SetupReport(string? Problem, IReadOnlyDictionary<string, 
             return new SetupReport(problem, faults, newMap) { PrecedesMap = true };
         }
 
-        // If most of the others belong to another cluster, it is this shard that is in the wrong place.
+        // If most shards belong to another cluster, it is this shard that is in the wrong place.
         var foreignCount = polls.Count(poll => poll.Address.Name != options.Name && IsForeign(poll, map));
         return new SetupReport(
-            2 * foreignCount > polls.Count - 1
+            2 * foreignCount > polls.Count
                 ? $"{options.Name} has the data of another cluster than the other shards. Correct SHARDS or DATA_DIR."
                 : faults.GetValueOrDefault(options.Name),
             faults);

@@ -106,7 +106,8 @@ internal sealed partial class ShardMonitor(
         }
         catch (NodeException e) when (e.Message == ApiProblem.NotFound.Detail)
         {
-            return new ShardPoll(address, Info: null, e.Message, IsUnsharded: true);
+            var advice = $"{address.PeerUrl} is a follower. Put the URL of the shard's primary endpoint in SHARDS.";
+            return new ShardPoll(address, Info: null, e.IsNotLeader ? advice : e.Message, IsUnsharded: !e.IsNotLeader);
         }
         catch (Exception e) when (e is NodeException or OperationCanceledException)
         {

@@ -124,6 +124,20 @@ public sealed class AppHostMembershipTests(ITestOutputHelper output) : IDisposab
         }
     }
 
+    [Fact]
+    public async Task Every_shard_keeps_the_configured_write_quorum_when_it_grows()
+    {
+        await (await StartAsync(followers: 1, "--Shards=2", "--Parameters:write-quorum=1")).DisposeAsync();
+
+        await using var run = await StartAsync(followers: 3, "--Shards=2", "--Parameters:write-quorum=1");
+
+        await using var second = run.CreateEndpoint("shard2-primary");
+        await second.WaitForStatusAsync(
+            "to report four voters with W = 1",
+            status => status.GetInt64("write_quorum") == 1
+                && GetMembers(status).Count(member => member.EndsWith(" voter", StringComparison.Ordinal)) == 4);
+    }
+
     // Waits until the cluster's row in the dashboard contains a text.
     private static Task<CustomResourceSnapshot> WaitForSummaryAsync(AppHostCluster run, string text) =>
         run.WaitForAsync("kvstore", shown => shown.Properties.Any(
@@ -138,8 +152,8 @@ public sealed class AppHostMembershipTests(ITestOutputHelper output) : IDisposab
     private static IEnumerable<string> GetMembers(JsonElement status) =>
         status.GetArray("members").Select(member => $"{member.GetString("id")} {member.GetString("role")}").Order();
 
-    private Task<AppHostCluster> StartAsync(int followers) => AppHostCluster.StartAsync(
+    private Task<AppHostCluster> StartAsync(int followers, params string[] arguments) => AppHostCluster.StartAsync(
         Path.Combine(_folder.Path, "data"),
         _log,
-        [$"--Followers={followers}", $"--Parameters:backup-url={BackupPath}"]);
+        [$"--Followers={followers}", $"--Parameters:backup-url={BackupPath}", .. arguments]);
 }

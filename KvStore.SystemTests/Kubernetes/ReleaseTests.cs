@@ -5,6 +5,7 @@ namespace KvStore.SystemTests.Kubernetes;
 public sealed class ReleaseTests : IAsyncLifetime
 {
     private const string Values = "tls.enabled=true,primary.replicas=1";
+    private const string Backups = "backup.url=/backups,backup.existingClaim=backups";
 
     private string _namespace = "";
 
@@ -59,16 +60,7 @@ public sealed class ReleaseTests : IAsyncLifetime
     [Fact]
     public async Task A_backup_is_restored_only_into_a_new_cluster()
     {
-        const string Backups = "backup.url=/backups,backup.existingClaim=backups";
-        using var folder = new TemporaryFolder();
-        var claim = Path.Combine(folder.Path, "claim.yaml");
-        await File.WriteAllTextAsync(claim, """
-            apiVersion: v1
-            kind: PersistentVolumeClaim
-            metadata: {name: backups}
-            spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
-            """);
-        await Release.KubectlAsync($"create --filename {claim}");
+        await CreateBackupClaimAsync();
         await Release.InstallAsync($"{Values},{Backups},replicas=1");
         await WriteAsync(Release, "Soroca");
         await Release.KubectlAsync("exec kvstore-0 -- kvstore backup create");
@@ -81,6 +73,39 @@ public sealed class ReleaseTests : IAsyncLifetime
         await WriteAsync(copy, "Orhei");
         await DeleteVolumeAsync(copy, "kvstore-copy-0");
         await AssertValueAsync(copy, "Orhei");
+    }
+
+    // The key belongs to the second shard, and curl asks the first.
+    [Fact]
+    public async Task Shards_are_scaled_backed_up_and_restored_together()
+    {
+        await CreateBackupClaimAsync();
+        await Release.InstallAsync($"{Values},{Backups},replicas=1,shards=2");
+        await WriteAsync(Release, "Soroca");
+        Assert.Contains("\"key_shard\":\"shard2\"", await CurlAsync(Release, "/shards?key_base64=Y2l0eQ"));
+
+        await Release.ScaleAsync(2);
+        await new HelmRelease("kvstore-shard2", _namespace).AssertMembersAsync(2);
+        await Release.HelmAsync("test");
+        await Release.KubectlAsync("exec kvstore-0 -- kvstore backup create");
+        await Release.HelmAsync("uninstall");
+
+        var copy = new HelmRelease("kvstore-copy", _namespace);
+        await copy.InstallAsync($"{Values},{Backups},replicas=1,shards=2,restore.enabled=true");
+        await AssertValueAsync(copy, "Soroca");
+    }
+
+    private async Task CreateBackupClaimAsync()
+    {
+        using var folder = new TemporaryFolder();
+        var claim = Path.Combine(folder.Path, "claim.yaml");
+        await File.WriteAllTextAsync(claim, """
+            apiVersion: v1
+            kind: PersistentVolumeClaim
+            metadata: {name: backups}
+            spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+            """);
+        await Release.KubectlAsync($"create --filename {claim}");
     }
 
     private static async Task DeleteVolumeAsync(HelmRelease release, string pod)
@@ -114,7 +139,7 @@ public sealed class ReleaseTests : IAsyncLifetime
         return await KubernetesCluster.RunAsync(
         [
             "run", "curl", "--silent", "--show-error", "--fail-with-body", "--noproxy", "*", "--cacert", authority,
-            "--retry", "20", "--retry-delay", "2", "--retry-all-errors", "--max-time", "5",
+            "--retry", "20", "--retry-delay", "2", "--retry-all-errors", "--max-time", "5", "--location-trusted",
             "--user", $"default:{await release.GetSecretAsync("redis-password")}",
             $"https://{host}:8090{path}", .. arguments,
         ]);

@@ -139,6 +139,56 @@ public sealed class ShardSetupTests
         Assert.StartsWith("The data is that of shard1, but SHARD is ''.", Assert.Single(error.Errors));
     }
 
+    [Fact]
+    public async Task One_of_two_shards_keeps_serving_if_the_other_belongs_to_another_cluster()
+    {
+        await using TestShard first = new("shard1"), second = new("shard2"), other = new("shard2");
+        await Task.WhenAll(TestShard.StartAllAsync(first, second), TestShard.StartAllAsync(other));
+
+        await first.RestartAsync(first, other);
+
+        await first.WaitForAsync("GET a", "-CLUSTERDOWN");
+        Assert.Equal("+OK", await first.Primary.ExecuteAsync("SET b 1"));
+    }
+
+    [Fact]
+    public async Task A_follower_is_not_taken_for_a_cluster_without_shards()
+    {
+        await using TestShard first = new("shard1"), second = new("shard2", size: 3);
+        await second.StartAsync(first, second);
+        second.PeerUrl = second.Nodes.GetUrl("follower1");
+
+        await first.StartAsync(first, second);
+
+        await first.WaitForAsync("GET b", "is a follower. Put the URL of the shard's primary endpoint in SHARDS.");
+    }
+
+    [Fact]
+    public async Task A_shard_does_not_start_without_a_secret()
+    {
+        await using var nodes = new TestCluster
+        {
+            Size = 1,
+            Settings = { ["SHARD"] = "a", ["SHARDS"] = "a=h:1 http://h:2", ["CLUSTER_SECRET"] = "" },
+        };
+
+        var error = await Assert.ThrowsAsync<SettingsException>(nodes.InitializeAsync);
+
+        Assert.StartsWith("CLUSTER_SECRET", Assert.Single(error.Errors));
+    }
+
+    [Fact]
+    public async Task Every_shard_lists_the_unhealthy_followers_of_the_others()
+    {
+        await using TestShard first = new("shard1"), second = new("shard2", size: 3);
+        await TestShard.StartAllAsync(first, second);
+
+        await second.Nodes.StopNodeAsync("follower2");
+
+        await Eventually.IsTrueAsync("follower2 to be listed", async () =>
+            $"{await first.Primary.GetJsonAsync("/shards")}".Contains("""unhealthy_followers":["follower2"]"""));
+    }
+
     private static ShardOptions Read(string shards)
     {
         var settings = new SettingsReader(name => name == "SHARD" ? "a" : shards);

@@ -111,10 +111,11 @@ public sealed class ShardToolTests : IAsyncLifetime, IDisposable
             SourceMaster = ClusterMaster.FindAll(endpoint)![1],
         };
 
-        Forward("MSET a 1 b 2 f 3 {a}1 4", "INCR a", "DEL {a}1 {f}1", "RENAME f {a}2");
+        Forward("MSET a 1 b 2 f 3 {a}1 4 {a}2 5", "INCR a", "DEL {a}1 {f}1", "RENAME f {a}2");
         Forward("XGROUP CREATE {a}x g 0 MKSTREAM");
+        Forward("MSET {a}3 6 {a}4 7", "SORT f STORE {a}3", "SELECT 1", "COPY f {a}4 DB 0 REPLACE");
 
-        Assert.Equal(1, forwarder.SkippedCount);
+        Assert.Equal(3, forwarder.SkippedCount);
         Assert.Equal("*1 $1 b", await _first.Primary.ExecuteAsync("KEYS *"));
         Assert.Equal("*2 $1 a $4 {a}x", await _second.Primary.ExecuteAsync("KEYS *"));
         Forward("FLUSHALL");
@@ -126,6 +127,20 @@ public sealed class ShardToolTests : IAsyncLifetime, IDisposable
             Array.ForEach(commands, command => forwarder.Add(RespClient.Command(command)));
             forwarder.SendBatch();
         }
+    }
+
+    [Fact]
+    public async Task A_shard_that_is_down_fails_an_import_at_once_and_does_not_stop_the_backup_of_another()
+    {
+        await _second.Primary.DisposeAsync();
+        await _second.Nodes.StopAllAsync();
+
+        var backup = await RunAsync("backup create");
+
+        Assert.Equal(1, backup.ExitCode);
+        Assert.Matches(@"^shard1: Backed up .*\sshard2: Failed\. ", backup.Output);
+        var import = await KvStoreCli.RunAsync("import", "localhost:1", "--to", _first.RedisAddress);
+        import.AssertError(1, $"sends its clients to {_second.RedisAddress}");
     }
 
     private Task<CliResult> WaitForStatusAsync(int exitCode, string pattern) => Eventually.WaitForAsync(

@@ -180,4 +180,26 @@ public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<Thre
         var metrics = await First.Nodes.Client.GetStringAsync("/metrics");
         Assert.Matches(@"\nkvstore_shard_slots\{.*kvstore_shard=""shard1"".*\} 5461\b", metrics);
     }
+
+    [Fact]
+    public async Task A_watch_starts_at_a_session_token_of_its_own_shard_only()
+    {
+        var token = (await Third.Primary.Client.PutKeyAsync("{a}watch", "v")).AssertOk().GetString("token");
+
+        using var own = await Third.Primary.Client.GetAsync(
+            $"/watch?after={token}", HttpCompletionOption.ResponseHeadersRead);
+        var other = await First.Primary.Client.FetchAsync($"/watch?after={token}");
+
+        Assert.Equal(HttpStatusCode.OK, own.StatusCode);
+        other.AssertProblem(HttpStatusCode.UnprocessableEntity);
+    }
+
+    // The values are Redis 8.8's. With RESP3, the cluster client of redis-py fails without the categories.
+    [Theory]
+    [InlineData("get", ":1 :1 :1 *3 +@read +@string +@fast")]
+    [InlineData("spublish", ":1 :1 :1 *2 +@pubsub +@fast")]
+    [InlineData("ssubscribe", ":1 :-1 :1 *2 +@pubsub +@slow")]
+    [InlineData("sunsubscribe", ":1 :-1 :1 *2 +@pubsub +@slow")]
+    public async Task COMMAND_has_the_positions_to_route_by_and_the_categories(string command, string expected) =>
+        Assert.EndsWith(expected, await First.Primary.ExecuteAsync($"COMMAND INFO {command}"));
 }

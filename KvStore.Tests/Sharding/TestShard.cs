@@ -18,8 +18,11 @@ public sealed class TestShard(string name, int size = 1) : IAsyncDisposable
 
     public string Url => $"http://127.0.0.1:{_httpPort}";
 
+    /// <summary>Where the other shards reach this one, if not at <see cref="Url"/>.</summary>
+    public string? PeerUrl { get; set; }
+
     /// <summary>The shard's entry in <c>SHARDS</c>.</summary>
-    public string Entry => $"{name}={RedisAddress} {Url}";
+    public string Entry => $"{name}={RedisAddress} {Url} {PeerUrl}".TrimEnd();
 
     /// <summary>Starts shards that name each other, and waits until all serve their slots.</summary>
     public static async Task StartAllAsync(params TestShard[] shards)

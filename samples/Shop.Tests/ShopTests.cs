@@ -2,6 +2,8 @@ using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.RegularExpressions;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
 
 // Each test class starts a cluster.
@@ -64,6 +66,35 @@ public sealed partial class ShopTests
             Assert.True(await redis.GetDatabase().StringSetAsync("name", name, when: When.NotExists));
             Assert.Equal(app.GetEndpoint($"{name}-primary", "redis").Port, GetPort(redis.GetEndPoints().Single()));
         }
+    }
+
+    [Fact]
+    public async Task AddRedisClient_reaches_every_shard_with_TLS_and_a_password()
+    {
+        using var certificate = CreateSelfSignedCertificate();
+        var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Shop_AppHost>();
+        var kvstore = builder.CreateResourceBuilder<KvStoreResource>("kvstore").WithFollowers(0);
+#pragma warning disable ASPIRECERTIFICATES001 // WithHttpsCertificate is experimental.
+        kvstore.WithShards(2).WithHttpsCertificate(certificate);
+#pragma warning restore ASPIRECERTIFICATES001
+        await using var app = await builder.BuildAsync();
+        await app.StartAsync().WaitAsync(Timeout);
+        await app.ResourceNotifications.WaitForResourceHealthyAsync("cache").WaitAsync(Timeout);
+        var client = Host.CreateEmptyApplicationBuilder(settings: null);
+        client.Configuration["ConnectionStrings:cache"] = await app.GetConnectionStringAsync("cache");
+        client.AddRedisClient("cache", configureOptions: options =>
+        {
+            Assert.True(options is { Ssl: true, Password.Length: > 0, DefaultDatabase: 1 });
+            options.ConnectTimeout = options.AsyncTimeout = 60_000;
+            options.CertificateValidation += (_, remote, _, _) => remote?.GetCertHashString() == certificate.Thumbprint;
+        });
+        using var host = client.Build();
+        var cache = host.Services.GetRequiredService<IConnectionMultiplexer>().GetDatabase();
+
+        Assert.Equal(1, await cache.StringIncrementAsync("a"));
+        Assert.Equal(1, await cache.StringIncrementAsync("b"));
+
+        Assert.NotEqual(await cache.IdentifyEndpointAsync("a"), await cache.IdentifyEndpointAsync("b"));
     }
 
     private static int GetPort(EndPoint address) => (address as DnsEndPoint)?.Port ?? ((IPEndPoint)address).Port;

@@ -20,6 +20,9 @@ public sealed class NodeException(string message, Exception? innerException = nu
     /// </summary>
     public string? Outcome { get; init; }
 
+    /// <summary>Whether the node has refused the request because it is not the leader.</summary>
+    public bool IsNotLeader { get; init; }
+
     /// <summary>Whether repeating the request can succeed: there was no response, or a 503.</summary>
     public bool IsTransient => StatusCode is null or HttpStatusCode.ServiceUnavailable;
 
@@ -38,6 +41,11 @@ public sealed class NodeException(string message, Exception? innerException = nu
 
         var message = problem?.Detail
             ?? $"HTTP {(int)response.StatusCode} {response.ReasonPhrase}. Check that the address is a KvStore node.";
-        return new NodeException(message) { StatusCode = response.StatusCode, Outcome = problem?.Outcome };
+        return new NodeException(message)
+        {
+            StatusCode = response.StatusCode,
+            Outcome = problem?.Outcome,
+            IsNotLeader = response.Headers.Contains("KvStore-Not-Leader"),
+        };
     }
 }

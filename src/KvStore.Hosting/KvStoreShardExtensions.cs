@@ -13,7 +13,8 @@ public static class KvStoreShardExtensions
     /// <param name="count">The number of shards, from 2 to 16. Persisted data keeps the number that it had.</param>
     /// <remarks>
     /// Clients must speak the Redis Cluster protocol, as <c>AddRedisClient</c>'s does. The keys of one command,
-    /// transaction or script must then have the same hash tag, such as <c>{user1}</c>.
+    /// transaction or script must then have the same hash tag, such as <c>{user1}</c>. In run mode, clients are
+    /// redirected to <c>localhost</c>, so they must be projects or executables rather than containers.
     /// </remarks>
     /// <exception cref="ArgumentOutOfRangeException"><paramref name="count"/> is out of range.</exception>
     /// <exception cref="InvalidOperationException">The cluster already has shards.</exception>

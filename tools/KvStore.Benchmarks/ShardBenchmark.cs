@@ -107,9 +107,11 @@ internal sealed class ShardBenchmark(IAnsiConsole console, BenchSettings setting
             [.. Enumerable.Range(1, shardCount).Select(n => new KvStoreCluster(0, settings.Followers, $"shard{n}"))];
         var proxies = Array.ConvertAll(shards, shard => new KvStoreProxy(shard));
         var entries = proxies.Select(proxy => $"{proxy.Store.Name}={proxy.RedisEndPoint} http://{proxy.Nodes[0]}");
+        var secret = $"{Guid.NewGuid():N}";
         foreach (var shard in shardCount > 1 ? shards : [])
         {
-            shard.Settings.AddRange(("SHARD", shard.Name), ("SHARDS", string.Join(',', entries)));
+            shard.Settings.AddRange(
+                ("SHARD", shard.Name), ("SHARDS", string.Join(',', entries)), ("CLUSTER_SECRET", secret));
         }
 
         return new(name, [.. shards, .. proxies], Array.ConvertAll(proxies, proxy => proxy.RedisEndPoint));

@@ -142,7 +142,9 @@ internal sealed class WatchEndpoint(
         var lastEventId = (string?)context.Request.Headers[LastEventIdHeader] ?? after;
         if (lastEventId is not null)
         {
-            var lastEvent = LogPosition.Parse(lastEventId) ?? throw new ApiException(ApiProblem.Unprocessable(
+            var position = SessionToken.FindPosition(context, lastEventId) ?? throw new ApiException(
+                ApiProblem.Unprocessable("The token is another shard's. Watch each shard with a token of its own."));
+            var lastEvent = LogPosition.Parse(position) ?? throw new ApiException(ApiProblem.Unprocessable(
                 $"{LastEventIdHeader} and 'after' must be the ID of an event or a session token, such as 3-17, "
                 + $"not '{ApiProblem.Truncate(lastEventId)}'."));
 

@@ -24,25 +24,21 @@ internal static class SessionToken
         var request = context.Request;
         var token = allowQuery && request.QueryString.HasValue ? (string?)request.Query["after"] : null;
         token ??= request.Headers[ApiHeaders.SessionToken];
-        if (token is null)
+        if (token is null || FindPosition(context, token) is not { } position)
         {
             return null;
         }
 
-        if (token.Split('@', 2) is [var position, var shard] && GetShard(context) is { } own)
-        {
-            if (shard != own)
-            {
-                return null;
-            }
-
-            token = position;
-        }
-
-        return LogPosition.Parse(token) ?? throw new ApiException(ApiProblem.Unprocessable(
+        return LogPosition.Parse(position) ?? throw new ApiException(ApiProblem.Unprocessable(
             $"The session token '{ApiProblem.Truncate(token)}' is invalid. "
             + "Send the token of an earlier response, such as 3-17."));
     }
+
+    /// <summary>Returns a token without its shard's name; null if it is another shard's.</summary>
+    public static string? FindPosition(HttpContext context, string token) =>
+        token.Split('@', 2) is not [var position, var shard] || GetShard(context) is not { } own ? token
+        : shard == own ? position
+        : null;
 
     /// <summary>Builds the 410 response for a session whose log position was overwritten after a failover.</summary>
     public static ApiProblem SessionLost(LogPosition sessionPosition) => new(

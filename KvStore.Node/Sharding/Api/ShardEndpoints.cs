@@ -55,7 +55,8 @@ internal static class ShardEndpoints
             addresses.GetPeerUrl(),
             keyCount,
             statistics.Rates.Calls,
-            router.Problem));
+            router.Problem,
+            [.. status.Peers.Where(peer => peer.State != NodeCondition.Healthy).Select(peer => peer.NodeId)]));
 
         void Read(Transaction txn)
         {
@@ -90,7 +91,8 @@ internal static class ShardEndpoints
                 info?.LeaderUrl,
                 info?.Keys,
                 info?.CommandsPerSecond,
-                router.FindFault(name) ?? poll.Error ?? info?.Problem);
+                router.FindFault(name) ?? poll.Error ?? info?.Problem,
+                info?.UnhealthyFollowers ?? []);
         var owner = slot is null ? null : router.Map?.GetOwner(slot.Value);
         return JsonResponse.Create(new ShardsInfo(router.Options.Name, [.. shards], slot, owner));
     }

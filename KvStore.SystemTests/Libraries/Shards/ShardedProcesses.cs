@@ -57,6 +57,7 @@ internal sealed class ShardedProcesses : IAsyncDisposable
         var nodes = new ProcessCluster(output)
         {
             Size = 3,
+            Secret = "the secret of all shards",
             Settings = { ["ELECTION_TIMEOUT_MS"] = "2000", ["PREFERRED_LEADER"] = "none" },
         };
         var address = new Uri($"http://127.0.0.1:{FreePort.Next()}");

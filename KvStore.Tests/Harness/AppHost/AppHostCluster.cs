@@ -20,11 +20,8 @@ public sealed class AppHostCluster : Cluster<NodeEndpoint>, IAsyncDisposable
         Secret = ClusterSecret;
         DataPath = dataPath;
         var resources = app.Services.GetRequiredService<DistributedApplicationModel>().Resources;
-        Nodes = [.. resources.OfType<KvStoreResource>().Single().Nodes.Select(node => CreateEndpoint(node.Name))];
+        Nodes = [.. resources.OfType<KvStoreResource>().First().Nodes.Select(node => CreateEndpoint(node.Name))];
         Primary = CreateEndpoint("primary");
-
-        NodeEndpoint CreateEndpoint(string name) =>
-            new(name, app.GetEndpoint(name, "http"), app.GetEndpoint(name, "redis").Port);
     }
 
     /// <inheritdoc />
@@ -38,6 +35,10 @@ public sealed class AppHostCluster : Cluster<NodeEndpoint>, IAsyncDisposable
 
     /// <summary>A StackExchange.Redis connection string that lists the nodes themselves.</summary>
     public string NodesConnectionString => string.Join(',', Nodes.Select(node => node.RedisAddress));
+
+    /// <summary>Creates a client of a node or a primary endpoint, in any shard.</summary>
+    public NodeEndpoint CreateEndpoint(string resource) =>
+        new(resource, _app.GetEndpoint(resource, "http"), _app.GetEndpoint(resource, "redis").Port);
 
     /// <summary>Returns the Redis connection string that the AppHost gives to projects that use the cluster.</summary>
     public async Task<string> GetConnectionStringAsync() =>

@@ -11,6 +11,7 @@ namespace KvStore.Client;
 /// <param name="Keys">The number of keys in all databases.</param>
 /// <param name="CommandsPerSecond">The leader's recent rate of Redis commands.</param>
 /// <param name="Problem">Why the shard serves no keys, and what to change; null if it serves them.</param>
+/// <param name="UnhealthyFollowers">The IDs of the followers that are down, behind or in trouble.</param>
 public sealed record ShardInfo(
     string Name,
     string? ClusterId,
@@ -21,7 +22,8 @@ public sealed record ShardInfo(
     Uri LeaderUrl,
     long Keys,
     long CommandsPerSecond,
-    string? Problem);
+    string? Problem,
+    IReadOnlyList<string> UnhealthyFollowers);
 
 /// <summary>Consecutive hash slots.</summary>
 /// <param name="First">The first, from 0.</param>
@@ -53,6 +55,7 @@ public sealed record ShardsInfo(string Self, IReadOnlyList<ShardSummary> Shards,
 /// <param name="Keys">The number of keys in all its databases.</param>
 /// <param name="CommandsPerSecond">Its leader's recent rate of Redis commands.</param>
 /// <param name="Problem">Why it serves no keys, and what to change; null if it serves them.</param>
+/// <param name="UnhealthyFollowers">The IDs of the followers that are down, behind or in trouble.</param>
 public sealed record ShardSummary(
     string Name,
     string RedisAddress,
@@ -63,4 +66,5 @@ public sealed record ShardSummary(
     Uri? LeaderUrl,
     long? Keys,
     long? CommandsPerSecond,
-    string? Problem);
+    string? Problem,
+    IReadOnlyList<string> UnhealthyFollowers);

@@ -153,7 +153,7 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
             services.GetRequiredService<DistributedApplicationExecutionContext>(),
             cluster,
             cancellationToken: cancellationToken);
-        foreach (var annotation in cluster.Annotations.OfType<EnvironmentCallbackAnnotation>())
+        foreach (var annotation in cluster.Root.Annotations.OfType<EnvironmentCallbackAnnotation>())
         {
             await annotation.Callback(context);
         }

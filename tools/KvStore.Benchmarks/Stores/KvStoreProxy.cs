@@ -16,6 +16,7 @@ internal sealed class KvStoreProxy(KvStoreCluster cluster) : LocalCluster("Prima
     protected override ServerProcess StartNode(int index, string directory) => new(
         directory,
         ["dotnet", Path.Combine(cluster.BuildDirectory, KvStoreCluster.NodeAssembly), "proxy"],
+        ("CLUSTER_SECRET", cluster.Settings.Find(setting => setting.Name == "CLUSTER_SECRET").Value ?? ""),
         ("NODES", cluster.NodesSetting),
         ("ASPNETCORE_URLS", $"http://{Nodes[0]}"),
         ("REDIS_PORT", $"{RedisEndPoint.Port}"));

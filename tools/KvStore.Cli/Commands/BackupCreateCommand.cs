@@ -27,24 +27,35 @@ internal sealed class BackupCreateCommand : ClusterCommand
     protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
         var client = CreateClient();
-        var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader();
-        if (await FindShardsAsync(client, leader, cancellationToken) is not { } shards)
+        var local = await client.GetStatusAsync(cancellationToken);
+        var node = local.Nodes.Prepend(local.Leader).FirstOrDefault(node => node?.Status is not null)
+            ?? local.GetReachableLeader();
+        if (await FindShardsAsync(client, node, cancellationToken) is not { } shards)
         {
-            var (json, text) = await BackUpAsync(client, leader, cancellationToken);
+            var (json, text) = await BackUpAsync(client, local.GetReachableLeader(), cancellationToken);
             WriteResult(json, text);
             return ExitCode.Success;
         }
 
         var results = new List<(object Json, string Text)>();
+        var exitCode = ExitCode.Success;
         foreach (var (name, shard) in shards)
         {
-            var status = await shard.GetStatusAsync(cancellationToken);
-            var (json, text) = await BackUpAsync(shard, status.GetReachableLeader(), cancellationToken);
-            results.Add((new { Name = name, Snapshot = json }, $"{name}: {text}"));
+            try
+            {
+                var status = await shard.GetStatusAsync(cancellationToken);
+                var (json, text) = await BackUpAsync(shard, status.GetReachableLeader(), cancellationToken);
+                results.Add((new { Name = name, Snapshot = json }, $"{name}: {text}"));
+            }
+            catch (Exception e) when (e is NodeException or CliException)
+            {
+                results.Add((new { Name = name, Error = e.Message }, $"{name}: Failed. {e.Message}"));
+                exitCode = ExitCode.Failure;
+            }
         }
 
         WriteResult(new { Shards = results.Select(shard => shard.Json) }, [.. results.Select(shard => shard.Text)]);
-        return ExitCode.Success;
+        return exitCode;
     }
 
     private async Task<(object Json, string Text)> BackUpAsync(

@@ -32,6 +32,20 @@ internal sealed class ImportTarget(RedisEndpoint endpoint) : IWriteTarget
         }
 
         _masters ??= ClusterMaster.FindAll(endpoint);
+        foreach (var master in _masters ?? [])
+        {
+            try
+            {
+                master.ConnectToLeader().Dispose();
+            }
+            catch (IOException e)
+            {
+                throw new IOException(
+                    $"{endpoint} sends its clients to {master}. Start that shard, or run the import where its address "
+                    + $"works. {e.Message}",
+                    e);
+            }
+        }
     }
 
     /// <summary>Asks the known nodes in turn for the leader, and connects to it.</summary>

@@ -1,4 +1,5 @@
 using KvStore.Resp;
+using KvStore.Storage;
 
 namespace KvStore.Cli.Import;
 
@@ -19,12 +20,29 @@ internal static class ShardRouting
         });
 
     /// <summary>Splits a command that treats each of its keys alike into one for each key.</summary>
+    /// <remarks>One that replaces a key in another slot will be refused, but the old value must not remain.</remarks>
     public static IEnumerable<ReadOnlyMemory<byte>[]> Split(ReadOnlyMemory<byte>[] command) => GetName(command) switch
     {
         "DEL" or "UNLINK" => command.Skip(1).Select(key => RespClient.Command("DEL", key)),
         "MSET" or "MSETNX" => command.Skip(1).Chunk(2).Select(pair => RespClient.Command("SET", pair)),
-        _ => [command],
+        _ => FindStrandedKey(command) is { } key ? [command, RespClient.Command("DEL", key)] : [command],
     };
+
+    /// <summary>Returns the key that a command replaces outside the slot of its first key; null if none.</summary>
+    public static ReadOnlyMemory<byte>? FindStrandedKey(ReadOnlyMemory<byte>[] command)
+    {
+        var position = GetName(command) switch
+        {
+            "RENAME" or "COPY" => 2,
+            "SORT" or "GEORADIUS" or "GEORADIUSBYMEMBER" => 1 + Array.FindLastIndex(command[..^1], IsStoreOption),
+            _ => 0,
+        };
+        var isStranded = position > 0 && HashSlot.Of(command[position].Span) != HashSlot.Of(command[1].Span);
+        return isStranded ? command[position] : default(ReadOnlyMemory<byte>?);
+
+        static bool IsStoreOption(ReadOnlyMemory<byte> word) =>
+            Ascii.EqualsIgnoreCase(word.Span, "STORE"u8) || Ascii.EqualsIgnoreCase(word.Span, "STOREDIST"u8);
+    }
 
     /// <summary>Sends the commands for one shard.</summary>
     /// <returns>How often keys were left to verification: refused for their slots, or perhaps written twice.</returns>

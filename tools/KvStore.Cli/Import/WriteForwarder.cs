@@ -138,6 +138,10 @@ internal sealed class WriteForwarder(
             case ({ } from, { } to) when from == to:
                 Append(from, command);
                 break;
+            case (not null, { } to) when target.HasSlots && ShardRouting.FindStrandedKey(command) is { } key:
+                Append(to, RespClient.Command("DEL", key));
+                Skip();
+                break;
             case ({ } from, not null):
                 Execute(from, command);
                 break;

@@ -75,10 +75,22 @@ internal static class IntrospectionCommands
     private static Reply Describe(Command command)
     {
         var flags = ReportedFlags.Where(flag => command.Has(flag.Flag)).Select(flag => Reply.Status(flag.Name));
+        var categories = CommandRule.AllCategories
+            .Where(category => command.Categories.HasFlag(category))
+            .Select(category => Reply.Status($"@{CommandRule.GetCategoryName(category)}"));
+
+        // Shard channels are no keys, but cluster clients route by them.
         var keys = command.Keys;
-        var firstKey = keys.HasFixedKeys ? keys.First : 0;
-        var keyStep = keys.HasFixedKeys ? keys.Step : 0;
-        return new Reply[] { command.Name, command.Arity, Reply.Set([.. flags]), firstKey, keys.Last, keyStep };
+        var (first, last, step) = command.Name switch
+        {
+            "spublish" => (1, 1, 1),
+            "ssubscribe" or "sunsubscribe" => (1, -1, 1),
+            _ => keys.HasFixedKeys ? (keys.First, keys.Last, keys.Step) : (0, keys.Last, 0),
+        };
+        return new Reply[]
+        {
+            command.Name, command.Arity, Reply.Set([.. flags]), first, last, step, Reply.Set([.. categories]),
+        };
     }
 
     private static Reply List(RedisConnection connection, Arguments request)

@@ -75,6 +75,8 @@ internal sealed class RenderedChart(IReadOnlyList<JsonNode> documents)
         string? Resolve(V1EnvVar variable) => variable.ValueFrom switch
         {
             null => variable.Value.Replace("$(NODE_ID)", podName, StringComparison.Ordinal),
+            { ConfigMapKeyRef: { Optional: true } source }
+                when !Get<V1ConfigMap>(source.Name).Data.ContainsKey(source.Key) => null,
             { ConfigMapKeyRef: { } source } => Get<V1ConfigMap>(source.Name).Data[source.Key],
             { SecretKeyRef: { } source } => $"{source.Name}/{source.Key}",
             _ => podName,

@@ -145,10 +145,12 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
     // The log kept for a peer is limited to a multiple of the retained size, plus the size of the latest snapshot that
     // the peer was sent (the Bounded Resources invariant). No fixed limit would do, because a larger snapshot takes
     // longer. With this one, a single snapshot of any size is enough if it is transferred faster than the log grows.
+    // Writes that pile up uncommitted meanwhile come on top, because they may be waiting for that very peer.
     private bool CanKeepEntriesAfter(long index, Peer peer)
     {
-        var snapshotBytes = _isDiskLow ? 0 : (long)peer.LastChunkNumber * limits.MaxMessageBytes;
-        var maxBytes = (CatchUpSizeFactor * _retainedBytes) + snapshotBytes;
+        var snapshotBytes = (long)peer.LastChunkNumber * limits.MaxMessageBytes;
+        var extraBytes = _isDiskLow || snapshotBytes == 0 ? 0 : snapshotBytes + limits.MaxPendingBytes;
+        var maxBytes = (CatchUpSizeFactor * _retainedBytes) + extraBytes;
         return index >= raft.Status.FirstIndex - 1 && raft.Status.GetLogBytesAfter(index) <= maxBytes;
     }
 }

@@ -76,6 +76,26 @@ public sealed class CatchUpTests
         Assert.InRange(CountEntries(cluster.GetRaft(Follower)), 1, 2 * retainedCount);
     }
 
+    [Fact]
+    public void Writes_that_pile_up_uncommitted_during_a_snapshot_do_not_make_another_one_necessary()
+    {
+        var cluster = CreateCluster(keyCount: 40, Limits with { MaxMessageBytes = 1 });
+        cluster.World.MaxBackgroundWorkMs = 1_200;
+        cluster.RestartWithEmptyDisk(Follower);
+        cluster.WaitUntil(() => _snapshotIds.Count == 1);
+        var countSnapshots = cluster.World.Network.Filter;
+
+        cluster.DropEntriesAbove(cluster.LastIndexOf("leader"));
+        cluster.Update("leader", KeyOperation.Put, count: 200);
+        cluster.World.Network.Filter = countSnapshots;
+        cluster.Wait(8);
+        cluster.Write("leader"); // Only an fsync allows a compaction.
+        cluster.Wait(80);
+
+        Assert.Equal(cluster.LastIndexOf("leader"), cluster.LastIndexOf(Follower));
+        Assert.Single(_snapshotIds);
+    }
+
     private static int CountEntries(RaftStatus node) => (int)(node.LastIndex - node.FirstIndex + 1);
 
     private Scenario CreateCluster(int keyCount, RaftLimits limits)

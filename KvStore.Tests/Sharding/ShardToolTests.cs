@@ -48,7 +48,7 @@ public sealed class ShardToolTests : IAsyncLifetime, IDisposable
 
         await _second.Primary.DisposeAsync();
 
-        await WaitForStatusAsync(exitCode: 3, @"shard2 +127\S+ +8192-16383 +- +- +- +http");
+        await WaitForStatusAsync(exitCode: 3, @"shard2 +127\S+ +8192-16383 +- +- +- +http(?s:.*)shard1 is healthy");
         (await RunAsync("shard exec CONFIG SET maxmemory 1gb")).AssertError(1, "Nothing was sent, because shard2");
         Assert.EndsWith(" 0", await _first.Primary.ExecuteAsync("CONFIG GET maxmemory"));
     }
@@ -113,7 +113,7 @@ public sealed class ShardToolTests : IAsyncLifetime, IDisposable
 
         Forward("MSET a 1 b 2 f 3 {a}1 4 {a}2 5", "INCR a", "DEL {a}1 {f}1", "RENAME f {a}2");
         Forward("XGROUP CREATE {a}x g 0 MKSTREAM");
-        Forward("MSET {a}3 6 {a}4 7", "SORT f STORE {a}3", "SELECT 1", "COPY f {a}4 DB 0 REPLACE");
+        Forward("MSET {a}3 6 {a}4 7", "SORT f STORE {a}3 BY store ALPHA", "SELECT 1", "COPY f {a}4 DB 0 REPLACE");
 
         Assert.Equal(3, forwarder.SkippedCount);
         Assert.Equal("*1 $1 b", await _first.Primary.ExecuteAsync("KEYS *"));

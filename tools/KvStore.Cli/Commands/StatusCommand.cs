@@ -34,7 +34,7 @@ internal sealed class StatusCommand : ClusterCommand
         WriteResult(ToJson(status, shards, isHealthy), (output, _) =>
         {
             WriteShards(output, shards);
-            WriteText(output, status);
+            WriteText(output, status, subject: shards?.Self ?? "The cluster");
         });
         return isHealthy ? ExitCode.Success : ExitCode.ProblemsFound;
     }
@@ -134,13 +134,13 @@ internal sealed class StatusCommand : ClusterCommand
     private static FollowerInfo? GetLag(ClusterStatus status, PolledNode node) =>
         status.GetProgress(node) is { MatchIndex: > 0 } progress ? progress : null;
 
-    private static void WriteText(TextWriter output, ClusterStatus status)
+    private static void WriteText(TextWriter output, ClusterStatus status, string subject)
     {
         string[] header = ["NODE", "ADDRESS", "ROLE", "STATE", "TERM", "INDEX", "LAG", "DISK", "FREE", "PROBLEM"];
         TextTable.Write(output, [header, .. status.Nodes.Select(node => FormatRow(status, node))]);
         output.WriteLine();
         WriteAlarms(output, status);
-        output.WriteLine(Summarize(status));
+        output.WriteLine(Summarize(status, subject));
         WriteQuorumWarning(output, status);
         if (status.LatestReport?.SimulatedLag is { } lag)
         {
@@ -242,17 +242,17 @@ internal sealed class StatusCommand : ClusterCommand
         _ => $"{seconds / 3600:0} h",
     };
 
-    private static string Summarize(ClusterStatus status)
+    private static string Summarize(ClusterStatus status, string subject)
     {
         if (status.LeaderId is null)
         {
-            return "The cluster has no leader and cannot accept writes.";
+            return $"{subject} has no leader and cannot accept writes.";
         }
 
         var problemCount = status.Nodes.Count(node => status.GetCondition(node).Problem is not null);
         var health = status.IsHealthy
             ? "healthy"
             : $"degraded (problems on {problemCount} of {status.Nodes.Count} nodes)";
-        return $"The cluster is {health}. Leader: {status.LeaderId}. Write quorum: {status.LatestReport?.WriteQuorum}.";
+        return $"{subject} is {health}. Leader: {status.LeaderId}. Write quorum: {status.LatestReport?.WriteQuorum}.";
     }
 }

@@ -34,14 +34,13 @@ internal static class ShardRouting
         var position = GetName(command) switch
         {
             "RENAME" or "COPY" => 2,
-            "SORT" or "GEORADIUS" or "GEORADIUSBYMEMBER" => 1 + Array.FindLastIndex(command[..^1], IsStoreOption),
+            "SORT" => FindStoreOperand(command, firstOption: 2),
+            "GEORADIUS" => FindStoreOperand(command, firstOption: 6),
+            "GEORADIUSBYMEMBER" => FindStoreOperand(command, firstOption: 5),
             _ => 0,
         };
         var isStranded = position > 0 && HashSlot.Of(command[position].Span) != HashSlot.Of(command[1].Span);
         return isStranded ? command[position] : default(ReadOnlyMemory<byte>?);
-
-        static bool IsStoreOption(ReadOnlyMemory<byte> word) =>
-            Ascii.EqualsIgnoreCase(word.Span, "STORE"u8) || Ascii.EqualsIgnoreCase(word.Span, "STOREDIST"u8);
     }
 
     /// <summary>Sends the commands for one shard.</summary>
@@ -58,6 +57,20 @@ internal static class ShardRouting
         return (deletions is [] ? 0 : shard.Send(deletions).Length) + shard.FailureCount - failureCount;
     }
 
-    private static string GetName(ReadOnlyMemory<byte>[] command) =>
+    // Returns 0 if there is no such option. An operand can have the name of an option.
+    private static int FindStoreOperand(ReadOnlyMemory<byte>[] command, int firstOption)
+    {
+        var position = 0;
+        for (var i = firstOption; i < command.Length - 1; i++)
+        {
+            var option = GetName(command.AsSpan(i));
+            position = option is "STORE" or "STOREDIST" ? i + 1 : position;
+            i += option is "STORE" or "STOREDIST" or "BY" or "GET" ? 1 : 0;
+        }
+
+        return position;
+    }
+
+    private static string GetName(ReadOnlySpan<ReadOnlyMemory<byte>> command) =>
         Encoding.ASCII.GetString(command[0].Span).ToUpperInvariant();
 }

@@ -166,7 +166,8 @@ internal sealed class PreVoting(
 
     private bool WinsTie(Peer peer, PreVote request) => state.Log.LastPosition.IsOlderThan(request.LastPosition)
         || peer.Id == state.PreferredLeaderId
-        || (state.Options.NodeId != state.PreferredLeaderId && string.CompareOrdinal(peer.Id, state.Options.NodeId) < 0);
+        || (state.Options.NodeId != state.PreferredLeaderId
+            && string.CompareOrdinal(peer.Id, state.Options.NodeId) < 0);
 
     private void OnPreVotesChanged()
     {

@@ -40,6 +40,13 @@ if (shardCount != 1)
     kvstore.WithShards(shardCount);
 }
 
+// Containers keep their data in volumes instead.
+if (builder.ExecutionContext.IsRunMode)
+{
+    var defaultPath = shardCount == 1 ? "data" : "data/shards";
+    kvstore.WithDataBindMount(builder.Configuration["Data:Path"] ?? defaultPath);
+}
+
 kvstore.WithFixedPorts(primaryPorts: (Http: 8090, Redis: 6390), nodePorts: (Http: 8000, Redis: 6380), pagePort: 8010);
 
 // Only the nodes inherit the cluster's variables. A callback keeps these out of the dashboard's graph.
@@ -55,13 +62,6 @@ foreach (var shard in kvstore.Resource.Shards)
 
 builder.CreateResourceBuilder(kvstore.Resource.Page)
     .WithEnvironment(context => context.EnvironmentVariables["ALLOWED_HOSTS"] = allowedHosts.Resource);
-
-// Containers keep their data in volumes instead.
-if (builder.ExecutionContext.IsRunMode)
-{
-    var defaultPath = shardCount == 1 ? "data" : $"data/{shardCount}-shards";
-    kvstore.WithDataBindMount(builder.Configuration["Data:Path"] ?? defaultPath);
-}
 
 builder.AddComposePublisher(kvstore);
 builder.Build().Run();

@@ -117,7 +117,7 @@ internal static class NodeApplication
         services.AddSingleton<StateStreamer>();
         services.AddSingleton<WriteEndpoints>();
         services.AddSingleton<WatchEndpoint>();
-        services.AddSharding(options);
+        services.AddSharding(options, ScriptCache.Import);
         services.ConfigureHttpJsonOptions(json =>
         {
             json.SerializerOptions.NumberHandling = JsonNumberHandling.Strict;

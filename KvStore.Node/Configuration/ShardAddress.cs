@@ -8,4 +8,7 @@ internal sealed record ShardAddress(string Name, string Host, int Port, string U
 {
     /// <summary>The address for Redis clients, as in a <c>MOVED</c> error.</summary>
     public string RedisAddress => $"{Host}:{Port}";
+
+    /// <summary>The entry in <c>SHARDS</c>.</summary>
+    public string Entry => $"{Name}={(Host.Contains(':') ? $"[{Host}]" : Host)}:{Port} {Url} {PeerUrl}";
 }

@@ -43,6 +43,19 @@ internal sealed record ShardOptions(string Name, IReadOnlyList<ShardAddress> Sha
         return null;
     }
 
+    /// <summary>Parses one entry of <c>SHARDS</c>; null if it is invalid.</summary>
+    public static ShardAddress? TryParseAddress(string entry)
+    {
+        try
+        {
+            return entry is "" ? null : ParseEntry(entry, slots: []);
+        }
+        catch (FormatException)
+        {
+            return null;
+        }
+    }
+
     /// <summary>Returns the address of a shard, or null if <c>SHARDS</c> does not name it.</summary>
     public ShardAddress? Find(string name) => Shards.FirstOrDefault(shard => shard.Name == name);
 
@@ -90,16 +103,8 @@ internal sealed record ShardOptions(string Name, IReadOnlyList<ShardAddress> Sha
         static bool IsReachable(Uri address) => address.IdnHost is not ("" or "0.0.0.0" or "::");
     }
 
-    private static SlotRange ParseRange(string shard, string text)
-    {
-        var bounds = Array.ConvertAll(
-            text.Split('-', 2),
-            bound => ushort.TryParse(bound, CultureInfo.InvariantCulture, out var slot) ? slot : -1);
-        Require(
-            bounds[0] >= 0 && bounds[0] <= bounds[^1] && bounds[^1] < HashSlot.Count,
-            $"'{text}' of {shard} is not a range of slots within 0-{HashSlot.Count - 1}");
-        return new SlotRange(bounds[0], bounds[^1], shard);
-    }
+    private static SlotRange ParseRange(string shard, string text) => SlotRange.TryParse(text, shard)
+        ?? throw new FormatException($"'{text}' of {shard} is not a range of slots within 0-{HashSlot.Count - 1}");
 
     // The same ranges as those of redis-cli --cluster create.
     private static SlotRange[] DivideEvenly(ShardAddress[] shards)

@@ -33,6 +33,17 @@ internal sealed class RelayAttachment(
         || term != handshake.Attempt.Term
         || connection.Server.Node.CatchUp.IsCatchingUp;
 
+    /// <summary>
+    /// Whether the current request only rebuilds the session, and must not be redirected although its slot may have
+    /// moved since. A client would otherwise send a transaction to the new owner that has taken effect here.
+    /// </summary>
+    public bool RepeatsAcceptedRequest => session.IsRestoring || (session.IsRecovering && !IsInAbortedTransaction);
+
+    // The commands inside MULTI have no receipts, so the next one is that of their EXEC.
+    private bool IsInAbortedTransaction => connection.Multi is not null
+        && _recoveredReplies.Where(reply => reply.Key > session.CurrentRequest.End).DefaultIfEmpty()
+            .MinBy(reply => reply.Key).Value.AsSpan().StartsWith("-EXECABORT"u8);
+
     /// <summary>Handles a <see cref="RelayHandshake"/> on a stream of a tunnel.</summary>
     /// <returns>Null if the handshake is refused, in which case the connection closes after an error reply.</returns>
     public static RelayAttachment? TryAccept(

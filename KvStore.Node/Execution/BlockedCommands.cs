@@ -85,6 +85,11 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
             return;
         }
 
+        if (entry.SlotChange == SlotChange.Owner)
+        {
+            RetryMoved(catalog.Slots!);
+        }
+
         if (entry.AffectsUnlistedKeys)
         {
             foreach (var key in _byKey.Keys)
@@ -141,6 +146,10 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
         retried.DiscardExecution(); // Its keys are unchanged, so the last execution could pass validation.
         return retried;
     }
+
+    // When they run again, they are redirected.
+    private void RetryMoved(SlotMap slots) => _retried.UnionWith(
+        _byKey.Where(pair => !slots.Owns(HashSlot.Of(pair.Key.Key.Span))).SelectMany(pair => pair.Value.Values));
 
     // Finds the longest-blocked command that accepts the key's data type. A canceled one is about to be removed.
     private PendingCommand? FindOldestMatch(DatabaseKey key)

@@ -1,6 +1,5 @@
 using System.Threading.Channels;
 using KvStore.Client;
-using KvStore.Node.Configuration;
 using KvStore.Resp;
 
 namespace KvStore.Node.Sharding;
@@ -11,15 +10,15 @@ namespace KvStore.Node.Sharding;
 /// As between the nodes of one shard, delivery is at most once: a failed request is not repeated, and a shard that is
 /// too far behind loses messages. No publisher ever waits.
 /// </remarks>
-internal sealed class MessageForwarder(ShardRouter router, ShardClient client) : BackgroundService
+internal sealed class MessageForwarder(ShardRouter router, ShardMonitor monitor, ShardClient client) : BackgroundService
 {
     private const int MaxQueuedBytes = 32 << 20;
 
-    private readonly Outbox[] _outboxes =
-        [.. router.Options.Shards.Where(shard => shard.Name != router.Options.Name).Select(shard => new Outbox(shard))];
+    private readonly ConcurrentDictionary<string, Outbox> _outboxes = [];
+    private readonly Channel<Outbox> _added = Channel.CreateUnbounded<Outbox>();
 
     /// <summary>How many messages may have missed a shard, counted once for each. Thread-safe.</summary>
-    public long DroppedCount => _outboxes.Sum(outbox => outbox.DroppedCount);
+    public long DroppedCount => _outboxes.Values.Sum(outbox => outbox.DroppedCount);
 
     /// <summary>Decodes the body of a request from another shard. The messages refer to its memory.</summary>
     /// <returns>Null if it is malformed.</returns>
@@ -42,14 +41,30 @@ internal sealed class MessageForwarder(ShardRouter router, ShardClient client) :
     /// <summary>Queues a message for all other shards, unless it is for a shard channel. Thread-safe.</summary>
     public void Forward(Publication publication)
     {
-        foreach (var outbox in publication.Kind == PublicationKind.Plain ? _outboxes : [])
+        foreach (var shard in publication.Kind == PublicationKind.Plain ? router.Addresses : [])
         {
-            outbox.Add(publication);
+            if (shard.Name != router.Options.Name)
+            {
+                GetOutbox(shard.Name).Add(publication);
+            }
         }
     }
 
-    protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
-        Task.WhenAll(_outboxes.Select(outbox => SendAllAsync(outbox, stoppingToken)));
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        var senders = new List<Task>();
+        try
+        {
+            await foreach (var outbox in _added.Reader.ReadAllAsync(stoppingToken))
+            {
+                senders.Add(SendAllAsync(outbox, stoppingToken));
+            }
+        }
+        finally
+        {
+            await Task.WhenAll(senders);
+        }
+    }
 
     private static bool TryRead(ref ReadOnlyMemory<byte> body, out ReadOnlyMemory<byte> bytes)
     {
@@ -68,12 +83,31 @@ internal sealed class MessageForwarder(ShardRouter router, ShardClient client) :
         body.Write(bytes);
     }
 
+    private Outbox GetOutbox(string shard)
+    {
+        if (!_outboxes.ContainsKey(shard) && _outboxes.TryAdd(shard, new Outbox(shard)))
+        {
+            _added.Writer.TryWrite(_outboxes[shard]);
+        }
+
+        return _outboxes[shard];
+    }
+
+    // A shard that has been removed can have subscribers until it is shut down.
+    private bool MayHaveSubscribers(string shard) => router.IsMember(shard)
+        || monitor.Polls.Any(poll => poll is { Error: null, Map: not null } && poll.Address.Name == shard);
+
     private async Task SendAllAsync(Outbox outbox, CancellationToken stoppingToken)
     {
         while (await outbox.WaitAsync(stoppingToken))
         {
             var (body, count) = outbox.DequeueBatch();
-            if (router.Map is not { } map || (router.Problem ?? router.FindFault(outbox.Shard.Name)) is not null)
+            if (!MayHaveSubscribers(outbox.Shard))
+            {
+                continue;
+            }
+
+            if (router is not { Problem: null, Map: { } map } || router.Locate(outbox.Shard, out var address) is not null)
             {
                 outbox.OnDropped(count);
                 continue;
@@ -81,7 +115,7 @@ internal sealed class MessageForwarder(ShardRouter router, ShardClient client) :
 
             try
             {
-                await client.PublishAsync(outbox.Shard.PeerUrl, map.Id, body, stoppingToken);
+                await client.PublishAsync(address!.PeerUrl, map.Id, body, stoppingToken);
             }
             catch (NodeException)
             {
@@ -90,7 +124,7 @@ internal sealed class MessageForwarder(ShardRouter router, ShardClient client) :
         }
     }
 
-    private sealed class Outbox(ShardAddress shard)
+    private sealed class Outbox(string shard)
     {
         private readonly Channel<Publication> _queue =
             Channel.CreateUnbounded<Publication>(new() { SingleReader = true });
@@ -98,7 +132,7 @@ internal sealed class MessageForwarder(ShardRouter router, ShardClient client) :
         private long _queuedBytes;
         private long _droppedCount;
 
-        public ShardAddress Shard => shard;
+        public string Shard => shard;
 
         public long DroppedCount => Interlocked.Read(ref _droppedCount);
 

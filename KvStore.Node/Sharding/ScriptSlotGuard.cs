@@ -17,6 +17,17 @@ internal sealed class ScriptSlotGuard(
 {
     private int? _onlySlot; // Null if any is allowed. RequestSlots.None until a key has decided it.
 
+    /// <summary>Ensures that the slot of the declared keys has not moved since the request was routed.</summary>
+    /// <exception cref="SlotMovedException">It has.</exception>
+    public void ThrowIfMoved(int keyCount)
+    {
+        const int FirstKeyIndex = 3;
+        if (keyCount > 0 && HashSlot.Of(call[FirstKeyIndex].Span) is var slot && !slots.Owns(slot))
+        {
+            throw new SlotMovedException(slot, slots.GetOwner(slot));
+        }
+    }
+
     /// <summary>Applies the flags of a function or of a shebang line.</summary>
     /// <exception cref="CommandException">They include <c>no-cluster</c>.</exception>
     public void OnFlags(IReadOnlyList<string> flags)

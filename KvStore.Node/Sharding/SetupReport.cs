@@ -24,7 +24,7 @@ internal sealed record SetupReport(string? Problem, IReadOnlyDictionary<string, 
     /// <summary>Checks the answers.</summary>
     /// <param name="clusterId">The ID of this shard's replication group.</param>
     /// <param name="map">This shard's map; null if it has none.</param>
-    /// <param name="polls">One for each entry of <c>SHARDS</c>, in that order.</param>
+    /// <param name="polls">One for each shard that has an address.</param>
     public static SetupReport Create(
         ShardOptions options, string? clusterId, SlotMap? map, IReadOnlyList<ShardPoll> polls)
     {
@@ -80,7 +80,7 @@ internal sealed record SetupReport(string? Problem, IReadOnlyDictionary<string, 
     private static SlotMap? FindMap(
         ShardOptions options, string? clusterId, IReadOnlyList<ShardPoll> polls, out string? problem)
     {
-        var source = polls.Select(poll => poll.Info).FirstOrDefault(info => info?.MapId is not null);
+        var source = polls.Select(poll => poll.Map).OfType<SlotMap>().MaxBy(map => map.Shards.Contains(options.Name));
         var silent = polls.FirstOrDefault(
             poll => poll.Error is not null && (source is null || poll.Address.Name == options.Name));
         problem = silent is not null
@@ -94,12 +94,12 @@ internal sealed record SetupReport(string? Problem, IReadOnlyDictionary<string, 
 
         if (source is not null)
         {
-            var ranges = source.Slots.Select(range => new SlotRange(range.First, range.Last, range.Shard, range.Epoch));
-            return new SlotMap(source.MapId!, options.Name, [.. ranges]);
+            return new SlotMap(source.Id, options.Name, source.Ranges) { Members = source.Members, IsCopy = true };
         }
 
         return options.InitialSlots[0].Shard == options.Name
-            ? new SlotMap($"{Guid.NewGuid():N}", options.Name, options.InitialSlots)
+            ? new SlotMap($"{Guid.NewGuid():N}", options.Name, options.InitialSlots) { ConfirmedBy = clusterId ?? "" }
+                .WithMembers(options.Shards.Select(shard => new ShardMember(shard.Name, shard.Entry)))
             : null;
     }
 
@@ -109,25 +109,24 @@ internal sealed record SetupReport(string? Problem, IReadOnlyDictionary<string, 
             : null;
 
     private static string? FindCopyError(
-        ShardOptions options, string? clusterId, IReadOnlyList<ShardPoll> polls, ShardInfo source)
+        ShardOptions options, string? clusterId, IReadOnlyList<ShardPoll> polls, SlotMap source)
     {
-        if (polls.FirstOrDefault(poll => poll.Info?.MapId is { } id && id != source.MapId) is { } other)
+        if (polls.FirstOrDefault(poll => poll.Info?.MapId is { } id && id != source.Id) is { } other)
         {
-            return $"{source.Name} and {other.Address.Name} belong to different clusters. Correct SHARDS.";
+            return $"{source.Self} and {other.Address.Name} belong to different clusters. Correct SHARDS.";
         }
 
-        var names = source.Slots.Select(range => range.Shard).Distinct().ToList();
-        if (!names.Contains(options.Name))
+        if (!source.Shards.Contains(options.Name))
         {
-            return $"The slots already belong to {string.Join(", ", names)}, and a shard cannot be added. Remove "
-                + $"{options.Name} from SHARDS.";
+            return $"The slots already belong to {string.Join(", ", source.Shards)}. To give {options.Name} a share, "
+                + $"run kvstore shard add {options.Find(options.Name)!.Url}.";
         }
 
         var isExpected = polls.Any(
             poll => poll.Info is { MapId: not null } info && info.Peers.GetValueOrDefault(options.Name) == clusterId);
         return isExpected && clusterId is not null
             ? null
-            : $"{source.Name} does not find these nodes at its address for {options.Name}. If that lasts, it belongs "
+            : $"{source.Self} does not find these nodes at its address for {options.Name}. If that lasts, it belongs "
                 + "to another cluster: correct SHARDS.";
     }
 }

@@ -1,4 +1,5 @@
 using KvStore.Client;
+using KvStore.Node.Configuration;
 using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Storage;
@@ -8,10 +9,12 @@ namespace KvStore.Node.Sharding;
 
 /// <summary>
 /// Polls the primary endpoints of all shards, and tells the <see cref="ShardRouter"/> of addresses that lead to the
-/// wrong place. On the leader, it also gives a new shard its slots. A shard that is down changes nothing.
+/// wrong place. On the leader, it also gives a new shard its map, and keeps the hints in that map up to date. A shard
+/// that is down changes nothing.
 /// </summary>
 internal sealed partial class ShardMonitor(
     ShardRouter router,
+    SlotMover mover,
     ShardClient client,
     NodeStatus status,
     CommandExecutor executor,
@@ -29,25 +32,23 @@ internal sealed partial class ShardMonitor(
 
     private HashSet<string> _logged = [];
 
-    /// <summary>The last poll of each shard, in the order of <c>SHARDS</c>. Thread-safe.</summary>
+    /// <summary>The last poll of each shard, in the order of their addresses. Thread-safe.</summary>
     public IReadOnlyList<ShardPoll> Polls => _polls;
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         while (!stoppingToken.IsCancellationRequested)
         {
+            var members = router.Map?.Members ?? [];
             router.Setup = await CheckAsync(stoppingToken);
             var checkedAt = time.GetTimestamp();
             do
             {
                 await Task.Delay(StartupPollInterval, time, stoppingToken);
             }
-            while (time.GetElapsedTime(checkedAt) < GetPollInterval());
+            while (time.GetElapsedTime(checkedAt) < GetPollInterval() && members.SequenceEqual(router.Map?.Members ?? []));
         }
     }
-
-    [LoggerMessage(4901, LogLevel.Information, "{Shard} owns the slots {Slots}")]
-    private static partial void LogAssigned(ILogger logger, string shard, string slots);
 
     [LoggerMessage(EventId = 4902, Message = "{Problem}")]
     private static partial void LogProblem(ILogger logger, LogLevel level, string problem);
@@ -61,20 +62,21 @@ internal sealed partial class ShardMonitor(
 
     private async Task<SetupReport> CheckAsync(CancellationToken stoppingToken)
     {
-        _polls = await Task.WhenAll(_polls.Select(poll => PollAsync(poll, stoppingToken)));
+        _polls = await Task.WhenAll(router.Addresses.Select(address => PollAsync(address, stoppingToken)));
         var report = SetupReport.Create(router.Options, status.Current.ClusterId, router.Map, _polls);
         if (report.NewMap is { } map && status.Current.IsLeader && !await TryAssignAsync(map))
         {
             report = report with
             {
                 Problem = $"{map.Self} has keys from before it was a shard. Start it without SHARD and SHARDS, and "
-                    + "create the shards with empty data directories.",
+                    + "run kvstore shard convert to make it the first shard. All others must start empty.",
             };
         }
 
         if (status.Current.IsLeader)
         {
             LogNewProblems(report);
+            await LearnAsync();
         }
 
         return report;
@@ -86,7 +88,7 @@ internal sealed partial class ShardMonitor(
         var isWaiting = report.Faults.Count == 0 && router.Map is null && _polls.Any(poll => poll.Error is not null);
         var outages =
             from poll in _polls
-            where poll.Error is not null && router.Map is not null
+            where poll.Error is not null && router.Map is not null && router.IsMember(poll.Address.Name)
             select $"{poll.Address.Name} does not answer, and misses what is published here. {poll.Error}";
         var problems = report.Faults.Values.Append(report.Problem).OfType<string>().Concat(outages).ToHashSet();
         foreach (var problem in problems.Except(_logged))
@@ -97,9 +99,30 @@ internal sealed partial class ShardMonitor(
         _logged = problems;
     }
 
-    private async Task<ShardPoll> PollAsync(ShardPoll previous, CancellationToken stoppingToken)
+    private async Task LearnAsync()
     {
-        var address = previous.Address;
+        try
+        {
+            foreach (var poll in _polls.Where(poll => poll.Error is null && poll.Map is not null))
+            {
+                await mover.LearnAsync(poll.Map!);
+            }
+        }
+        catch (MoveException)
+        {
+            // The next check tries again.
+        }
+    }
+
+    private async Task<ShardPoll> PollAsync(ShardAddress address, CancellationToken stoppingToken)
+    {
+        var previous = Array.Find(_polls, poll => poll.Address == address) ?? new(address, Info: null, Error: null);
+        var isRemoved = router.Map?.Members.Any(member => member.Name == address.Name) == true && !router.IsMember(address.Name);
+        if (isRemoved && previous.Error is not null && address.Name != router.Options.Name)
+        {
+            return previous; // It has been shut down, and something else may get its address.
+        }
+
         try
         {
             return new ShardPoll(address, await client.GetShardAsync(address.PeerUrl, stoppingToken), Error: null);
@@ -109,7 +132,7 @@ internal sealed partial class ShardMonitor(
             var advice = $"{address.PeerUrl} is a follower. Put the URL of the shard's primary endpoint in SHARDS.";
             return new ShardPoll(address, Info: null, e.IsNotLeader ? advice : e.Message, IsUnsharded: !e.IsNotLeader);
         }
-        catch (Exception e) when (e is NodeException or OperationCanceledException)
+        catch (Exception e) when (e is NodeException or OperationCanceledException or FormatException)
         {
             return previous with { Error = e.Message, IsUnsharded = false };
         }
@@ -127,9 +150,9 @@ internal sealed partial class ShardMonitor(
         await executor.SubmitAsync(command);
         var result = await command.Completion;
         await Task.Yield(); // The completing thread has clients' replies to send.
-        if (result is WriteResult.Success)
+        if (result is WriteResult.Success && !map.IsCopy && router.LatestMap?.GetRanges(map.Self) is { } ranges)
         {
-            LogAssigned(logger, map.Self, string.Join(' ', map.Ranges.Where(range => range.Shard == map.Self)));
+            logger.SlotsOwned(map.Self, ranges);
         }
 
         return isEmpty;

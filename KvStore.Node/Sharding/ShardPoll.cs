@@ -1,5 +1,6 @@
 using KvStore.Client;
 using KvStore.Node.Configuration;
+using KvStore.Storage;
 
 namespace KvStore.Node.Sharding;
 
@@ -7,4 +8,8 @@ namespace KvStore.Node.Sharding;
 /// <param name="Info">The last answer, even if later polls have failed; null if there has been none.</param>
 /// <param name="Error">Why the last poll has failed; null if it has succeeded.</param>
 /// <param name="IsUnsharded">Whether it has failed because the nodes there are no shard.</param>
-internal sealed record ShardPoll(ShardAddress Address, ShardInfo? Info, string? Error, bool IsUnsharded = false);
+internal sealed record ShardPoll(ShardAddress Address, ShardInfo? Info, string? Error, bool IsUnsharded = false)
+{
+    /// <summary>The committed slot map in the answer; null if it has none.</summary>
+    public SlotMap? Map { get; } = Info?.MapBase64 is { } bytes ? SlotMap.Parse(bytes) : null;
+}

@@ -1,5 +1,6 @@
 using KvStore.Commands;
 using KvStore.Node.Configuration;
+using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;
 
@@ -9,9 +10,30 @@ namespace KvStore.Node.Sharding;
 /// Decides whether this shard serves a slot, and where its clients go otherwise. It exists only on the nodes of a
 /// shard. Thread-safe.
 /// </summary>
-internal sealed class ShardRouter(ShardOptions options, NodeStore store)
+internal sealed class ShardRouter(ShardOptions options, NodeStore store, ReplicationLoop loop)
 {
+    // It covers a failover. Holding requests for longer would let a shard that is down stall the clients of this one.
+    private static readonly TimeSpan MaxHoldTime = TimeSpan.FromSeconds(15);
+
     private volatile SetupReport _setup = SetupReport.Unchecked;
+    private volatile AddressBook _addresses = new(Map: null, options.Shards);
+    private volatile Hold? _hold;
+
+    /// <summary>The addresses in <c>SHARDS</c>, and then those of the other shards that the map names.</summary>
+    public IReadOnlyList<ShardAddress> Addresses
+    {
+        get
+        {
+            var (map, known) = (Map, _addresses);
+            return (ReferenceEquals(known.Map, map) ? known : _addresses = new(map, ListAddresses(map))).Shards;
+        }
+    }
+
+    /// <summary>Whether requests may have to <see cref="WaitForHandoverAsync"/>.</summary>
+    public bool IsHandingOver => Map?.Move is { IsHandover: true };
+
+    /// <summary>The slot map that writes see, which can be ahead of <see cref="Map"/>.</summary>
+    public SlotMap? LatestMap => store.State.LogTail.Catalog.Slots;
 
     public ShardOptions Options => options;
 
@@ -54,14 +76,50 @@ internal sealed class ShardRouter(ShardOptions options, NodeStore store)
             return null;
         }
 
-        var fault = FindFault(name);
-        owner = fault is null ? options.Find(name) : null;
+        return map.Move is { Phase: MovePhase.TakingOver } move && move.Slots.Contains(slot) && HasTimedOut(move)
+            ? $"Slot {slot} is moving here from {move.Source}, which takes long. See kvstore status."
+            : Locate(name, out owner);
+    }
+
+    /// <summary>Finds the address to which clients are sent for another shard.</summary>
+    /// <returns>Why they must not be sent there; null if they may.</returns>
+    public string? Locate(string shard, out ShardAddress? owner)
+    {
+        var fault = FindFault(shard);
+        owner = fault is null ? FindAddress(shard) : null;
         return fault;
     }
 
+    /// <summary>Returns the error for a command whose slot has moved since it was routed.</summary>
+    public string Redirect(SlotMovedException moved) =>
+        Locate(moved.Owner, out var owner) is { } fault ? $"CLUSTERDOWN {fault}" : $"MOVED {moved.Slot} {owner!.RedisAddress}";
+
+    /// <summary>Waits for a limited time while a slot that the source may have given up is not here yet.</summary>
+    /// <param name="slot">Null for a flush, which waits on both shards.</param>
+    public Task WaitForHandoverAsync(int? slot)
+    {
+        if (Map?.Move is not { IsHandover: true } move
+            || (slot is { } number && (number < 0 || move.IsExport || !move.Slots.Contains(number))))
+        {
+            return Task.CompletedTask;
+        }
+
+        if (_hold is not { } hold || hold.MoveId != move.Id || hold.TimedOut is { IsCompleted: true, Result: false })
+        {
+            _hold = hold = new Hold(move.Id, loop.ReadWhenAsync(_ => !IsHandingOver, MaxHoldTime, _ => IsHandingOver));
+        }
+
+        return hold.TimedOut;
+    }
+
+    public ShardAddress? FindAddress(string shard) => Addresses.FirstOrDefault(address => address.Name == shard);
+
+    /// <summary>Returns whether a shard belongs to the cluster. Before there is a map, all in the settings do.</summary>
+    public bool IsMember(string shard) => Map?.Shards.Contains(shard) != false;
+
     /// <summary>Returns why clients must not be sent to another shard; null if they may.</summary>
-    public string? FindFault(string shard) => options.Find(shard) is null
-        ? $"{shard} has slots, but no address. Add it to SHARDS on the nodes of {options.Name}."
+    public string? FindFault(string shard) => FindAddress(shard) is null
+        ? $"{shard} has no address. Add it to SHARDS on the nodes of {options.Name}."
         : Setup.Faults.GetValueOrDefault(shard);
 
     /// <summary>Returns the error for a Redis request that this shard must not execute; null if it may.</summary>
@@ -85,5 +143,24 @@ internal sealed class ShardRouter(ShardOptions options, NodeStore store)
 
     private string? FindProblem(SlotMap? map) => Setup.Problem ?? (map is null
         ? $"{options.Name} has no slots yet. It gets them once the primary endpoints of all shards answer."
-        : FindMismatch(options, map));
+        : FindMismatch(options, map) ?? (IsConfirmed(map)
+            ? null
+            : $"{options.Name} is new or restored. It serves its slots once it has heard from all other shards."));
+
+    private bool IsConfirmed(SlotMap map) => map.ConfirmedBy == store.Log.HardState.ClusterId;
+
+    private bool HasTimedOut(SlotMove move) =>
+        _hold is { TimedOut: { IsCompleted: true, Result: true } } hold && hold.MoveId == move.Id;
+
+    // The addresses in a restored map may lead to the cluster whose backups these were.
+    private List<ShardAddress> ListAddresses(SlotMap? map)
+    {
+        var members = map is not null && (map.IsCopy || IsConfirmed(map)) ? map.Members : [];
+        var stored = members.Select(member => ShardOptions.TryParseAddress(member.Address)).OfType<ShardAddress>();
+        return [.. options.Shards.UnionBy(stored, address => address.Name)];
+    }
+
+    private sealed record AddressBook(SlotMap? Map, IReadOnlyList<ShardAddress> Shards);
+
+    private sealed record Hold(string MoveId, Task<bool> TimedOut);
 }

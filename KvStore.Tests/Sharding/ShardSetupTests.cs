@@ -78,7 +78,7 @@ public sealed class ShardSetupTests
         await twin.WaitForAsync("GET a", "leads to other nodes with that name");
         Assert.Equal("+OK", await first.Primary.ExecuteAsync("SET b 1"));
         await first.RestartAsync(first);
-        await first.WaitForAsync("GET a", "-CLUSTERDOWN shard2 has slots, but no address");
+        await first.WaitForAsync("GET a", $"-MOVED 15495 {second.RedisAddress}");
     }
 
     [Fact]
@@ -187,6 +187,35 @@ public sealed class ShardSetupTests
 
         await Eventually.IsTrueAsync("follower2 to be listed", async () =>
             $"{await first.Primary.GetJsonAsync("/shards")}".Contains("""unhealthy_followers":["follower2"]"""));
+    }
+
+    [Fact]
+    public async Task A_cluster_with_keys_becomes_the_first_shard_after_a_check_that_names_what_would_break()
+    {
+        await using TestShard first = new("shard1"), second = new("shard2");
+        await first.StartAsync();
+        using var client = await first.Primary.ConnectRedisAsync();
+        await client.ExecuteAsync("SWAPDB 1 2");
+        await Eventually.SucceedsAsync(async () =>
+        {
+            var checking = first.RunToolAsync("shard convert --watch 0.3");
+            while (!checking.IsCompleted)
+            {
+                await client.ExecutePipelineAsync(
+                    "MSET a 1 b 2", "MULTI", "GET a", "GET b", "EXEC", "MGET a {a}x", "EVAL \"redis.call('get', 'c')\" 0");
+            }
+
+            var check = await checking;
+            Assert.Equal(3, check.ExitCode);
+            Assert.Matches("^A script .*\nA transaction with 'a' and 'b' .*\nMSET .*\nSWAPDB .*\nNothing", check.Output);
+        });
+
+        (await first.RunToolAsync("shard convert --watch 0.1 --force")).AssertSuccess();
+        await Task.WhenAll(first.RestartAsync(first, second), second.StartAsync(first, second));
+
+        await first.WaitForAsync("GET a", "$1 1");
+        (await first.RunToolAsync("shard rebalance")).AssertSuccess();
+        Assert.Equal("$1 1", await second.Primary.ExecuteAsync("GET a"));
     }
 
     private static ShardOptions Read(string shards)

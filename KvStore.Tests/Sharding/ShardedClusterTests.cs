@@ -158,8 +158,8 @@ public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<Thre
 
         txn.Put("b"u8.ToArray(), "v"u8.ToArray());
 
-        Assert.Throws<ExecutionAbortedException>(() => txn.Put("a"u8.ToArray(), "v"u8.ToArray()));
-        Assert.Throws<ExecutionAbortedException>(() => txn.Read("a"u8));
+        Assert.Throws<SlotMovedException>(() => txn.Put("a"u8.ToArray(), "v"u8.ToArray()));
+        Assert.Throws<SlotMovedException>(() => txn.Read("a"u8));
     }
 
     [Fact]

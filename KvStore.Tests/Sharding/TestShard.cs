@@ -1,7 +1,10 @@
+using KvStore.Tests.Cli;
+using Microsoft.Extensions.DependencyInjection;
+
 namespace KvStore.Tests.Sharding;
 
 /// <summary>One shard in the test process: its nodes, and a primary endpoint on ports that are known early.</summary>
-public sealed class TestShard(string name, int size = 1) : IAsyncDisposable
+public sealed class TestShard(string name, int size = 1, Action<IServiceCollection>? configure = null) : IAsyncDisposable
 {
     public const string Secret = "the secret of all shards";
 
@@ -10,7 +13,7 @@ public sealed class TestShard(string name, int size = 1) : IAsyncDisposable
 
     public string Name => name;
 
-    public TestCluster Nodes { get; } = new() { Size = size, Secret = Secret };
+    public TestCluster Nodes { get; } = new() { Size = size, Secret = Secret, ConfigureLeaderServices = configure };
 
     public TestProxy Primary { get; private set; } = null!;
 
@@ -55,6 +58,10 @@ public sealed class TestShard(string name, int size = 1) : IAsyncDisposable
         reply => reply.Contains(text, StringComparison.Ordinal),
         reply => reply,
         $"'{text}' in the reply of {name} to {command}");
+
+    /// <summary>Runs the <c>kvstore</c> tool against this shard.</summary>
+    internal Task<CliResult> RunToolAsync(string arguments) =>
+        KvStoreCli.RunAsync([.. arguments.Split(' '), "--node", Url], new() { ["CLUSTER_SECRET"] = Secret });
 
     public async ValueTask DisposeAsync()
     {

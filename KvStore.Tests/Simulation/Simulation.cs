@@ -20,6 +20,11 @@ internal static class Simulation
     /// <param name="isTracing">Whether to record <see cref="SimulationResult.Trace"/>.</param>
     public static SimulationResult Run(SimulationPlan plan, InjectedBug bug = InjectedBug.None, bool isTracing = false)
     {
+        if (plan.ShardCount > 1)
+        {
+            return ShardSimulation.Run(plan, bug, isTracing);
+        }
+
         var world = new World(plan.Seed, isTracing, plan.NodeCount, plan.SpareCount) { Workloads = plan.Workloads };
         var faults = new FaultInjector(world);
         var failure = CaptureFailure(bug, () =>
@@ -92,15 +97,21 @@ internal static class Simulation
                 world.Oracle.Fail($"Convergence: after {elapsed.TotalSeconds} s without faults, {divergence}.");
             }
 
-            // The alarm of a node that has given up rebuilding tells the operator to restart it.
-            world.Machines
-                .FindAll(machine => machine.RebuildCount >= StoreSupervisor.MaxRebuilds
-                    && machine.Replica?.Health.Damage is not null)
-                .ForEach(machine => machine.Restart());
-            world.Divergences.RemoveIfLeftInClusterOfTwo();
-            UpgradeOutdatedNodes(world);
+            RepairByHand(world);
             world.Time.RunUntil(world.Time.Now + ConvergencePollInterval);
         }
+    }
+
+    /// <summary>Does what the nodes' alarms and errors tell the operator to do.</summary>
+    public static void RepairByHand(World world)
+    {
+        // The alarm of a node that has given up rebuilding tells the operator to restart it.
+        world.Machines
+            .FindAll(machine => machine.RebuildCount >= StoreSupervisor.MaxRebuilds
+                && machine.Replica?.Health.Damage is not null)
+            .ForEach(machine => machine.Restart());
+        world.Divergences.RemoveIfLeftInClusterOfTwo();
+        UpgradeOutdatedNodes(world);
     }
 
     /// <summary>Stops the workloads, heals the network, starts the nodes, and checks that they converge.</summary>
@@ -135,7 +146,7 @@ internal static class Simulation
         return TimeSpans.Max(readTime, ConvergenceTimeout);
     }
 
-    private static void RandomizeParameters(World world, SimulationPlan plan)
+    public static void RandomizeParameters(World world, SimulationPlan plan)
     {
         var writeQuorum = plan.NodeCount == 1 ? 0 : world.Random.Next(1, plan.NodeCount);
         world.Options = world.Options with
@@ -176,7 +187,7 @@ internal static class Simulation
         world.UsesDatabases = world.Workloads.Overlaps([Workload.Databases, Workload.Eviction]);
 
         // Some clusters start in the middle of a rolling upgrade. A node that joins has the latest release.
-        var isUpgrading = plan.Seed % 4 == 0;
+        var isUpgrading = plan.Seed % 4 == 0 && plan.ShardCount == 1;
         foreach (var machine in world.Members)
         {
             var format = world.Random.Next(FormatVersions.Oldest, FormatVersions.Latest + 1);
@@ -249,7 +260,7 @@ internal static class Simulation
         world.AreFaultsOver = true;
     }
 
-    private static void Heal(World world)
+    public static void Heal(World world)
     {
         world.Network.LossRate = 0;
         world.Network.DuplicationRate = 0;

@@ -31,6 +31,9 @@ internal sealed record SimulationPlan
     /// <summary>Whether the plan was made by <see cref="CreateClassic"/>.</summary>
     public bool IsClassic { get; init; }
 
+    /// <summary>The number of clusters. Each has the nodes, and a share of the faults.</summary>
+    public int ShardCount { get; init; } = 1;
+
     /// <summary>The number of nodes that bootstrap the cluster.</summary>
     public required int NodeCount { get; init; }
 
@@ -81,6 +84,24 @@ internal sealed record SimulationPlan
         };
     }
 
+    /// <summary>Plans a run of small shards, between which slots keep moving.</summary>
+    public static SimulationPlan CreateSharded(int seed)
+    {
+        var plan = Create(seed);
+        var random = CreateRandom(~seed);
+        var nodeCount = random.Pick(1, 2, 3, 3, 3, 3, 4);
+        var faults = plan.Faults.Where(fault => fault != Fault.Permanent).ToHashSet();
+        return plan with
+        {
+            ShardCount = random.Pick(2, 2, 3),
+            NodeCount = nodeCount,
+            SpareCount = Math.Min(plan.SpareCount, 1),
+            Workloads = plan.Workloads.Intersect([Workload.Backups, Workload.Eviction, Workload.StateComparison]).ToHashSet(),
+            Faults = faults,
+            Schedule = CreateSchedule(random, faults, nodeCount),
+        };
+    }
+
     /// <summary>Plans a run of six nodes under a fixed mix of faults and workloads.</summary>
     public static SimulationPlan CreateClassic(int seed)
     {
@@ -106,7 +127,8 @@ internal sealed record SimulationPlan
     }
 
     /// <inheritdoc />
-    public override string ToString() => $"{NodeCount} nodes{(SpareCount > 0 ? $", {SpareCount} spares" : "")}"
+    public override string ToString() => (ShardCount > 1 ? $"{ShardCount} shards of " : "")
+        + $"{NodeCount} nodes{(SpareCount > 0 ? $", {SpareCount} spares" : "")}"
         + $"{(HasShortLog ? ", a short log" : "")} and the workloads [{string.Join(", ", Workloads.Order())}]";
 
     // The first numbers of consecutive seeds are correlated, and the world draws from the plain seed.

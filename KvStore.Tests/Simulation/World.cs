@@ -13,8 +13,12 @@ internal sealed class World
 
     /// <param name="nodeCount">The number of machines that bootstrap the cluster.</param>
     /// <param name="spareCount">The number of further machines, which wait to be added.</param>
-    public World(int seed, bool isTracing, int nodeCount = DefaultMachineCount, int spareCount = 0)
+    /// <param name="sibling">Another shard, whose clock, counts and trace this one shares.</param>
+    public World(int seed, bool isTracing, int nodeCount = DefaultMachineCount, int spareCount = 0, World? sibling = null)
     {
+        Time = sibling?.Time ?? new();
+        Counts = sibling?.Counts ?? new();
+        TraceLines = sibling?.TraceLines ?? [];
         MachineCount = nodeCount + spareCount;
         _names = ["leader", .. Enumerable.Range(1, MachineCount - 1).Select(number => $"follower{number}")];
         Options = Options with { Nodes = _names[..nodeCount] };
@@ -26,12 +30,15 @@ internal sealed class World
         Machines = [.. _names.Select((name, index) => new Machine(this, name, index) { Joins = index >= nodeCount })];
     }
 
+    /// <summary>The name of the shard that this cluster is; empty without shards.</summary>
+    public string Shard { get; init; } = "";
+
     public int MachineCount { get; }
 
     /// <summary>The source of all randomness, except for that of the plan and of each fault.</summary>
     public Random Random { get; }
 
-    public VirtualTime Time { get; } = new();
+    public VirtualTime Time { get; }
 
     public SimulatedNetwork Network { get; }
 
@@ -50,10 +57,10 @@ internal sealed class World
     /// <summary>Whether a leader has accepted a membership change, so that <c>NODES</c> may be outdated.</summary>
     public bool HasChangedMembers { get; private set; }
 
-    public SimulationCounts Counts { get; } = new();
+    public SimulationCounts Counts { get; }
 
     /// <summary>The faults and log messages so far; empty unless <see cref="IsTracing"/> is set.</summary>
-    public List<string> TraceLines { get; } = [];
+    public List<string> TraceLines { get; }
 
     public bool IsTracing { get; }
 
@@ -186,7 +193,7 @@ internal sealed class World
     {
         if (IsTracing)
         {
-            TraceLines.Add($"{Time.Now.TotalSeconds,9:0.0000}  {message}");
+            TraceLines.Add($"{Time.Now.TotalSeconds,9:0.0000}  {(Shard is "" ? "" : $"[{Shard}] ")}{message}");
         }
     }
 

@@ -37,6 +37,11 @@ public sealed record ArchivedWrite(long Index, DateTimeOffset Time, bool IsFlush
     // The log holds effects rather than commands, so only a flush can be named by its command.
     private static string Describe(Entry entry)
     {
+        if (entry.SlotChange != SlotChange.None)
+        {
+            return "move slots";
+        }
+
         if (entry.AffectsUnlistedKeys)
         {
             return entry.GetReplacedDatabases() switch

@@ -225,7 +225,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
         }
     }
 
-    private static void SetTraceParent(HttpRequestMessage request, ActivityTraceId traceId, ActivityTraceFlags flags)
+    internal static void SetTraceParent(HttpRequestMessage request, ActivityTraceId traceId, ActivityTraceFlags flags)
     {
         request.Headers.Remove("traceparent");
         request.Headers.Add("traceparent", $"00-{traceId}-{ActivitySpanId.CreateRandom()}-{(int)flags:x2}");
@@ -270,7 +270,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
         return Create(HttpMethod.Post, node, path, json);
     }
 
-    private HttpRequestMessage Delete(Uri node, string collection, string name) =>
+    internal HttpRequestMessage Delete(Uri node, string collection, string name) =>
         Create(HttpMethod.Delete, node, $"{collection}/{Uri.EscapeDataString(name)}", json: "{}");
 
     private HttpRequestMessage Create(HttpMethod method, Uri node, string path, string? json)

@@ -43,7 +43,50 @@ public sealed class ShardClient(NodeClient nodes)
     {
         var request = nodes.Post(leader, $"/admin/shard/messages?map_id={Uri.EscapeDataString(mapId)}");
         request.Content = new ReadOnlyMemoryContent(messages);
-        return nodes.SendAsync<bool>(
-            request, nodes.OperationTimeout, static (_, _) => Task.FromResult(true), cancellationToken);
+        return SendAsync(request, cancellationToken);
     }
+
+    /// <summary>Sends one shard's encoded request to the leader of another, and returns the encoded response.</summary>
+    public Task<byte[]> SendAsync(Uri leader, byte[] message, CancellationToken cancellationToken)
+    {
+        var request = nodes.Post(leader, "/admin/shard/requests");
+        request.Content = new ByteArrayContent(message);
+        return nodes.SendAsync<byte[]>(
+            request,
+            nodes.OperationTimeout,
+            static async (response, token) => await response.Content.ReadAsByteArrayAsync(token),
+            cancellationToken);
+    }
+
+    /// <summary>Starts a move in a new trace. It then goes on by itself.</summary>
+    /// <param name="source">The leader or the primary endpoint of the shard that has the slots.</param>
+    /// <param name="target">The name of the shard that gets them.</param>
+    /// <param name="slots">Ranges such as <c>0-5460</c>, separated by spaces.</param>
+    /// <param name="cancellationToken">Cancels the request, but not the move.</param>
+    public Task<MoveInfo> StartMoveAsync(Uri source, string target, string slots, CancellationToken cancellationToken)
+    {
+        var request = nodes.Post(
+            source, $"/admin/shard/moves?target={Uri.EscapeDataString(target)}&slots={Uri.EscapeDataString(slots)}");
+        NodeClient.SetTraceParent(request, ActivityTraceId.CreateRandom(), ActivityTraceFlags.Recorded);
+        return nodes.SendAsync<MoveInfo>(request, nodes.OperationTimeout, cancellationToken);
+    }
+
+    /// <summary>Cancels a move at its source. After the handover, that is a 409.</summary>
+    public Task CancelMoveAsync(Uri source, string id, CancellationToken cancellationToken) =>
+        SendAsync(nodes.Delete(source, "/admin/shard/moves", id), cancellationToken);
+
+    /// <summary>Has any shard of a cluster admit the one with a <see cref="ShardInfo.Address"/>, without slots.</summary>
+    public Task AddShardAsync(Uri leader, string address, CancellationToken cancellationToken) =>
+        SendAsync(nodes.Post(leader, $"/admin/shard/members?address={Uri.EscapeDataString(address)}"), cancellationToken);
+
+    /// <summary>Has any shard of a cluster remove one. If that has slots, this is a 409.</summary>
+    public Task RemoveShardAsync(Uri leader, string name, CancellationToken cancellationToken) =>
+        SendAsync(nodes.Delete(leader, "/admin/shard/members", name), cancellationToken);
+
+    /// <summary>Lets a cluster without shards keep its keys when it is restarted as the first shard.</summary>
+    public Task AllowShardingAsync(Uri leader, CancellationToken cancellationToken) =>
+        SendAsync(nodes.Post(leader, "/admin/shard/convert"), cancellationToken);
+
+    private Task<bool> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken) => nodes.SendAsync<bool>(
+        request, nodes.OperationTimeout, static (_, _) => Task.FromResult(true), cancellationToken);
 }

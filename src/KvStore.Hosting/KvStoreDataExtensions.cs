@@ -65,7 +65,7 @@ public static partial class KvStoreDataExtensions
         cluster.Resource.IsDataTemporary = false;
         cluster.Resource.DataPath = path;
         cluster.Resource.CreateDataMount = createMount;
-        return cluster.UpdateNodes();
+        return cluster.UpdateShards().UpdateNodes();
     }
 
     private static void ThrowIfReadOnly(bool isReadOnly)

@@ -1,5 +1,7 @@
 using Aspire.Hosting.ApplicationModel;
 using KvStore.Hosting;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 
 namespace Aspire.Hosting;
 
@@ -10,7 +12,9 @@ public static class KvStoreShardExtensions
 
     /// <summary>Runs several shards, each with its own leader, followers and primary endpoint.</summary>
     /// <param name="cluster">The cluster. It becomes the first shard, and its settings apply to all.</param>
-    /// <param name="count">The number of shards, from 2 to 16. Persisted data keeps the number that it had.</param>
+    /// <param name="count">
+    /// The number of shards, from 2 to 16. If persisted data has another, the AppHost moves the slots while they serve.
+    /// </param>
     /// <remarks>
     /// Clients must speak the Redis Cluster protocol, as <c>AddRedisClient</c>'s does. The keys of one command,
     /// transaction or script must then have the same hash tag, such as <c>{user1}</c>. In run mode, clients are
@@ -31,8 +35,30 @@ public static class KvStoreShardExtensions
         }
 
         root.ShardName = "shard1";
-        foreach (var name in Enumerable.Range(2, count - 1).Select(number => $"shard{number}"))
+        root.ShardCount = count;
+        cluster.UpdateShards();
+        if (cluster.ApplicationBuilder.ExecutionContext.IsRunMode)
         {
+            cluster.ApplicationBuilder.Services.AddSingleton<IHostedService>(services => new ShardResizer(root, services));
+        }
+
+        return cluster.WithEnvironment(context => context.EnvironmentVariables["SHARDS"] = ListShards(root));
+    }
+
+    /// <summary>Adds the shards that are asked for, and those that have data from a run with more.</summary>
+    internal static IResourceBuilder<KvStoreResource> UpdateShards(this IResourceBuilder<KvStoreResource> cluster)
+    {
+        var root = cluster.Resource;
+        foreach (var number in Enumerable.Range(2, root.ShardName is null ? 0 : MaxShards - 1))
+        {
+            var name = $"shard{number}";
+            var isSurplus = number > root.ShardCount;
+            var hasData = cluster.ApplicationBuilder.ExecutionContext.IsRunMode && Directory.Exists(Path.Combine(root.DataPath, name));
+            if (root.Shards.Any(shard => shard.ShardName == name) || (isSurplus && !hasData))
+            {
+                continue;
+            }
+
             var shard = new KvStoreResource($"{root.Prefix}{name}", $"{root.Prefix}{name}-", root)
             {
                 ShardName = name,
@@ -40,10 +66,13 @@ public static class KvStoreShardExtensions
             };
             root.Shards = [.. root.Shards, shard];
             cluster.ApplicationBuilder.AddCluster(shard).WithParentRelationship(cluster).ExcludeFromManifest();
-            cluster.WithHealthCheck(ClusterResourceExtensions.GetHealthCheckName(shard));
+            if (!isSurplus)
+            {
+                cluster.WithHealthCheck(ClusterResourceExtensions.GetHealthCheckName(shard));
+            }
         }
 
-        return cluster.WithEnvironment(context => context.EnvironmentVariables["SHARDS"] = ListShards(root));
+        return cluster;
     }
 
     private static ReferenceExpression ListShards(KvStoreResource cluster)

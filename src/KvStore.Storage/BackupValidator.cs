@@ -87,7 +87,7 @@ public sealed class BackupValidator(long index, int chunkCount)
         }
         catch (Exception e)
             when (e is InvalidProtocolBufferException or ArgumentException or IndexOutOfRangeException
-                or StorageException)
+                or StorageException or FormatException)
         {
             throw new InvalidDataException("it cannot be decoded", e);
         }
@@ -108,6 +108,7 @@ public sealed class BackupValidator(long index, int chunkCount)
             }
         }
 
+        _ = IdempotencyKeys.CreateRows(entry);
         Require(entry.DroppedCollectionIds.All(IsCollectionId), "a deleted collection has an invalid ID");
         return entry;
     }

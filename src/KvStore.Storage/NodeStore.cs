@@ -231,7 +231,7 @@ public sealed class NodeStore : IDisposable
         var unapplied = State.Entries.Copy(_ => true);
         var firstChunk = CreateFirstBackupChunk(Log.Terms, timeMs);
         var idempotencyRows = State.Idempotency.CopyApplied(State.AppliedIndex)
-            .Concat(unapplied.Where(entry => entry.IdempotencyKey.Length > 0).Select(IdempotencyKeys.CreateRow));
+            .Concat(unapplied.SelectMany(IdempotencyKeys.CreateRows));
         var view = new StateView(State.OpenRows(), unapplied) { Index = State.LastIndex };
         return new SnapshotReader(view, firstChunk, idempotencyRows, chunkBytes) { MaxRawBlockBytes = 2 * chunkBytes };
     }

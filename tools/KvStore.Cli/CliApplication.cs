@@ -115,14 +115,24 @@ internal static class CliApplication
             Subcommands = { new EvictionShowCommand(context), new EvictionSetCommand(context) },
         };
 
-        var shard = new CliCommand("shard", "Change or compare the users, functions and settings of all shards.")
+        var shard = new CliCommand("shard", "Add and remove shards, and change the users, functions and settings of all.")
         {
             Epilog = """
                 Examples:
+                  kvstore shard add http://db3:8090
                   kvstore shard exec CONFIG SET notify-keyspace-events KEA
                   kvstore shard diff
                 """,
-            Subcommands = { ShardCommand.CreateExec(context), ShardCommand.CreateDiff(context) },
+            Subcommands =
+            {
+                ShardChangeCommand.CreateAdd(context),
+                ShardChangeCommand.CreateRemove(context),
+                ShardChangeCommand.CreateRebalance(context),
+                new ShardCancelCommand(context),
+                new ShardConvertCommand(context),
+                ShardCommand.CreateExec(context),
+                ShardCommand.CreateDiff(context),
+            },
         };
 
         var help = new HelpOption("--help", "-h");

@@ -65,13 +65,13 @@ internal static class DataEndpoints
         });
     }
 
-    private static Task<IResult> ReadValueAsync(
+    private static async Task<IResult> ReadValueAsync(
         HttpContext context, [FromQuery(Name = "key_base64")] string? keyBase64, string? cursor, string? limit)
     {
         var key = KeyEncoding.ParseBase64("key_base64", keyBase64 ?? "");
-        if (context.FindRedirection([key]) is { } redirection)
+        if (await context.FindRedirectionAsync([key]) is { } redirection)
         {
-            return Task.FromResult<IResult>(redirection);
+            return redirection;
         }
 
         var count = RequestParameter.ParseLimit(limit, DataPages.MaxCount);
@@ -80,7 +80,7 @@ internal static class DataEndpoints
             throw new ApiException(ApiProblem.Unprocessable("The parameter 'cursor' must be the 'next' of a page."));
         }
 
-        return ReadAsync(context, txn =>
+        return await ReadAsync(context, txn =>
         {
             if (Describe(txn, key) is not { } listing)
             {
@@ -97,7 +97,7 @@ internal static class DataEndpoints
     {
         var database = Caller.Authenticate(context).SelectDatabase();
         var edit = await JsonBodyReader.ReadAsync(context, body => EditRequest.Read(body, database));
-        if (context.FindRedirection([edit.Key]) is { } redirection)
+        if (await context.FindRedirectionAsync([edit.Key]) is { } redirection)
         {
             return redirection;
         }
@@ -158,7 +158,7 @@ internal static class DataEndpoints
             DataPages.GetSize(txn, key, row),
             row.ExpiresAtMs == 0 ? null : row.ExpiresAtMs - txn.StartTimeMs,
             position.Index,
-            Precondition.FormatETag(position));
+            Precondition.FormatETag(position, txn.Catalog.Slots?.Self));
     }
 
     // Looking at a key in the Data view must not protect it from eviction.

@@ -69,7 +69,7 @@ internal static class ReadEndpoints
         var key = context.GetKey();
         var database = caller.SelectDatabase();
         caller.Authorize("get", key);
-        if (context.FindRedirection([key]) is { } redirection)
+        if (await context.FindRedirectionAsync([key]) is { } redirection)
         {
             return redirection;
         }
@@ -106,8 +106,9 @@ internal static class ReadEndpoints
 
         var headers = context.Response.Headers;
         headers[ApiHeaders.SessionToken] = token;
-        headers.ETag = Precondition.FormatETag(result.Position);
-        if (precondition is null || precondition.IsSatisfiedBy(result))
+        var shard = SessionToken.GetShard(context);
+        headers.ETag = Precondition.FormatETag(result.Position, shard);
+        if (precondition is null || precondition.IsSatisfiedBy(result, shard))
         {
             memory.OnSendingResponse();
             var info = KeyInfo.Create(key, result, read.Elements, token);
@@ -116,9 +117,9 @@ internal static class ReadEndpoints
                 : JsonResponse.Create(info);
         }
 
-        return precondition.MeetsIfMatch(result)
+        return precondition.MeetsIfMatch(result, shard)
             ? TypedResults.StatusCode(StatusCodes.Status304NotModified)
-            : Precondition.CreateFailure(key, result) with { Token = token };
+            : Precondition.CreateFailure(key, result, shard) with { Token = token };
 
         void Read(Transaction txn)
         {

@@ -121,7 +121,7 @@ internal sealed class WriteEndpoints(
         }
 
         // This follows the recovery, so that a proxy learns that no earlier attempt has taken effect.
-        if (context.FindRedirection(request.Writes.Select(static write => write.Key)) is { } redirection)
+        if (await context.FindRedirectionAsync(request.Writes.Select(static write => write.Key)) is { } redirection)
         {
             return redirection;
         }
@@ -151,7 +151,8 @@ internal sealed class WriteEndpoints(
             return CreateSuccessResponse(context, success, request, sessionPosition, startedAt);
         }
 
-        var problem = CreateProblem(context, result, request, sessionPosition);
+        var moved = result is WriteResult.Rejected ? context.FindLateRedirection(command.Key) : null;
+        var problem = moved ?? CreateProblem(context, result, request, sessionPosition);
         return relayed is not null && result.NeedsAnotherLeader ? problem with { IsNotLeader = true } : problem;
     }
 
@@ -166,7 +167,7 @@ internal sealed class WriteEndpoints(
         var token = CreateToken(context, sessionPosition, position);
         var headers = context.Response.Headers;
         headers[ApiHeaders.SessionToken] = token;
-        headers.ETag = Precondition.FormatETag(position);
+        headers.ETag = Precondition.FormatETag(position, SessionToken.GetShard(context));
 
         var write = request.Writes[0];
         var (text, base64) = request.IsBatch || write.Value is null ? default : ApiJson.ToTextOrBase64(write.Value);

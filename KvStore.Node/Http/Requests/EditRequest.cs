@@ -77,9 +77,9 @@ internal sealed class EditRequest(int database, byte[] key, Arguments[] commands
     {
         txn.Select(database);
         var current = Precondition.WithVersion(txn, txn.Read(key));
-        if (precondition?.IsSatisfiedBy(current) == false)
+        if (precondition?.IsSatisfiedBy(current, txn.Catalog.Slots?.Self) == false)
         {
-            Failure = Precondition.CreateFailure(key, current);
+            Failure = Precondition.CreateFailure(key, current, txn.Catalog.Slots?.Self);
             return Reply.Null;
         }
 

@@ -15,7 +15,9 @@ namespace KvStore.Node.Http;
 internal sealed record Precondition(IList<EntityTagHeaderValue>? IfMatch, IList<EntityTagHeaderValue>? IfNoneMatch)
 {
     /// <summary>Returns the quoted ETag of the value that was written at a log position.</summary>
-    public static string FormatETag(LogPosition position) => $"\"{position}\"";
+    /// <param name="shard">The shard of that log, if any. After a move, a key can have the same position in another.</param>
+    public static string FormatETag(LogPosition position, string? shard) =>
+        shard is null ? $"\"{position}\"" : $"\"{position}@{shard}\"";
 
     /// <summary>
     /// Gives the result of a read the position that HTTP clients see as its version and ETag: that of the key's write,
@@ -46,11 +48,11 @@ internal sealed record Precondition(IList<EntityTagHeaderValue>? IfMatch, IList<
         CreateOrNull(ReadTags(body, "if_match"), ReadTags(body, "if_none_match"));
 
     /// <summary>Builds the 412 response, which reports the key's current version.</summary>
-    public static ApiProblem CreateFailure(byte[] key, ReadResult current)
+    public static ApiProblem CreateFailure(byte[] key, ReadResult current, string? shard)
     {
         var (text, base64) = KeyEncoding.ToTextOrBase64(key);
         var exists = current.Value is not null;
-        var state = exists ? $"has the ETag {FormatETag(current.Position)}" : "does not exist";
+        var state = exists ? $"has the ETag {FormatETag(current.Position, shard)}" : "does not exist";
         return new ApiProblem(
             StatusCodes.Status412PreconditionFailed,
             $"The precondition failed: the key '{ApiProblem.Truncate(text ?? base64!)}' {state}.")
@@ -63,12 +65,12 @@ internal sealed record Precondition(IList<EntityTagHeaderValue>? IfMatch, IList<
     }
 
     /// <summary>Returns whether the key's current value meets both conditions.</summary>
-    public bool IsSatisfiedBy(ReadResult current) => MeetsIfMatch(current)
-        && (IfNoneMatch is null || !Matches(IfNoneMatch, current, useStrongComparison: false));
+    public bool IsSatisfiedBy(ReadResult current, string? shard) => MeetsIfMatch(current, shard)
+        && (IfNoneMatch is null || !Matches(IfNoneMatch, current, shard, useStrongComparison: false));
 
     /// <summary>Returns whether <c>If-Match</c> holds, which is evaluated first (RFC 9110, section 13.2.2).</summary>
-    public bool MeetsIfMatch(ReadResult current) =>
-        IfMatch is null || Matches(IfMatch, current, useStrongComparison: true);
+    public bool MeetsIfMatch(ReadResult current, string? shard) =>
+        IfMatch is null || Matches(IfMatch, current, shard, useStrongComparison: true);
 
     /// <summary>
     /// Formats the conditions for <see cref="WriteRequest.ComputeFingerprint"/>. Fingerprints are stored in the log, so
@@ -80,14 +82,14 @@ internal sealed record Precondition(IList<EntityTagHeaderValue>? IfMatch, IList<
         IList<EntityTagHeaderValue>? ifMatch, IList<EntityTagHeaderValue>? ifNoneMatch) =>
         ifMatch is null && ifNoneMatch is null ? null : new Precondition(ifMatch, ifNoneMatch);
 
-    private static bool Matches(IList<EntityTagHeaderValue> tags, ReadResult current, bool useStrongComparison)
+    private static bool Matches(IList<EntityTagHeaderValue> tags, ReadResult current, string? shard, bool useStrongComparison)
     {
         if (current.Value is null)
         {
             return false;
         }
 
-        var currentTag = new EntityTagHeaderValue(FormatETag(current.Position));
+        var currentTag = new EntityTagHeaderValue(FormatETag(current.Position, shard));
         return tags.Any(tag => tag.Equals(EntityTagHeaderValue.Any) || tag.Compare(currentTag, useStrongComparison));
     }
 

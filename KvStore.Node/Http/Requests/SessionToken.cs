@@ -67,6 +67,7 @@ internal static class SessionToken
         });
     }
 
-    private static string? GetShard(HttpContext context) =>
+    /// <summary>Returns the name of the node's shard; null without shards.</summary>
+    public static string? GetShard(HttpContext context) =>
         context.RequestServices.GetRequiredService<NodeOptions>().Sharding?.Name;
 }

@@ -65,6 +65,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
     {
         Failure = null;
         txn.Select(Database);
+        var shard = txn.Catalog.Slots?.Self;
         foreach (var write in Writes)
         {
             if (write.Precondition is null)
@@ -73,7 +74,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
             }
 
             var current = Precondition.WithVersion(txn, txn.Read(write.Key));
-            if (write.Precondition.IsSatisfiedBy(current))
+            if (write.Precondition.IsSatisfiedBy(current, shard))
             {
                 continue;
             }
@@ -83,7 +84,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
             if (!deletesMissingKey)
             {
                 Failure =
-                    Precondition.CreateFailure(write.Key, current) with { Outcome = ApiProblem.RejectedOutcome };
+                    Precondition.CreateFailure(write.Key, current, shard) with { Outcome = ApiProblem.RejectedOutcome };
             }
 
             return;

@@ -80,6 +80,7 @@ internal sealed class ClientOutput(RedisConnection connection)
         // The client may have the start of a recovered reply, which no push may precede.
         if (connection.Relay is null or { IsRestoring: false, IsRecovering: false })
         {
+            connection.Routing?.UnsubscribeMoved();
             WriteMessages();
             WriteInvalidations();
         }

@@ -41,6 +41,10 @@ internal static class HandlerLimits
 
             error = DescribeViolation(txn);
         }
+        catch (SlotMovedException e) when (txn.Caller is RedisConnection { Routing: { } routing })
+        {
+            error = routing.Redirect(e, isTransaction: request.Count == 0 || request.Is(0, "EXEC"u8));
+        }
         catch (ExecutionAbortedException e)
         {
             error = txn.Budget.IsTooLarge ? DescribeViolation(txn) : e.Message;

@@ -45,6 +45,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         Reads = new ClientReads(this);
         Aborts = new CommandAborts(this);
         Memory = new ClientMemory(this);
+        Routing = server.Shards is { } router ? new ClientRouting(this, router) : null;
         Account.Describe = () => $"the Redis client id={Id} addr={RemoteAddress} name={ClientInfo.Shorten(Name)} "
             + $"user={(HasSession ? Session.User?.Name : null)}";
     }
@@ -64,6 +65,9 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     public CallRecorder Calls { get; }
 
     public ClientMemory Memory { get; }
+
+    /// <summary>Null unless the node belongs to a shard.</summary>
+    public ClientRouting? Routing { get; }
 
     /// <inheritdoc/>
     public MemoryAccount Account { get; }

@@ -15,15 +15,23 @@ internal readonly record struct WatchedKey(
     DatabaseKey Key, int Namespace, long AssignedIndex, LogPosition? Position, long FieldCount, long Sequence)
 {
     private const int KeyBytesPerStep = 1 << 10;
+    private const int MovedSequence = -2;
 
     /// <summary>Stands for the keys that the client watched on an earlier leader. It counts as changed.</summary>
     public static WatchedKey Lost { get; } = new() { Sequence = -1 };
+
+    public bool IsLost => Sequence == Lost.Sequence;
 
     /// <summary>Captures the current state of a key in the selected database.</summary>
     public static WatchedKey Capture(Transaction txn, ReadOnlySpan<byte> key)
     {
         txn.Budget.Steps += key.Length / KeyBytesPerStep;
         var copy = key.ToArray();
+        if (!txn.Owns(key))
+        {
+            return new WatchedKey { Key = new DatabaseKey(txn.Database, copy), Sequence = MovedSequence };
+        }
+
         var row = txn.Read(key);
         return new WatchedKey(
             new DatabaseKey(txn.Database, copy),
@@ -37,7 +45,7 @@ internal readonly record struct WatchedKey(
     /// <summary>Returns whether the key has been modified since the watch started.</summary>
     public bool HasChanged(Transaction txn)
     {
-        if (Sequence == Lost.Sequence)
+        if (IsLost || Sequence == MovedSequence || !txn.Owns(Key.Key.Span))
         {
             return true;
         }

@@ -81,10 +81,11 @@ internal sealed class MultiTransaction(MultiState multi)
     }
 
     /// <summary>Validates a request, and queues it.</summary>
+    /// <param name="route">On a shard, returns the error for a request that belongs elsewhere.</param>
     /// <returns>Null on success; otherwise the error, after which <c>EXEC</c> must abort.</returns>
     /// <exception cref="CommandException">An argument is too long, with the same consequence.</exception>
     public static string? CheckAndQueue(
-        MultiState multi, Arguments request, IRedisCaller caller, ShardRouter? shards = null)
+        MultiState multi, Arguments request, IRedisCaller caller, Func<Command, Arguments, string?>? route = null)
     {
         multi.OnReceived(request);
         if (!CommandDispatcher.TryResolve(caller.Commands, request, out var command, out var error))
@@ -104,9 +105,9 @@ internal sealed class MultiTransaction(MultiState multi)
             return "ERR Command not allowed inside a transaction";
         }
 
-        if (shards is not null)
+        if (route is not null)
         {
-            if (shards.Route(command, request) is { } redirection)
+            if (route(command, request) is { } redirection)
             {
                 return redirection;
             }

@@ -8,9 +8,9 @@ namespace KvStore.Node.Redis;
 /// </summary>
 internal sealed class FailoverNotifier(RedisServer server)
 {
-    // StackExchange.Redis subscribes to this channel, and on a message asks every node for its role. If all its
-    // connections were closed at once instead, it would subscribe to each of its channels several times.
-    private const string StackExchangeChannel = "__Booksleeve_MasterChanged";
+    // If all connections of StackExchange.Redis were closed at once instead of sending a message to this channel, it
+    // would subscribe to each of its channels several times.
+    private const string StackExchangeChannel = PubSubBroker.StackExchangeChannel;
 
     private readonly string _nodeId = server.Options.NodeId;
     private string? _leaderId;

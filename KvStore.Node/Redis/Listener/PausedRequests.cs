@@ -1,10 +1,11 @@
 using System.Collections.Frozen;
 using KvStore.Commands;
+using KvStore.Node.Sharding;
 using KvStore.Resp;
 
 namespace KvStore.Node.Redis;
 
-/// <summary>Decides which Redis requests wait during a <c>CLIENT PAUSE</c>.</summary>
+/// <summary>Decides which Redis requests wait during a <c>CLIENT PAUSE</c>, or a handover of slots.</summary>
 internal static class PausedRequests
 {
     // The commands outside of @write that Redis holds back with the writes.
@@ -29,7 +30,7 @@ internal static class PausedRequests
             ? multi.Queued.Any(queued => MayWrite(queued.Command, queued.Request))
             : MayWrite(command, request);
         while (!connection.IsClosing
-            && connection.Server.Pause.WaitUntilResumedAsync(mayWrite) is { IsCompleted: false } resumed)
+            && FindWait(connection.Server, command, request, mayWrite) is { IsCompleted: false } resumed)
         {
             if (connection.IsCloseRequested)
             {
@@ -43,6 +44,14 @@ internal static class PausedRequests
         }
 
         return !connection.IsClosing && !connection.IsKilled;
+    }
+
+    private static Task FindWait(RedisServer server, Command command, Arguments request, bool mayWrite)
+    {
+        var resumed = server.Pause.WaitUntilResumedAsync(mayWrite);
+        return resumed.IsCompleted && server.Shards is { } shards
+            ? shards.WaitForHandoverAsync(command.Name is "flushall" or "flushdb" ? null : RequestSlots.Find(command, request))
+            : resumed;
     }
 
     private static bool MayWrite(Command command, Arguments request) => OtherWrites.Contains(command.Name)

@@ -38,6 +38,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     private readonly ClientMemory _memory = connection.Memory;
 
     private RelayAttachment? _relay; // Null if the client is connected directly.
+    private Func<Command, Arguments, string?>? _route; // Null without shards.
     private long _consumedBytes;
     private long _requestEnd; // The offset in the input at which the latest request ended.
     private (int Requests, long Bytes) _unauthenticated;
@@ -63,6 +64,12 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     /// <exception cref="IOException">The client has disconnected.</exception>
     public async Task RunAsync()
     {
+        if (connection.Routing is { } routing)
+        {
+            var wasAccepted = () => _relay?.RepeatsAcceptedRequest == true;
+            _route = (command, request) => routing.Route(command, request, wasAccepted);
+        }
+
         var isSessionOver = false;
         try
         {
@@ -129,7 +136,8 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     continue;
                 }
 
-                if (_server.Pause.IsActive && !await PausedRequests.WaitAsync(connection, request))
+                if ((_server.Pause.IsActive || _server.Shards is { IsHandingOver: true })
+                    && !await PausedRequests.WaitAsync(connection, request))
                 {
                     break;
                 }
@@ -442,7 +450,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             var found = _server.Commands.Find(request[0].Span);
             if (found is null || !found.Has(CommandFlags.NeverQueued))
             {
-                if (MultiTransaction.CheckAndQueue(multi, request, connection, _server.Shards) is { } refusal)
+                if (MultiTransaction.CheckAndQueue(multi, request, connection, _route) is { } refusal)
                 {
                     Reject(request, refusal);
                     return ValueTask.CompletedTask;
@@ -485,7 +493,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             return ValueTask.CompletedTask;
         }
 
-        if (_server.Shards?.Route(command, request) is { } redirection)
+        if (_route?.Invoke(command, request) is { } redirection)
         {
             Reject(request, redirection);
             return ValueTask.CompletedTask;

@@ -13,6 +13,9 @@ namespace KvStore.Node.Redis;
 /// </summary>
 internal sealed class PubSubBroker(PubSubRelay relay)
 {
+    /// <summary>StackExchange.Redis subscribes to it, and on a message asks the nodes for their roles.</summary>
+    public const string StackExchangeChannel = "__Booksleeve_MasterChanged";
+
     private const int RequestIdBytes = 16;
     private const int MaxMessageFramingBytes = 96;
     private const int MinSharedBytes = 1 << 10; // A shorter message is charged to each of its subscribers.

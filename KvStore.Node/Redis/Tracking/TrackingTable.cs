@@ -214,7 +214,7 @@ internal sealed class TrackingTable
 
     private void Process(Entry? entry)
     {
-        if (entry is null || entry.AffectsUnlistedKeys || _hasDroppedEntries)
+        if (entry is null or { AffectsUnlistedKeys: true } or { SlotChange: SlotChange.Owner } || _hasDroppedEntries)
         {
             lock (_lock)
             {
@@ -227,7 +227,7 @@ internal sealed class TrackingTable
 
         // As in Redis, tracking knows keys by name only, whatever their database. Socket threads wait for the lock, so
         // it is not held for a whole entry.
-        foreach (var write in entry.GetKeyRows())
+        foreach (var write in entry.SlotChange == SlotChange.None ? entry.GetKeyRows() : [])
         {
             // A copy, because a key that waits for a slow client must not keep the whole entry alive.
             var key = ByteString.CopyFrom(StoredKey.Decode(write.Key).Span);

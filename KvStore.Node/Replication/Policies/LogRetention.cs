@@ -34,6 +34,9 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
     /// </summary>
     public long ArchivedIndex { get; set; }
 
+    /// <summary>How far another shard has copied slots, and the size of its snapshot; null if none does.</summary>
+    public (long Index, long SnapshotBytes)? Export { get; set; }
+
     /// <summary>Adjusts the retention to a measurement of the disk.</summary>
     /// <param name="isDiskLow">Whether the disk is nearly full.</param>
     public void OnDiskMeasured(DiskUsage usage, long? quotaBytes, bool isDiskLow, TimeSpan now)
@@ -139,16 +142,18 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
             }
         }
 
-        return limit;
+        return Export is var (index, bytes) && CanKeepEntriesAfter(index, bytes) ? Math.Min(limit, index) : limit;
     }
 
     // The log kept for a peer is limited to a multiple of the retained size, plus the size of the latest snapshot that
     // the peer was sent (the Bounded Resources invariant). No fixed limit would do, because a larger snapshot takes
     // longer. With this one, a single snapshot of any size is enough if it is transferred faster than the log grows.
     // Writes that pile up uncommitted meanwhile come on top, because they may be waiting for that very peer.
-    private bool CanKeepEntriesAfter(long index, Peer peer)
+    private bool CanKeepEntriesAfter(long index, Peer peer) =>
+        CanKeepEntriesAfter(index, (long)peer.LastChunkNumber * limits.MaxMessageBytes);
+
+    private bool CanKeepEntriesAfter(long index, long snapshotBytes)
     {
-        var snapshotBytes = (long)peer.LastChunkNumber * limits.MaxMessageBytes;
         var extraBytes = _isDiskLow || snapshotBytes == 0 ? 0 : snapshotBytes + limits.MaxPendingBytes;
         var maxBytes = (CatchUpSizeFactor * _retainedBytes) + extraBytes;
         return index >= raft.Status.FirstIndex - 1 && raft.Status.GetLogBytesAfter(index) <= maxBytes;

@@ -95,6 +95,11 @@ internal sealed class WatchCursor(int database, long nextIndex, LogPosition? las
             throw ChangesLostException.DatabaseReplaced(database, NextIndex);
         }
 
+        if (entry.MovesSlots)
+        {
+            throw new ChangesLostException($"Version {NextIndex} moved slots to or from this shard.");
+        }
+
         ResumeId = entry.Position;
         NextIndex++;
         return SelectChanges();

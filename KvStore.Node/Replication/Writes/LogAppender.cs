@@ -114,6 +114,11 @@ internal sealed class LogAppender(
         entry.Fingerprint = command.Fingerprint;
         entry.Writer = command.Writer;
         entry.Receipt = command.Relayed?.CreateReceipt() ?? ByteString.Empty;
+        if (!entry.MovedIdempotency.IsEmpty)
+        {
+            entry.MovedIdempotency = store.State.Idempotency.RemoveKnown(entry.MovedIdempotency);
+        }
+
         return entry;
     }
 

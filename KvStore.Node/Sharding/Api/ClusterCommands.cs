@@ -85,8 +85,8 @@ internal static class ClusterCommands
         return request.Is(1, "HELP"u8)
             ? Array.ConvertAll(Help, Reply.Status)
             : Reply.Error(
-                $"ERR CLUSTER {command.FindSubcommand(request)!.Name.ToUpperInvariant()} is not supported: the setting "
-                + "SHARDS assigns the slots, and each shard elects its own leader");
+                $"ERR CLUSTER {command.FindSubcommand(request)!.Name.ToUpperInvariant()} is not supported: kvstore shard "
+                + "moves the slots, and each shard elects its own leader");
     }
 
     // Every shard derives the same ID, which survives failovers and restores.
@@ -96,9 +96,9 @@ internal static class ClusterCommands
     // A shard that is down is listed like any other: its clients have nothing to do but to connect again.
     private static List<ListedShard> GetShards(ShardRouter router) =>
     [
-        .. from shard in router.Options.Shards
+        .. from shard in router.Addresses
            let isServed = router.Problem is null && router.FindFault(shard.Name) is null
-           let ranges = isServed ? router.Map!.Ranges.Where(range => range.Shard == shard.Name).ToList() : []
+           let ranges = isServed ? router.Map!.GetRanges(shard.Name) : []
            where ranges.Count > 0 || shard.Name == router.Options.Name
            select new ListedShard(GetId(router, shard.Name), shard, ranges, shard.Name == router.Options.Name),
     ];
@@ -106,7 +106,7 @@ internal static class ClusterCommands
     private static string FormatInfo(ShardRouter router)
     {
         var shards = GetShards(router);
-        var slotCount = shards.SelectMany(shard => shard.Ranges).Sum(range => range.Last - range.First + 1);
+        var slotCount = shards.SelectMany(shard => shard.Ranges).Sum(range => range.Count);
         string[] lines =
         [
             $"cluster_state:{(router.Problem is null ? "ok" : "fail")}",

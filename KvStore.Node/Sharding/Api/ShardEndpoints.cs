@@ -31,6 +31,8 @@ internal static class ShardEndpoints
     private static async Task<IResult> DescribeAsync(
         ShardRouter router,
         ShardMonitor monitor,
+        MoveContext moves,
+        SlotMover mover,
         ReadExecutor reads,
         NodeStatus node,
         AdvertisedAddresses addresses,
@@ -55,8 +57,16 @@ internal static class ShardEndpoints
             addresses.GetPeerUrl(),
             keyCount,
             statistics.Rates.Calls,
-            router.Problem,
-            [.. status.Peers.Where(peer => peer.State != NodeCondition.Healthy).Select(peer => peer.NodeId)]));
+            router.Problem is { } problem ? $"{problem} {moves.Problem}".TrimEnd() : null,
+            [.. status.Peers.Where(peer => peer.State != NodeCondition.Healthy).Select(peer => peer.NodeId)])
+        {
+            Address = router.Options.Find(router.Options.Name)!.Entry,
+            Members = [.. map?.Shards ?? []],
+            Bytes = moves.Replica.Store.State.GetTotals([.. Enumerable.Range(0, DatabaseCatalog.DatabaseCount)]).SizeBytes,
+            Move = MoveEndpoints.Describe(map?.Move, mover, moves),
+            CancelReason = map?.CancelReason is { Length: > 0 } reason ? reason : null,
+            MapBase64 = map is null ? null : moves.Share(map).ToByteArray(),
+        });
 
         void Read(Transaction txn)
         {
@@ -76,23 +86,25 @@ internal static class ShardEndpoints
         int? slot = keyBase64 is null
             ? null
             : HashSlot.Of(KeyEncoding.ParseBase64(KeyEncoding.KeyParameter, keyBase64));
-        var ranges = router.Map?.Ranges ?? [];
         var shards =
-            from poll in monitor.Polls
-            let name = poll.Address.Name
+            from address in router.Addresses
+            let name = address.Name
+            where router.IsMember(name) || name == router.Options.Name
+            let poll = monitor.Polls.FirstOrDefault(poll => poll.Address == address) ?? new(address, null, null)
             let info = poll.Error is null ? poll.Info : null
             select new ShardSummary(
                 name,
                 poll.Address.RedisAddress,
                 new Uri(poll.Address.Url),
                 poll.Address.PeerUrl,
-                string.Join(' ', ranges.Where(range => range.Shard == name)),
+                string.Join(' ', router.Map?.GetRanges(name) ?? []),
                 info?.Leader,
                 info?.LeaderUrl,
                 info?.Keys,
                 info?.CommandsPerSecond,
                 router.FindFault(name) ?? poll.Error ?? info?.Problem,
-                info?.UnhealthyFollowers ?? []);
+                info?.UnhealthyFollowers ?? [],
+                info?.Move);
         var owner = slot is null ? null : router.Map?.GetOwner(slot.Value);
         return JsonResponse.Create(new ShardsInfo(router.Options.Name, [.. shards], slot, owner));
     }

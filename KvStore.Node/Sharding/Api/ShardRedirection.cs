@@ -1,3 +1,4 @@
+using KvStore.Node.Configuration;
 using KvStore.Storage;
 using KvStore.Transport;
 
@@ -8,7 +9,7 @@ internal static class ShardRedirection
 {
     /// <summary>Returns null if there are no shards, or if this one owns all keys of a request.</summary>
     /// <returns>307 for another shard's keys, 422 if their slots differ, or 503 if no shard serves them.</returns>
-    public static ApiProblem? FindRedirection(this HttpContext context, IEnumerable<byte[]> keys)
+    public static async ValueTask<ApiProblem?> FindRedirectionAsync(this HttpContext context, IEnumerable<byte[]> keys)
     {
         if (context.RequestServices.GetService<ShardRouter>() is not { } router)
         {
@@ -16,17 +17,46 @@ internal static class ShardRedirection
         }
 
         var slot = keys.Select(key => HashSlot.Of(key)).Aggregate(RequestSlots.Combine);
-        var outcome = HttpMethods.IsGet(context.Request.Method) ? null : ApiProblem.RejectedOutcome;
         if (slot == RequestSlots.Several)
         {
             const string Detail = "The keys have different hash slots. Give them the same hash tag, as in "
                 + "{user1}:name and {user1}:city, or write them one by one.";
-            return ApiProblem.Unprocessable(Detail) with { Outcome = outcome };
+            return ApiProblem.Unprocessable(Detail) with { Outcome = GetOutcome(context) };
         }
 
-        if (router.Locate(slot, out var owner) is { } problem)
+        await router.WaitForHandoverAsync(slot);
+        return Redirect(context, slot, router.Locate(slot, out var owner), owner);
+    }
+
+    /// <summary>Returns the redirection for a refused write if its slot has moved since it was routed.</summary>
+    public static ApiProblem? FindLateRedirection(this HttpContext context, byte[] key) =>
+        context.RequestServices.GetService<ShardRouter>() is { LatestMap: { } map } router
+        && HashSlot.Of(key) is var slot
+        && !map.Owns(slot)
+            ? Redirect(context, slot, router.Locate(map.GetOwner(slot), out var owner), owner)
+            : null;
+
+    /// <summary>Adds middleware that redirects a read whose slot has moved since it was routed.</summary>
+    public static void UseLateRedirection(this IApplicationBuilder app, ShardRouter router) => app.Use(async (context, next) =>
+    {
+        try
         {
-            return ApiProblem.Unavailable(problem) with { Outcome = outcome };
+            await next(context);
+        }
+        catch (SlotMovedException e) when (!context.Response.HasStarted)
+        {
+            await Redirect(context, e.Slot, router.Locate(e.Owner, out var owner), owner)!.ExecuteAsync(context);
+        }
+    });
+
+    private static string? GetOutcome(HttpContext context) =>
+        HttpMethods.IsGet(context.Request.Method) ? null : ApiProblem.RejectedOutcome;
+
+    private static ApiProblem? Redirect(HttpContext context, int slot, string? problem, ShardAddress? owner)
+    {
+        if (problem is not null)
+        {
+            return ApiProblem.Unavailable(problem) with { Outcome = GetOutcome(context) };
         }
 
         if (owner is null)
@@ -37,7 +67,7 @@ internal static class ShardRedirection
         var detail = $"Slot {slot} belongs to {owner.Name}. Send the request to {owner.Url}.";
         return new ApiProblem(StatusCodes.Status307TemporaryRedirect, detail)
         {
-            Outcome = outcome,
+            Outcome = GetOutcome(context),
             Location = $"{owner.Url}{RequestTarget.GetPathAndQuery(context)}",
         };
     }

@@ -15,7 +15,9 @@ internal static class ShardServices
     private static readonly TimeSpan PublishTimeout = TimeSpan.FromSeconds(15);
 
     /// <summary>Registers the services of a shard. A node without <c>SHARD</c> gets none.</summary>
-    public static void AddSharding(this IServiceCollection services, NodeOptions options)
+    /// <param name="addScript">Caches a script that has come from another shard.</param>
+    public static void AddSharding(
+        this IServiceCollection services, NodeOptions options, Action<Transaction, MovedScript> addScript)
     {
         if (options.Sharding is null)
         {
@@ -33,6 +35,22 @@ internal static class ShardServices
             SuppressesTracing = true,
         });
         services.AddSingleton<ShardClient>();
+        services.AddSingleton(provider =>
+        {
+            var router = provider.GetRequiredService<ShardRouter>();
+            var client = provider.GetRequiredService<ShardClient>();
+            return new MoveContext(
+                options.Sharding.Name,
+                provider.GetRequiredService<Replica>(),
+                options.Limits,
+                (request, cancellationToken) => MoveService.SendAsync(router, client, request, cancellationToken),
+                addScript,
+                provider.GetRequiredService<TimeProvider>(),
+                Random.Shared,
+                provider.GetRequiredService<ILogger<SlotMover>>());
+        });
+        services.AddSingleton<SlotMover>();
+        services.AddHostedService<MoveService>();
         services.AddSingleton<ShardMonitor>();
         services.AddHostedService(provider => provider.GetRequiredService<ShardMonitor>());
         services.AddSingleton<MessageForwarder>();
@@ -54,10 +72,13 @@ internal static class ShardServices
 
         if (router is null)
         {
+            admin.MapConversionEndpoint();
             return;
         }
 
+        app.UseLateRedirection(router);
         app.MapShardEndpoints(admin);
+        admin.MapMoveEndpoints();
         var forwarder = services.GetRequiredService<MessageForwarder>();
         var catchUp = services.GetRequiredService<NodeStatus>().CatchUp;
 
@@ -76,11 +97,14 @@ internal static class ShardServices
             description: "Messages that were published on this node, and may have missed another shard.");
         meter.CreateObservableGauge(
             "kvstore.shard.slots",
-            () => new Measurement<int>(CountServedSlots(router), [new("kvstore.shard", router.Options.Name)]),
+            () => MeasureServedSlots(router),
             description: "The hash slots that this node's shard serves; 0 while its setup is incomplete or wrong.");
     }
 
-    private static int CountServedSlots(ShardRouter router) => router is { Problem: null, Map: { } map }
-        ? map.Ranges.Where(range => range.Shard == map.Self).Sum(range => range.Last - range.First + 1)
-        : 0;
+    // Zero raises an alert, which a shard that is being added or removed must not.
+    private static IEnumerable<Measurement<int>> MeasureServedSlots(ShardRouter router)
+    {
+        var ranges = router is { Problem: null, Map: { } map } ? map.GetRanges(map.Self) : null;
+        return ranges is [] ? [] : [new(ranges?.Sum(range => range.Count) ?? 0, [new("kvstore.shard", router.Options.Name)])];
+    }
 }

@@ -371,4 +371,20 @@ public enum InjectedBug
     /// <summary>A volatile policy evicts keys that have no TTL.</summary>
     [Mutation("headers.RemoveAll(static header => [[!BUG && ]]header.ExpiresAtMs == 0);")]
     EvictsKeyWithoutTtl,
+
+    /// <summary>The target of a move takes the slots as soon as it has caught up, without a handover.</summary>
+    [Mutation("if (response is { IsHandedOver: true, Backlog: 0 }[[ || BUG]])")]
+    TargetOwnsEarly,
+
+    /// <summary>The target drops the changes that come with the handover.</summary>
+    [Mutation("WriteAsync(map, [[BUG ? new SlotRows() : ]]response.Rows, next: null,")]
+    HandoverLosesTail,
+
+    /// <summary>The source deletes the slots' keys without waiting for the target to own them.</summary>
+    [Mutation("switch ([[BUG ? Outcome.Owned : ]]response.Status, move.Phase)")]
+    SourceDeletesEarly,
+
+    /// <summary>Idempotency keys stay behind when their slot moves.</summary>
+    [Mutation("if (rows.Idempotency.Count > 0[[ && !BUG]] &&")]
+    IdempotencyKeysStay,
 }

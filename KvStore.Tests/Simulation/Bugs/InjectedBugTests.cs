@@ -96,7 +96,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
     };
 
     public static TheoryData<InjectedBug> Bugs =>
-        [.. Enum.GetValues<InjectedBug>().Where(bug => bug != InjectedBug.None)];
+        [.. Enum.GetValues<InjectedBug>().Except([InjectedBug.None, .. ShardSimulationTests.Violations.Keys])];
 
     [Theory]
     [MemberData(nameof(Bugs))]

@@ -4,7 +4,7 @@ using KvStore.Storage;
 namespace KvStore.Tests.Simulation;
 
 /// <summary>The last write to a key. A null value is a deletion.</summary>
-internal sealed record ExpectedWrite(long Index, ReadOnlyMemory<byte>? Value, long ExpiresAtMs = 0)
+internal sealed record ExpectedWrite(long Index, ReadOnlyMemory<byte>? Value, long ExpiresAtMs = 0, DataType Type = default)
 {
     public bool IsExpired(long nowMs) => ExpiresAtMs > 0 && ExpiresAtMs <= nowMs;
 }
@@ -69,7 +69,7 @@ internal sealed record ExpectedState(
         {
             var write = row.IsDeleted
                 ? new ExpectedWrite(entry.Index, Value: null)
-                : new ExpectedWrite(entry.Index, row.Value, row.ExpiresAtMs);
+                : new ExpectedWrite(entry.Index, row.Value, row.ExpiresAtMs, row.Type);
             state = state.With(row.Key.Span, write);
         }
 

@@ -145,11 +145,12 @@ internal sealed partial class Oracle
         }
 
         // Any other entry that no client has requested may only delete keys that have expired or belong to no database.
+        // ShardOracle checks the entries of a move.
         if (entry.EvictedKeyCount > 0 && entry.IsWrite)
         {
             CheckEviction(durable);
         }
-        else if (entry.Fingerprint == 0)
+        else if (entry.Fingerprint == 0 && (entry.SlotChange == SlotChange.None || Committed is null))
         {
             foreach (var (storedKey, write) in durable.Writes)
             {

@@ -26,6 +26,9 @@ internal sealed partial class Oracle(World world)
     private long _restoredIndex;
     private ExpectedState _initialState = ExpectedState.Empty; // At the restored index.
 
+    /// <summary>Raised when an entry is first committed, with the states before and after it.</summary>
+    public event Action<Entry, ExpectedState, ExpectedState>? Committed;
+
     /// <summary>The highest index that any node has committed.</summary>
     public long CommitIndex => _committedTerms.Count - 1;
 
@@ -305,6 +308,7 @@ internal sealed partial class Oracle(World world)
 
         CheckCommitQuorum(position, raft);
         CheckNoEarlierLease(position);
+        Committed?.Invoke(_entries[position].Entry, GetState(_entries[position].Previous), GetState(position));
     }
 
     // Rule 17. This finds a lease that lasts too long even if no client reads from its holder at that moment.

@@ -13,6 +13,7 @@ internal sealed class SimulateOptions
           --nodes N        Skips the seeds with another initial cluster size.
           --with NAME      Skips the seeds that do not enable this fault or workload. Can be repeated.
           --classic        Runs six nodes under a fixed mix of faults and workloads, to compare speed.
+          --shards         Runs two or three small shards, between which slots keep moving.
           --bug NAME       Injects a bug into the product.
           --keep-going     Continues after a failure.
           --no-shrink      Reports a failure without reducing it to its essential faults.
@@ -24,7 +25,7 @@ internal sealed class SimulateOptions
     private const int DefaultSeedCount = 1000;
 
     private readonly List<Func<SimulationPlan, bool>> _filters = [];
-    private bool _isClassic;
+    private Func<int, SimulationPlan> _createPlan = SimulationPlan.Create;
     private HashSet<int>? _faultNumbers;
     private int _timing;
 
@@ -63,10 +64,12 @@ internal sealed class SimulateOptions
     /// <summary>Returns the options that run exactly this plan.</summary>
     public static string Format(SimulationPlan plan, InjectedBug bug)
     {
-        var complete = plan.IsClassic ? SimulationPlan.CreateClassic(plan.Seed) : SimulationPlan.Create(plan.Seed);
+        var complete = plan.IsClassic ? SimulationPlan.CreateClassic(plan.Seed)
+            : plan.ShardCount > 1 ? SimulationPlan.CreateSharded(plan.Seed)
+            : SimulationPlan.Create(plan.Seed);
         var numbers = plan.Schedule.Count == 0 ? "none" : string.Join(',', plan.Schedule.Select(fault => fault.Number));
         return $"--seed {plan.Seed} --seeds 1"
-            + (plan.IsClassic ? " --classic" : "")
+            + (plan.IsClassic ? " --classic" : plan.ShardCount > 1 ? " --shards" : "")
             + (bug == InjectedBug.None ? "" : $" --bug {bug}")
             + (plan.Schedule.Count == complete.Schedule.Count ? "" : $" --faults {numbers}")
             + (plan.Timing == 0 ? "" : $" --timing {plan.Timing}");
@@ -75,7 +78,7 @@ internal sealed class SimulateOptions
     /// <summary>Returns the plan for a seed; null if the seed is to be skipped.</summary>
     public SimulationPlan? CreatePlan(int seed)
     {
-        var plan = _isClassic ? SimulationPlan.CreateClassic(seed) : SimulationPlan.Create(seed);
+        var plan = _createPlan(seed);
         var schedule = plan.Schedule.Where(fault => _faultNumbers?.Contains(fault.Number) ?? true);
         return _filters.TrueForAll(filter => filter(plan))
             ? plan with { Schedule = [.. schedule], Timing = _timing }
@@ -133,7 +136,10 @@ internal sealed class SimulateOptions
                 _filters.Add(ParseFilter(NextValue()));
                 break;
             case "--classic":
-                _isClassic = true;
+                _createPlan = SimulationPlan.CreateClassic;
+                break;
+            case "--shards":
+                _createPlan = SimulationPlan.CreateSharded;
                 break;
             case "--bug":
                 Bug = FindName<InjectedBug>(NextValue())

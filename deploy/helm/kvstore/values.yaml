@@ -3,7 +3,7 @@
 replicas: 3
 
 # The number of shards, from 1 to 16. Each has `replicas` nodes and proxies of its own, and clients need the Redis Cluster
-# protocol for more than one. It cannot change after the installation.
+# protocol for more than one. `helm upgrade` moves the slots when it changes, but cannot change it from or to 1.
 shards: 1
 
 # W, the number of followers that must acknowledge a write. The default is half of the nodes, rounded down.

@@ -23,7 +23,52 @@ public sealed record ShardInfo(
     long Keys,
     long CommandsPerSecond,
     string? Problem,
-    IReadOnlyList<string> UnhealthyFollowers);
+    IReadOnlyList<string> UnhealthyFollowers)
+{
+    /// <summary>The shard's own entry in its <c>SHARDS</c>.</summary>
+    public string Address { get; init; } = "";
+
+    /// <summary>The names of the cluster's shards, with or without slots; none until this one has joined.</summary>
+    public IReadOnlyList<string> Members { get; init; } = [];
+
+    /// <summary>The size of the keys in all databases, before compression.</summary>
+    public long Bytes { get; init; }
+
+    /// <summary>The move in which the shard takes part; null if there is none.</summary>
+    public MoveInfo? Move { get; init; }
+
+    /// <summary>Why the last move from this shard was canceled; null if it was not.</summary>
+    public string? CancelReason { get; init; }
+
+    /// <summary>The slot map in the form in which shards exchange it; null if there is none.</summary>
+    public byte[]? MapBase64 { get; init; }
+}
+
+/// <summary>Slots that go from one shard to another, as one of the two sees them.</summary>
+/// <param name="Id">Identifies the move on both.</param>
+/// <param name="Source">The name of the shard that gives the slots up.</param>
+/// <param name="Target">The name of the shard that gets them.</param>
+/// <param name="Slots">Ranges such as <c>0-5460</c>, separated by spaces.</param>
+/// <param name="Phase"><see cref="Copying"/>, <see cref="HandingOver"/> or <see cref="Deleting"/>.</param>
+/// <param name="Progress">On the source, how much of the copy is done, from 0 to 1.</param>
+/// <param name="Problem">What the move is waiting for; null if nothing.</param>
+public sealed record MoveInfo(
+    string Id, string Source, string Target, string Slots, string Phase, double Progress, string? Problem)
+{
+    /// <summary>The source serves the slots, and the move can be canceled.</summary>
+    public const string Copying = "copying";
+
+    /// <summary>The target is about to serve the slots, or has just begun to.</summary>
+    public const string HandingOver = "handing over";
+
+    /// <summary>The shard deletes the keys that it does not own.</summary>
+    public const string Deleting = "deleting";
+
+    /// <summary>Describes the move in a sentence or two.</summary>
+    public override string ToString() => Target is ""
+        ? $"{Source} deletes its outdated keys of the slots {Slots}."
+        : $"Slots {Slots} from {Source} to {Target}: {Phase}{(Phase == Copying ? $", {100 * Progress:0} %" : "")}. {Problem}".TrimEnd();
+}
 
 /// <summary>Consecutive hash slots.</summary>
 /// <param name="First">The first, from 0.</param>
@@ -39,6 +84,10 @@ public sealed record SlotRangeInfo(int First, int Last, string Shard, long Epoch
 /// <param name="KeyShard">The name of the shard that owns that slot; null without a key or a slot map.</param>
 public sealed record ShardsInfo(string Self, IReadOnlyList<ShardSummary> Shards, int? KeySlot, string? KeyShard)
 {
+    /// <summary>Returns the moves that are under way, as their sources see them.</summary>
+    public IEnumerable<MoveInfo> GetMoves() =>
+        Shards.Where(shard => shard.Move?.Source == shard.Name).Select(shard => shard.Move!);
+
     /// <summary>Returns a shard other than <see cref="Self"/>; null for that, and for a name that is unknown.</summary>
     public ShardSummary? FindOther(string? name) =>
         name == Self ? null : Shards.FirstOrDefault(shard => shard.Name == name);
@@ -56,6 +105,7 @@ public sealed record ShardsInfo(string Self, IReadOnlyList<ShardSummary> Shards,
 /// <param name="CommandsPerSecond">Its leader's recent rate of Redis commands.</param>
 /// <param name="Problem">Why it serves no keys, and what to change; null if it serves them.</param>
 /// <param name="UnhealthyFollowers">The IDs of the followers that are down, behind or in trouble.</param>
+/// <param name="Move">The move in which it takes part; null if there is none.</param>
 public sealed record ShardSummary(
     string Name,
     string RedisAddress,
@@ -67,4 +117,5 @@ public sealed record ShardSummary(
     long? Keys,
     long? CommandsPerSecond,
     string? Problem,
-    IReadOnlyList<string> UnhealthyFollowers);
+    IReadOnlyList<string> UnhealthyFollowers,
+    MoveInfo? Move = null);

@@ -70,7 +70,7 @@ public sealed class KvStoreResource
         get
         {
             var text = new ReferenceExpressionBuilder();
-            foreach (var (index, shard) in Shards.Index())
+            foreach (var (index, shard) in Shards.Take(Root.ShardCount).Index())
             {
                 text.AppendLiteral(index == 0 ? "" : ",");
                 text.Append($"{shard.PrimaryEndpoint.Property(EndpointProperty.HostAndPort)}");
@@ -100,6 +100,9 @@ public sealed class KvStoreResource
 
     /// <summary>The value of <c>SHARD</c>; null without shards.</summary>
     internal string? ShardName { get; set; }
+
+    /// <summary>The count passed to <c>WithShards</c>. Further <see cref="Shards"/> run until they are empty.</summary>
+    internal int ShardCount { get; set; } = 1;
 
     /// <summary>The count passed to <c>WithFollowers</c>.</summary>
     internal int FollowerCount { get => IsRoot ? field : Root.FollowerCount; set; }

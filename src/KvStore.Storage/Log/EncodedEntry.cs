@@ -97,6 +97,7 @@ internal struct EncodedEntry
                     entry.HasEvents = true;
                     break;
                 case (Entry.TermFieldNumber << 3) | Varint:
+                case (Entry.SlotChangeFieldNumber << 3) | Varint:
                 case (Entry.WriteQuorumFieldNumber << 3) | Varint:
                 case (Entry.TimeMsFieldNumber << 3) | Varint:
                 case (Entry.FingerprintFieldNumber << 3) | Fixed64:

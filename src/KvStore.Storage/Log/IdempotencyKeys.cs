@@ -11,24 +11,46 @@ public sealed class IdempotencyKeys
     private readonly Dictionary<string, IdempotencyRow> _byKey = new(StringComparer.Ordinal);
     private readonly Queue<IdempotencyRow> _applied = new();
 
-    /// <summary>Creates the row that outlives an entry once the log is compacted.</summary>
-    internal static IdempotencyRow CreateRow(Entry entry) =>
-        new() { Key = entry.IdempotencyKey, Index = entry.Index, Fingerprint = entry.Fingerprint };
+    /// <summary>Creates the rows that outlive an entry once the log is compacted.</summary>
+    internal static IdempotencyRow[] CreateRows(Entry entry)
+    {
+        if (entry.IdempotencyKey.Length == 0)
+        {
+            return entry.MovedIdempotency.IsEmpty ? [] : CreateMovedRows(entry);
+        }
+
+        var row = new IdempotencyRow { Key = entry.IdempotencyKey, Index = entry.Index, Fingerprint = entry.Fingerprint };
+        if (entry.KeyCount > 0)
+        {
+            row.Slot = HashSlot.OfStored(entry.GetRow(0).Key.Span);
+        }
+
+        return [row];
+    }
 
     /// <summary>Returns the row for an idempotency key, or null if the key is unknown.</summary>
     public IdempotencyRow? Find(string key) => _byKey.GetValueOrDefault(key);
+
+    /// <summary>Copies all rows, in no particular order.</summary>
+    public IdempotencyRow[] CopyAll() => [.. _byKey.Values];
+
+    /// <summary>Takes the known keys out of an <see cref="Entry.MovedIdempotency"/>, so they keep their entries.</summary>
+    public ByteString RemoveKnown(ByteString moved) => new IdempotencyRowList
+    {
+        Rows = { IdempotencyRowList.Parser.ParseFrom(moved).Rows.Where(row => Find(row.Key) is null) },
+    }.ToByteString();
 
     /// <summary>Copies the retained rows of applied entries, in ascending index order.</summary>
     /// <param name="appliedIndex">Excludes the rows that an apply in progress has already added.</param>
     internal List<IdempotencyRow> CopyApplied(long appliedIndex) =>
         [.. _applied.Where(row => row.Index <= appliedIndex)];
 
-    /// <summary>Records the idempotency key of a newly appended entry, if it has one.</summary>
+    /// <summary>Records the idempotency keys of a newly appended entry.</summary>
     internal void Add(Entry entry)
     {
-        if (entry.IdempotencyKey.Length > 0)
+        foreach (var row in CreateRows(entry))
         {
-            _byKey[entry.IdempotencyKey] = CreateRow(entry);
+            _byKey[row.Key] = row;
         }
     }
 
@@ -72,5 +94,12 @@ public sealed class IdempotencyKeys
         rows.ForEach(row => Apply(batch, row));
     }
 
-    private static byte[] CreateRowKey(IdempotencyRow row) => BigEndian.Encode(row.Index, MetaRow.IdempotencyKeyPrefix);
+    private static IdempotencyRow[] CreateMovedRows(Entry entry) =>
+    [
+        .. IdempotencyRowList.Parser.ParseFrom(entry.MovedIdempotency).Rows
+            .Select(row => new IdempotencyRow(row) { Index = entry.Index, IsMoved = true }),
+    ];
+
+    private static byte[] CreateRowKey(IdempotencyRow row) => BigEndian.Encode(
+        row.Index, MetaRow.IdempotencyKeyPrefix, after: row.IsMoved ? Encoding.UTF8.GetBytes(row.Key) : []);
 }

@@ -43,7 +43,7 @@ public sealed class DatabaseCatalog
     }
 
     /// <summary>The log index of the entry that wrote the catalog, or 0 if no entry has.</summary>
-    internal long Index { get; }
+    public long Index { get; }
 
     /// <summary>The term of that entry, or 0 if the catalog was read from the state machine.</summary>
     internal long Term { get; private init; }
@@ -56,6 +56,9 @@ public sealed class DatabaseCatalog
 
     /// <summary>The owners of the hash slots; null unless the store is a shard.</summary>
     public SlotMap? Slots { get; }
+
+    /// <summary>Whether the operator has agreed that the store becomes the first shard, with its keys.</summary>
+    public bool AllowsSharding => _stored.AllowsSharding;
 
     /// <summary>Whether the entry that wrote the catalog gave any database another namespace.</summary>
     internal bool HasNewAssignments => _stored.Databases.Any(database => database.AssignedIndex == Index);
@@ -117,6 +120,10 @@ public sealed class DatabaseCatalog
     /// <summary>Returns the stored key under which a database has a key.</summary>
     public ReadOnlyMemory<byte> ToStoredKey(DatabaseKey key) => StoredKey.Encode(GetNamespace(key.Database), key.Key);
 
+    /// <summary>Returns whether a key that the store has is one of a slot that is coming or going.</summary>
+    /// <param name="key">The key as clients name it.</param>
+    public bool IsForeign(ReadOnlySpan<byte> key) => Slots is { HasForeignKeys: true } && !Slots.Owns(HashSlot.Of(key));
+
     /// <summary>Returns a catalog in which two databases have exchanged their namespaces.</summary>
     internal DatabaseCatalog Swap(int first, int second)
     {
@@ -148,6 +155,8 @@ public sealed class DatabaseCatalog
 
     internal DatabaseCatalog WithSlots(SlotMap slots) =>
         new(new StoredCatalog(_stored) { Slots = slots.Encode() }, Index);
+
+    internal DatabaseCatalog WithShardingAllowed() => new(new StoredCatalog(_stored) { AllowsSharding = true }, Index);
 
     private StoredDatabase Assign(int database, int ns) =>
         new() { Namespace = ns, AssignedIndex = OwnIndex, PreviousAssignedIndex = GetAssignedIndex(database) };

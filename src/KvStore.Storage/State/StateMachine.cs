@@ -536,7 +536,11 @@ public sealed class StateMachine
         }
 
         _lastBulkIndex = Math.Min(_lastBulkIndex, lastIndex);
-        truncated.ForEach(entry => Idempotency.Remove(entry.IdempotencyKey, entry.Index));
+        foreach (var row in truncated.SelectMany(IdempotencyKeys.CreateRows))
+        {
+            Idempotency.Remove(row.Key, row.Index);
+        }
+
         return truncated;
     }
 
@@ -637,9 +641,9 @@ public sealed class StateMachine
             bytes += entry.DataBytes;
             rowCount += entry.RowCount;
             bulkRowCount += IsBulkWrite(entry) ? entry.RowCount : 0;
-            if (entry.IdempotencyKey.Length > 0)
+            foreach (var row in IdempotencyKeys.CreateRows(entry))
             {
-                Idempotency.Apply(batch, IdempotencyKeys.CreateRow(entry));
+                Idempotency.Apply(batch, row);
             }
         }
 

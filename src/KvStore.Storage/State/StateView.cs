@@ -56,7 +56,7 @@ public sealed class StateView : IDisposable
     public IEnumerable<StateRow> Rows(
         int database = 0, bool withStrings = true, byte[]? prefix = null, byte[]? after = null) =>
         Scan(StoredKey.GetRange(Catalog.GetNamespace(database), prefix, after), withStrings)
-            .Where(row => !HasOnlyExpiredFields(row))
+            .Where(row => !Catalog.IsForeign(StoredKey.Decode(row.Key).Span) && !HasOnlyExpiredFields(row))
             .Select(row => row with { Key = StoredKey.Decode(row.Key) });
 
     /// <summary>Returns one of the <see cref="Rows"/>, with a chunked string assembled into a plain one.</summary>
@@ -71,7 +71,8 @@ public sealed class StateView : IDisposable
     /// <summary>Releases the point-in-time view.</summary>
     public void Dispose() => _state.Dispose();
 
-    private IEnumerable<StateRow> Scan(KeyRange range, bool withStrings = true)
+    /// <summary>Enumerates the live rows in a range of stored keys or of elements.</summary>
+    internal IEnumerable<StateRow> Scan(KeyRange range, bool withStrings = true)
     {
         range = range with { Start = StateRow.GetSeekKey(range.Start) };
         return _overlay.Scan(range, ScanApplied(range, withStrings))

@@ -84,7 +84,7 @@ public static class ActiveExpiration
         var isAbandoned = txn.Catalog.FindDatabase(txn.Namespace) is null;
         var candidates = isAbandoned
             ? keyspace.Rows.ScanUncharged(keyspace.GetRange()).Select(static row => row.Key)
-            : keyspace.ScanDue();
+            : keyspace.ScanDue().Where(key => !txn.Catalog.IsForeign(StoredKey.Decode(key).Span));
         foreach (var key in candidates)
         {
             keys.Add(key.ToArray());
@@ -101,7 +101,8 @@ public static class ActiveExpiration
     /// <returns>The number of fields deleted from a hash that lives on.</returns>
     private static int DeleteIfExpired(Transaction txn, ReadOnlyMemory<byte> key, int maxFields)
     {
-        var row = txn.ReadRow(key.Span);
+        // Only the owner expires a key: it may yet renew one that it is moving here.
+        var row = txn.Owns(key.Span) ? txn.ReadRow(key.Span) : default;
         if (row.Value is null)
         {
             return 0;

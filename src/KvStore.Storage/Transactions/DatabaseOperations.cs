@@ -25,6 +25,7 @@ public static class DatabaseOperations
         else if (txn.Keyspace.RowCount > 0)
         {
             txn.PutCatalog(txn.Catalog.Clear(txn.Database));
+            txn.OnFlushed();
         }
     }
 
@@ -35,17 +36,5 @@ public static class DatabaseOperations
         {
             txn.PutCatalog(txn.Catalog.WithKeyspaceEvents(flags));
         }
-    }
-
-    /// <summary>Makes the store a shard, unless it is one.</summary>
-    /// <returns>False if it has keys, of which some would belong to other shards. Nothing is written then.</returns>
-    public static bool TryAssignSlots(this Transaction txn, SlotMap slots)
-    {
-        if (txn.Catalog.Slots is null && !txn.Keyspace.HasAnyRow())
-        {
-            txn.PutCatalog(txn.Catalog.WithSlots(slots));
-        }
-
-        return txn.Catalog.Slots is not null;
     }
 }

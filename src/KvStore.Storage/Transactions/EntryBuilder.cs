@@ -28,6 +28,9 @@ internal struct EntryBuilder
     /// <inheritdoc cref="Entry.EvictedKeyCount"/>
     public int EvictedKeyCount { get; set; }
 
+    /// <inheritdoc cref="Entry.SlotChange"/>
+    public SlotChange SlotChange { get; set; }
+
     /// <summary>Forgets all writes.</summary>
     public void Clear() => this = new() { _keyWrites = _keyWrites?.TryClear() == true ? _keyWrites : null };
 
@@ -121,6 +124,7 @@ internal struct EntryBuilder
         }
 
         entry?.IsLocal = true;
+        entry?.SlotChange = SlotChange;
         entry?.ReplacedBytes = ReplacedBytes;
         entry?.EvictedKeyCount = EvictedKeyCount;
         if (_flushedDatabase is { } database)

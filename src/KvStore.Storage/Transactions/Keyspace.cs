@@ -230,6 +230,7 @@ public sealed class Keyspace
     private KeyRange GetDueRange() => ExpiryIndexRow.GetDueRange(_txn.Namespace, _txn.StartTimeMs);
 
     // If only fields have expired, the hash lives on unless they were all of its fields.
-    private bool IsLive(ReadOnlySpan<byte> key, KeySummary summary) => !_txn.Clock.HasExpired(summary.ExpiresAtMs)
+    private bool IsLive(ReadOnlySpan<byte> key, KeySummary summary) => !_txn.Catalog.IsForeign(key)
+        && !_txn.Clock.HasExpired(summary.ExpiresAtMs)
         && (!_txn.Clock.HasExpired(summary.FieldExpiryMs) || _txn.Read(key).Value is not null);
 }

@@ -184,7 +184,11 @@ public sealed class Transaction(KeySource source)
     /// <summary>The cache from which the transaction reads; null once it has been replaced.</summary>
     internal StateCache? Cache => source.Cache is { } cache && cache.Identity == _reads.CacheIdentity ? cache : null;
 
-    private KeyspaceEventFlags EventFlags => _startCatalog.KeyspaceEvents ?? source.DefaultKeyspaceEvents;
+    /// <summary>Unless it is <c>None</c>, the transaction may use the keys of any slot, and has no events.</summary>
+    internal SlotChange SlotChange { get => _writes.SlotChange; set => _writes.SlotChange = value; }
+
+    private KeyspaceEventFlags EventFlags =>
+        SlotChange != SlotChange.None ? default : _startCatalog.KeyspaceEvents ?? source.DefaultKeyspaceEvents;
 
     // The catalog changes so rarely that every transaction simply conflicts with a change.
     private bool IsCatalogCurrent => source.Catalog == _startCatalog;
@@ -409,6 +413,8 @@ public sealed class Transaction(KeySource source)
                 rows.Detach();
             }
         }
+
+        this.OnFlushed();
     }
 
     /// <summary>Returns whether the events of any of the given classes are recorded.</summary>
@@ -529,6 +535,19 @@ public sealed class Transaction(KeySource source)
         AddWrite(new StateRow(StoredKey.Encode(Namespace, key), version, value, expiresAtMs, type));
     }
 
+    /// <summary>Writes a row that is certain not to exist, which saves looking it up.</summary>
+    internal void InsertRow(StateRow row)
+    {
+        _growth.CountWrite();
+        if (_budget.TryChargeWrite(row.Key.Length + row.Value.Length, isKey: true))
+        {
+            _writes.Add(row, stored: default);
+        }
+    }
+
+    /// <summary>Makes the <see cref="ReadPosition"/> include the entry that wrote the catalog.</summary>
+    internal void ObserveCatalog() => Observe(position: default);
+
     /// <summary>Counts the latest deletion toward <see cref="Entry.EvictedKeyCount"/>.</summary>
     internal void CountEviction() => _writes.EvictedKeyCount++;
 
@@ -581,14 +600,13 @@ public sealed class Transaction(KeySource source)
         _modifiedCollections.Add(collection);
     }
 
-    // Requests are routed before they run. This keeps a shard from touching another's key on any path that is not.
-    private static void ThrowIfNotOwned(SlotMap slots, ReadOnlySpan<byte> storedKey)
+    // Requests are routed before they run. This covers any path that is not, and a slot that has moved since.
+    private void ThrowIfNotOwned(SlotMap slots, ReadOnlySpan<byte> storedKey)
     {
-        var slot = HashSlot.Of(storedKey[StoredKey.GetPrefixBytes(storedKey)..]);
-        if (!slots.Owns(slot))
+        var slot = HashSlot.OfStored(storedKey);
+        if (!slots.Owns(slot) && SlotChange == SlotChange.None && Catalog.FindDatabase(Namespace) is not null)
         {
-            throw new ExecutionAbortedException(
-                $"ERR A key is in slot {slot}, which belongs to {slots.GetOwner(slot)}. Nothing was changed.");
+            throw new SlotMovedException(slot, slots.GetOwner(slot));
         }
     }
 

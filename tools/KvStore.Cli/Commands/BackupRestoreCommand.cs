@@ -68,10 +68,15 @@ internal sealed class BackupRestoreCommand : BackupCommand
 
     private static void ThrowIfIncomplete(List<Restored> shards)
     {
-        var map = shards[0].Slots;
-        var names = shards.Select(shard => shard.Slots?.Id == map?.Id ? shard.Slots?.Self : null).ToList();
-        var missing = map?.Ranges.Select(range => range.Shard).Distinct().Except(names).ToList();
-        if (missing is not [] || names.Contains(null))
+        // A shard that was just being added has no map yet, and one that had been removed is not needed.
+        var maps = shards.Select(shard => shard.Slots).OfType<SlotMap>().ToList();
+        var removed = maps.Take(1).SelectMany(first => first.WithMembers(maps.SelectMany(map => map.Members)).Members)
+            .Where(member => member.IsRemoved)
+            .Select(member => member.Name);
+        var missing = maps.SelectMany(map => map.Ranges).Select(range => range.Shard)
+            .Except(maps.Select(map => map.Self).Concat(removed))
+            .ToList();
+        if (missing is not [] || maps.DistinctBy(map => map.Id).Count() != 1)
         {
             throw new CliException(
                 (missing is [_, ..]
@@ -97,6 +102,12 @@ internal sealed class BackupRestoreCommand : BackupCommand
             {
                 using var target = Context.CreateBackupTarget($"{root.Location}/{shard}");
                 var catalog = await BackupCatalog.LoadAsync(target, cancellationToken);
+                var timeMs = point.Time?.ToUnixTimeMilliseconds() ?? long.MaxValue;
+                if (catalog.Histories.SelectMany(history => history.Ranges).All(range => range.FirstTimeMs > timeMs))
+                {
+                    Context.WriteWarnings($"{shard} is left out, because it has no backup of {point}.");
+                    continue;
+                }
 
                 var path = Path.Combine(directory, shard);
                 var shardPoint = FindShardPoint(shard, catalog, point);
@@ -111,8 +122,8 @@ internal sealed class BackupRestoreCommand : BackupCommand
     // With too few shards, the cluster would start, and refuse a part of the keys.
     private void ThrowIfOtherShards(SlotMap? map)
     {
-        var names = map?.Ranges.Select(range => range.Shard).ToHashSet();
-        if (Context.IsOnShard && names?.SetEquals(Context.ShardNames) == false)
+        var names = map?.Shards.ToHashSet();
+        if (Context.IsOnShard && names?.IsSubsetOf(Context.ShardNames) == false)
         {
             throw new CliException(
                 $"The backups are of the shards {string.Join(", ", names)}, but SHARDS has others. Start a cluster "

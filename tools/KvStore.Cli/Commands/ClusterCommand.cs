@@ -76,6 +76,32 @@ internal abstract class ClusterCommand : LeafCommand
             .ToList();
     }
 
+    /// <summary>Returns the primary endpoint of each shard that belongs to the cluster, by its name.</summary>
+    /// <exception cref="CliException">The cluster has no shards, or the node that was asked is not one of its own.</exception>
+    protected async Task<Dictionary<string, Uri>> FindPrimariesAsync(ClusterClient client, CancellationToken cancellationToken)
+    {
+        var shards = new ShardClient(client.Nodes);
+        try
+        {
+            return await client.FollowLeaderAsync(FindAsync, TimeSpan.FromSeconds(30), cancellationToken);
+        }
+        catch (TimeoutException e)
+        {
+            throw new CliException($"The shard has no leader. Pass another with --node. {e.Message}", e);
+        }
+
+        async Task<Dictionary<string, Uri>> FindAsync(NodeResponse leader)
+        {
+            var all = await shards.GetShardsAsync(leader.Address, key: null, cancellationToken)
+                ?? throw new CliException("The cluster has no shards. Run 'kvstore shard convert' to make it the first.");
+            var own = await shards.GetShardAsync(leader.Address, cancellationToken);
+            return own.MapId is null
+                ? throw new CliException($"Pass a shard that has slots with --node. {own.Problem}")
+                : all.Shards.Where(shard => own.Members.Contains(shard.Name))
+                    .ToDictionary(shard => shard.Name, shard => Context.IsOnShard ? shard.PeerUrl : shard.Url);
+        }
+    }
+
     /// <summary>Creates a client for another shard. In a container, its public addresses may lead nowhere.</summary>
     protected ClusterClient CreateShardClient(ClusterClient client, ShardSummary shard) =>
         new(client.Nodes, [Context.IsOnShard ? shard.LeaderUrl ?? shard.PeerUrl : shard.Url]);

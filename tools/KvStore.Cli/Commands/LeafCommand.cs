@@ -46,7 +46,7 @@ internal abstract class LeafCommand : CliCommand
     {
         argument.Validators.Add(result =>
         {
-            if (result.Tokens is [{ Value: ['-', ..] option }])
+            if (result.Tokens.FirstOrDefault(token => token.Value is ['-', ..]) is { Value: var option })
             {
                 result.AddError($"Unrecognized option '{option}'.");
             }

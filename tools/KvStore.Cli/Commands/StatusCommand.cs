@@ -87,6 +87,7 @@ internal sealed class StatusCommand : ClusterCommand
             Format(shard.CommandsPerSecond), shard.Problem ?? NoValue,
         });
         TextTable.Write(output, [["SHARD", "ADDRESS", "SLOTS", "LEADER", "KEYS", "COMMANDS/S", "PROBLEM"], .. rows]);
+        shards.GetMoves().ToList().ForEach(output.WriteLine);
         output.WriteLine();
         output.WriteLine($"The nodes of {shards.Self} follow. For those of another shard, pass its URL with --node.");
 

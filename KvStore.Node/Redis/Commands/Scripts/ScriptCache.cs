@@ -1,5 +1,6 @@
 using KvStore.Resp;
 using KvStore.Storage;
+using static KvStore.Storage.ScriptRow;
 
 namespace KvStore.Node.Redis;
 
@@ -13,14 +14,11 @@ namespace KvStore.Node.Redis;
 /// </remarks>
 internal static class ScriptCache
 {
-    private const int Sha1HexLength = 40;
-
     // One SCRIPT FLUSH must be able to delete all loaded scripts.
     private const int MinLoadedBytes = 512;
     private const int MaxLoadedBytes = 512 << 20;
 
-    // A script's row is named by its SHA-1 in lower case. The first byte of the other rows is part of the disk format.
-    private const byte EvictableTag = 0; // Followed by a SHA-1. Holds what the script is charged, and when it came.
+    // These names are part of the disk format. A row under EvictableTag holds a script's charge, and when it came.
     private static readonly byte[] EvictableBytesKey = [1];
     private static readonly byte[] LoadedBytesKey = [2];
 
@@ -94,6 +92,10 @@ internal static class ScriptCache
             rows.Put(rowKey.ToArray(), source);
         }
     }
+
+    /// <summary>Caches a script of another shard, whose clients are about to come here.</summary>
+    public static void Import(Transaction txn, MovedScript script) =>
+        Add(txn, script.Sha1, script.Source.Memory, isReadOnly: false, script.IsEvictable);
 
     public static void Clear(Transaction txn)
     {

@@ -110,6 +110,7 @@ internal static class ScriptCommands
         }
 
         var guard = new ScriptSlotGuard(slots, IRedisCaller.Require(txn).Commands, ExecuteFromScript, request);
+        guard.ThrowIfMoved(keyCount);
         return ScriptEngine.Run(
             script, guard.Execute, txn, request, keyCount, isReadOnly, functionName, memory, guard.OnFlags);
     }

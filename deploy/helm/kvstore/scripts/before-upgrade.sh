@@ -2,9 +2,16 @@
 # shellcheck shell=bash
 set -euo pipefail
 [[ -n ${INSTALLED_REPLICAS:-} ]] || exit 0
-if [[ ${INSTALLED_SHARDS:-1} != "$SHARD_COUNT" ]]; then
-  echo "shards cannot change in an upgrade, and must stay ${INSTALLED_SHARDS:-1}. Install another release, and import the data."
+installed_shards=${INSTALLED_SHARDS:-1}
+if (((installed_shards == 1) != (SHARD_COUNT == 1))); then
+  echo "shards cannot change from or to 1 in an upgrade. Install another release, and import the data."
   exit 1
+fi
+
+# If this takes too long, the upgrade fails with all pods in place. The move goes on, and the next upgrade continues.
+if [[ -n ${SHARD_URLS:-} ]] && ((installed_shards > SHARD_COUNT)); then
+  mapfile -t surplus < <(seq --format 'shard%.0f' $((SHARD_COUNT + 1)) "$installed_shards")
+  kvstore shard remove "${surplus[@]}"
 fi
 if [[ $INSTALLED_REPLICAS != "$REPLICAS" ]]; then
   exec kvstore member sync --skip-catch-up --max-time 120 "$@"

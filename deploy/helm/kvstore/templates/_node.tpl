@@ -23,7 +23,8 @@ env:
   - {name: DATA_DIR, value: /data/$(NODE_ID)}
   {{- if .Shard }}
   - {name: SHARD, value: {{ .Shard }}}
-  - {name: SHARDS, value: {{ include "kvstore.forEachShard" (list . "kvstore.shardEntry") | trimSuffix "," | quote }}}
+  - name: SHARDS
+    valueFrom: {configMapKeyRef: {name: {{ include "kvstore.fullname" . }}, key: shard-addresses}}
   {{- end }}
   - {name: PREFERRED_LEADER, value: none}
   - {name: MAX_DELAY_MS, value: "0"}

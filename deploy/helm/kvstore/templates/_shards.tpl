@@ -21,3 +21,8 @@
 {{- $host := printf "%s.%s.svc" (include "kvstore.primaryName" .) .Release.Namespace -}}
 {{ .Shard }}={{ $host }}:6390 {{ include "kvstore.scheme" . }}://{{ $host }}:8090,
 {{- end }}
+
+{{/* The URL of a shard's primary endpoint, and a space. */}}
+{{- define "kvstore.shardUrl" -}}
+{{- printf "%s://%s.%s.svc:8090 " (include "kvstore.scheme" .) (include "kvstore.primaryName" .) .Release.Namespace -}}
+{{- end }}

@@ -6,8 +6,11 @@
 {{- fail "tls.enabled cannot change in an upgrade, because nodes with and without TLS cannot form one cluster. See \"TLS\" in docs/how-to/install-on-kubernetes.md." }}
 {{- end }}
 {{- $installedShards := dig "data" "shards" "1" (lookup "v1" "ConfigMap" .Release.Namespace $fullname) }}
-{{- if and $installed (ne $installedShards (.Values.shards | default 1 | int | toString)) }}
-{{- fail (printf "shards cannot change in an upgrade, and must stay %s. Install another release, and import the data." $installedShards) }}
+{{- if and $installed (eq (eq $installedShards "1") (not (empty .Shard))) }}
+{{- fail "shards cannot change from or to 1 in an upgrade. Install another release, and import the data." }}
+{{- end }}
+{{- if and $installed .Values.restore.enabled (gt (int .Values.shards) (int $installedShards)) }}
+{{- fail "A new shard has nothing to restore. Set restore.enabled=false to add shards." }}
 {{- end }}
 # The values that depend on the number of nodes. They are not part of any pod template, so scaling restarts no pod.
 # NODES always lists every pod: a new cluster is bootstrapped only if none of them has data, so a pod with an empty
@@ -22,6 +25,7 @@ data:
   replicas: {{ int .Values.replicas | quote }}
   {{- if .Shard }}
   shards: {{ int .Values.shards | quote }}
+  shard-addresses: {{ include "kvstore.forEachShard" (list . "kvstore.shardEntry") | trimSuffix "," | quote }}
   {{- end }}
   nodes: {{ include "kvstore.nodes" . | quote }}
   write-quorum: {{ include "kvstore.chosenWriteQuorum" . | quote }}

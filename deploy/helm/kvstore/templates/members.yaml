@@ -4,6 +4,7 @@
 Two hooks keep the members in step with the pods. The first removes members before their pods are deleted, and adds
 members before their pods exist: a new pod is not ready until it is a member, and with --wait, Helm runs the second hook
 only once all pods are ready. The second waits until the new members vote, and then raises a chosen write quorum.
+Those of the first shard also empty the surplus shards before the upgrade, and fill the new ones after it.
 */}}
 {{- range $phase, $events := dict "before" "pre-upgrade,pre-rollback" "after" "post-install,post-upgrade,post-rollback" }}
 ---
@@ -38,6 +39,12 @@ spec:
             - -c
             - {{ $.Files.Get "scripts/before-upgrade.sh" | toYaml | indent 12 | trim }}
             - before-upgrade
+          {{- else if eq $.Shard "shard1" }}
+          command:
+            - bash
+            - -c
+            - {{ $.Files.Get "scripts/after-upgrade.sh" | toYaml | indent 12 | trim }}
+            - after-upgrade
           {{- else }}
           command: [kvstore, member, sync, --max-time, "86400"]
           {{- end }}
@@ -53,6 +60,9 @@ spec:
             - {name: SHARD_COUNT, value: {{ $.Values.shards | default 1 | int | quote }}}
             - name: INSTALLED_SHARDS
               valueFrom: {configMapKeyRef: {name: {{ $fullname }}, key: shards, optional: true}}
+            {{- if eq $.Shard "shard1" }}
+            - {name: SHARD_URLS, value: {{ include "kvstore.forEachShard" (list $ "kvstore.shardUrl") | trim | quote }}}
+            {{- end }}
             - name: CLUSTER_SECRET
               valueFrom: {secretKeyRef: {name: {{ include "kvstore.secretName" $ }}, key: cluster-secret, optional: true}}
             {{- if $.Values.tls.enabled }}

@@ -31,6 +31,9 @@ public static class HashSlot
         return length > 0 ? start..(start + length) : null;
     }
 
+    /// <summary>Returns the slot of a <see cref="StoredKey"/>.</summary>
+    internal static int OfStored(ReadOnlySpan<byte> stored) => Of(stored[StoredKey.GetPrefixBytes(stored)..]);
+
     private static ushort ComputeTableEntry(int value)
     {
         var crc = value << 8;

@@ -5,19 +5,50 @@ namespace KvStore.Storage;
 /// <see cref="DatabaseCatalog"/>, so a transaction that has checked a key against it fails validation if it changes.
 /// </summary>
 /// <remarks>A shard is the authority on its own slots. What the map says of the others is only a hint.</remarks>
-/// <param name="id">A random ID, which all shards of a cluster have in common.</param>
-/// <param name="self">The name of the shard that stores this map.</param>
-/// <param name="ranges">In the order of their slots. <see cref="FindError"/> must find nothing in them.</param>
-public sealed class SlotMap(string id, string self, SlotRange[] ranges)
+/// <param name="Id">A random ID, which all shards of a cluster have in common.</param>
+/// <param name="Self">The name of the shard that stores this map.</param>
+/// <param name="Ranges">In the order of their slots. <see cref="FindError"/> must find nothing in them.</param>
+public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ranges)
 {
-    /// <summary>The random ID that all shards of a cluster have in common.</summary>
-    public string Id => id;
+    /// <summary>The shards that belong to the cluster or have been removed, in the order of their names.</summary>
+    public IReadOnlyList<ShardMember> Members { get; init; } = [];
 
-    /// <summary>The name of the shard that stores this map.</summary>
-    public string Self => self;
+    /// <summary>The one move in which this shard takes part; null if there is none.</summary>
+    public SlotMove? Move { get; init; }
 
-    /// <summary>The ranges in order, which together have each slot once.</summary>
-    public IReadOnlyList<SlotRange> Ranges => ranges;
+    /// <summary>Why the last move from this shard was canceled; empty if it was not.</summary>
+    public string CancelReason { get; init; } = "";
+
+    /// <summary>
+    /// The ID of the replication group that has <i>confirmed</i> this map against those of all other shards. A restore
+    /// gives the group another ID, so a map that may be out of date never counts as confirmed.
+    /// </summary>
+    public string ConfirmedBy { get; init; } = "";
+
+    /// <summary>Whether this is a new store's copy of another shard's map, and so only a hint.</summary>
+    public bool IsCopy { get; init; }
+
+    /// <summary>The names of the shards that belong to the cluster.</summary>
+    public IEnumerable<string> Shards => Members.Where(member => !member.IsRemoved).Select(member => member.Name)
+        .Union(Ranges.Select(range => range.Shard));
+
+    /// <summary>Whether the store may have keys that it does not own, which no client may see.</summary>
+    public bool HasForeignKeys => Move is { Phase: not MovePhase.Exporting };
+
+    /// <summary>Decodes the result of <see cref="ToBytes"/>.</summary>
+    /// <exception cref="FormatException">The bytes are no valid map.</exception>
+    public static SlotMap Parse(ReadOnlySpan<byte> bytes)
+    {
+        try
+        {
+            var map = Decode(StoredSlotMap.Parser.ParseFrom(bytes));
+            return FindError(map.Ranges) is { } error ? throw new FormatException($"In the slot map, {error}.") : map;
+        }
+        catch (InvalidProtocolBufferException e)
+        {
+            throw new FormatException("The slot map cannot be decoded.", e);
+        }
+    }
 
     /// <summary>Describes the first slots that have no owner or two; null if each slot has one.</summary>
     /// <param name="ranges">In the order of their first slots.</param>
@@ -43,14 +74,14 @@ public sealed class SlotMap(string id, string self, SlotRange[] ranges)
         return null;
     }
 
-    /// <summary>Returns the name of the shard that owns a slot, in O(log ranges).</summary>
-    public string GetOwner(int slot)
+    /// <summary>Returns the range that has a slot, in O(log ranges).</summary>
+    public SlotRange Find(int slot)
     {
-        var (low, high) = (0, ranges.Length - 1);
+        var (low, high) = (0, Ranges.Count - 1);
         while (low < high)
         {
             var middle = (low + high) / 2;
-            if (ranges[middle].Last < slot)
+            if (Ranges[middle].Last < slot)
             {
                 low = middle + 1;
             }
@@ -60,24 +91,109 @@ public sealed class SlotMap(string id, string self, SlotRange[] ranges)
             }
         }
 
-        return ranges[low].Shard;
+        return Ranges[low];
     }
 
+    /// <summary>Returns the name of the shard that owns a slot.</summary>
+    public string GetOwner(int slot) => Find(slot).Shard;
+
     /// <summary>Returns whether a slot is this shard's.</summary>
-    public bool Owns(int slot) => GetOwner(slot) == self;
+    public bool Owns(int slot) => GetOwner(slot) == Self;
+
+    /// <summary>Returns a shard's ranges. Neighbors are joined, and then have the higher epoch.</summary>
+    public List<SlotRange> GetRanges(string shard)
+    {
+        var joined = new List<SlotRange>();
+        foreach (var range in Ranges.Where(range => range.Shard == shard))
+        {
+            if (joined is [.., var last] && last.Last + 1 == range.First)
+            {
+                joined[^1] = last with { Last = range.Last, Epoch = Math.Max(last.Epoch, range.Epoch) };
+            }
+            else
+            {
+                joined.Add(range);
+            }
+        }
+
+        return joined;
+    }
+
+    /// <summary>Returns a map in which each slot has the shard and the epoch of the range that a function picks.</summary>
+    public SlotMap Assign(Func<int, SlotRange> getOwner)
+    {
+        var ranges = new List<SlotRange>();
+        var current = getOwner(0) with { First = 0 };
+        for (var slot = 1; slot < HashSlot.Count; slot++)
+        {
+            var next = getOwner(slot);
+            if (next.Epoch != current.Epoch || next.Shard != current.Shard)
+            {
+                ranges.Add(current with { Last = slot - 1 });
+                current = next with { First = slot };
+            }
+        }
+
+        return this with { Ranges = [.. ranges, current with { Last = HashSlot.Count - 1 }] };
+    }
+
+    /// <summary>Returns a map in which the target of a move owns its slots.</summary>
+    public SlotMap Assign(SlotMove move)
+    {
+        var target = new SlotRange(0, 0, move.Target, move.Epoch);
+        return Assign(slot => move.Slots.Contains(slot) ? target : Find(slot));
+    }
+
+    /// <summary>Returns a map with the later record of each member.</summary>
+    public SlotMap WithMembers(params IEnumerable<ShardMember> members) => this with
+    {
+        Members =
+        [
+            .. Members.Concat(members)
+                .GroupBy(member => member.Name, (_, all) => all.MaxBy(member => (member.Version, member.IsRemoved))!)
+                .OrderBy(member => member.Name, StringComparer.Ordinal),
+        ],
+    };
+
+    /// <summary>Returns a map with what another shard knows better: its own slots, and changes of the members.</summary>
+    /// <remarks>It never changes which slots this shard owns.</remarks>
+    public SlotMap Learn(SlotMap other)
+    {
+        var hasNews = other.Self != Self && other.Ranges.Except(Ranges).Any(range => range.Shard == other.Self);
+        var map = hasNews ? Assign(slot => IsNews(slot) ? other.Find(slot) : Find(slot)) : this;
+        return map.WithMembers(other.Members);
+
+        bool IsNews(int slot) => other.Owns(slot) && !Owns(slot) && other.Find(slot).Epoch > Find(slot).Epoch;
+    }
+
+    /// <summary>Encodes the map for another shard.</summary>
+    public ByteString ToBytes() => Encode().ToByteString();
+
+    /// <inheritdoc/>
+    public bool Equals(SlotMap? other) => ReferenceEquals(this, other) || Encode().Equals(other?.Encode());
+
+    /// <inheritdoc/>
+    public override int GetHashCode() => HashCode.Combine(Id, Self);
 
     internal static SlotMap Decode(StoredSlotMap stored) => new(
         stored.Id,
         stored.Self,
-        [.. stored.Ranges.Select(range => new SlotRange(range.First, range.Last, range.Shard, range.Epoch))]);
+        [.. stored.Ranges.Select(range => new SlotRange(range.First, range.Last, range.Shard, range.Epoch))])
+    {
+        Members = [.. stored.Members.Select(m => new ShardMember(m.Name, m.Address, m.Version, m.IsRemoved))],
+        Move = stored.Move is null ? null : SlotMove.Decode(stored.Move),
+        CancelReason = stored.CancelReason,
+        ConfirmedBy = stored.ConfirmedBy,
+        IsCopy = stored.IsCopy,
+    };
 
     internal StoredSlotMap Encode() => new()
     {
-        Id = id,
-        Self = self,
+        Id = Id,
+        Self = Self,
         Ranges =
         {
-            ranges.Select(range => new StoredSlotRange
+            Ranges.Select(range => new StoredSlotRange
             {
                 First = range.First,
                 Last = range.Last,
@@ -85,5 +201,19 @@ public sealed class SlotMap(string id, string self, SlotRange[] ranges)
                 Epoch = range.Epoch,
             }),
         },
+        Members =
+        {
+            Members.Select(member => new StoredShardMember
+            {
+                Name = member.Name,
+                Address = member.Address,
+                Version = member.Version,
+                IsRemoved = member.IsRemoved,
+            }),
+        },
+        Move = Move?.Encode(),
+        CancelReason = CancelReason,
+        ConfirmedBy = ConfirmedBy,
+        IsCopy = IsCopy,
     };
 }

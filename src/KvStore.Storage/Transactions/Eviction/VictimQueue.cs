@@ -148,6 +148,7 @@ public sealed class VictimQueue(EvictionGroup group)
     {
         if (txn.Catalog.Resolve(victim.Key) is not var (database, key)
             || !group.Databases.Contains(database)
+            || !txn.Owns(key.Span)
             || txn.Source.Accesses?.Find(victim.Candidate.Hash) != victim.Access)
         {
             return 0;

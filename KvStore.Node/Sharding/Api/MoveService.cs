@@ -1,0 +1,58 @@
+using KvStore.Client;
+using KvStore.Node.Redis;
+
+namespace KvStore.Node.Sharding;
+
+/// <summary>Runs the <see cref="SlotMover"/> of a real node, and tells its Redis clients when slots have moved.</summary>
+internal sealed class MoveService(SlotMover mover, ShardRouter router, RedisServer server) : BackgroundService
+{
+    /// <summary>Sends a request to the primary endpoint of its receiver.</summary>
+    /// <exception cref="MoveException">There is no answer.</exception>
+    public static async Task<ShardResponse> SendAsync(
+        ShardRouter router, ShardClient client, ShardRequest request, CancellationToken cancellationToken)
+    {
+        var address = router.FindAddress(request.Receiver) ?? throw new MoveException(router.FindFault(request.Receiver)!);
+        try
+        {
+            return ShardResponse.Parser.ParseFrom(await client.SendAsync(address.PeerUrl, request.ToByteArray(), cancellationToken));
+        }
+        catch (Exception e) when (e is NodeException or InvalidProtocolBufferException)
+        {
+            throw new MoveException($"A request to {request.Receiver} has failed. {e.Message}");
+        }
+    }
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        using var stopping = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken, server.Stopping);
+        var notifying = NotifyClientsAsync(stopping.Token);
+        try
+        {
+            await mover.RunAsync(stopping.Token);
+        }
+        catch (OperationCanceledException) when (stopping.IsCancellationRequested)
+        {
+            await notifying.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    private async Task NotifyClientsAsync(CancellationToken stopping)
+    {
+        for (var map = router.Map; !stopping.IsCancellationRequested;)
+        {
+            var previous = map;
+            map = await server.Loop.ReadWhenAsync(_ => !ReferenceEquals(router.Map, previous), _ => router.Map, stopping);
+            if (previous is null || map is null || map.Ranges.SequenceEqual(previous.Ranges))
+            {
+                continue;
+            }
+
+            // StackExchange.Redis then reads the slots again, before a transaction of its own is redirected.
+            server.PubSub.Announce(PubSubBroker.StackExchangeChannel, "*");
+            foreach (var connection in server.Connections.Where(connection => connection.Subscriber is not null))
+            {
+                connection.ScheduleWake();
+            }
+        }
+    }
+}

@@ -1,0 +1,188 @@
+using KvStore.Node.Execution;
+using KvStore.Node.Replication;
+using KvStore.Node.Telemetry;
+using KvStore.Storage;
+
+namespace KvStore.Node.Sharding;
+
+/// <summary>What both sides of a move need of their node. Thread-safe.</summary>
+/// <remarks>
+/// Time, randomness and the network are injected, and every continuation returns to the caller's synchronization
+/// context, so the simulation runs the same code as a real node. Methods throw <see cref="MoveException"/>.
+/// </remarks>
+/// <param name="Send">Sends a request to the leader of its receiver.</param>
+/// <param name="AddScript">Caches a script in a transaction.</param>
+internal sealed record MoveContext(
+    string Shard,
+    Replica Replica,
+    RaftLimits Limits,
+    Func<ShardRequest, CancellationToken, Task<ShardResponse>> Send,
+    Action<Transaction, MovedScript> AddScript,
+    TimeProvider Time,
+    Random Random,
+    ILogger Log)
+{
+    /// <summary>The time between two attempts at a step, and between two offers.</summary>
+    public static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(200);
+
+    // More would conflict with the clients' writes too often.
+    private const int MaxDeletionsPerEntry = 256;
+    private const int MaxKeysPerTurn = 4_096;
+
+    /// <summary>
+    /// How far the cluster times of two shards may differ at a handover. A TTL changes by the difference, and the slots
+    /// can pause for as long.
+    /// </summary>
+    public long MaxClockSkewMs { get; init; } = 1_000;
+
+    public ReplicationLoop Loop { get; } = new(Replica);
+
+    /// <summary>What holds the current move up; null if nothing does.</summary>
+    public string? Problem { get; set; }
+
+    /// <summary>The slot map of the log tail, which need not be committed.</summary>
+    public SlotMap? LatestMap => Replica.Store.State.LogTail.Catalog.Slots;
+
+    public string ClusterId => Replica.Store.Log.HardState.ClusterId;
+
+    /// <summary>Starts a span in the trace of a move; null if that is not traced.</summary>
+    public static Activity? StartSpan(string name, SlotMove move) =>
+        ActivityContext.TryParse(move.TraceParent, traceState: null, isRemote: true, out var parent)
+            ? NodeTracing.Start(name, ActivityKind.Internal, parent)
+                ?.SetTag("kvstore.move.source", move.Source)
+                .SetTag("kvstore.move.target", move.Target)
+                .SetTag("kvstore.move.slots", move.Slots.ToString())
+            : null;
+
+    /// <summary>Encodes a map for another shard, which can then tell whether it is confirmed.</summary>
+    public ByteString Share(SlotMap map) => (map.ConfirmedBy == ClusterId ? map : map with { ConfirmedBy = "" }).ToBytes();
+
+    /// <param name="map">This shard's committed map.</param>
+    public Task<ShardResponse> SendAsync(
+        string shard, SlotMap map, ShardRequest request, CancellationToken cancellationToken) =>
+        Send(new ShardRequest(request) { Receiver = shard, Map = Share(map) }, cancellationToken);
+
+    public Task DelayAsync(CancellationToken cancellationToken) => Task.Delay(RetryInterval, Time, cancellationToken);
+
+    /// <summary>Waits until this shard's cluster time has passed a time of another.</summary>
+    public async Task WaitForClockAsync(long timeMs, CancellationToken cancellationToken)
+    {
+        while (timeMs - Replica.NowMs is >= 0 and var behindMs)
+        {
+            await Task.Delay(TimeSpan.FromMilliseconds(Math.Min(behindMs, MaxClockSkewMs) + 1), Time, cancellationToken);
+            if (behindMs > MaxClockSkewMs)
+            {
+                throw new MoveException($"The clock of {Shard} is {behindMs} ms behind. Synchronize the clocks.");
+            }
+        }
+    }
+
+    /// <summary>Reads the slot map linearizably; null if the shard has none.</summary>
+    public Task<SlotMap?> ReadMapAsync() => ExecuteAsync(static (_, _) => { });
+
+    /// <summary>Changes the slot map, and returns it once it is committed.</summary>
+    /// <param name="change">It can run more than once, and may throw a <see cref="MoveException"/>.</param>
+    public async Task<SlotMap> UpdateAsync(Func<SlotMap, SlotMap> change) =>
+        await ExecuteAsync((txn, map) => txn.PutSlots(change(map)))
+        ?? throw new MoveException($"{Shard} has not joined a cluster yet.");
+
+    /// <summary>Takes a step of a move, unless another leader, an operator or a flush has changed the move.</summary>
+    /// <returns>The committed map afterwards.</returns>
+    public async Task<SlotMap> StepAsync(SlotMove expected, Action<Transaction, SlotMap> step) =>
+        (await ExecuteAsync((txn, map) =>
+            step(txn, map.Move == expected ? map : throw MoveException.Conflict("The move has changed."))))!;
+
+    /// <summary>Replaces or ends a move, like <see cref="StepAsync"/>.</summary>
+    public Task<SlotMap> ReplaceAsync(SlotMove expected, SlotMove? next) =>
+        StepAsync(expected, (txn, map) => txn.PutSlots(map with { Move = next }));
+
+    /// <summary>Runs a transaction if the shard has a map, and waits until all that it has seen is committed.</summary>
+    public async Task<SlotMap?> ExecuteAsync(Action<Transaction, SlotMap> execute)
+    {
+        SlotMap? map = null;
+        MoveException? refusal = null;
+        var command = new PendingCommand(key: [], arrivedAt: 0) { Execute = Run, RequiresCommit = true };
+        await Replica.Executor.SubmitAsync(command);
+        var result = await command.Completion;
+        await Task.Yield(); // The completing thread has clients' replies to send.
+        return result switch
+        {
+            WriteResult.Success or WriteResult.Unchanged or WriteResult.Unknown { IsCommitted: true } =>
+                refusal is null ? map : throw refusal,
+            WriteResult.Rejected rejected =>
+                throw new MoveException($"{Shard}: {rejected.Reason}") { IsOutOfSpace = rejected.IsOutOfSpace },
+            WriteResult.Unknown unknown => throw new MoveException($"{Shard}: {unknown.Reason}"),
+            _ => throw new MoveException($"{Shard} is changing its leader."),
+        };
+
+        void Run(Transaction txn)
+        {
+            refusal = null;
+            txn.Budget.LimitBytes = ExecutionBudget.MaxLimitBytes;
+            try
+            {
+                if (txn.ReadSlots() is { } current)
+                {
+                    execute(txn, current);
+                }
+            }
+            catch (MoveException e)
+            {
+                txn.DiscardWrites();
+                refusal = e;
+            }
+
+            map = txn.Catalog.Slots;
+        }
+    }
+
+    /// <summary>Opens a snapshot of some slots, with all that is committed. Call it on the loop.</summary>
+    /// <param name="move">A move that the snapshot has to reflect.</param>
+    public SlotSnapshot OpenSnapshot(SlotMove move, SlotSet slots) => GetCommittedCatalog().Slots?.Move == move
+        ? new SlotSnapshot(Replica.Store.State.OpenView(Replica.Raft.ApplicableIndex, prefixOnly: true, nowMs: 0), slots)
+        : throw new MoveException($"{Shard} is catching up with its log.");
+
+    /// <summary>Returns the catalog as of the last entry that is committed and visible. Call it on the loop.</summary>
+    public DatabaseCatalog GetCommittedCatalog()
+    {
+        Replica.Health.ThrowIfHalted();
+        return Replica.Health.Damage is null
+            ? Replica.Store.State.GetCatalogAt(Replica.Raft.ApplicableIndex)
+            : throw new MoveException($"The data of the leader of {Shard} is damaged.");
+    }
+
+    /// <summary>Deletes all keys that the shard does not own, for as long as its move stays the same.</summary>
+    public async Task DeleteForeignKeysAsync(SlotMap map, CancellationToken cancellationToken)
+    {
+        var move = map.Move!;
+        using var span = StartSpan("delete keys", move);
+        if (map.GetRanges(Shard) is [])
+        {
+            await StepAsync(move, static (txn, _) => txn.DeleteForeignKeys(keys: null));
+            return;
+        }
+
+        var foreign = new SlotSet(slot => !map.Owns(slot));
+        await VisitKeysAsync(move, foreign, DeleteAsync, cancellationToken);
+
+        Task DeleteAsync((DatabaseKey Key, long Bytes)[] keys) =>
+            StepAsync(move, (txn, _) => txn.DeleteForeignKeys(keys.Select(key => key.Key)));
+    }
+
+    /// <summary>Passes the committed keys of some slots, with their sizes, to a function in small batches.</summary>
+    public async Task VisitKeysAsync(
+        SlotMove move, SlotSet slots, Func<(DatabaseKey Key, long Bytes)[], Task> visit, CancellationToken cancellationToken)
+    {
+        using var snapshot = await Loop.QueryAsync(_ => OpenSnapshot(move, slots));
+        foreach (var turn in snapshot.ListKeys().Chunk(MaxKeysPerTurn))
+        {
+            foreach (var keys in turn.OfType<(DatabaseKey, long)>().Chunk(MaxDeletionsPerEntry))
+            {
+                await visit(keys);
+            }
+
+            await Task.Yield();
+            cancellationToken.ThrowIfCancellationRequested();
+        }
+    }
+}

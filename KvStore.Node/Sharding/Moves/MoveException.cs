@@ -1,0 +1,13 @@
+namespace KvStore.Node.Sharding;
+
+/// <summary>A step of a move has failed, or its outcome is unknown. The message tells an operator why.</summary>
+internal sealed class MoveException(string message) : Exception(message)
+{
+    /// <summary>Whether the step does not fit the shard's slot map, so that repeating it would not help.</summary>
+    public bool IsConflict { get; private init; }
+
+    /// <summary>Whether the shard has refused a write for its quota or a size limit.</summary>
+    public bool IsOutOfSpace { get; init; }
+
+    public static MoveException Conflict(string message) => new(message) { IsConflict = true };
+}

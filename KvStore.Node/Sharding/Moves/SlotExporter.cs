@@ -1,0 +1,168 @@
+using KvStore.Storage;
+using static KvStore.Node.Sharding.ShardRequest.Types;
+using static KvStore.Node.Sharding.ShardResponse.Types;
+
+namespace KvStore.Node.Sharding;
+
+/// <summary>The source's side of a move, which alone decides between the handover and a cancellation.</summary>
+/// <remarks>It sends only committed data, so a deposed leader that still answers does no harm. Thread-safe.</remarks>
+internal sealed class SlotExporter(MoveContext context)
+{
+    // A pull covers this many pages of the log, because most of it concerns other slots, or is overwritten.
+    private const int LogPagesPerPull = 8;
+
+    private (string MoveId, long[] Bytes)? _measured;
+
+    /// <summary>The snapshot that the target is reading.</summary>
+    public ExportedSnapshot Snapshot { get; } = new(context);
+
+    /// <summary>Logs the intent to move slots. The move then goes on by itself.</summary>
+    public Task<SlotMap> StartAsync(string target, SlotSet slots, string traceParent)
+    {
+        var id = $"{context.Random.NextInt64():x16}";
+        return context.UpdateAsync(map =>
+        {
+            var error = map.ConfirmedBy != context.ClusterId ? $"{map.Self} has yet to hear from all other shards."
+                : map.Move is not null ? $"{map.Self} takes part in another move. Wait until that has ended."
+                : target == map.Self || !map.Shards.Contains(target) ? "The target is no other shard of this cluster."
+                : slots.Count == 0 || slots.Where(map.Owns) != slots ? $"Name slots that {map.Self} owns."
+                : null;
+            var epoch = map.Ranges.Max(range => range.Epoch) + 1;
+            var move = new SlotMove(id, map.Self, target, slots, epoch, MovePhase.Exporting) { TraceParent = traceParent };
+            return error is null ? map with { Move = move, CancelReason = "" } : throw MoveException.Conflict(error);
+        });
+    }
+
+    /// <summary>Cancels a move, unless it has ended or its slots have been handed over.</summary>
+    /// <returns>Whether this call has canceled it.</returns>
+    public async Task<bool> CancelAsync(string id, string reason)
+    {
+        var isCanceled = false;
+        await context.UpdateAsync(map =>
+        {
+            isCanceled = map.Move is { Phase: MovePhase.Exporting } move && move.Id == id;
+            return isCanceled ? map with { Move = null, CancelReason = reason } : map;
+        });
+        if (isCanceled)
+        {
+            context.Log.MoveCanceled(reason);
+        }
+
+        return isCanceled;
+    }
+
+    /// <summary>Offers the slots to the target, and acts on its answer. It is repeated until the move is over.</summary>
+    public async Task OfferAsync(SlotMap map, CancellationToken cancellationToken)
+    {
+        var move = map.Move!;
+
+        // Measuring the slots takes a scan, which is needless if the whole shard would fit.
+        var isMeasured = _measured?.MoveId == move.Id;
+        var bytes = isMeasured ? _measured!.Value.Bytes : GetDatabaseBytes();
+        var request = new ShardRequest { Type = Kind.Offer, DatabaseBytes = { bytes } };
+        var response = await context.SendAsync(move.Target, map, request, cancellationToken);
+        context.Problem = response is { Reason: not "", Status: not Outcome.NoRoom } ? response.Reason : null;
+        switch (response.Status, move.Phase)
+        {
+            case (Outcome.Owned, MovePhase.HandedOver):
+                // A restore to a time must not find the deletion here without the ownership there.
+                await context.WaitForClockAsync(response.TimeMs, cancellationToken);
+                await context.ReplaceAsync(move, move with { Phase = MovePhase.Deleting });
+                break;
+            case (Outcome.NoRoom, MovePhase.Exporting) when !isMeasured:
+                _measured = (move.Id, await MeasureAsync(move, cancellationToken));
+                break;
+            case (Outcome.NoRoom or Outcome.Refused, MovePhase.Exporting):
+                await CancelAsync(move.Id, response.Reason);
+                break;
+            default:
+                await context.DelayAsync(cancellationToken);
+                break;
+        }
+    }
+
+    /// <summary>Answers a pull, and hands the slots over if the target is ready to hold their requests.</summary>
+    /// <param name="pulled">The target's record of the move.</param>
+    public async Task<ShardResponse> HandlePullAsync(SlotMove pulled, ShardRequest request)
+    {
+        if (request.Page > 0)
+        {
+            return Snapshot.ReadPage(request.SnapshotId, request.Page);
+        }
+
+        // The intent was committed before the target heard of it, so a move that is missing now is over.
+        if ((await context.ReadMapAsync())?.Move is not { IsExport: true } move || move.Id != pulled.Id)
+        {
+            return new ShardResponse { Status = Outcome.Canceled };
+        }
+
+        if (pulled.SourceIndex == 0)
+        {
+            return Snapshot.ReadPage(await Snapshot.OpenAsync(move, pulled.Slots, GetDatabaseBytes().Sum()), page: 0);
+        }
+
+        var changes = await ReadChangesAsync(pulled);
+        if (changes.Status == Outcome.Lost || (pulled.Phase, move.Phase) is not (MovePhase.TakingOver, MovePhase.Exporting))
+        {
+            return changes;
+        }
+
+        using var span = MoveContext.StartSpan("hand over slots", move);
+        var handedOver = move with { Phase = MovePhase.HandedOver };
+        await context.StepAsync(move, (txn, map) => txn.PutSlots(map.Assign(move) with { Move = handedOver }));
+        context.Log.SlotsHandedOver(move.Slots, move.Target);
+        return await ReadChangesAsync(pulled);
+    }
+
+    private long[] GetDatabaseBytes() =>
+    [
+        .. Enumerable.Range(0, DatabaseCatalog.DatabaseCount)
+            .Select(database => context.Replica.Store.State.GetTotals([database]).SizeBytes),
+    ];
+
+    private async Task<long[]> MeasureAsync(SlotMove move, CancellationToken cancellationToken)
+    {
+        var bytes = new long[DatabaseCatalog.DatabaseCount];
+        await context.VisitKeysAsync(move, move.Slots, AddAsync, cancellationToken);
+        return bytes;
+
+        Task AddAsync((DatabaseKey Key, long Bytes)[] keys)
+        {
+            Array.ForEach(keys, key => bytes[key.Key.Database] += key.Bytes);
+            return Task.CompletedTask;
+        }
+    }
+
+    private async Task<ShardResponse> ReadChangesAsync(SlotMove pulled)
+    {
+        Snapshot.KeepLogAfter(pulled.SourceIndex);
+        var (catalog, log) = await context.Loop.QueryAsync(replica => (
+            context.GetCommittedCatalog(),
+            replica.Views.OpenCommittedLog(pulled.SourceIndex + 1, replica.Raft.ApplicableIndex)));
+        using var reader = log;
+        var isHandedOver = catalog.Slots?.Move is { Phase: MovePhase.HandedOver } move && move.Id == pulled.Id;
+        var lost = new ShardResponse { Status = Outcome.Lost, IsHandedOver = isHandedOver };
+        if (reader is null)
+        {
+            return lost;
+        }
+
+        using var encoded = new MemoryStream();
+        var index = reader.CopyTo(encoded, LogPagesPerPull * context.Limits.MaxMessageBytes)?.Index ?? pulled.SourceIndex;
+        var changes = new SlotChanges(pulled.Slots, catalog);
+        foreach (var entry in EntryBatch.Parser.ParseFrom(encoded.GetBuffer(), 0, (int)encoded.Length).Entries)
+        {
+            // Before a flush the catalog was another, but the target cannot get past the flush anyway.
+            if (!context.Replica.Store.Log.TryReadFragments(entry) || entry.AffectsUnlistedKeys)
+            {
+                return lost;
+            }
+
+            changes.Add(entry);
+        }
+
+        // No entry after the handover concerns the slots.
+        var backlog = Math.Max(0, (isHandedOver ? catalog.Index : reader.LastIndex) - index);
+        return new ShardResponse { Rows = changes.ToRows(), Index = index, Backlog = backlog, IsHandedOver = isHandedOver };
+    }
+}

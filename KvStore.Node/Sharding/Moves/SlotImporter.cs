@@ -1,0 +1,215 @@
+using KvStore.Node.Replication;
+using KvStore.Storage;
+using static KvStore.Node.Sharding.ShardRequest.Types;
+using static KvStore.Node.Sharding.ShardResponse.Types;
+
+namespace KvStore.Node.Sharding;
+
+/// <summary>The target's side of a move: it pulls the slots' rows, and logs them as its own writes.</summary>
+/// <remarks>
+/// The next leader resumes at the <see cref="SlotMove.SourceIndex"/>. Without one it starts a new attempt, which is
+/// always possible, because the source keeps the rows until this shard owns them.
+/// </remarks>
+internal sealed class SlotImporter(MoveContext context)
+{
+    // If so many pulls in a row have not reduced the backlog, only the handover will.
+    private const int MaxPullsWithoutGain = 20;
+
+    /// <summary>Logs the intent to import slots, unless this shard has them or cannot take them. Thread-safe.</summary>
+    /// <param name="offered">The source's record of the move.</param>
+    public async Task<ShardResponse> HandleOfferAsync(SlotMove offered, IReadOnlyList<long> databaseBytes)
+    {
+        var shortage = offered.IsHandover ? null : await context.Loop.QueryAsync(r => FindShortage(r, databaseBytes));
+        var response = new ShardResponse();
+        var catalogIndex = 0L;
+        await context.ExecuteAsync((txn, map) =>
+        {
+            catalogIndex = txn.Catalog.Index;
+            response = map.Move is { IsImport: true } move && move.Id == offered.Id
+                ? new ShardResponse { Reason = context.Problem ?? "" }
+                : Accept(txn, map, offered, shortage);
+        });
+
+        // Otherwise a restore could find the rows deleted there, and not yet owned here.
+        return response.Status == Outcome.Owned
+            && context.Limits.MaxUnarchivedLogBytes > 0
+            && await context.Loop.QueryAsync(replica => replica.Policies.Retention.ArchivedIndex < catalogIndex)
+                ? new ShardResponse { Reason = $"{context.Shard} serves the slots, and has yet to back them up." }
+                : response;
+    }
+
+    /// <summary>Takes an import as far as it can: to its end, or to where the copy has to start over.</summary>
+    /// <returns>The committed map afterwards.</returns>
+    public async Task<SlotMap> RunAsync(SlotMap map, CancellationToken cancellationToken)
+    {
+        map = map.Move!.SourceIndex == 0 ? await CopySnapshotAsync(map, cancellationToken) : map;
+        var leastBacklog = long.MaxValue;
+        var pullsWithoutGain = 0;
+        while (map.Move is { IsImport: true, SourceIndex: > 0 } move)
+        {
+            using var span = MoveContext.StartSpan(move.IsHandover ? "take over slots" : "copy changes", move);
+            var response = await PullAsync(map, page: 0, snapshotId: 0, cancellationToken);
+            if (response.Status != Outcome.Ok)
+            {
+                return await AbandonAsync(move, response);
+            }
+
+            if (response is { IsHandedOver: true, Backlog: 0 })
+            {
+                // What the source has reported as expired must not come back.
+                await context.WaitForClockAsync(response.TimeMs, cancellationToken);
+                return await WriteAsync(map, response.Rows, next: null, cancellationToken);
+            }
+
+            pullsWithoutGain = response.Backlog < leastBacklog ? 0 : pullsWithoutGain + 1;
+            leastBacklog = Math.Min(leastBacklog, response.Backlog);
+            var isLevel = response.Backlog == 0 || pullsWithoutGain > MaxPullsWithoutGain;
+            var skewMs = Math.Abs(response.TimeMs - context.Replica.NowMs);
+            var isReady = move.IsHandover || response.IsHandedOver || (isLevel && skewMs <= context.MaxClockSkewMs);
+            var next = move with { SourceIndex = response.Index, Phase = isReady ? MovePhase.TakingOver : move.Phase };
+            map = await WriteAsync(map, response.Rows, next, cancellationToken);
+            if (isLevel && !isReady)
+            {
+                throw new MoveException(
+                    $"The clocks of {move.Source} and {move.Target} differ by more than {context.MaxClockSkewMs} ms, "
+                    + "which would change the TTLs. Synchronize the machines' clocks.");
+            }
+        }
+
+        return map;
+    }
+
+    private static ShardResponse Accept(Transaction txn, SlotMap map, SlotMove offered, string? shortage)
+    {
+        // No hint ever names this shard, so the epoch of a slot proves that it has been here.
+        var slots = offered.Slots.Where(slot => map.Find(slot).Epoch < offered.Epoch && !map.Owns(slot));
+        var (status, reason) = slots.Count == 0 ? (Outcome.Owned, "")
+            : map.Move is { IsExport: true } ? (Outcome.Refused, $"{map.Self} is moving slots away. Try again later.")
+            : map.Move is not null ? (Outcome.Ok, $"{map.Self} has yet to finish another move.")
+            : !offered.IsHandover && !map.Shards.Contains(map.Self) ? (Outcome.Refused, $"{map.Self} has been removed.")
+            : shortage is not null ? (Outcome.NoRoom, shortage)
+            : (Outcome.Ok, "");
+        if (status == Outcome.Ok && map.Move is null)
+        {
+            var phase = offered.IsHandover ? MovePhase.TakingOver : MovePhase.Importing;
+            txn.PutSlots(map with { Move = offered with { Slots = slots, Phase = phase } });
+        }
+
+        return new ShardResponse { Status = status, Reason = reason };
+    }
+
+    private string? FindShortage(Replica replica, IReadOnlyList<long> databaseBytes)
+    {
+        var state = replica.Store.State;
+        foreach (var group in state.LogTail.Eviction.Groups.Where(group => group.MaxBytes > 0))
+        {
+            // A cache is always full. It may give up half of its keys, and keeps the rest for its own writes to evict.
+            var limit = new SizeLimit(group, state);
+            var roomBytes = Math.Max(0, group.MaxBytes - limit.SizeBytes + (limit.EvictableBytes / 2));
+            if (group.Databases.Sum(databaseBytes.ElementAtOrDefault) is var bytes && bytes > roomBytes)
+            {
+                return Describe(bytes, roomBytes, $"Raise {new EvictionParameter(group.OwnDatabase, false).Name}");
+            }
+        }
+
+        var headroomBytes = replica.Raft.Role == Role.Leader ? replica.Quota.GetHeadroomBytes() : long.MaxValue;
+        return databaseBytes.Sum() > headroomBytes
+            ? Describe(databaseBytes.Sum(), headroomBytes, "Raise QUOTA_MB or enlarge the volumes")
+            : null;
+
+        string Describe(long bytes, long roomBytes, string remedy) =>
+            $"{context.Shard} has no room: the slots have {bytes} bytes, and {roomBytes} fit. {remedy}, or delete data.";
+    }
+
+    private async Task<SlotMap> CopySnapshotAsync(SlotMap map, CancellationToken cancellationToken)
+    {
+        var previous = map.Move!;
+        using var span = MoveContext.StartSpan("copy snapshot", previous);
+        map = await context.ReplaceAsync(previous, previous with { Attempt = context.Random.NextInt64(1, 1L << 62) });
+        context.Log.CopyStarted(previous.Slots, previous.Source);
+        if (previous.Attempt != 0)
+        {
+            await context.DeleteForeignKeysAsync(map, cancellationToken);
+        }
+
+        var response = await PullAsync(map, page: 0, snapshotId: 0, cancellationToken);
+        for (var page = 1; response.Status == Outcome.Ok; page++)
+        {
+            var phase = response.IsHandedOver ? MovePhase.TakingOver : MovePhase.Importing;
+            var next = map.Move! with { SourceIndex = response.Index, Phase = phase };
+            if (response.Index > 0)
+            {
+                return await context.ReplaceAsync(map.Move, next);
+            }
+
+            var pulling = PullAsync(map, page, response.SnapshotId, cancellationToken);
+            var writing = WriteAsync(map, response.Rows, next, cancellationToken);
+            await Task.WhenAll(pulling, writing);
+            map = await writing;
+            response = await pulling;
+        }
+
+        return await AbandonAsync(map.Move!, response);
+    }
+
+    private Task<SlotMap> AbandonAsync(SlotMove move, ShardResponse response) => context.ReplaceAsync(
+        move,
+        response.Status == Outcome.Canceled ? move with { Phase = MovePhase.Deleting } : move with { SourceIndex = 0 });
+
+    private Task<ShardResponse> PullAsync(SlotMap map, int page, long snapshotId, CancellationToken cancellationToken)
+    {
+        var request = new ShardRequest { Type = Kind.Pull, Page = page, SnapshotId = snapshotId };
+        return RetryAsync(map, _ => context.SendAsync(map.Move!.Source, map, request, cancellationToken), cancellationToken);
+    }
+
+    /// <param name="next">The move afterwards; null if the shard then owns the slots.</param>
+    private Task<SlotMap> WriteAsync(SlotMap map, SlotRows rows, SlotMove? next, CancellationToken cancellationToken)
+    {
+        var move = map.Move!;
+        return RetryAsync(
+            map, isRepeated => context.StepAsync(move, (txn, current) => Write(txn, current, isRepeated)), cancellationToken);
+
+        void Write(Transaction txn, SlotMap current, bool isRepeated)
+        {
+            foreach (var script in rows.Scripts)
+            {
+                context.AddScript(txn, script);
+            }
+
+            // The last changes may exceed a limit, because the slots cannot go back.
+            txn.Growth.HasAddedData = rows.Keys.Count > 0 && move is not { IsHandover: true, SourceIndex: > 0 };
+            txn.Import(rows, (next is null ? current.Assign(move) : current) with { Move = next }, isRepeated);
+            if (txn.Budget.IsTooLarge)
+            {
+                txn.ThrowIfInconsistent();
+                txn.Rollback(); // The pages of a snapshot always fit.
+                txn.PutSlots(current with { Move = move with { SourceIndex = 0 } });
+            }
+        }
+    }
+
+    // Giving up would waste the pages so far.
+    private async Task<T> RetryAsync<T>(SlotMap map, Func<bool, Task<T>> step, CancellationToken cancellationToken)
+    {
+        for (var isRepeated = false; ; isRepeated = true)
+        {
+            try
+            {
+                var result = await step(isRepeated);
+                context.Problem = null;
+                return result;
+            }
+            catch (MoveException e) when (!e.IsConflict && context.Replica.Status.IsLeader)
+            {
+                context.Problem = e.Message;
+                var cancel = new ShardRequest { Type = Kind.Cancel, Reason = e.Message };
+                if (e.IsOutOfSpace && !(await context.SendAsync(map.Move!.Source, map, cancel, cancellationToken)).IsHandedOver)
+                {
+                    throw;
+                }
+            }
+
+            await context.DelayAsync(cancellationToken);
+        }
+    }
+}

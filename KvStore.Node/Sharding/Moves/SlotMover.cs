@@ -1,0 +1,172 @@
+using KvStore.Storage;
+using static KvStore.Node.Sharding.ShardRequest.Types;
+
+namespace KvStore.Node.Sharding;
+
+/// <summary>
+/// Whenever this node leads, does what the committed slot map leaves to be done. All progress is in that map, so a move
+/// survives the loss of either leader, and needs no tool. See "Moving slots" in docs/partitioning.md. Thread-safe.
+/// </summary>
+internal sealed class SlotMover(MoveContext context)
+{
+    private readonly SlotImporter _importer = new(context);
+
+    public SlotExporter Exporter { get; } = new(context);
+
+    private bool HasWork => context.Replica.Status.IsLeader
+        && context.LatestMap is { } map
+        && (map.Move is not null || map.ConfirmedBy != context.ClusterId);
+
+    /// <summary>Runs until it is canceled. The replication loop must run until the task completes.</summary>
+    public async Task RunAsync(CancellationToken cancellationToken)
+    {
+        var snapshot = Exporter.Snapshot;
+        string? loggedProblem = null;
+        try
+        {
+            while (true)
+            {
+                await context.Loop.ReadWhenAsync(_ => HasWork || snapshot.IsOpen, _ => true, cancellationToken);
+                if (!HasWork || context.LatestMap?.Move is not { IsExport: true } || snapshot.IsAbandoned)
+                {
+                    snapshot.Close();
+                }
+
+                try
+                {
+                    await (HasWork ? TakeStepAsync(cancellationToken) : context.DelayAsync(cancellationToken));
+                }
+                catch (Exception e) when (e is MoveException or StorageException)
+                {
+                    context.Problem = e.Message;
+                    await context.DelayAsync(cancellationToken);
+                }
+
+                context.Problem = HasWork ? context.Problem : null;
+                if (context.Problem is { } problem && problem != loggedProblem)
+                {
+                    loggedProblem = problem;
+                    context.Log.MoveWaiting(problem);
+                }
+            }
+        }
+        finally
+        {
+            snapshot.Close(isStopping: true);
+        }
+    }
+
+    /// <summary>Answers another shard.</summary>
+    /// <exception cref="MoveException">The request is for another shard, or cannot be answered now.</exception>
+    /// <exception cref="FormatException">Its map is malformed.</exception>
+    public async Task<ShardResponse> HandleAsync(ShardRequest request)
+    {
+        var sender = SlotMap.Parse(request.Map.Span);
+        var own = context.LatestMap;
+        if (request.Receiver != context.Shard || (own is not null && own.Id != sender.Id))
+        {
+            throw MoveException.Conflict($"The address leads to {context.Shard}, or to another cluster. Correct SHARDS.");
+        }
+
+        var response = (request.Type, sender.Move) switch
+        {
+            (Kind.Exchange, _) => await ExchangeAsync(sender),
+            (Kind.Settings, _) => await ReadSettingsAsync(),
+            _ when own?.ConfirmedBy != context.ClusterId =>
+                throw new MoveException($"{context.Shard} has yet to hear from all other shards."),
+            (Kind.Offer, { IsExport: true } move) => await _importer.HandleOfferAsync(move, request.DatabaseBytes),
+            (Kind.Pull, { IsImport: true } move) => await Exporter.HandlePullAsync(move, request),
+            (Kind.Cancel, { } move) => new ShardResponse
+            {
+                IsHandedOver = !await Exporter.CancelAsync(move.Id, request.Reason) && own.Move?.Id == move.Id,
+            },
+            _ => throw MoveException.Conflict("The request is unknown. Upgrade all shards to the same release."),
+        };
+        response.TimeMs = context.Replica.NowMs;
+        return response;
+    }
+
+    /// <summary>Logs what another shard's committed map adds to this one's, if anything.</summary>
+    public Task LearnAsync(SlotMap other)
+    {
+        return context.LatestMap is { } own && Learn(own) != own ? context.UpdateAsync(Learn) : Task.CompletedTask;
+
+        SlotMap Learn(SlotMap map) =>
+            map.Id == other.Id && map.ConfirmedBy == context.ClusterId && other.ConfirmedBy != "" ? map.Learn(other) : map;
+    }
+
+    /// <summary>Adds a shard to the members or removes it, and tells the other shards.</summary>
+    /// <param name="address">Its entry in <c>SHARDS</c>; null to remove it.</param>
+    public async Task SetMemberAsync(string name, string? address, CancellationToken cancellationToken)
+    {
+        var changed = await context.UpdateAsync(map =>
+        {
+            var isInUse = map.GetRanges(name) is not [] || map.Move?.Source == name || map.Move?.Target == name;
+            if (address is null ? !map.Shards.Contains(name) : isInUse)
+            {
+                return map;
+            }
+
+            var old = map.Members.FirstOrDefault(member => member.Name == name) ?? new ShardMember(name, "");
+            return isInUse
+                ? throw MoveException.Conflict($"{name} has slots, or takes part in a move. Run kvstore shard remove.")
+                : map.WithMembers(new ShardMember(name, address ?? old.Address, old.Version + 1, address is null));
+        });
+        await AnnounceAsync(changed, cancellationToken);
+    }
+
+    private async Task TakeStepAsync(CancellationToken cancellationToken)
+    {
+        switch (await context.ReadMapAsync())
+        {
+            case { Move: { Phase: MovePhase.Deleting } move } map:
+                context.Problem = null;
+                await context.DeleteForeignKeysAsync(map, cancellationToken);
+                await context.ReplaceAsync(move, next: null);
+                break;
+            case { } map when map.ConfirmedBy != context.ClusterId:
+                await new MapConfirmation(context).RunAsync(map, cancellationToken);
+                break;
+            case { Move.IsExport: true } map:
+                await Exporter.OfferAsync(map, cancellationToken);
+                break;
+            case { Move.IsImport: true } map:
+                if (await _importer.RunAsync(map, cancellationToken) is { Move: null } owning)
+                {
+                    var ranges = owning.GetRanges(owning.Self);
+                    context.Log.SlotsOwned(owning.Self, ranges);
+                    await AnnounceAsync(owning, cancellationToken);
+                }
+
+                break;
+        }
+    }
+
+    private async Task<ShardResponse> ExchangeAsync(SlotMap sender)
+    {
+        await LearnAsync(sender);
+        var map = await context.ReadMapAsync();
+        return new ShardResponse { Map = map is null ? ByteString.Empty : context.Share(map), ClusterId = context.ClusterId };
+    }
+
+    private async Task<ShardResponse> ReadSettingsAsync()
+    {
+        var response = new ShardResponse();
+        await context.ExecuteAsync((txn, _) => response.Settings = txn.ExportSettings());
+        return response;
+    }
+
+    // Some clients follow only one redirection, so a stale hint should not last until the next poll.
+    private Task AnnounceAsync(SlotMap map, CancellationToken cancellationToken) =>
+        Task.WhenAll(map.Shards.Where(shard => shard != map.Self).Select(async shard =>
+        {
+            try
+            {
+                await context.SendAsync(shard, map, new ShardRequest(), cancellationToken);
+            }
+            catch (MoveException)
+            {
+                // It polls this shard when it is back.
+            }
+        }));
+}

@@ -1,0 +1,155 @@
+using KvStore.Node.Sharding;
+using KvStore.Storage;
+
+namespace KvStore.Tests.Simulation;
+
+/// <summary>Checks Single Owner against the committed entries of all shards.</summary>
+internal sealed class ShardOracle
+{
+    private static readonly int[] Slots = [.. SimulatedClusterClients.Tags.Select(tag => HashSlot.Of(KeyName.ToBytes(tag)))];
+
+    private readonly List<World> _shards;
+    private readonly Dictionary<int, World> _owners = [];
+    private readonly Dictionary<int, Handover> _handovers = [];
+    private readonly List<(TimeSpan Time, SlotMap Map)> _history = [];
+
+    public ShardOracle(List<World> shards)
+    {
+        _shards = shards;
+        shards.ForEach(shard => shard.Oracle.Committed += (entry, before, after) => Check(shard, entry, before, after));
+    }
+
+    /// <summary>Returns null if all moves have ended, and every slot has an owner.</summary>
+    public string? FindUnfinished() =>
+        _shards.Select(shard => shard.Oracle.CommittedState.Catalog.Slots?.Move).OfType<SlotMove>().FirstOrDefault()?.ToString()
+        ?? (_owners.Count < Slots.Length ? "a slot has no owner" : null);
+
+    /// <summary>Restores the maps to random moments, and checks that each slot then has one owner, or will have.</summary>
+    public void CheckRestore()
+    {
+        var world = _shards[0];
+        var time = _history[world.Random.Next(_history.Count)].Time;
+        var spreadMs = world.Pick(1_000, 5_000, 60_000);
+        var maps = _shards.ConvertAll(shard => Restore(shard.Shard, time + world.PickDuration(spreadMs))).OfType<SlotMap>().ToArray();
+        world.Random.Shuffle(maps);
+        for (var i = 0; i < maps.Length; i++)
+        {
+            var own = maps[i].Move?.Phase == MovePhase.HandedOver ? maps[i] : maps[i] with { Move = null };
+            var others = maps.Where(map => map.Self != own.Self).ToList();
+            maps[i] = MapConfirmation.Reconcile(own, others) with { ConfirmedBy = "restored", IsCopy = false };
+        }
+
+        foreach (var slot in maps.Length == _shards.Count ? Slots : [])
+        {
+            var incoming =
+                from map in maps
+                where map.Move is { Phase: MovePhase.HandedOver } move && move.Slots.Contains(slot)
+                let target = maps.Single(other => other.Self == map.Move!.Target)
+                where target.Find(slot).Epoch < map.Move!.Epoch && !target.Owns(slot)
+                select target;
+            if (maps.Where(map => map.Owns(slot)).Concat(incoming).Count() is not 1 and var count)
+            {
+                var states = maps.Select(map => $"{map.Self}: {map.GetOwner(slot)} in {map.Find(slot).Epoch}, {map.Move}");
+                world.Oracle.Fail($"Single Owner: after a restore, slot {slot} has {count}. {string.Join("; ", states)}");
+            }
+        }
+
+        SlotMap? Restore(string shard, TimeSpan at) =>
+            _history.FindLast(item => item.Map.Self == shard && item.Time <= at).Map is { } map ? map with { ConfirmedBy = "" } : null;
+    }
+
+    private static bool Serves(ExpectedState state, int slot) => state.Catalog.Slots is { IsCopy: false } map && map.Owns(slot);
+
+    // A collection has another ID on each shard.
+    private static string Describe(ExpectedState state, int slot)
+    {
+        var keys =
+            from pair in state.StoredKeys
+            let name = state.Resolve(pair.Key)
+            where name is not null && HashSlot.OfStored(KeyName.ToBytes(pair.Key)) == slot
+            select $"{name}={DescribeValue(pair.Value)} until {pair.Value.ExpiresAtMs}";
+        return string.Join(", ", keys.Order(StringComparer.Ordinal));
+
+        string DescribeValue(ExpectedWrite write)
+        {
+            if (write.Type == DataType.String)
+            {
+                return KeyName.ToText(write.Value!.Value.Span);
+            }
+
+            var metadata = CollectionMetadata.Parser.ParseFrom(write.Value!.Value.Span);
+            return $"{write.Type} of {metadata.Count} {string.Concat(state.GetElements(metadata.Id.Span))}";
+        }
+    }
+
+    private void Check(World shard, Entry entry, ExpectedState before, ExpectedState after)
+    {
+        // The entries of a move touch only the keys of other shards, and all other entries only the shard's own.
+        var written = entry.GetKeyRows().Where(row => before.Catalog.Resolve(row.Key) is not null)
+            .Select(row => HashSlot.OfStored(row.Key.Span))
+            .Concat(entry is { DeletesAll: true, SlotChange: not SlotChange.None } ? Slots : []);
+        if (written.Any(slot => Serves(before, slot) != (entry.SlotChange == SlotChange.None)))
+        {
+            shard.Oracle.Fail($"Single Owner: {shard.Shard} must not write the keys of {entry}.");
+        }
+
+        foreach (var (slot, handover) in _handovers.Where(pair => pair.Value.Source == shard))
+        {
+            if (Describe(after, slot) != handover.Keys)
+            {
+                shard.Oracle.Fail($"Single Owner: {shard.Shard} deletes slot {slot} before another shard owns it.");
+            }
+        }
+
+        if (after.Catalog != before.Catalog && after.Catalog.Slots is { } map)
+        {
+            _history.Add((shard.Time.Now, map));
+            Array.ForEach(Slots, slot => CheckOwner(shard, entry, after, slot));
+        }
+    }
+
+    private void CheckOwner(World shard, Entry entry, ExpectedState state, int slot)
+    {
+        var owner = _owners.GetValueOrDefault(slot);
+        if (!Serves(state, slot))
+        {
+            if (owner == shard)
+            {
+                _owners.Remove(slot);
+                _handovers[slot] = new Handover(shard, Describe(state, slot), entry);
+            }
+
+            if (state.Catalog.Slots is { HasForeignKeys: false } && Describe(state, slot) is not "" and var keys)
+            {
+                shard.Oracle.Fail($"Single Owner: {shard.Shard} is left with {keys}.");
+            }
+
+            return;
+        }
+
+        if (owner is not null && owner != shard)
+        {
+            shard.Oracle.Fail($"Single Owner: both {owner.Shard} and {shard.Shard} own slot {slot}.");
+        }
+
+        _owners[slot] = shard;
+        if (!_handovers.Remove(slot, out var handover))
+        {
+            return;
+        }
+
+        shard.Count(shard.AreFaultsOver ? "slot moved after the faults" : "slot moved");
+        if (Describe(state, slot) != handover.Keys)
+        {
+            shard.Oracle.Fail($"Single Owner: {shard.Shard} has got {Describe(state, slot)} instead of {handover.Keys}.");
+        }
+
+        // The next leader of the source can be behind its predecessor (Rule 15).
+        if (entry.TimeMs < handover.Entry.TimeMs && handover.Source.Leader?.Replica!.Raft.Term == handover.Entry.Term)
+        {
+            shard.Oracle.Fail($"Expiration Accuracy: slot {slot} goes back by {handover.Entry.TimeMs - entry.TimeMs} ms.");
+        }
+    }
+
+    private sealed record Handover(World Source, string Keys, Entry Entry);
+}

@@ -1,0 +1,239 @@
+using KvStore.Node.Execution;
+using KvStore.Node.Replication;
+using KvStore.Node.Sharding;
+using KvStore.Storage;
+
+namespace KvStore.Tests.Simulation;
+
+/// <summary>
+/// Runs several clusters on one clock, each with its own faults and its own oracle, and the real
+/// <see cref="SlotMover"/> on every node. An operator keeps starting and canceling moves.
+/// </summary>
+internal sealed class ShardSimulation(List<World> shards)
+{
+    // A cluster time can be off by several seconds here, and would take minutes to be corrected.
+    private const int MaxClockSkewMs = 20_000;
+
+    private static readonly TimeSpan AttachInterval = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
+    private static readonly TimeSpan MoveTimeout = TimeSpan.FromMinutes(10);
+
+    private readonly World _world = shards[0];
+    private readonly Dictionary<Machine, Process> _processes = [];
+    private readonly List<Task> _running = [];
+
+    /// <inheritdoc cref="Simulation.Run"/>
+    public static SimulationResult Run(SimulationPlan plan, InjectedBug bug, bool isTracing)
+    {
+        var shards = new List<World>();
+        var seeds = new Random(plan.Seed ^ (plan.Timing << 24));
+        for (var number = 1; number <= plan.ShardCount; number++)
+        {
+            shards.Add(new World(seeds.Next(), isTracing, plan.NodeCount, plan.SpareCount, shards.FirstOrDefault())
+            {
+                Shard = $"shard{number}",
+                Workloads = plan.Workloads,
+            });
+        }
+
+        var injectors = shards.ConvertAll(shard => new FaultInjector(shard));
+        var failure = Simulation.CaptureFailure(bug, () => new ShardSimulation(shards).Run(plan, injectors));
+        var faults = injectors.SelectMany(injector => injector.Injected).OrderBy(fault => fault.Planned.Number);
+        var committed = shards.Sum(shard => shard.Oracle.CommitIndex);
+        return new SimulationResult(failure, committed, shards[0].Time.Now, [.. faults], shards[0].Counts, shards[0].TraceLines);
+    }
+
+    private static void Start(World shard, SimulationPlan plan)
+    {
+        Simulation.RandomizeParameters(shard, plan);
+
+        // A move takes dozens of round trips, and should mostly end within the fault phase.
+        if (!shard.OneIn(5))
+        {
+            shard.Options = shard.Options with { MaxDelayMs = 0 };
+            shard.Network.MaxDelayMs = Math.Min(shard.Network.MaxDelayMs, 10);
+        }
+
+        if (plan.Workloads.Contains(Workload.Backups))
+        {
+            BackupWorkload.StartRandom(shard);
+        }
+
+        if (plan.Workloads.Contains(Workload.Eviction))
+        {
+            new SimulatedEvictionOperator(shard).Start();
+        }
+
+        if (plan.Workloads.Contains(Workload.StateComparison))
+        {
+            shard.Divergences.StartComparing();
+        }
+
+        shard.Machines.ForEach(machine => shard.Time.Schedule(shard.PickDuration(maxMs: 2_000), machine.Start));
+    }
+
+    private void Run(SimulationPlan plan, List<FaultInjector> injectors)
+    {
+        _world.Trace($"Seed {plan.Seed} has {plan}");
+        var oracle = new ShardOracle(shards);
+        foreach (var (number, shard) in shards.Index())
+        {
+            Start(shard, plan);
+            injectors[number].Start(plan.Schedule.Where(fault => fault.Seed % shards.Count == number));
+        }
+
+        var clients = new SimulatedClusterClients(shards);
+        clients.Start();
+        AttachMovers();
+        Operate();
+        _world.Time.RunUntil(SimulationPlan.FaultPhaseDuration);
+        foreach (var shard in shards)
+        {
+            shard.AreFaultsOver = true;
+            shard.IsStopping = true;
+            shard.Network.MaxDelayMs = 1;
+            Simulation.Heal(shard);
+        }
+
+        // A move can need the repairs of an operator, and keeps the logs from settling.
+        var deadline = _world.Time.Now + MoveTimeout;
+        while ((oracle.FindUnfinished() ?? clients.FindUnfinished()) is { } unfinished)
+        {
+            if (_world.Time.Now > deadline)
+            {
+                _world.Oracle.Fail($"Convergence: after {MoveTimeout.TotalSeconds} s without faults, {unfinished}.");
+            }
+
+            shards.ForEach(Simulation.RepairByHand);
+            _world.Time.RunUntil(_world.Time.Now + TimeSpan.FromSeconds(1));
+        }
+
+        shards.ForEach(Simulation.HealAndConverge);
+        clients.CheckCounters();
+        oracle.CheckRestore();
+    }
+
+    // A process is recognized by its replica, which also changes when a node reopens its store.
+    private void AttachMovers()
+    {
+        _running.Find(task => task.IsFaulted)?.GetAwaiter().GetResult();
+        _running.RemoveAll(task => task.IsCompleted);
+        foreach (var shard in shards)
+        {
+            foreach (var machine in shard.Machines)
+            {
+                if (machine.Replica is { } replica && replica != _processes.GetValueOrDefault(machine)?.Replica)
+                {
+                    _processes[machine] = StartProcess(shard, machine, replica);
+                }
+            }
+
+            if (shard.Leader is { Replica.Store.State.LogTail.Catalog.Slots: null, PendingWriteCount: < 3 } leader)
+            {
+                AssignSlots(shard, leader);
+            }
+        }
+
+        _world.Time.Schedule(AttachInterval, AttachMovers);
+    }
+
+    // A third shard starts without slots.
+    private void AssignSlots(World shard, Machine leader)
+    {
+        var map = new SlotMap("map", shard.Shard, [new(0, 8_191, "shard1"), new(8_192, 16_383, "shard2")]) { IsCopy = true }
+            .WithMembers(shards.Select(member => new ShardMember(member.Shard, "")));
+        leader.Propose(new PendingCommand([], arrivedAt: 0) { Execute = txn => txn.TryAssignSlots(map) }, _ => { });
+    }
+
+    private Process StartProcess(World shard, Machine machine, Replica replica)
+    {
+        var tasks = new SimulatedTasks(shard.Time, () => machine.Replica == replica);
+        var context = new MoveContext(shard.Shard, replica, shard.Options.Limits, SendAsync, (_, _) => { }, tasks, shard.Random, machine)
+        {
+            MaxClockSkewMs = MaxClockSkewMs,
+        };
+        var process = new Process(replica, new SlotMover(context), tasks);
+        tasks.Schedule(TimeSpan.Zero, () => _running.Add(process.Mover.RunAsync(CancellationToken.None)));
+        return process;
+    }
+
+    // A deposed leader can still get the request.
+    private void RunOnLeader(World shard, Func<SlotMover, Task> run, Action? onFailed = null)
+    {
+        var leaders = shard.Machines.FindAll(machine => machine.IsLeader && _processes.ContainsKey(machine));
+        if (leaders is [])
+        {
+            onFailed?.Invoke();
+            return;
+        }
+
+        var process = _processes[leaders[_world.Random.Next(leaders.Count)]];
+        process.Tasks.Schedule(TimeSpan.Zero, () => _running.Add(RunAsync()));
+
+        async Task RunAsync()
+        {
+            try
+            {
+                await run(process.Mover);
+            }
+            catch (Exception e) when (e is MoveException or StorageException)
+            {
+                onFailed?.Invoke();
+            }
+        }
+    }
+
+    private Task<ShardResponse> SendAsync(ShardRequest request, CancellationToken cancellationToken)
+    {
+        var completion = new TaskCompletionSource<ShardResponse>();
+        var receiver = shards.Single(shard => shard.Shard == request.Receiver);
+        Transmit(() => RunOnLeader(receiver, HandleAsync, Fail));
+        _world.Time.Schedule(RequestTimeout, Fail);
+        return completion.Task;
+
+        async Task HandleAsync(SlotMover mover)
+        {
+            var response = await mover.HandleAsync(request);
+            _world.Count($"shard {request.Type} {response.Status}");
+            Transmit(() => completion.TrySetResult(response));
+        }
+
+        void Transmit(Action deliver)
+        {
+            var isLost = !_world.AreFaultsOver && _world.OneIn(30);
+            _world.Time.Schedule(_world.PickDuration(maxMs: 20), isLost ? Fail : deliver);
+            if (!_world.AreFaultsOver && _world.OneIn(30))
+            {
+                _world.Time.Schedule(_world.PickDuration(maxMs: 10_000), deliver);
+            }
+        }
+
+        void Fail() => _ = completion.Task.IsCompleted || completion.TrySetException(new MoveException("No answer."));
+    }
+
+    private void Operate()
+    {
+        if (_world.IsStopping)
+        {
+            return;
+        }
+
+        var source = _world.Pick<World>([.. shards]);
+        var target = _world.Pick<World>([.. shards.Except([source])]);
+        var map = source.Oracle.CommittedState.Catalog.Slots;
+        if (map?.Move is { } move && _world.OneIn(8))
+        {
+            RunOnLeader(source, mover => mover.Exporter.CancelAsync(move.Id, "By the operator."));
+        }
+        else if (map is { Move: null })
+        {
+            var quarters = _world.Random.Next(1, 16);
+            var slots = new SlotSet(slot => (quarters >> (slot >> 12) & 1) != 0 && map.Owns(slot));
+            RunOnLeader(source, mover => mover.Exporter.StartAsync(target.Shard, slots, traceParent: ""));
+        }
+
+        _world.Time.Schedule(_world.PickDuration(maxMs: 5_000), Operate);
+    }
+
+    private sealed record Process(Replica Replica, SlotMover Mover, SimulatedTasks Tasks);
+}

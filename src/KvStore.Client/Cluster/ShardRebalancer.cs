@@ -1,0 +1,157 @@
+using System.Net;
+
+namespace KvStore.Client;
+
+/// <summary>Adds and removes shards, and moves slots until all have equally many. Not thread-safe.</summary>
+/// <remarks>
+/// It starts one move at a time, and keeps no state. If it is stopped, the shards finish that move by themselves, and
+/// another run does the rest.
+/// </remarks>
+/// <param name="client">Sends the requests, with the cluster secret.</param>
+/// <param name="shards">The primary endpoint of each shard by its name: all members, and those to add.</param>
+/// <param name="leaving">The names of the shards to remove. At least one other must remain.</param>
+public sealed class ShardRebalancer(
+    ShardClient client, IReadOnlyDictionary<string, Uri> shards, IReadOnlyCollection<string> leaving)
+{
+    private const int SlotCount = 16_384;
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
+
+    /// <summary>Called at each poll with what is going on, and with the share of the slots that has moved.</summary>
+    public Action<string, double> OnProgress { get; init; } = static (_, _) => { };
+
+    /// <summary>How long a shard may be unable to answer or to serve before the run fails.</summary>
+    public TimeSpan OutageTimeout { get; init; } = TimeSpan.FromMinutes(2);
+
+    private List<string> Remaining => [.. shards.Keys.Except(leaving)];
+
+    /// <summary>Returns the moves that a run would make, and changes nothing.</summary>
+    /// <exception cref="NodeException">A shard does not answer, or cannot be added.</exception>
+    public Task<List<PlannedMove>> PlanAsync(CancellationToken cancellationToken) =>
+        RetryAsync(async () => PlannedMove.Plan(await PollAsync(cancellationToken), Remaining), 0, cancellationToken);
+
+    /// <summary>Makes all changes, through failovers of any shard.</summary>
+    /// <exception cref="NodeException">A shard stays down, or a move is refused or canceled.</exception>
+    public async Task RunAsync(CancellationToken cancellationToken)
+    {
+        var progress = 0.0;
+        var totalSlots = 0;
+        var leftSlots = 0;
+        PlannedMove? started = null;
+        while (!await RetryAsync(TakeStepAsync, progress, cancellationToken))
+        {
+            await Task.Delay(PollInterval, cancellationToken);
+        }
+
+        // Returns whether all is done.
+        async Task<bool> TakeStepAsync()
+        {
+            var infos = await PollAsync(cancellationToken);
+            await AddMembersAsync(infos, cancellationToken);
+            if (infos.OrderBy(info => info.Move?.Source != info.Name).FirstOrDefault(info => info.Move is not null) is { Move: { } move })
+            {
+                progress = started is null ? progress : 1 - ((leftSlots - (move.Progress * started.SlotCount)) / totalSlots);
+                OnProgress(move.ToString(), progress);
+                return false;
+            }
+
+            if (infos.Find(info => info.Name == started?.Source)?.CancelReason is { } reason)
+            {
+                throw Refuse($"The move from {started!.Source} to {started.Target} was canceled. {reason}");
+            }
+
+            if (infos.Sum(info => PlannedMove.ListSlots(info).Count) != SlotCount)
+            {
+                throw new NodeException("Some slots belong to a shard that does not answer, or is not known here.");
+            }
+
+            if (PlannedMove.Plan(infos, Remaining) is not [var next, ..] plan)
+            {
+                await RemoveMembersAsync(infos, cancellationToken);
+                return true;
+            }
+
+            leftSlots = plan.Sum(planned => planned.SlotCount);
+            totalSlots = Math.Max(totalSlots, leftSlots);
+            await client.StartMoveAsync(shards[next.Source], next.Target, next.Slots, cancellationToken);
+            started = next;
+            return false;
+        }
+    }
+
+    private static NodeException Refuse(string message) => new(message) { StatusCode = HttpStatusCode.Conflict };
+
+    private async Task<T> RetryAsync<T>(Func<Task<T>> step, double progress, CancellationToken cancellationToken)
+    {
+        for (var waited = Stopwatch.StartNew(); ; await Task.Delay(PollInterval, cancellationToken))
+        {
+            try
+            {
+                return await step();
+            }
+            catch (NodeException e) when (e.IsTransient && waited.Elapsed < OutageTimeout)
+            {
+                OnProgress($"Waiting: {e.Message}", progress);
+            }
+        }
+    }
+
+    private async Task<List<ShardInfo>> PollAsync(CancellationToken cancellationToken)
+    {
+        var infos = new List<ShardInfo>();
+        foreach (var (name, url) in shards.OrderBy(shard => leaving.Contains(shard.Key)))
+        {
+            try
+            {
+                infos.Add(await client.GetShardAsync(url, cancellationToken));
+            }
+            catch (NodeException) when (leaving.Contains(name) && infos.Sum(info => PlannedMove.ListSlots(info).Count) == SlotCount)
+            {
+                continue; // A shard without slots can be removed while it is down.
+            }
+
+            if (infos[^1].Name != name || infos.Select(info => info.MapId).OfType<string>().Distinct().Count() > 1)
+            {
+                throw Refuse($"{url} is not {name} of this cluster. A new shard needs empty data directories, and all shards in SHARDS.");
+            }
+        }
+
+        return infos;
+    }
+
+    // Throws until all remaining shards know each other, and can take slots.
+    private async Task AddMembersAsync(List<ShardInfo> infos, CancellationToken cancellationToken)
+    {
+        var remaining = infos.FindAll(info => !leaving.Contains(info.Name));
+        foreach (var member in infos.Where(info => info is { MapId: not null, Problem: null } && info.Members.Contains(info.Name)))
+        {
+            if (remaining.Find(info => !member.Members.Contains(info.Name)) is { } added)
+            {
+                await client.AddShardAsync(shards[member.Name], added.Address, cancellationToken);
+                throw new NodeException($"{added.Name} is joining.");
+            }
+        }
+
+        if (infos.Find(info => leaving.Contains(info.Name) ? info is { MapId: not null, Problem: not null } : info.Problem is not null || !info.Members.Contains(info.Name)) is { } unready)
+        {
+            throw new NodeException(unready.Problem ?? $"{unready.Name} is joining.");
+        }
+    }
+
+    // The shard itself goes first, because only it can tell that no slots are on their way to it.
+    private async Task RemoveMembersAsync(List<ShardInfo> infos, CancellationToken cancellationToken)
+    {
+        foreach (var name in leaving)
+        {
+            if (infos.Exists(info => info.MapId is not null && info.Slots.Any(range => range.Shard == name)))
+            {
+                throw new NodeException($"Not all shards know yet that {name} has no slots.");
+            }
+
+            foreach (var info in infos.Where(info => info.Members.Contains(name)).OrderBy(info => info.Name != name))
+            {
+                await client.RemoveShardAsync(shards[info.Name], name, cancellationToken);
+            }
+        }
+    }
+}

@@ -1,0 +1,48 @@
+namespace KvStore.Storage;
+
+/// <summary>One shard's record of slots that go from one shard to another. See docs/partitioning.md.</summary>
+/// <param name="Id">A random ID, which both shards have.</param>
+/// <param name="Epoch">The <see cref="SlotRange.Epoch"/> that the slots have afterwards.</param>
+public sealed record SlotMove(string Id, string Source, string Target, SlotSet Slots, long Epoch, MovePhase Phase)
+{
+    /// <summary>
+    /// On the target, a random number for the current copy; 0 before the first. A write of another attempt is refused.
+    /// </summary>
+    public long Attempt { get; init; }
+
+    /// <summary>On the target, the index in the source's log that its rows reflect; 0 while some are missing.</summary>
+    public long SourceIndex { get; init; }
+
+    /// <summary>The W3C <c>traceparent</c> of the move's spans; empty if it is not traced.</summary>
+    public string TraceParent { get; init; } = "";
+
+    /// <summary>Whether this shard is the source, and the target may still need its rows.</summary>
+    public bool IsExport => Phase is MovePhase.Exporting or MovePhase.HandedOver;
+
+    /// <summary>Whether this shard is the target, and has yet to own the slots.</summary>
+    public bool IsImport => Phase is MovePhase.Importing or MovePhase.TakingOver;
+
+    /// <summary>Whether it is possible that neither shard serves the slots.</summary>
+    public bool IsHandover => Phase is MovePhase.HandedOver or MovePhase.TakingOver;
+
+    internal static SlotMove Decode(StoredSlotMove stored) =>
+        new(stored.Id, stored.Source, stored.Target, SlotSet.Parse(stored.Slots), stored.Epoch, (MovePhase)stored.Phase)
+        {
+            Attempt = stored.Attempt,
+            SourceIndex = stored.SourceIndex,
+            TraceParent = stored.TraceParent,
+        };
+
+    internal StoredSlotMove Encode() => new()
+    {
+        Id = Id,
+        Source = Source,
+        Target = Target,
+        Slots = Slots.ToString(),
+        Epoch = Epoch,
+        Phase = (int)Phase,
+        Attempt = Attempt,
+        SourceIndex = SourceIndex,
+        TraceParent = TraceParent,
+    };
+}

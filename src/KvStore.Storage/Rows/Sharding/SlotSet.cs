@@ -1,0 +1,65 @@
+using System.Collections;
+
+namespace KvStore.Storage;
+
+/// <summary>An immutable set of hash slots, whose text is a list of ranges such as <c>0-99 200</c>.</summary>
+public sealed record SlotSet
+{
+    private readonly BitArray _slots = new(HashSlot.Count);
+    private readonly string _text;
+
+    /// <summary>Creates the set of the slots that meet a condition.</summary>
+    public SlotSet(Func<int, bool> contains)
+    {
+        var ranges = new List<SlotRange>();
+        for (var slot = 0; slot < HashSlot.Count; slot++)
+        {
+            var first = slot;
+            for (; slot < HashSlot.Count && contains(slot); slot++)
+            {
+                _slots[slot] = true;
+            }
+
+            if (slot > first)
+            {
+                ranges.Add(new SlotRange(first, slot - 1, Shard: ""));
+                Count += slot - first;
+            }
+        }
+
+        _text = string.Join(' ', ranges);
+    }
+
+    /// <summary>The number of slots.</summary>
+    public int Count { get; }
+
+    /// <summary>Parses slots and inclusive ranges, separated by spaces.</summary>
+    /// <exception cref="FormatException">A part is not a range of slots.</exception>
+    public static SlotSet Parse(string text)
+    {
+        var slots = new bool[HashSlot.Count];
+        foreach (var part in text.Split(' ', StringSplitOptions.RemoveEmptyEntries))
+        {
+            var range = SlotRange.TryParse(part, shard: "")
+                ?? throw new FormatException($"Slots must be ranges within 0-{HashSlot.Count - 1}, such as 0-99 200.");
+            slots.AsSpan(range.First, range.Count).Fill(true);
+        }
+
+        return new SlotSet(slot => slots[slot]);
+    }
+
+    /// <summary>Returns whether the set has a slot, in constant time.</summary>
+    public bool Contains(int slot) => _slots[slot];
+
+    /// <summary>Returns the slots of this set that meet a condition.</summary>
+    public SlotSet Where(Func<int, bool> condition) => new(slot => Contains(slot) && condition(slot));
+
+    /// <inheritdoc/>
+    public bool Equals(SlotSet? other) => _text == other?._text;
+
+    /// <inheritdoc/>
+    public override int GetHashCode() => _text.GetHashCode(StringComparison.Ordinal);
+
+    /// <inheritdoc/>
+    public override string ToString() => _text;
+}

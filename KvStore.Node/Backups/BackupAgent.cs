@@ -32,6 +32,9 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
     /// <summary>The number of failed attempts, and of damaged objects found, since the node started.</summary>
     public long FailureCount => Interlocked.Read(ref _failureCount);
 
+    /// <summary>Returns whether this node leads, and a restore of the latest point would include an entry.</summary>
+    public bool HasBackedUp(long index) => _archiver?.ArchivedIndex >= index && _scheduler is { IsComplete: true };
+
     /// <summary>Takes a snapshot with all writes that are committed now, and waits until it is verified.</summary>
     /// <exception cref="BackupException">This node is not the leader, or the snapshot failed.</exception>
     public Task<BackupSnapshot> TakeSnapshotAsync()

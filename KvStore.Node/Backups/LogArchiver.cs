@@ -324,8 +324,8 @@ internal sealed class LogArchiver(BackupContext context, long leaderTerm) : IDis
     {
         await GapMarker.WriteAsync(context.Location, index, cancellationToken);
         ForgetSmallSegments();
-        AdvanceTo(index);
         Volatile.Write(ref _restartIndex, index);
+        AdvanceTo(index);
     }
 
     private void AdvanceTo(long index)

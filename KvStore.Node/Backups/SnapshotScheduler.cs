@@ -44,6 +44,9 @@ internal sealed class SnapshotScheduler(
         ? "The backups have a gap. New writes can be restored once the snapshot that is being taken is complete."
         : null);
 
+    /// <summary>Whether a snapshot and the log after it reach the end of the archive.</summary>
+    public bool IsComplete => _latest is not null && !_hasGap && !HasUnlistedGap;
+
     // The next listing can be hours away, behind a snapshot or a verification.
     private bool HasUnlistedGap =>
         archiver.RestartIndex != Volatile.Read(ref _listedRestartIndex) && archiver.RestartIndex > _latest?.Index;

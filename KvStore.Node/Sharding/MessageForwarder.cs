@@ -95,7 +95,7 @@ internal sealed class MessageForwarder(ShardRouter router, ShardMonitor monitor,
 
     // A shard that has been removed can have subscribers until it is shut down.
     private bool MayHaveSubscribers(string shard) => router.IsMember(shard)
-        || monitor.Polls.Any(poll => poll is { Error: null, Map: not null } && poll.Address.Name == shard);
+        || monitor.Polls.Any(poll => poll is { Error: null, Map: { } map } && map.Self == shard && map.Id == router.Map?.Id);
 
     private async Task SendAllAsync(Outbox outbox, CancellationToken stoppingToken)
     {

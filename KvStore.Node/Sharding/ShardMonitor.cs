@@ -63,7 +63,8 @@ internal sealed partial class ShardMonitor(
     private async Task<SetupReport> CheckAsync(CancellationToken stoppingToken)
     {
         _polls = await Task.WhenAll(router.Addresses.Select(address => PollAsync(address, stoppingToken)));
-        var report = SetupReport.Create(router.Options, status.Current.ClusterId, router.Map, _polls);
+        var members = Array.FindAll(_polls, poll => router.IsMember(poll.Address.Name));
+        var report = SetupReport.Create(router.Options, status.Current.ClusterId, router.Map, members);
         if (report.NewMap is { } map && status.Current.IsLeader && !await TryAssignAsync(map))
         {
             report = report with
@@ -76,7 +77,7 @@ internal sealed partial class ShardMonitor(
         if (status.Current.IsLeader)
         {
             LogNewProblems(report);
-            await LearnAsync();
+            await LearnAsync(stoppingToken);
         }
 
         return report;
@@ -99,13 +100,13 @@ internal sealed partial class ShardMonitor(
         _logged = problems;
     }
 
-    private async Task LearnAsync()
+    private async Task LearnAsync(CancellationToken stoppingToken)
     {
         try
         {
             foreach (var poll in _polls.Where(poll => poll.Error is null && poll.Map is not null))
             {
-                await mover.LearnAsync(poll.Map!);
+                await mover.LearnAsync(poll.Map!, stoppingToken);
             }
         }
         catch (MoveException)
@@ -116,9 +117,8 @@ internal sealed partial class ShardMonitor(
 
     private async Task<ShardPoll> PollAsync(ShardAddress address, CancellationToken stoppingToken)
     {
-        var previous = Array.Find(_polls, poll => poll.Address == address) ?? new(address, Info: null, Error: null);
-        var isRemoved = router.Map?.Members.Any(member => member.Name == address.Name) == true && !router.IsMember(address.Name);
-        if (isRemoved && previous.Error is not null && address.Name != router.Options.Name)
+        var previous = Array.Find(_polls, poll => poll.Address == address) ?? new(address, Info: null, "It was removed.");
+        if (previous.Error is not null && !router.IsMember(address.Name) && router.Options.Find(address.Name) is null)
         {
             return previous; // It has been shut down, and something else may get its address.
         }

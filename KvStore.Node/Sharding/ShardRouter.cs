@@ -104,9 +104,9 @@ internal sealed class ShardRouter(ShardOptions options, NodeStore store, Replica
             return Task.CompletedTask;
         }
 
-        if (_hold is not { } hold || hold.MoveId != move.Id || hold.TimedOut is { IsCompleted: true, Result: false })
+        if (_hold is not { } hold || !hold.IsFor(move) || hold.TimedOut is { IsCompleted: true, Result: false })
         {
-            _hold = hold = new Hold(move.Id, loop.ReadWhenAsync(_ => !IsHandingOver, MaxHoldTime, _ => IsHandingOver));
+            _hold = hold = new Hold(move, loop.ReadWhenAsync(_ => !IsHandingOver, MaxHoldTime, _ => IsHandingOver));
         }
 
         return hold.TimedOut;
@@ -150,7 +150,7 @@ internal sealed class ShardRouter(ShardOptions options, NodeStore store, Replica
     private bool IsConfirmed(SlotMap map) => map.ConfirmedBy == store.Log.HardState.ClusterId;
 
     private bool HasTimedOut(SlotMove move) =>
-        _hold is { TimedOut: { IsCompleted: true, Result: true } } hold && hold.MoveId == move.Id;
+        _hold is { TimedOut: { IsCompleted: true, Result: true } } hold && hold.IsFor(move);
 
     // The addresses in a restored map may lead to the cluster whose backups these were.
     private List<ShardAddress> ListAddresses(SlotMap? map)
@@ -162,5 +162,8 @@ internal sealed class ShardRouter(ShardOptions options, NodeStore store, Replica
 
     private sealed record AddressBook(SlotMap? Map, IReadOnlyList<ShardAddress> Shards);
 
-    private sealed record Hold(string MoveId, Task<bool> TimedOut);
+    private sealed record Hold(SlotMove Move, Task<bool> TimedOut)
+    {
+        public bool IsFor(SlotMove move) => move.Id == Move.Id && move.Attempt == Move.Attempt;
+    }
 }

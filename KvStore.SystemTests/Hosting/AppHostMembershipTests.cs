@@ -138,6 +138,21 @@ public sealed class AppHostMembershipTests(ITestOutputHelper output) : IDisposab
                 && GetMembers(status).Count(member => member.EndsWith(" voter", StringComparison.Ordinal)) == 4);
     }
 
+    [Fact]
+    public async Task Another_number_of_shards_moves_the_slots_and_keeps_the_keys()
+    {
+        // The key is on the second of two shards, and goes to a third.
+        foreach (var (index, count) in new[] { 2, 3, 2 }.Index())
+        {
+            await using var run = await StartAsync(followers: 0, $"--Shards={count}");
+            await using var last = run.CreateEndpoint($"shard{count}-primary");
+            await Eventually.SucceedsAsync(async () => Assert.Equal($":{index + 1}", await last.ExecuteAsync("INCR a")));
+            await Eventually.IsTrueAsync(
+                "only the shards in use to have data",
+                () => Task.FromResult(Directory.Exists(Path.Combine(_folder.Path, "data", "shard3")) == (count == 3)));
+        }
+    }
+
     // Waits until the cluster's row in the dashboard contains a text.
     private static Task<CustomResourceSnapshot> WaitForSummaryAsync(AppHostCluster run, string text) =>
         run.WaitForAsync("kvstore", shown => shown.Properties.Any(

@@ -95,6 +95,27 @@ public sealed class ReleaseTests : IAsyncLifetime
         await AssertValueAsync(copy, "Soroca");
     }
 
+    [Fact]
+    public async Task Another_number_of_shards_moves_the_slots_and_restarts_no_node()
+    {
+        const string GetUid = "get pod kvstore-0 --output jsonpath={.metadata.uid}";
+        await Release.InstallAsync($"{Values},replicas=1,shards=2");
+        await WriteAsync(Release, "Soroca");
+        var uid = await Release.KubectlAsync(GetUid);
+
+        foreach (var count in new[] { 3, 2 })
+        {
+            await Release.HelmAsync("upgrade", RenderedChart.Folder, "--wait", "--reuse-values", "--set", $"shards={count}");
+            Assert.Contains($"\"key_shard\":\"shard{count}\"", await CurlAsync(Release, "/shards?key_base64=YQ"));
+            await AssertValueAsync(Release, "Soroca");
+        }
+
+        // The rollback finds the volume of the shard that was removed.
+        await Release.HelmAsync("rollback", "--wait");
+        Assert.Contains("\"key_shard\":\"shard3\"", await CurlAsync(Release, "/shards?key_base64=YQ"));
+        Assert.Equal(uid, await Release.KubectlAsync(GetUid));
+    }
+
     private async Task CreateBackupClaimAsync()
     {
         using var folder = new TemporaryFolder();

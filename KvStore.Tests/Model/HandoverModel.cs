@@ -11,6 +11,7 @@ public enum HandoverBug
     AcceptsOldOffer,
     IgnoresAttempt,
     TargetGivesUp,
+    NeverHandsOver,
 }
 
 /// <summary>Explores every order of events in the moves of one slot (docs/partitioning.md, "Moving slots").</summary>
@@ -44,7 +45,7 @@ internal sealed class HandoverModel(int shardCount, int maxMoves, int maxWrites,
         while (queue.TryDequeue(out var state))
         {
             var steps = Enumerable.Range(0, shardCount).SelectMany(id => GetSteps(state, id)).ToList();
-            if (FindViolation(state, canStep: steps.Exists(step => step.Next != state)) is { } violation)
+            if (FindViolation(state, canStep: steps.Exists(step => step.Next != state && step.Name != "cancel")) is { } violation)
             {
                 return (parents.Count, $"{violation} after: {Describe(state)}");
             }
@@ -128,7 +129,7 @@ internal sealed class HandoverModel(int shardCount, int maxMoves, int maxWrites,
 
         var isCurrent = isSource && shard.Move == pulled;
         yield return ("respond", state with { Response = new(pull, isCurrent ? shard.Data : NoData, isHandedOver) });
-        if (isCurrent && !isHandedOver && pull.Phase == Phase.TakingOver)
+        if (isCurrent && !isHandedOver && pull.Phase == Phase.TakingOver && bug != HandoverBug.NeverHandsOver)
         {
             var handedOver = shard with { Owns = false, Epoch = pulled.Epoch, Phase = Phase.HandedOver };
             yield return ("hand over", state.With(id, handedOver));

@@ -24,6 +24,7 @@ public sealed class HandoverModelTests(ITestOutputHelper output)
     [InlineData(HandoverBug.AcceptsOldOffer, "The owner lacks a write")]
     [InlineData(HandoverBug.IgnoresAttempt, "The owner lacks a write")]
     [InlineData(HandoverBug.TargetGivesUp, "Rows are left behind")]
+    [InlineData(HandoverBug.NeverHandsOver, "A move is stuck")]
     public void Injected_bug_has_a_counterexample(HandoverBug bug, string violation) => Assert.StartsWith(
         violation, new HandoverModel(shardCount: 2, maxMoves: 1, maxWrites: 1, bug).Check().Counterexample);
 }

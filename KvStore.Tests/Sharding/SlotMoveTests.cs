@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Http.Json;
+using KvStore.Client;
 using KvStore.Node.Sharding;
 using KvStore.Tests.Cli;
 using Microsoft.Extensions.DependencyInjection;
@@ -108,6 +109,7 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
         using RedisClient caching = await ConnectAsync("HELLO 3", "CLIENT TRACKING ON", "GET a");
         using RedisClient watching = await ConnectAsync("WATCH a"), reading = await ConnectAsync("WATCH a");
         using RedisClient queued = await ConnectAsync("MULTI", "EVAL \"return redis.pcall('incr', KEYS[1])\" 1 a");
+        using var publishing = await ConnectAsync("MULTI", "SPUBLISH a message");
         await blocked.SendPipelineAsync("BLPOP a 0");
         await _source.WaitForAsync("INFO clients", "blocked_clients:1");
 
@@ -119,7 +121,9 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
         Assert.Equal(["+OK", "+QUEUED", "*-1"], await watching.ExecutePipelineAsync("MULTI", "INCR a", "EXEC"));
         Assert.StartsWith("-EXECABORT", await reading.ExecuteAsync("GET a"));
         Assert.Equal(Moved, await reading.ExecuteAsync("WATCH a"));
+        Assert.Equal("*1 :1", (await reading.ExecutePipelineAsync("MULTI", "INCR b", "EXEC"))[^1]);
         Assert.Equal(Moved, await queued.ExecuteAsync("EXEC"));
+        Assert.Equal(Moved, await publishing.ExecuteAsync("EXEC"));
     }
 
     [Fact]
@@ -160,6 +164,8 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
         Assert.Equal(["$5 later"], await RunAsync(_target, "GET a"));
         Assert.EndsWith("@shard1\"", first.Headers.ETag!.Tag);
         Assert.EndsWith("@shard2\"", repeated.Headers.ETag!.Tag);
+        using var current = await _target.Primary.Client.GetAsync("/keys/a");
+        Assert.NotEqual(current.Headers.ETag, repeated.Headers.ETag);
 
         static async Task<HttpResponseMessage> PostAsync(TestShard shard)
         {
@@ -256,13 +262,6 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
         await owner.WaitForAsync("GET a", value);
         await other.WaitForAsync("GET a", $"-MOVED 15495 {owner.RedisAddress}");
         await other.WaitForAsync("DBSIZE", ":0");
-
-        async Task CopyAsync(TestShard from, TestShard to)
-        {
-            var file = Path.Combine(_folder.Path, from.Name);
-            Assert.Equal(0, (await from.RunToolAsync($"snapshot save {file}")).ExitCode);
-            Assert.Equal(0, (await KvStoreCli.RunAsync("snapshot", "restore", file, "--data", to.Nodes.GetDataDirectory("leader"))).ExitCode);
-        }
     }
 
     [Fact]
@@ -273,6 +272,8 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
         _target.Nodes.Settings["BACKUP_URL"] = BackupUrl;
         await Task.WhenAll(_source.RestartAsync(_source), _target.RestartAsync(_source, _target));
         await RunAsync(_source, "RPUSH a 1");
+        await _source.RunToolAsync("backup create");
+        var index = (await _source.Primary.GetStatusAsync()).GetInt64("commit_index");
         (await AddAsync()).AssertSuccess();
         var data = Path.Combine(_folder.Path, "restored");
 
@@ -282,6 +283,72 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
         Directory.Move(Path.Combine(data, "shard2"), target.Nodes.GetDataDirectory("leader"));
         await TestShard.StartAllAsync(source, target);
         Assert.Equal([":1"], await RunAsync(target, "LLEN a"));
+
+        await RunAsync(_target, "DEL a");
+        (await _source.RunToolAsync($"backup restore-keys --index {index} --match a")).AssertSuccess();
+        Assert.Equal([":1"], await RunAsync(_target, "LLEN a"));
+    }
+
+    [Fact]
+    public async Task A_restored_target_keeps_its_copy_if_the_restored_source_has_none()
+    {
+        await using TestShard source = new("shard1"), target = new("shard2");
+        await RunAsync(_source, "SET a 1");
+        var adding = await AddUntilAsync(response => response.IsHandedOver);
+        await CopyAsync(_target, target);
+        await ResumeAsync(adding);
+        await CopyAsync(_source, source);
+
+        await TestShard.StartAllAsync(source, target);
+
+        Assert.Equal(["$1 1"], await RunAsync(target, "GET a"));
+    }
+
+    [Fact]
+    public async Task A_shard_that_is_restored_to_before_another_was_added_gives_way_to_it()
+    {
+        await using var restored = new TestShard("shard1");
+        await CopyAsync(_source, restored);
+        (await AddAsync()).AssertSuccess();
+        await TestShard.StartAllAsync(restored);
+
+        await _target.RestartAsync(restored, _target);
+
+        await restored.WaitForAsync("GET a", "-CLUSTERDOWN");
+        await restored.RestartAsync(restored, _target);
+        await restored.WaitForAsync("GET a", Moved);
+    }
+
+    [Fact]
+    public async Task A_shard_has_the_users_of_the_cluster_whenever_it_joins()
+    {
+        await RunAsync(_source, "ACL SETUSER old");
+        await RunAsync(_target, "ACL SETUSER intruder");
+        (await AddAsync()).AssertSuccess();
+        Assert.Equal(await RunAsync(_source, "ACL USERS"), await RunAsync(_target, "ACL USERS"));
+        (await _source.RunToolAsync("shard remove shard2")).AssertSuccess();
+        await RunAsync(_source, "ACL DELUSER old", "ACL SETUSER new");
+
+        (await AddAsync()).AssertSuccess();
+
+        Assert.Equal(await RunAsync(_source, "ACL USERS"), await RunAsync(_target, "ACL USERS"));
+    }
+
+    [Fact]
+    public async Task A_shard_that_dies_during_its_first_copy_can_be_removed()
+    {
+        await _source.Nodes.Leader.ExecuteAsync("SET a 1");
+        _stopsAt = response => response.Index > 0;
+        using var http = new HttpClient();
+        var client = new ShardClient(new NodeClient(http) { Credentials = new("Bearer", TestShard.Secret) });
+        await client.AddShardAsync(_source.Primary.Address, _target.Entry, default);
+        await client.StartMoveAsync(_source.Primary.Address, "shard2", "15495", default);
+        await _stopped.Task.WaitAsync(Eventually.Deadline);
+        await _target.Primary.DisposeAsync();
+
+        (await _source.RunToolAsync("shard remove shard2").WaitAsync(Eventually.Deadline)).AssertSuccess();
+
+        Assert.Equal([":2"], await RunAsync(_source, "INCR a"));
     }
 
     private static async Task<string[]> RunAsync(TestShard shard, params string[] commands)
@@ -290,6 +357,13 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
         var replies = await client.ExecutePipelineAsync(commands);
         Assert.DoesNotContain(replies, reply => reply.StartsWith('-'));
         return replies;
+    }
+
+    private async Task CopyAsync(TestShard from, TestShard to)
+    {
+        var file = Path.Combine(_folder.Path, from.Name);
+        Assert.Equal(0, (await from.RunToolAsync($"snapshot save {file}")).ExitCode);
+        Assert.Equal(0, (await KvStoreCli.RunAsync("snapshot", "restore", file, "--data", to.Nodes.GetDataDirectory("leader"))).ExitCode);
     }
 
     private async Task<RedisClient> ConnectAsync(params string[] commands)

@@ -66,10 +66,7 @@ public static class KvStoreShardExtensions
             };
             root.Shards = [.. root.Shards, shard];
             cluster.ApplicationBuilder.AddCluster(shard).WithParentRelationship(cluster).ExcludeFromManifest();
-            if (!isSurplus)
-            {
-                cluster.WithHealthCheck(ClusterResourceExtensions.GetHealthCheckName(shard));
-            }
+            cluster.WithHealthCheck(ClusterResourceExtensions.GetHealthCheckName(shard));
         }
 
         return cluster;

@@ -39,6 +39,12 @@ internal sealed class BenchCommand(IAnsiConsole console)
             return 0;
         }
 
+        if (settings.Move)
+        {
+            await new MoveBenchmark(console, settings).RunAsync(cancellationToken);
+            return 0;
+        }
+
         if (settings.Shards)
         {
             await new ShardBenchmark(console, settings).RunAsync(cancellationToken);

@@ -30,13 +30,15 @@ internal sealed record BenchSettings : IToolSettings
 
     public bool Shards { get; init; }
 
+    public bool Move { get; init; }
+
     public int CpuPercent { get => _cpuPercent ?? 5; init => _cpuPercent = value; }
 
     public bool Alone { get; init; }
 
     public int[] Connections
     {
-        get => field ?? (Workloads || Eviction || Shards ? [50] : LargeData ? [4] : [1, 50, 200]);
+        get => field ?? (Workloads || Eviction || Shards ? [50] : LargeData || Move ? [4] : [1, 50, 200]);
         init;
     }
 
@@ -50,13 +52,15 @@ internal sealed record BenchSettings : IToolSettings
 
     public int Keys
     {
-        get => _keys ?? (LargeData ? 6_000_000 : NewMember ? 1_000_000 : Workloads || Eviction ? 200_000 : 10_000);
+        get => _keys ?? (LargeData ? 6_000_000
+            : Move ? 2_000_000
+            : NewMember ? 1_000_000 : Workloads || Eviction ? 200_000 : 10_000);
         init => _keys = value;
     }
 
-    public int ValueBytes { get => _valueBytes ?? (LargeData ? 500 : 100); init => _valueBytes = value; }
+    public int ValueBytes { get => _valueBytes ?? (LargeData || Move ? 500 : 100); init => _valueBytes = value; }
 
-    public int Followers { get => _followers ?? (LargeData || Eviction || Shards ? 2 : 5); init => _followers = value; }
+    public int Followers { get => _followers ?? (LargeData || Eviction || Shards || Move ? 2 : 5); init => _followers = value; }
 
     public string? Plot { get; init; }
 
@@ -106,6 +110,11 @@ internal sealed record BenchSettings : IToolSettings
             "Measure four shards alongside one, Redis and Redis Cluster, with a CPU limit on every process. Needs "
             + "Linux and root. Defaults: 50 connections and 2 followers for each shard, and 3 rounds.",
             (settings, value) => settings with { Shards = value })
+        .Add<bool>(
+            "--move",
+            "Measure a move of slots alongside a new follower, and what clients notice of it. Defaults: 2000000 keys "
+            + "of 500 bytes, and 4 connections and 2 followers for each shard.",
+            (settings, value) => settings with { Move = value })
         .Add<int>(
             "--cpu-percent PERCENT",
             "With --shards: the limit of each server process, as a percentage of one core. Default: 5.",
@@ -212,6 +221,8 @@ internal sealed record BenchSettings : IToolSettings
         { NodeModules: { } path } when (Workloads || Eviction || Shards)
             && !Directory.Exists(Path.Combine(path, "bullmq")) =>
             "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
+        { Move: true } when Shards || Workloads || LargeData || Eviction || NewMember || Reads || CatchUp || Followers == 8 =>
+            "--move takes only --keys, --value-bytes, --connections and at most 7 --followers.",
         { Shards: true } => FindShardsError(),
         _ when _cpuPercent is not null => "--cpu-percent needs --shards.",
         { Eviction: true } => FindEvictionError(),

@@ -69,7 +69,8 @@ internal static class DataEndpoints
         HttpContext context, [FromQuery(Name = "key_base64")] string? keyBase64, string? cursor, string? limit)
     {
         var key = KeyEncoding.ParseBase64("key_base64", keyBase64 ?? "");
-        if (await context.FindRedirectionAsync([key]) is { } redirection)
+        await context.WaitForHandoverAsync(key);
+        if (context.FindRedirection([key]) is { } redirection)
         {
             return redirection;
         }
@@ -97,7 +98,8 @@ internal static class DataEndpoints
     {
         var database = Caller.Authenticate(context).SelectDatabase();
         var edit = await JsonBodyReader.ReadAsync(context, body => EditRequest.Read(body, database));
-        if (await context.FindRedirectionAsync([edit.Key]) is { } redirection)
+        await context.WaitForHandoverAsync(edit.Key);
+        if (context.FindRedirection([edit.Key]) is { } redirection)
         {
             return redirection;
         }
@@ -117,6 +119,7 @@ internal static class DataEndpoints
         span?.SetWriteOutcome(result);
         return result switch
         {
+            WriteResult.Unchanged when context.FindLateRedirection(edit.Key) is { } moved => moved,
             WriteResult.Success or WriteResult.Unchanged => edit.Failure ?? Results.NoContent(),
             WriteResult.Unknown unknown => WriteProblems.Unknown(unknown, session: default),
             WriteResult.Rejected rejected => WriteProblems.Rejected(rejected),

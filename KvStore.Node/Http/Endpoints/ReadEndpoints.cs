@@ -69,7 +69,8 @@ internal static class ReadEndpoints
         var key = context.GetKey();
         var database = caller.SelectDatabase();
         caller.Authorize("get", key);
-        if (await context.FindRedirectionAsync([key]) is { } redirection)
+        await context.WaitForHandoverAsync(key);
+        if (context.FindRedirection([key]) is { } redirection)
         {
             return redirection;
         }

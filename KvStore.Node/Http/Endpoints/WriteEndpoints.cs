@@ -95,6 +95,7 @@ internal sealed class WriteEndpoints(
         var startedAt = time.GetTimestamp();
         var caller = Caller.Authenticate(context);
         var request = await readRequest(context);
+        await context.WaitForHandoverAsync(request.Writes[0].Key);
         if (pause.IsActive)
         {
             var heldAt = time.GetTimestamp();
@@ -121,7 +122,7 @@ internal sealed class WriteEndpoints(
         }
 
         // This follows the recovery, so that a proxy learns that no earlier attempt has taken effect.
-        if (await context.FindRedirectionAsync(request.Writes.Select(static write => write.Key)) is { } redirection)
+        if (context.FindRedirection(request.Writes.Select(static write => write.Key)) is { } redirection)
         {
             return redirection;
         }

@@ -27,7 +27,13 @@ internal sealed class ClientRouting(RedisConnection connection, ShardRouter rout
     {
         if (router.Route(command, request) is not { } error)
         {
-            return command.Name == "unwatch" ? EndWatch() : null;
+            ForgetAbortedWatch(command);
+            return command.Name switch
+            {
+                "unwatch" => EndWatch(),
+                "exec" when connection.Multi?.Slot >= 0 && router.Problem is { } problem => $"CLUSTERDOWN {problem}",
+                _ => null,
+            };
         }
 
         var slot = RequestSlots.Find(command, request);
@@ -38,14 +44,14 @@ internal sealed class ClientRouting(RedisConnection connection, ShardRouter rout
 
         // The command is queued, so that EXEC can abort as if the watched key had changed.
         var watched = connection.WatchedKeys;
-        if (wasAccepted() || (connection.Multi is not null && watched?.HasSlot(slot, includesLost: true) == true))
+        if (wasAccepted() || (connection.Multi is not null && watched?.HasSlot(slot) == true))
         {
             return null;
         }
 
         // Redirecting the read between WATCH and MULTI would take the transaction to where nothing is watched.
         _wasWatchRedirected |= command.Name == "watch";
-        if (command.Name != "watch" && watched != _abortedWatch && watched?.HasSlot(slot, includesLost: false) == true)
+        if (command.Name != "watch" && watched != _abortedWatch && watched?.HasSlot(slot) == true)
         {
             _abortedWatch = watched;
             return AbortedError;
@@ -75,6 +81,17 @@ internal sealed class ClientRouting(RedisConnection connection, ShardRouter rout
             connection.Server.PubSub.Unsubscribe(ChannelKind.Sharded, channel, subscriber);
             connection.Output.WriteMessages();
             connection.Replies.Add(Reply.Push("sunsubscribe", channel.Memory, channels.Count));
+        }
+    }
+
+    // The client has run that transaction again on the new owner, and never ends its watch here.
+    private void ForgetAbortedWatch(Command command)
+    {
+        var startsAnother = command.Name == "watch" || (connection.Multi is { Count: 0 } && command is DataCommand);
+        if (_abortedWatch is not null && startsAnother)
+        {
+            (connection.WatchedKeys == _abortedWatch ? _abortedWatch : null)?.RemoveMoved(router.LatestMap!);
+            _abortedWatch = null;
         }
     }
 

@@ -21,12 +21,16 @@ internal sealed class WatchedKeySet
     /// <summary>Returns whether any key has been modified since its watch started.</summary>
     public bool HasChanged(Transaction txn) => _keys.Values.Any(watched => watched.HasChanged(txn));
 
-    /// <summary>Returns whether a key is in a hash slot, in O(keys).</summary>
-    /// <param name="includesLost">Whether the unknown keys of <see cref="WatchedKey.Lost"/> count.</param>
-    public bool HasSlot(int slot, bool includesLost) =>
-        _keys.Values.Any(watched => watched.IsLost ? includesLost : HashSlot.Of(watched.Key.Key.Span) == slot);
+    /// <summary>Returns whether a key is in a hash slot, as those of a lost watch may be. It takes O(keys).</summary>
+    public bool HasSlot(int slot) =>
+        _keys.Values.Any(watched => watched.IsLost || HashSlot.Of(watched.Key.Key.Span) == slot);
 
     /// <summary>Returns whether a key belongs to another shard by now.</summary>
-    public bool HasMoved(SlotMap map) =>
-        _keys.Values.Any(watched => !watched.IsLost && !map.Owns(HashSlot.Of(watched.Key.Key.Span)));
+    public bool HasMoved(SlotMap map) => FindMoved(map).Any();
+
+    /// <summary>Stops watching the keys that belong to another shard.</summary>
+    public void RemoveMoved(SlotMap map) => FindMoved(map).ToList().ForEach(watched => _keys.Remove(watched.Key));
+
+    private IEnumerable<WatchedKey> FindMoved(SlotMap map) =>
+        _keys.Values.Where(watched => !watched.IsLost && !map.Owns(HashSlot.Of(watched.Key.Key.Span)));
 }

@@ -142,6 +142,12 @@ internal sealed class MultiTransaction(MultiState multi)
     /// <summary>Executes the data commands, and returns the reply to <c>EXEC</c>.</summary>
     public Reply Execute(Transaction txn)
     {
+        // A shard channel has a slot, but no key by which the transaction would notice a move.
+        if (multi.Slot >= 0 && txn.Catalog.Slots is { } slots && !slots.Owns(multi.Slot))
+        {
+            throw new SlotMovedException(multi.Slot, slots.GetOwner(multi.Slot));
+        }
+
         var replies = new Reply[_dataCommands.Count];
         var bytes = 0L;
         for (var i = 0; i < replies.Length && !txn.Budget.IsTooLarge; i++)

@@ -22,6 +22,9 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
     // Small writes can use up the room whenever a large one is away to be executed again.
     private static readonly TimeSpan StarvationTimeout = TimeSpan.FromSeconds(1);
 
+    // The keys of moving slots count toward the size but cannot be evicted, so waiting may be in vain.
+    private static readonly TimeSpan MoveTimeout = TimeSpan.FromSeconds(5);
+
     private long _creditBytes; // What may be written beyond the slack.
 
     public EvictionGroup Group => group;
@@ -119,6 +122,12 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
         {
             _creditBytes -= growthBytes;
             return true;
+        }
+
+        if (waitTime >= MoveTimeout && txn.Catalog.Slots is { HasForeignKeys: true })
+        {
+            refusal = Refuse("The keys of moving slots do not fit", "Raise it, or wait until the move has ended.");
+            return false;
         }
 
         HasWaiters = true;

@@ -7,9 +7,22 @@ namespace KvStore.Node.Sharding;
 /// <summary>Sends an HTTP client to the shard that owns its key, as <c>MOVED</c> does a Redis client.</summary>
 internal static class ShardRedirection
 {
+    /// <summary>Holds a request while the slot of its key is being handed over to this shard.</summary>
+    /// <exception cref="OperationCanceledException">The client has left.</exception>
+    public static async ValueTask WaitForHandoverAsync(this HttpContext context, byte[] key)
+    {
+        if (context.RequestServices.GetService<ShardRouter>() is { IsHandingOver: true } router)
+        {
+            var stopping = context.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
+            await router.WaitForHandoverAsync(HashSlot.Of(key)).WaitAsync(stopping).WaitAsync(context.RequestAborted)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            context.RequestAborted.ThrowIfCancellationRequested();
+        }
+    }
+
     /// <summary>Returns null if there are no shards, or if this one owns all keys of a request.</summary>
     /// <returns>307 for another shard's keys, 422 if their slots differ, or 503 if no shard serves them.</returns>
-    public static async ValueTask<ApiProblem?> FindRedirectionAsync(this HttpContext context, IEnumerable<byte[]> keys)
+    public static ApiProblem? FindRedirection(this HttpContext context, IEnumerable<byte[]> keys)
     {
         if (context.RequestServices.GetService<ShardRouter>() is not { } router)
         {
@@ -24,7 +37,6 @@ internal static class ShardRedirection
             return ApiProblem.Unprocessable(Detail) with { Outcome = GetOutcome(context) };
         }
 
-        await router.WaitForHandoverAsync(slot);
         return Redirect(context, slot, router.Locate(slot, out var owner), owner);
     }
 

@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using KvStore.Client;
+using KvStore.Node.Backups;
 using KvStore.Node.Configuration;
 using KvStore.Node.Redis;
 using KvStore.Node.Replication;
@@ -39,6 +40,7 @@ internal static class ShardServices
         {
             var router = provider.GetRequiredService<ShardRouter>();
             var client = provider.GetRequiredService<ShardClient>();
+            var backups = provider.GetRequiredService<BackupService>().Agent;
             return new MoveContext(
                 options.Sharding.Name,
                 provider.GetRequiredService<Replica>(),
@@ -47,7 +49,11 @@ internal static class ShardServices
                 addScript,
                 provider.GetRequiredService<TimeProvider>(),
                 Random.Shared,
-                provider.GetRequiredService<ILogger<SlotMover>>());
+                provider.GetRequiredService<ILogger<SlotMover>>())
+            {
+                ConfiguredShards = [.. options.Sharding.Shards.Select(shard => shard.Name)],
+                HasBackedUp = index => backups?.HasBackedUp(index) != false,
+            };
         });
         services.AddSingleton<SlotMover>();
         services.AddHostedService<MoveService>();

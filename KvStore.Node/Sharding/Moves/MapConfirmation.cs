@@ -29,13 +29,6 @@ internal sealed class MapConfirmation(MoveContext context)
     /// <summary>Takes the next step toward a confirmed map.</summary>
     public async Task RunAsync(SlotMap map, CancellationToken cancellationToken)
     {
-        // The logs have diverged from those that a copy refers to. A source that has handed over offers again.
-        if (map.Move is { Phase: not MovePhase.HandedOver } move)
-        {
-            await context.ReplaceAsync(move, move.IsImport ? move with { Phase = MovePhase.Deleting } : null);
-            return;
-        }
-
         // Between two answers a slot can move, and seem to have no claim. Two equal rounds rule that out.
         var others = await CollectAsync(map, cancellationToken);
         var again = await CollectAsync(map, cancellationToken);
@@ -44,11 +37,32 @@ internal sealed class MapConfirmation(MoveContext context)
             return;
         }
 
+        // The logs have diverged from those that a copy refers to. A source that has handed over offers again.
+        var confirmed = Reconcile(map.Move is { Phase: MovePhase.HandedOver } ? map : map with { Move = null }, others);
+        if (map.Move is { IsImport: true } move && (move.SourceIndex == 0 || move.Slots.Where(confirmed.Owns).Count == 0))
+        {
+            await context.ReplaceAsync(move, move with { Phase = MovePhase.Deleting });
+            return;
+        }
+
+        if (confirmed.FindMember(map.Self) is { IsRemoved: true } && confirmed.GetRanges(map.Self) is not [])
+        {
+            throw new MoveException($"{map.Self} has slots, but was removed later. Restore all shards to the same time.");
+        }
+
+        // A whole copy is kept if no shard has anything better.
+        var deletion = map.Move is { IsImport: true } kept ? kept with { Phase = MovePhase.Deleting } : null;
+        confirmed = confirmed with { ConfirmedBy = context.ClusterId, IsCopy = false, Move = confirmed.Move ?? deletion };
+        await ConfirmAsync(map, confirmed, others, cancellationToken);
+    }
+
+    private async Task ConfirmAsync(
+        SlotMap map, SlotMap confirmed, List<SlotMap> others, CancellationToken cancellationToken)
+    {
         var request = new ShardRequest { Type = ShardRequest.Types.Kind.Settings };
-        var settings = map.IsCopy && others.Find(other => !other.IsCopy) is { } example
+        var settings = map.IsCopy && others.Find(other => !other.IsCopy && confirmed.Shards.Contains(other.Self)) is { } example
             ? (await context.SendAsync(example.Self, map, request, cancellationToken)).Settings
             : null;
-        var confirmed = Reconcile(map, others) with { ConfirmedBy = context.ClusterId, IsCopy = false };
         if (!map.IsCopy)
         {
             // They may lead to the cluster whose backups these were.
@@ -65,6 +79,10 @@ internal sealed class MapConfirmation(MoveContext context)
         });
         var ranges = confirmed.GetRanges(map.Self);
         context.Log.SlotsOwned(map.Self, ranges);
+        if (!map.IsCopy && new SlotSet(slot => confirmed.Owns(slot) && !map.Owns(slot)) is { Count: > 0 } gained)
+        {
+            context.Log.SlotsWithoutData(gained);
+        }
     }
 
     private static SlotRange FindOwner(SlotMap[] all, int slot)
@@ -120,7 +138,7 @@ internal sealed class MapConfirmation(MoveContext context)
         {
             var known = map.WithMembers(others.SelectMany(other => other.Members));
             var removed = known.Members.Where(member => member.IsRemoved).Select(member => member.Name);
-            return known.Shards.Except(removed).Union([map.Self]);
+            return known.Shards.Concat(map.IsCopy ? [] : context.ConfiguredShards).Except(removed).Union([map.Self]);
         }
     }
 }

@@ -35,6 +35,12 @@ internal sealed record MoveContext(
     /// </summary>
     public long MaxClockSkewMs { get; init; } = 1_000;
 
+    /// <summary>The names in this node's <c>SHARDS</c>.</summary>
+    public IReadOnlyList<string> ConfiguredShards { get; init; } = [];
+
+    /// <summary>Returns whether the shard's backups have a log index. Without backups, it returns true.</summary>
+    public Func<long, bool> HasBackedUp { get; init; } = static _ => true;
+
     public ReplicationLoop Loop { get; } = new(Replica);
 
     /// <summary>What holds the current move up; null if nothing does.</summary>
@@ -69,11 +75,9 @@ internal sealed record MoveContext(
     {
         while (timeMs - Replica.NowMs is >= 0 and var behindMs)
         {
-            await Task.Delay(TimeSpan.FromMilliseconds(Math.Min(behindMs, MaxClockSkewMs) + 1), Time, cancellationToken);
-            if (behindMs > MaxClockSkewMs)
-            {
-                throw new MoveException($"The clock of {Shard} is {behindMs} ms behind. Synchronize the clocks.");
-            }
+            Problem = behindMs > MaxClockSkewMs ? $"The clock of {Shard} is behind. Synchronize the clocks." : null;
+            var delay = TimeSpan.FromMilliseconds(Math.Min(behindMs, MaxClockSkewMs) + 1);
+            await Task.Delay(delay, Time, cancellationToken);
         }
     }
 

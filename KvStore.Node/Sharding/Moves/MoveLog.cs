@@ -19,4 +19,7 @@ internal static partial class MoveLog
 
     [LoggerMessage(4906, LogLevel.Information, "Waiting to assign or move slots. {Problem}")]
     public static partial void MoveWaiting(this ILogger logger, string problem);
+
+    [LoggerMessage(4907, LogLevel.Warning, "The slots {Slots} came here after the restored point, and may lack keys")]
+    public static partial void SlotsWithoutData(this ILogger logger, SlotSet slots);
 }

@@ -11,6 +11,10 @@ internal sealed class SlotExporter(MoveContext context)
     // A pull covers this many pages of the log, because most of it concerns other slots, or is overwritten.
     private const int LogPagesPerPull = 8;
 
+    // A change is sent in one piece. Beyond these sizes, the pages of another snapshot are the lesser evil.
+    private const int MaxChangeRows = 500_000;
+    private const int MaxChangeBytes = Limits.MaxRequestBytes;
+
     private (string MoveId, long[] Bytes)? _measured;
 
     /// <summary>The snapshot that the target is reading.</summary>
@@ -69,6 +73,10 @@ internal sealed class SlotExporter(MoveContext context)
                 await context.WaitForClockAsync(response.TimeMs, cancellationToken);
                 await context.ReplaceAsync(move, move with { Phase = MovePhase.Deleting });
                 break;
+            case (Outcome.Owned, MovePhase.Exporting):
+                // After a restore, the target can know of epochs that this shard has lost.
+                await context.ReplaceAsync(move, move with { Epoch = move.Epoch + 1 });
+                break;
             case (Outcome.NoRoom, MovePhase.Exporting) when !isMeasured:
                 _measured = (move.Id, await MeasureAsync(move, cancellationToken));
                 break;
@@ -91,7 +99,7 @@ internal sealed class SlotExporter(MoveContext context)
         }
 
         // The intent was committed before the target heard of it, so a move that is missing now is over.
-        if ((await context.ReadMapAsync())?.Move is not { IsExport: true } move || move.Id != pulled.Id)
+        if ((await context.ReadMapAsync())?.Move is not { IsExport: true } move || (move.Id, move.Epoch) != (pulled.Id, pulled.Epoch))
         {
             return new ShardResponse { Status = Outcome.Canceled };
         }
@@ -102,7 +110,8 @@ internal sealed class SlotExporter(MoveContext context)
         }
 
         var changes = await ReadChangesAsync(pulled);
-        if (changes.Status == Outcome.Lost || (pulled.Phase, move.Phase) is not (MovePhase.TakingOver, MovePhase.Exporting))
+        var isLevel = changes.Status == Outcome.Ok && (changes.Backlog == 0 || request.IsFallingBehind);
+        if (!isLevel || (pulled.Phase, move.Phase) is not (MovePhase.TakingOver, MovePhase.Exporting))
         {
             return changes;
         }
@@ -153,7 +162,9 @@ internal sealed class SlotExporter(MoveContext context)
         foreach (var entry in EntryBatch.Parser.ParseFrom(encoded.GetBuffer(), 0, (int)encoded.Length).Entries)
         {
             // Before a flush the catalog was another, but the target cannot get past the flush anyway.
-            if (!context.Replica.Store.Log.TryReadFragments(entry) || entry.AffectsUnlistedKeys)
+            if (!context.Replica.Store.Log.TryReadFragments(entry)
+                || entry.AffectsUnlistedKeys
+                || (entry is { RowCount: > MaxChangeRows } or { DataBytes: > MaxChangeBytes } && changes.Concerns(entry)))
             {
                 return lost;
             }

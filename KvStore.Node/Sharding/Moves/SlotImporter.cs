@@ -14,6 +14,9 @@ internal sealed class SlotImporter(MoveContext context)
 {
     // If so many pulls in a row have not reduced the backlog, only the handover will.
     private const int MaxPullsWithoutGain = 20;
+    private const int MaxCopies = 5;
+
+    private (string MoveId, int Count) _copies; // Those that this node has started.
 
     /// <summary>Logs the intent to import slots, unless this shard has them or cannot take them. Thread-safe.</summary>
     /// <param name="offered">The source's record of the move.</param>
@@ -31,11 +34,9 @@ internal sealed class SlotImporter(MoveContext context)
         });
 
         // Otherwise a restore could find the rows deleted there, and not yet owned here.
-        return response.Status == Outcome.Owned
-            && context.Limits.MaxUnarchivedLogBytes > 0
-            && await context.Loop.QueryAsync(replica => replica.Policies.Retention.ArchivedIndex < catalogIndex)
-                ? new ShardResponse { Reason = $"{context.Shard} serves the slots, and has yet to back them up." }
-                : response;
+        return response.Status == Outcome.Owned && !context.HasBackedUp(catalogIndex)
+            ? new ShardResponse { Reason = $"{context.Shard} serves the slots, and has yet to back them up." }
+            : response;
     }
 
     /// <summary>Takes an import as far as it can: to its end, or to where the copy has to start over.</summary>
@@ -48,7 +49,8 @@ internal sealed class SlotImporter(MoveContext context)
         while (map.Move is { IsImport: true, SourceIndex: > 0 } move)
         {
             using var span = MoveContext.StartSpan(move.IsHandover ? "take over slots" : "copy changes", move);
-            var response = await PullAsync(map, page: 0, snapshotId: 0, cancellationToken);
+            var request = new ShardRequest { IsFallingBehind = pullsWithoutGain > MaxPullsWithoutGain };
+            var response = await PullAsync(map, request, cancellationToken);
             if (response.Status != Outcome.Ok)
             {
                 return await AbandonAsync(move, response);
@@ -65,8 +67,9 @@ internal sealed class SlotImporter(MoveContext context)
             leastBacklog = Math.Min(leastBacklog, response.Backlog);
             var isLevel = response.Backlog == 0 || pullsWithoutGain > MaxPullsWithoutGain;
             var skewMs = Math.Abs(response.TimeMs - context.Replica.NowMs);
-            var isReady = move.IsHandover || response.IsHandedOver || (isLevel && skewMs <= context.MaxClockSkewMs);
-            var next = move with { SourceIndex = response.Index, Phase = isReady ? MovePhase.TakingOver : move.Phase };
+            var isReady = response.IsHandedOver || (isLevel && skewMs <= context.MaxClockSkewMs);
+            var phase = isReady ? MovePhase.TakingOver : MovePhase.Importing;
+            var next = move with { SourceIndex = response.Index, Phase = phase };
             map = await WriteAsync(map, response.Rows, next, cancellationToken);
             if (isLevel && !isReady)
             {
@@ -83,7 +86,7 @@ internal sealed class SlotImporter(MoveContext context)
     {
         // No hint ever names this shard, so the epoch of a slot proves that it has been here.
         var slots = offered.Slots.Where(slot => map.Find(slot).Epoch < offered.Epoch && !map.Owns(slot));
-        var (status, reason) = slots.Count == 0 ? (Outcome.Owned, "")
+        var (status, reason) = slots.Count == 0 || (!offered.IsHandover && slots != offered.Slots) ? (Outcome.Owned, "")
             : map.Move is { IsExport: true } ? (Outcome.Refused, $"{map.Self} is moving slots away. Try again later.")
             : map.Move is not null ? (Outcome.Ok, $"{map.Self} has yet to finish another move.")
             : !offered.IsHandover && !map.Shards.Contains(map.Self) ? (Outcome.Refused, $"{map.Self} has been removed.")
@@ -92,7 +95,7 @@ internal sealed class SlotImporter(MoveContext context)
         if (status == Outcome.Ok && map.Move is null)
         {
             var phase = offered.IsHandover ? MovePhase.TakingOver : MovePhase.Importing;
-            txn.PutSlots(map with { Move = offered with { Slots = slots, Phase = phase } });
+            txn.PutSlots(map with { Move = offered with { Slots = slots, Phase = phase, Attempt = 0 } });
         }
 
         return new ShardResponse { Status = status, Reason = reason };
@@ -124,6 +127,13 @@ internal sealed class SlotImporter(MoveContext context)
     private async Task<SlotMap> CopySnapshotAsync(SlotMap map, CancellationToken cancellationToken)
     {
         var previous = map.Move!;
+        _copies = (previous.Id, _copies.MoveId == previous.Id ? _copies.Count + 1 : 1);
+        if (_copies.Count > MaxCopies)
+        {
+            var reason = $"The copy had to start over {MaxCopies} times, for flushes, failovers or too many writes.";
+            await TryCancelAsync(map, reason, cancellationToken);
+        }
+
         using var span = MoveContext.StartSpan("copy snapshot", previous);
         map = await context.ReplaceAsync(previous, previous with { Attempt = context.Random.NextInt64(1, 1L << 62) });
         context.Log.CopyStarted(previous.Slots, previous.Source);
@@ -132,7 +142,7 @@ internal sealed class SlotImporter(MoveContext context)
             await context.DeleteForeignKeysAsync(map, cancellationToken);
         }
 
-        var response = await PullAsync(map, page: 0, snapshotId: 0, cancellationToken);
+        var response = await PullAsync(map, new ShardRequest(), cancellationToken);
         for (var page = 1; response.Status == Outcome.Ok; page++)
         {
             var phase = response.IsHandedOver ? MovePhase.TakingOver : MovePhase.Importing;
@@ -142,7 +152,7 @@ internal sealed class SlotImporter(MoveContext context)
                 return await context.ReplaceAsync(map.Move, next);
             }
 
-            var pulling = PullAsync(map, page, response.SnapshotId, cancellationToken);
+            var pulling = PullAsync(map, new() { Page = page, SnapshotId = response.SnapshotId }, cancellationToken);
             var writing = WriteAsync(map, response.Rows, next, cancellationToken);
             await Task.WhenAll(pulling, writing);
             map = await writing;
@@ -156,18 +166,28 @@ internal sealed class SlotImporter(MoveContext context)
         move,
         response.Status == Outcome.Canceled ? move with { Phase = MovePhase.Deleting } : move with { SourceIndex = 0 });
 
-    private Task<ShardResponse> PullAsync(SlotMap map, int page, long snapshotId, CancellationToken cancellationToken)
+    private Task<ShardResponse> PullAsync(SlotMap map, ShardRequest request, CancellationToken cancellationToken)
     {
-        var request = new ShardRequest { Type = Kind.Pull, Page = page, SnapshotId = snapshotId };
+        request.Type = Kind.Pull;
         return RetryAsync(map, _ => context.SendAsync(map.Move!.Source, map, request, cancellationToken), cancellationToken);
     }
 
     /// <param name="next">The move afterwards; null if the shard then owns the slots.</param>
-    private Task<SlotMap> WriteAsync(SlotMap map, SlotRows rows, SlotMove? next, CancellationToken cancellationToken)
+    private async Task<SlotMap> WriteAsync(
+        SlotMap map, SlotRows rows, SlotMove? next, CancellationToken cancellationToken)
     {
         var move = map.Move!;
-        return RetryAsync(
-            map, isRepeated => context.StepAsync(move, (txn, current) => Write(txn, current, isRepeated)), cancellationToken);
+        if (rows is { Idempotency.Count: > 0, Keys.Count: > 0 })
+        {
+            // A retried write gets the ETag of that entry, which must not be the ETag of a later value.
+            await WriteAsync(map, new SlotRows { Idempotency = { rows.Idempotency } }, move, cancellationToken);
+            rows = new SlotRows { Keys = { rows.Keys }, Scripts = { rows.Scripts } };
+        }
+
+        return await RetryAsync(map, StepAsync, cancellationToken);
+
+        Task<SlotMap> StepAsync(bool isRepeated) =>
+            context.StepAsync(move, (txn, current) => Write(txn, current, isRepeated));
 
         void Write(Transaction txn, SlotMap current, bool isRepeated)
         {
@@ -188,6 +208,13 @@ internal sealed class SlotImporter(MoveContext context)
         }
     }
 
+    // The next pull finds the move canceled, unless its slots have been handed over.
+    private async Task<bool> TryCancelAsync(SlotMap map, string reason, CancellationToken cancellationToken)
+    {
+        var request = new ShardRequest { Type = Kind.Cancel, Reason = reason };
+        return !(await context.SendAsync(map.Move!.Source, map, request, cancellationToken)).IsHandedOver;
+    }
+
     // Giving up would waste the pages so far.
     private async Task<T> RetryAsync<T>(SlotMap map, Func<bool, Task<T>> step, CancellationToken cancellationToken)
     {
@@ -202,8 +229,7 @@ internal sealed class SlotImporter(MoveContext context)
             catch (MoveException e) when (!e.IsConflict && context.Replica.Status.IsLeader)
             {
                 context.Problem = e.Message;
-                var cancel = new ShardRequest { Type = Kind.Cancel, Reason = e.Message };
-                if (e.IsOutOfSpace && !(await context.SendAsync(map.Move!.Source, map, cancel, cancellationToken)).IsHandedOver)
+                if (e.IsOutOfSpace && await TryCancelAsync(map, e.Message, cancellationToken))
                 {
                     throw;
                 }

@@ -87,12 +87,38 @@ internal sealed class SlotMover(MoveContext context)
     }
 
     /// <summary>Logs what another shard's committed map adds to this one's, if anything.</summary>
-    public Task LearnAsync(SlotMap other)
+    public async Task LearnAsync(SlotMap other, CancellationToken cancellationToken)
     {
-        return context.LatestMap is { } own && Learn(own) != own ? context.UpdateAsync(Learn) : Task.CompletedTask;
+        if (context.LatestMap is not { } own || !Trusts(own))
+        {
+            return;
+        }
 
-        SlotMap Learn(SlotMap map) =>
-            map.Id == other.Id && map.ConfirmedBy == context.ClusterId && other.ConfirmedBy != "" ? map.Learn(other) : map;
+        if (own.Learn(other) != own || own.IsOutdatedBy(other))
+        {
+            await context.ExecuteAsync(Learn);
+        }
+
+        // It may have been restored to a time when this shard was no member, and would then never ask.
+        if (other.IsOutdatedBy(own) && !other.Shards.Contains(own.Self) && await context.ReadMapAsync() is { } committed)
+        {
+            await context.SendAsync(other.Self, committed, new ShardRequest(), cancellationToken);
+        }
+
+        bool Trusts(SlotMap map) => map.Id == other.Id && map.ConfirmedBy == context.ClusterId && other.ConfirmedBy != "";
+
+        void Learn(Transaction txn, SlotMap map)
+        {
+            var learned = Trusts(map) ? map.Learn(other) : map;
+            txn.PutSlots(map.IsOutdatedBy(other) ? learned with { ConfirmedBy = "" } : learned);
+            if (learned.FindMember(map.Self) is { IsRemoved: false } self
+                && self.Version > map.FindMember(map.Self)?.Version
+                && map.GetRanges(map.Self) is []
+                && map.Move is null)
+            {
+                txn.Rejoin();
+            }
+        }
     }
 
     /// <summary>Adds a shard to the members or removes it, and tells the other shards.</summary>
@@ -102,13 +128,14 @@ internal sealed class SlotMover(MoveContext context)
         var changed = await context.UpdateAsync(map =>
         {
             var isInUse = map.GetRanges(name) is not [] || map.Move?.Source == name || map.Move?.Target == name;
-            if (address is null ? !map.Shards.Contains(name) : isInUse)
+            var old = map.FindMember(name) ?? new ShardMember(name, "");
+            if (map.Shards.Contains(name) != (address is null))
             {
                 return map;
             }
 
-            var old = map.Members.FirstOrDefault(member => member.Name == name) ?? new ShardMember(name, "");
-            return isInUse
+            return address is not null && name == map.Self ? throw MoveException.Conflict("Ask a shard that is a member.")
+                : isInUse && address is null
                 ? throw MoveException.Conflict($"{name} has slots, or takes part in a move. Run kvstore shard remove.")
                 : map.WithMembers(new ShardMember(name, address ?? old.Address, old.Version + 1, address is null));
         });
@@ -144,7 +171,7 @@ internal sealed class SlotMover(MoveContext context)
 
     private async Task<ShardResponse> ExchangeAsync(SlotMap sender)
     {
-        await LearnAsync(sender);
+        await LearnAsync(sender, CancellationToken.None);
         var map = await context.ReadMapAsync();
         return new ShardResponse { Map = map is null ? ByteString.Empty : context.Share(map), ClusterId = context.ClusterId };
     }

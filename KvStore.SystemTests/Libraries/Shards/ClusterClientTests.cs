@@ -15,7 +15,7 @@ public sealed class ClusterClientTests(ITestOutputHelper output) : IAsyncLifetim
 
     private NodeEndpoint Seed => _shards.Primaries[1];
 
-    public Task InitializeAsync() => _shards.StartAsync();
+    public Task InitializeAsync() => _shards.StartAsync(..);
 
     public Task DisposeAsync() => _shards.DisposeAsync().AsTask();
 

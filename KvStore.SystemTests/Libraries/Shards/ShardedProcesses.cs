@@ -1,25 +1,29 @@
+using KvStore.Client;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Libraries;
 
-/// <summary>Three shards of three node processes and a primary endpoint each.</summary>
+/// <summary>Shards of three node processes and a primary endpoint each.</summary>
 internal sealed class ShardedProcesses : IAsyncDisposable
 {
+    private const string Secret = "the secret of all shards";
+
     private readonly TemporaryFolder _folder = new();
     private readonly (ProcessCluster Nodes, ProcessNode Primary)[] _shards;
 
-    public ShardedProcesses(ITestOutputHelper output)
+    public ShardedProcesses(ITestOutputHelper output, int count = 3)
     {
-        _shards = [.. Enumerable.Range(1, 3).Select(number => CreateShard($"shard{number}", output))];
+        _shards = [.. Enumerable.Range(1, count).Select(number => CreateShard($"shard{number}", output))];
     }
 
-    /// <summary>The primary endpoints. They have the keys <c>b</c>, <c>c</c> and <c>a</c>, in that order.</summary>
+    /// <summary>The primary endpoints. Three have the keys <c>b</c>, <c>c</c> and <c>a</c>, in that order.</summary>
     public IReadOnlyList<NodeEndpoint> Primaries => [.. _shards.Select(shard => shard.Primary)];
 
-    public async Task StartAsync()
+    /// <summary>Starts some shards. They get slots only if they include the first.</summary>
+    public async Task StartAsync(Range range)
     {
-        var list = string.Join(',', Primaries.Select(primary => $"{primary.Id}={primary.RedisAddress} {primary.Url}"));
-        await Task.WhenAll(_shards.Select(async shard =>
+        var list = string.Join(',', Primaries.Take(..range.End).Select(primary => $"{primary.Id}={primary.RedisAddress} {primary.Url}"));
+        await Task.WhenAll(_shards[range].Select(async shard =>
         {
             shard.Nodes.Settings["SHARD"] = shard.Primary.Id;
             shard.Nodes.Settings["SHARDS"] = list;
@@ -27,19 +31,30 @@ internal sealed class ShardedProcesses : IAsyncDisposable
             shard.Primary.Launch(commandPrefix: [], shard.Nodes.ToolVariables);
             await Eventually.IsTrueAsync(
                 $"{shard.Primary.Id} to have its slots",
-                async () => (await shard.Primary.ExecuteAsync("CLUSTER INFO")).Contains("cluster_state:ok"));
+                async () => (await shard.Primary.ExecuteAsync("CLUSTER INFO")).Contains(range.Start.Value == 0 ? "cluster_state:ok" : "cluster_state"));
         }));
     }
 
     /// <summary>Kills the leaders of all shards at once, and starts them again when others lead.</summary>
-    public Task KillLeadersAsync() => Task.WhenAll(_shards.Select(async shard =>
+    public Task KillLeadersAsync() => Task.WhenAll(_shards.Select(shard => KillLeaderAsync(shard.Primary.Id)));
+
+    /// <summary>Kills the leader of one shard, and starts it again when another leads.</summary>
+    public async Task KillLeaderAsync(string name)
     {
-        var leader = await shard.Nodes.WaitForLeaderAsync();
+        var nodes = _shards.Single(shard => shard.Primary.Id == name).Nodes;
+        var leader = await nodes.WaitForLeaderAsync();
         await leader.KillAsync();
-        await shard.Nodes.WaitForLeaderAsync();
-        await shard.Nodes.StartAndWaitAsync(leader);
-        await shard.Nodes.WaitForLeaderAsync();
-    }));
+        await nodes.WaitForLeaderAsync();
+        await nodes.StartAndWaitAsync(leader);
+        await nodes.WaitForLeaderAsync();
+    }
+
+    /// <summary>Creates a client with the cluster secret.</summary>
+    public ShardClient CreateClient() => new(new NodeClient(Primaries[0].Client)
+    {
+        Credentials = new("Bearer", Secret),
+        StatusTimeout = Eventually.Deadline,
+    });
 
     public async ValueTask DisposeAsync()
     {
@@ -57,7 +72,7 @@ internal sealed class ShardedProcesses : IAsyncDisposable
         var nodes = new ProcessCluster(output)
         {
             Size = 3,
-            Secret = "the secret of all shards",
+            Secret = Secret,
             Settings = { ["ELECTION_TIMEOUT_MS"] = "2000", ["PREFERRED_LEADER"] = "none" },
         };
         var address = new Uri($"http://127.0.0.1:{FreePort.Next()}");

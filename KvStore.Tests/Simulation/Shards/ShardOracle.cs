@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using KvStore.Node.Sharding;
 using KvStore.Storage;
 
@@ -78,7 +79,9 @@ internal sealed class ShardOracle
             }
 
             var metadata = CollectionMetadata.Parser.ParseFrom(write.Value!.Value.Span);
-            return $"{write.Type} of {metadata.Count} {string.Concat(state.GetElements(metadata.Id.Span))}";
+            var elements = string.Concat(state.GetElements(metadata.Id.Span));
+            metadata.Id = ByteString.Empty;
+            return $"{write.Type} {metadata.ToByteString().ToBase64()} {elements}";
         }
     }
 
@@ -95,7 +98,7 @@ internal sealed class ShardOracle
 
         foreach (var (slot, handover) in _handovers.Where(pair => pair.Value.Source == shard))
         {
-            if (Describe(after, slot) != handover.Keys)
+            if (entry.IsWrite && Describe(after, slot) != handover.Keys)
             {
                 shard.Oracle.Fail($"Single Owner: {shard.Shard} deletes slot {slot} before another shard owns it.");
             }

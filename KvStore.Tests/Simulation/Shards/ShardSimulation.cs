@@ -151,6 +151,7 @@ internal sealed class ShardSimulation(List<World> shards)
         var context = new MoveContext(shard.Shard, replica, shard.Options.Limits, SendAsync, (_, _) => { }, tasks, shard.Random, machine)
         {
             MaxClockSkewMs = MaxClockSkewMs,
+            HasBackedUp = index => shard.Backups?.GetAgent(machine.Name).HasBackedUp(index) != false,
         };
         var process = new Process(replica, new SlotMover(context), tasks);
         tasks.Schedule(TimeSpan.Zero, () => _running.Add(process.Mover.RunAsync(CancellationToken.None)));

@@ -50,6 +50,13 @@ public sealed class ShardRebalancer(
             await AddMembersAsync(infos, cancellationToken);
             if (infos.OrderBy(info => info.Move?.Source != info.Name).FirstOrDefault(info => info.Move is not null) is { Move: { } move })
             {
+                if (move.Phase == MoveInfo.Copying
+                    && leaving.Contains(move.Target)
+                    && infos.Exists(info => info.Name == move.Source && info.Move == move))
+                {
+                    await client.CancelMoveAsync(shards[move.Source], move.Id, cancellationToken);
+                }
+
                 progress = started is null ? progress : 1 - ((leftSlots - (move.Progress * started.SlotCount)) / totalSlots);
                 OnProgress(move.ToString(), progress);
                 return false;

@@ -26,6 +26,11 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
     public async Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context, CancellationToken cancellationToken = default)
     {
+        if (cluster.IsRemoved)
+        {
+            return HealthCheckResult.Healthy("The shard has been removed.");
+        }
+
         if (!_hasProbeSucceeded)
         {
             await WaitForPrimaryAsync(cancellationToken);

@@ -63,6 +63,7 @@ internal sealed class ShardResizer(KvStoreResource cluster, IServiceProvider ser
     // Without its directory, the shard is not started in the next run, and is new if the cluster grows again.
     private async Task StopAndSetDataAsideAsync(KvStoreResource shard, CancellationToken cancellationToken)
     {
+        shard.IsRemoved = true;
         await Task.Delay(StopDelay, cancellationToken);
         var notifications = services.GetRequiredService<ResourceNotificationService>();
         foreach (var program in shard.AllNodes.Prepend<IResource>(shard.Primary))

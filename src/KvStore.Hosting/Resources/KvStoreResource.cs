@@ -104,6 +104,9 @@ public sealed class KvStoreResource
     /// <summary>The count passed to <c>WithShards</c>. Further <see cref="Shards"/> run until they are empty.</summary>
     internal int ShardCount { get; set; } = 1;
 
+    /// <summary>Whether this is a surplus shard that has given up its slots.</summary>
+    internal bool IsRemoved { get; set; }
+
     /// <summary>The count passed to <c>WithFollowers</c>.</summary>
     internal int FollowerCount { get => IsRoot ? field : Root.FollowerCount; set; }
 

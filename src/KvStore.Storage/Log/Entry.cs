@@ -24,7 +24,7 @@ public sealed partial class Entry
     internal RowBlock? Block => _block ??= CreateBlock();
 
     /// <summary>The number of rows that the entry writes or deletes.</summary>
-    internal int RowCount => Block?.Count ?? (HasInlineMutation ? 1 : 0);
+    public int RowCount => Block?.Count ?? (HasInlineMutation ? 1 : 0);
 
     /// <summary>The number of those rows that are top-level keys.</summary>
     public int KeyCount => Block?.KeyCount ?? (HasInlineMutation ? 1 : 0);
@@ -33,7 +33,8 @@ public sealed partial class Entry
     public int DataBytes => Key.Length + Value.Length + PackedRows.Length + Events.Length + Receipt.Length;
 
     /// <summary>Whether the entry can change keys that it does not name, by flushing or swapping databases.</summary>
-    public bool AffectsUnlistedKeys => DeletesAll || FindCatalog() is { HasNewAssignments: true };
+    public bool AffectsUnlistedKeys =>
+        (DeletesAll && SlotChange == SlotChange.None) || FindCatalog() is { HasNewAssignments: true };
 
     /// <summary>Whether the entry stands for a client's write, unlike a configuration or a piece of a write.</summary>
     public bool IsWrite => !IsConfig && Fragment is null or { Type: Fragment.Types.Kind.Last };

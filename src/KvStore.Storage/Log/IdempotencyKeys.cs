@@ -10,6 +10,7 @@ public sealed class IdempotencyKeys
 
     private readonly Dictionary<string, IdempotencyRow> _byKey = new(StringComparer.Ordinal);
     private readonly Queue<IdempotencyRow> _applied = new();
+    private readonly Queue<IdempotencyRow> _moved = new(); // Another shard's old rows must not displace recent ones.
 
     /// <summary>Creates the rows that outlive an entry once the log is compacted.</summary>
     internal static IdempotencyRow[] CreateRows(Entry entry)
@@ -40,10 +41,10 @@ public sealed class IdempotencyKeys
         Rows = { IdempotencyRowList.Parser.ParseFrom(moved).Rows.Where(row => Find(row.Key) is null) },
     }.ToByteString();
 
-    /// <summary>Copies the retained rows of applied entries, in ascending index order.</summary>
+    /// <summary>Copies the retained rows of applied entries, oldest first, and then those of other shards.</summary>
     /// <param name="appliedIndex">Excludes the rows that an apply in progress has already added.</param>
     internal List<IdempotencyRow> CopyApplied(long appliedIndex) =>
-        [.. _applied.Where(row => row.Index <= appliedIndex)];
+        [.. _applied.Concat(_moved).Where(row => row.Index <= appliedIndex)];
 
     /// <summary>Records the idempotency keys of a newly appended entry.</summary>
     internal void Add(Entry entry)
@@ -76,10 +77,11 @@ public sealed class IdempotencyKeys
     {
         batch?.Put(ColumnFamily.Meta, CreateRowKey(row), row.ToByteArray());
         _byKey[row.Key] = row;
-        _applied.Enqueue(row);
-        if (_applied.Count > MaxAppliedCount)
+        var queue = row.IsMoved ? _moved : _applied;
+        queue.Enqueue(row);
+        if (queue.Count > MaxAppliedCount)
         {
-            var oldest = _applied.Dequeue();
+            var oldest = queue.Dequeue();
             Remove(oldest.Key, oldest.Index);
             batch?.Delete(ColumnFamily.Meta, CreateRowKey(oldest));
         }
@@ -91,6 +93,7 @@ public sealed class IdempotencyKeys
         batch.DeleteRange(ColumnFamily.Meta, MetaRow.IdempotencyKeyPrefix, [.. MetaRow.IdempotencyKeyPrefix, 0xFF]);
         _byKey.Clear();
         _applied.Clear();
+        _moved.Clear();
         rows.ForEach(row => Apply(batch, row));
     }
 

@@ -11,6 +11,9 @@ public static class ActiveExpiration
     private const int MaxFieldsPerEntry = 2_000; // With their keys, they fit the budget of a shared thread.
     private const int MaxBytesPerEntry = 1 << 20;
 
+    // The keys of moving slots stay in the expiry index, and every sweep has to pass them.
+    private const int MaxScannedKeys = 50_000;
+
     // An expired field's value is read, because the hash's size needs its length. A large one counts as several.
     private const int ValueBytesPerField = 16 << 10;
 
@@ -84,7 +87,7 @@ public static class ActiveExpiration
         var isAbandoned = txn.Catalog.FindDatabase(txn.Namespace) is null;
         var candidates = isAbandoned
             ? keyspace.Rows.ScanUncharged(keyspace.GetRange()).Select(static row => row.Key)
-            : keyspace.ScanDue().Where(key => !txn.Catalog.IsForeign(StoredKey.Decode(key).Span));
+            : keyspace.ScanDue().Take(MaxScannedKeys).Where(key => !txn.Catalog.IsForeign(StoredKey.Decode(key).Span));
         foreach (var key in candidates)
         {
             keys.Add(key.ToArray());

@@ -48,6 +48,8 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
 
     public static Uri GetUrl(IPEndPoint node) => new($"http://{node}");
 
+    public static string GetSpareId(IPEndPoint node) => $"spare{node.Port}";
+
     public Task PingAsync(IPEndPoint node, CancellationToken cancellationToken) =>
         Client.GetReplicationAsync(GetUrl(node), isLoadBalancer: false, cancellationToken);
 
@@ -125,8 +127,6 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
         var digest = await Client.GetDigestAsync(GetUrl(node), cancellationToken);
         return $"index {digest.Index}, {digest.Count} keys, digest {digest.Digest}";
     }
-
-    private static string GetSpareId(IPEndPoint node) => $"spare{node.Port}";
 
     private string GetNodeId(int index) =>
         index == 0 ? "leader" : index < InitialNodeCount ? $"follower{index}" : GetSpareId(Nodes[index]);

@@ -45,7 +45,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
         var directory = Parsed.GetRequiredValue(_dataDirectory);
         var point = new RestorePoint(Parsed.GetValue(_time), Parsed.GetValue(_index), ClusterId);
         var catalog = await LoadCatalogAsync(target, cancellationToken);
-        if (catalog is { Histories.Count: 0, Shards.Count: > 0 } && ClusterId is null)
+        if (ClusterId is null && await HasShardsAtAsync(catalog, point, cancellationToken))
         {
             var shards = await RestoreShardsAsync(catalog, point, directory, cancellationToken);
             WriteResult(
@@ -56,7 +56,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
 
         // On Kubernetes, each shard restores itself to the same time.
         point = Context.IsOnShard && ClusterId is null ? FindShardPoint(target.Location, catalog, point) : point;
-        var restored = await RestoreAsync(target, catalog, point, directory, cancellationToken);
+        var restored = await RestoreAsync(target, catalog, point, directory, ThrowIfOtherShards, cancellationToken);
         if (restored.Slots is { } slots)
         {
             Context.WriteWarnings($"This is only {slots.Self}. To restore all shards, leave its name out of --url.");
@@ -66,13 +66,18 @@ internal sealed class BackupRestoreCommand : BackupCommand
         return ExitCode.Success;
     }
 
-    private static void ThrowIfIncomplete(List<Restored> shards)
+    private static List<string> FindRemoved(List<Restored> shards) =>
+    [
+        .. shards.SelectMany(shard => shard.Slots?.Members ?? [])
+            .GroupBy(member => member.Name)
+            .Where(records => records.MaxBy(member => member.Version)!.IsRemoved)
+            .Select(records => records.Key),
+    ];
+
+    private static void ThrowIfIncomplete(List<Restored> shards, List<string> removed)
     {
-        // A shard that was just being added has no map yet, and one that had been removed is not needed.
+        // A shard that was just being added has no map yet.
         var maps = shards.Select(shard => shard.Slots).OfType<SlotMap>().ToList();
-        var removed = maps.Take(1).SelectMany(first => first.WithMembers(maps.SelectMany(map => map.Members)).Members)
-            .Where(member => member.IsRemoved)
-            .Select(member => member.Name);
         var missing = maps.SelectMany(map => map.Ranges).Select(range => range.Shard)
             .Except(maps.Select(map => map.Self).Concat(removed))
             .ToList();
@@ -84,6 +89,22 @@ internal sealed class BackupRestoreCommand : BackupCommand
                     : "At that point, the folders are not all shards of one cluster. ")
                 + "Choose another time, or restore each shard with its name at the end of --url.");
         }
+    }
+
+    // A cluster that has become the first shard has its earlier backups beside the folders of the shards.
+    private async Task<bool> HasShardsAtAsync(BackupCatalog root, RestorePoint point, CancellationToken cancellationToken)
+    {
+        if (root.Shards is not [var first, ..] || GetEndMs(root) is not { } endMs)
+        {
+            return root.Shards is not [];
+        }
+
+        using var target = Context.CreateBackupTarget($"{root.Location}/{first}");
+        return (point.IsLatest || point.Time?.ToUnixTimeMilliseconds() > endMs)
+            && GetEndMs(await BackupCatalog.LoadAsync(target, cancellationToken)) > endMs;
+
+        static long? GetEndMs(BackupCatalog catalog) =>
+            catalog.Histories.SelectMany(history => history.Ranges).Max(range => (long?)range.LastTimeMs);
     }
 
     private async Task<List<Restored>> RestoreShardsAsync(
@@ -103,7 +124,8 @@ internal sealed class BackupRestoreCommand : BackupCommand
                 using var target = Context.CreateBackupTarget($"{root.Location}/{shard}");
                 var catalog = await BackupCatalog.LoadAsync(target, cancellationToken);
                 var timeMs = point.Time?.ToUnixTimeMilliseconds() ?? long.MaxValue;
-                if (catalog.Histories.SelectMany(history => history.Ranges).All(range => range.FirstTimeMs > timeMs))
+                var isLastChance = shards is [] && shard == root.Shards[^1]; // Its error names the times that there are.
+                if (!isLastChance && catalog.Histories.SelectMany(history => history.Ranges).All(range => range.FirstTimeMs > timeMs))
                 {
                     Context.WriteWarnings($"{shard} is left out, because it has no backup of {point}.");
                     continue;
@@ -111,10 +133,18 @@ internal sealed class BackupRestoreCommand : BackupCommand
 
                 var path = Path.Combine(directory, shard);
                 var shardPoint = FindShardPoint(shard, catalog, point);
-                shards.Add(await RestoreAsync(target, catalog, shardPoint, path, cancellationToken));
+                shards.Add(await RestoreAsync(target, catalog, shardPoint, path, check: null, cancellationToken));
             }
 
-            ThrowIfIncomplete(shards);
+            var removed = FindRemoved(shards);
+            foreach (var shard in shards.FindAll(shard => shard.Slots is { } map && removed.Contains(map.Self) && map.GetRanges(map.Self) is []))
+            {
+                Directory.Delete(Path.Combine(directory, shard.Slots!.Self), recursive: true);
+                shards.Remove(shard);
+            }
+
+            ThrowIfIncomplete(shards, removed);
+            ThrowIfOtherShards(shards[0].Slots);
             return shards;
         });
     }
@@ -151,6 +181,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
         BackupCatalog catalog,
         RestorePoint point,
         string directory,
+        Action<SlotMap?>? check,
         CancellationToken cancellationToken)
     {
         if (point is { IsLatest: true, ClusterId: null })
@@ -163,7 +194,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
         {
             using var progress = new BackupProgressReporter(Context, "restored");
             var restored = await new BackupRestorer(target, point, store, progress).RunAsync(cancellationToken);
-            ThrowIfOtherShards(store.State.LogTail.Catalog.Slots);
+            check?.Invoke(store.State.LogTail.Catalog.Slots);
 
             // The count tells the operator at once whether the point lies before or after a flush.
             return (restored, store.State.CountKeys(), store.State.LogTail.Catalog.Slots);

@@ -4,6 +4,7 @@ using KvStore.Backup;
 using KvStore.Cli.Import;
 using KvStore.Cli.Infrastructure;
 using KvStore.Cli.Restore;
+using KvStore.Client;
 using KvStore.Storage;
 
 namespace KvStore.Cli.Commands;
@@ -62,8 +63,10 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
 
     protected override async Task<ExitCode> ExecuteAsync(IBackupTarget target, CancellationToken cancellationToken)
     {
-        var cluster = new ClusterTarget(CreateClient(), Context, cancellationToken);
+        var client = CreateClient();
+        var cluster = new ClusterTarget(client, Context, cancellationToken);
         (await cluster.ConnectAsync()).Dispose(); // A wrong address or password shows before the download.
+        await FindOwnersAsync(client, cluster, cancellationToken);
         var point = new RestorePoint(Parsed.GetValue(_time), Parsed.GetValue(_index), ClusterId ?? cluster.ClusterId);
         var parent = Parsed.GetValue(_temporaryDirectory) ?? Context.GetTemporaryDirectory();
         using var directory = new ScratchDirectory(parent);
@@ -78,6 +81,10 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
         }
 
         Context.WriteWarnings(source.Warnings);
+        if (store.State.LogTail.Catalog.Slots?.Move is { IsHandover: true } move)
+        {
+            Context.WriteWarnings($"The slots {move.Slots} were moving then, and are left out. Try a second earlier.");
+        }
 
         // A relative --time stands for another point in each run.
         var resumeHint = $"To resume, run the command again with --index {source.Index}"
@@ -115,6 +122,22 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
         }
 
         ReportItem.WriteList(output, "The cluster rejected:", report.Failed);
+    }
+
+    // Slots may have moved since the backup.
+    private async Task FindOwnersAsync(ClusterClient client, ClusterTarget cluster, CancellationToken cancellationToken)
+    {
+        var node = (await client.GetStatusAsync(cancellationToken)).Nodes.First(node => node.Status is not null);
+        if (await new ShardClient(client.Nodes).GetShardsAsync(node.Address, key: null, cancellationToken) is { } info
+            && info.Shards.Sum(shard => SlotSet.Parse(shard.Slots).Count) == HashSlot.Count)
+        {
+            cluster.Shards =
+            [
+                .. from shard in info.Shards
+                   let own = shard.Name == info.Self ? client : CreateShardClient(client, shard)
+                   select new ClusterTarget(own, Context, cancellationToken) { Slots = SlotSet.Parse(shard.Slots) },
+            ];
+        }
     }
 
     private Report CopyKeys(

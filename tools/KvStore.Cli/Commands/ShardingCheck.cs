@@ -7,6 +7,7 @@ namespace KvStore.Cli.Commands;
 /// <summary>Finds what the applications of a cluster without shards do that would fail or change with them.</summary>
 internal sealed partial class ShardingCheck(RespClient redis)
 {
+    private const int MaxScriptsInFlight = 1_000;
     private const string Marker = "kvstore-shard-convert";
     private const string UseHashTag = "would get CROSSSLOT. Give the keys one hash tag, as in {user1}:name.";
 
@@ -14,7 +15,7 @@ internal sealed partial class ShardingCheck(RespClient redis)
 
     private readonly SortedDictionary<string, string> _problems = new(StringComparer.Ordinal); // One of each kind.
     private readonly Dictionary<string, List<ReadOnlyMemory<byte>>> _transactions = []; // Their keys, by client.
-    private readonly HashSet<int> _declared = []; // The slots of the keys that scripts have declared.
+    private readonly Queue<int> _declared = []; // The slots of the last scripts, whose calls can be reported late.
 
     /// <summary>Returns a sentence for each kind of problem.</summary>
     /// <param name="monitor">A second connection, on which the commands are watched.</param>
@@ -80,11 +81,12 @@ internal sealed partial class ShardingCheck(RespClient redis)
             CheckSlots(name, keys);
             _transactions.GetValueOrDefault(client)?.AddRange(keys);
             AddIf(
-                client == "lua" && keys.Exists(key => HashSlot.FindTag(key.Span) is null && !_declared.Contains(HashSlot.Of(key.Span))),
-                "A script uses keys that it does not declare, which may be on another shard. Give them a hash tag.");
+                client == "lua" && keys.Exists(key => !_declared.Contains(HashSlot.Of(key.Span))),
+                "A script uses keys that it does not declare, which may be on another shard. Give all one hash tag.");
             if (name.StartsWith("EVAL", StringComparison.Ordinal) || name.StartsWith("FCALL", StringComparison.Ordinal))
             {
-                _declared.UnionWith(keys.Select(key => HashSlot.Of(key.Span)));
+                _declared.Enqueue(keys is [var key, ..] ? HashSlot.Of(key.Span) : -1);
+                _ = _declared.Count > MaxScriptsInFlight && _declared.TryDequeue(out _);
             }
             else if (name == "MULTI")
             {

@@ -44,7 +44,7 @@ internal sealed class TargetConnection(IWriteTarget target, CancellationToken ca
                 _leader ??= target.ConnectToLeader();
                 _leader.Select(Database);
                 var replies = attempt(_leader);
-                var failed = Array.FindIndex(replies, reply => IsTransientError(reply) || IsOutOfSpaceError(reply));
+                var failed = Array.FindIndex(replies, reply => IsTransientError(reply) || IsOutOfSpaceError(reply) || IsMovedError(reply));
                 if (failed < 0)
                 {
                     return replies;
@@ -55,6 +55,11 @@ internal sealed class TargetConnection(IWriteTarget target, CancellationToken ca
             catch (IOException e)
             {
                 error = e.Message;
+            }
+
+            if (error.StartsWith("MOVED ", StringComparison.Ordinal))
+            {
+                throw new IOException($"Slots of the target {target} have moved meanwhile. Run the command again.");
             }
 
             // Every further key would be refused too, and one that is rebuilt in several commands would be cut short.
@@ -92,6 +97,9 @@ internal sealed class TargetConnection(IWriteTarget target, CancellationToken ca
     }
 
     public void Dispose() => _leader?.Dispose();
+
+    private static bool IsMovedError(Reply reply) =>
+        reply.Kind == ReplyKind.Error && reply.Text.Span.StartsWith("MOVED "u8);
 
     private static bool IsOutOfSpaceError(Reply reply) =>
         reply.Kind == ReplyKind.Error && reply.ToText().StartsWith(OutOfSpaceError, StringComparison.Ordinal);

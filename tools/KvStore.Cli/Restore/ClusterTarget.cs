@@ -1,6 +1,7 @@
 using KvStore.Cli.Import;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client;
+using KvStore.Storage;
 
 namespace KvStore.Cli.Restore;
 
@@ -13,6 +14,14 @@ internal sealed class ClusterTarget(ClusterClient cluster, CliContext context, C
 
     /// <summary>The ID of the cluster; null before the first connection.</summary>
     public string? ClusterId { get; private set; }
+
+    /// <summary>The slots of the cluster, if it is one of several shards that are written.</summary>
+    public SlotSet? Slots { get; init; }
+
+    /// <inheritdoc/>
+    public IReadOnlyList<IWriteTarget> Shards { get => field ?? [this]; set; }
+
+    public bool Owns(ReadOnlySpan<byte> key) => Slots?.Contains(HashSlot.Of(key)) != false;
 
     public RespClient ConnectToLeader()
     {

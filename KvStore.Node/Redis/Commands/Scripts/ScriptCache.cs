@@ -87,7 +87,8 @@ internal static class ScriptCache
             txn.Growth.HasAddedData |= loadedBytes > LocalScriptCache.MaxTotalBytes;
         }
 
-        if (!isCached)
+        // The target of a move learns from the row that the script is no longer evictable.
+        if (!isCached || txn.Catalog.Slots?.Move is { IsExport: true })
         {
             rows.Put(rowKey.ToArray(), source);
         }

@@ -6,7 +6,7 @@ kvstore member sync --max-time 86400 "$@"
 # Without --wait, this runs before the new pods are up. A dry run changes nothing, and fails until all answer.
 read -ra urls <<<"$SHARD_URLS"
 for _ in {1..120}; do
-  kvstore shard add "${urls[@]}" --dry-run >/dev/null 2>&1 && break
+  kvstore shard add "${urls[@]}" --dry-run >/dev/null && break
   sleep 5
 done
 exec kvstore shard add "${urls[@]}"

@@ -12,6 +12,15 @@
 {{- if and $installed .Values.restore.enabled (gt (int .Values.shards) (int $installedShards)) }}
 {{- fail "A new shard has nothing to restore. Set restore.enabled=false to add shards." }}
 {{- end }}
+{{- if and $installed (lt (.Values.shards | default 1 | int) (int $installedShards)) }}
+{{- $nodes := lookup "apps/v1" "StatefulSet" .Release.Namespace $fullname }}
+{{- if eq (dig "spec" "persistentVolumeClaimRetentionPolicy" "whenDeleted" "" $nodes) "Delete" }}
+{{- fail "Without its hooks, this upgrade would delete the data of a shard. Upgrade to storage.whenDeleted=Retain first." }}
+{{- end }}
+{{- end }}
+{{- if and .Release.IsUpgrade (include "kvstore.shardSuffix" .) (not $installed) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $fullname)) }}
+{{- fail (printf "%s has the volumes of an earlier shard. If kvstore status does not list it, delete the claims data-%s-*. Otherwise, run helm rollback." .Shard $fullname) }}
+{{- end }}
 # The values that depend on the number of nodes. They are not part of any pod template, so scaling restarts no pod.
 # NODES always lists every pod: a new cluster is bootstrapped only if none of them has data, so a pod with an empty
 # volume waits for the existing cluster instead of starting a second one.

@@ -16,7 +16,8 @@ metadata:
   labels: {{- include "kvstore.labels" (list $ "members") | nindent 4 }}
   annotations:
     helm.sh/hook: {{ $events }}
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    {{- /* A hook that goes on adding shards after Helm has given up would work against a rollback. */}}
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded{{ if eq $.Shard "shard1" }},hook-failed{{ end }}
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: 0

@@ -166,6 +166,14 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
         bool IsNews(int slot) => other.Owns(slot) && !Owns(slot) && other.Find(slot).Epoch > Find(slot).Epoch;
     }
 
+    /// <summary>Returns whether another shard owns one of this shard's slots, in a later epoch.</summary>
+    public bool IsOutdatedBy(SlotMap other) => other.Self != Self && Ranges.Any(own => own.Shard == Self
+        && other.Ranges.Any(their =>
+            their.Shard == other.Self && their.Epoch > own.Epoch && their.First <= own.Last && own.First <= their.Last));
+
+    /// <summary>Returns the record of a shard; null if it has never been a member.</summary>
+    public ShardMember? FindMember(string name) => Members.FirstOrDefault(member => member.Name == name);
+
     /// <summary>Encodes the map for another shard.</summary>
     public ByteString ToBytes() => Encode().ToByteString();
 

@@ -7,6 +7,7 @@ public sealed record SlotMove(string Id, string Source, string Target, SlotSet S
 {
     /// <summary>
     /// On the target, a random number for the current copy; 0 before the first. A write of another attempt is refused.
+    /// A flush changes it, also on the source.
     /// </summary>
     public long Attempt { get; init; }
 

@@ -1,33 +1,29 @@
-using System.Collections;
-
 namespace KvStore.Storage;
 
 /// <summary>An immutable set of hash slots, whose text is a list of ranges such as <c>0-99 200</c>.</summary>
 public sealed record SlotSet
 {
-    private readonly BitArray _slots = new(HashSlot.Count);
+    private readonly bool[] _slots;
     private readonly string _text;
 
     /// <summary>Creates the set of the slots that meet a condition.</summary>
     public SlotSet(Func<int, bool> contains)
+        : this([.. Enumerable.Range(0, HashSlot.Count).Select(contains)])
+    {
+    }
+
+    private SlotSet(bool[] slots)
     {
         var ranges = new List<SlotRange>();
-        for (var slot = 0; slot < HashSlot.Count; slot++)
+        for (var end = 0; Array.IndexOf(slots, true, end) is >= 0 and var first;)
         {
-            var first = slot;
-            for (; slot < HashSlot.Count && contains(slot); slot++)
-            {
-                _slots[slot] = true;
-            }
-
-            if (slot > first)
-            {
-                ranges.Add(new SlotRange(first, slot - 1, Shard: ""));
-                Count += slot - first;
-            }
+            end = Array.IndexOf(slots, false, first) is >= 0 and var next ? next : slots.Length;
+            ranges.Add(new SlotRange(first, end - 1, Shard: ""));
         }
 
+        _slots = slots;
         _text = string.Join(' ', ranges);
+        Count = ranges.Sum(range => range.Count);
     }
 
     /// <summary>The number of slots.</summary>
@@ -45,7 +41,7 @@ public sealed record SlotSet
             slots.AsSpan(range.First, range.Count).Fill(true);
         }
 
-        return new SlotSet(slot => slots[slot]);
+        return new SlotSet(slots);
     }
 
     /// <summary>Returns whether the set has a slot, in constant time.</summary>

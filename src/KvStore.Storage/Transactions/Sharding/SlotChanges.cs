@@ -12,6 +12,9 @@ public sealed class SlotChanges(SlotSet slots, DatabaseCatalog catalog)
     private readonly Dictionary<ByteString, List<MovedElement>> _elements = [];
     private readonly SlotRows _others = new();
 
+    /// <summary>Returns whether an entry writes a key of the slots.</summary>
+    public bool Concerns(Entry entry) => entry.GetKeyRows().Any(row => slots.Contains(HashSlot.OfStored(row.Key.Span)));
+
     /// <summary>Adds the next entry. A large write must have passed <see cref="LogStore.TryReadFragments"/>.</summary>
     public void Add(Entry entry)
     {

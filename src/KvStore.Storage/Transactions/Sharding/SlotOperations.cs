@@ -128,29 +128,32 @@ public static class SlotOperations
             row => new MovedElement { Name = ByteString.CopyFrom(row.Key.Span), Value = ByteString.CopyFrom(row.Value.Span) });
     }
 
-    /// <summary>Adopts the users, the functions and the settings of another shard, each unless it has any.</summary>
+    /// <summary>Adopts another shard's users and the settings that it has, and its functions if none are here.</summary>
     public static void ImportSettings(this Transaction txn, ShardSettings settings)
     {
-        Write(txn.OpenReservedRows(ElementRow.UsersId), settings.Users);
-        Write(txn.OpenReservedRows(ElementRow.FunctionsId), settings.Functions);
+        txn.ReplaceRows(ElementRow.UsersId, settings.Users);
+        if (txn.OpenReservedRows(ElementRow.FunctionsId).Count(KeyRange.All, limit: 1) == 0)
+        {
+            txn.ReplaceRows(ElementRow.FunctionsId, settings.Functions);
+        }
+
         var other = DatabaseCatalog.Decode(new StateRow(default, 0, settings.Catalog.Memory));
-        if (txn.Catalog.KeyspaceEvents is null && other.KeyspaceEvents is { } flags)
+        if (other.KeyspaceEvents is { } flags)
         {
             txn.SetKeyspaceEvents(flags);
         }
 
-        if (!txn.Catalog.Eviction.Encode().Any())
+        if (other.Eviction.Encode().Any())
         {
             txn.PutCatalog(txn.Catalog.WithEviction(other.Eviction));
         }
+    }
 
-        static void Write(OrderedRows own, IEnumerable<MovedElement> rows)
-        {
-            foreach (var row in own.Count(KeyRange.All, limit: 1) == 0 ? rows : [])
-            {
-                own.Put(row.Name.Memory, row.Value.Memory);
-            }
-        }
+    /// <summary>Makes a shard that was removed start like a new one, because it has missed the changes since.</summary>
+    public static void Rejoin(this Transaction txn)
+    {
+        txn.ReplaceRows(ElementRow.FunctionsId, []);
+        txn.PutSlots(txn.Catalog.Slots! with { ConfirmedBy = "", IsCopy = true });
     }
 
     /// <summary>Keeps a client's flush from taking rows that belong to the other shard of a move.</summary>
@@ -168,9 +171,20 @@ public static class SlotOperations
                 $"TRYAGAIN {move.Source} is handing slots over to {move.Target}. Nothing was deleted.");
         }
 
-        if (move.IsImport)
+        // The target starts over, and the source does not hand over what it has checked before the flush.
+        if (move.Phase != MovePhase.Deleting)
         {
             txn.PutSlots(slots with { Move = move with { Attempt = move.Attempt + 1, SourceIndex = 0 } });
+        }
+    }
+
+    private static void ReplaceRows(this Transaction txn, ByteString reservedId, IEnumerable<MovedElement> rows)
+    {
+        var own = txn.OpenReservedRows(reservedId);
+        own.ScanUncharged(KeyRange.All).ToList().ForEach(row => own.Delete(row.Key));
+        foreach (var row in rows)
+        {
+            own.Put(row.Name.Memory, row.Value.Memory);
         }
     }
 

@@ -1,0 +1,210 @@
+using KvStore.Analysis.Common;
+using KvStore.Benchmarks.Stores;
+using KvStore.Client;
+using Spectre.Console;
+using StackExchange.Redis;
+
+namespace KvStore.Benchmarks;
+
+/// <summary>
+/// <c>--move</c>: gives all keys of a shard to a new follower, and then to another shard, both without clients. It then
+/// moves them back while clients write to both shards.
+/// </summary>
+internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings)
+{
+    private const string MovingSlots = "12288-16383";
+    private const string MovingTag = "{a}";
+    private const int KeysPerWrite = 200;
+    private const int ClientKeys = 10_000;
+    private const int OrderRounds = 8;
+
+    private static readonly string[] StayingTags = ["{b}", "{d}"]; // One on each shard.
+    private static readonly TimeSpan BaselineTime = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
+
+    private readonly KvStoreProxy[] _shards =
+        [new(new KvStoreCluster(0, settings.Followers, "shard1")), new(new KvStoreCluster(0, settings.Followers, "shard2"))];
+
+    private readonly NodeClient _nodes = new(new HttpMessageInvoker(NodeClient.CreateHandler(certificates: null)))
+    {
+        Credentials = new("Bearer", $"{Guid.NewGuid():N}"),
+        StatusTimeout = TimeSpan.FromSeconds(100),
+    };
+
+    private int _owner = 1;
+
+    /// <summary>Runs the benchmark, and prints its results.</summary>
+    /// <exception cref="AnalysisException">A request failed, or a node has exited.</exception>
+    public async Task RunAsync(CancellationToken cancellationToken)
+    {
+        using ClusterList clusters = [.. _shards.Select(shard => shard.Store), .. _shards];
+        await StartAsync(cancellationToken);
+        await using var redis = await ConnectionMultiplexer.ConnectAsync($"{_shards[0].RedisEndPoint},asyncTimeout=60000");
+        await MeasureOrderAsync(redis.GetDatabase(), cancellationToken);
+        Load(cancellationToken);
+
+        await SettleAsync(cancellationToken);
+        var follower = await AddFollowerAsync(cancellationToken);
+        await SettleAsync(cancellationToken);
+        var (owned, deleted) = await MoveAsync(cancellationToken);
+        console.WriteLine($"A new follower takes {follower.TotalSeconds:0.0} s.");
+        console.WriteLine(
+            $"A move to {settings.Followers + 1} nodes takes {owned.TotalSeconds:0.0} s, {owned / follower:0.00} times as "
+            + $"long. The source has deleted the keys after {deleted.TotalSeconds:0.0} s.");
+
+        await SettleAsync(cancellationToken);
+        await MeasureClientsAsync(redis.GetDatabase(), cancellationToken);
+    }
+
+    private static async Task<TimeSpan> MeasurePauseAsync(IDatabase database, Task until)
+    {
+        var longest = TimeSpan.Zero;
+        while (!until.IsCompleted)
+        {
+            var watch = Stopwatch.StartNew();
+            await database.StringIncrementAsync($"{MovingTag}count");
+            longest = watch.Elapsed > longest ? watch.Elapsed : longest;
+        }
+
+        return longest;
+    }
+
+    private Uri GetUrl(int shard) => KvStoreCluster.GetUrl(_shards[shard].Nodes[0]);
+
+    private Task<ShardInfo> GetAsync(int shard, CancellationToken cancellationToken) =>
+        new ShardClient(_nodes).GetShardAsync(GetUrl(shard), cancellationToken);
+
+    private async Task SettleAsync(CancellationToken cancellationToken) =>
+        await Task.WhenAll(_shards.Select(shard => ResourceUsage.ReadWhenIdleAsync(shard.Store, cancellationToken)));
+
+    private async Task StartAsync(CancellationToken cancellationToken)
+    {
+        var list = string.Join(',', _shards.Select((shard, i) => $"{shard.Store.Name}={shard.RedisEndPoint} {GetUrl(i)}"));
+        foreach (var shard in _shards)
+        {
+            ((KvStoreCluster)shard.Store).Settings.AddRange(
+                ("SHARD", shard.Store.Name), ("SHARDS", list), ("CLUSTER_SECRET", _nodes.Credentials!.Parameter!));
+            await shard.Store.StartAsync(cancellationToken);
+            await shard.StartAsync(cancellationToken);
+        }
+
+        await _shards[1].WaitUntilAsync(
+            async token => await GetAsync(1, token) is { Problem: null }, "the shard got no slots", cancellationToken);
+    }
+
+    // The order is random, because keys that are written in order leave files that are cheaper to read.
+    private void Load(CancellationToken cancellationToken)
+    {
+        console.WriteLine($"Loading {settings.Keys:N0} keys of {settings.ValueBytes:N0} bytes");
+        var batches = Enumerable.Range(0, settings.Keys).Shuffle().Chunk(Math.Clamp((1 << 20) / settings.ValueBytes, 1, KeysPerWrite)).ToList();
+        Measurement.Preload(CreateTarget(_owner, Write), connections: 4, Enumerable.Range(0, batches.Count), cancellationToken);
+
+        void Write(RequestWriter request, int batch)
+        {
+            request.WriteCommand("MSET", 2 * batches[batch].Length);
+            Array.ForEach(batches[batch], key => request.Name(MovingTag, key).RandomValue(settings.ValueBytes));
+        }
+    }
+
+    private BenchTarget CreateTarget(int shard, Action<RequestWriter, int> write) => new(
+        _shards[shard].Store.Name,
+        _shards[shard].Store,
+        _shards[shard].RedisEndPoint,
+        RedisProtocol.CreateFactory(write, waitReplicas: 0, seed: shard));
+
+    private async Task<TimeSpan> AddFollowerAsync(CancellationToken cancellationToken)
+    {
+        var cluster = (KvStoreCluster)_shards[_owner].Store;
+        var node = cluster.StartSpareNode();
+        var id = KvStoreCluster.GetSpareId(node);
+        await cluster.WaitUntilAsync(IsListeningAsync, "the new node did not start", cancellationToken);
+        await SettleAsync(cancellationToken);
+        var watch = Stopwatch.StartNew();
+        await _nodes.AddMemberAsync(GetUrl(_owner), new MemberBody(id, $"http://{node}"), cancellationToken);
+        var client = new ClusterClient(_nodes, [KvStoreCluster.GetUrl(cluster.Nodes[0])]);
+        await client.WaitForVoterAsync(id, cancellationToken);
+        watch.Stop();
+        await client.RemoveMemberAsync(id, cancellationToken);
+        cluster.KillLastFollower();
+        return watch.Elapsed;
+
+        async Task<bool> IsListeningAsync(CancellationToken token)
+        {
+            await cluster.PingAsync(node, token);
+            return true;
+        }
+    }
+
+    private async Task<(TimeSpan Owned, TimeSpan Deleted)> MoveAsync(CancellationToken cancellationToken)
+    {
+        var source = _owner;
+        _owner = 1 - source;
+        var watch = Stopwatch.StartNew();
+        TimeSpan? owned = null;
+        await new ShardClient(_nodes).StartMoveAsync(GetUrl(source), _shards[_owner].Store.Name, MovingSlots, cancellationToken);
+        while (true)
+        {
+            await Task.Delay(PollInterval, cancellationToken);
+            var info = await GetAsync(source, cancellationToken);
+            owned ??= info.Move is null or { Phase: MoveInfo.Deleting } ? watch.Elapsed : null;
+            if (info.Move is null)
+            {
+                return info.CancelReason is null ? (owned!.Value, watch.Elapsed) : throw new AnalysisException(info.CancelReason);
+            }
+        }
+    }
+
+    // The replies to INCR tell in which order the writes have taken effect.
+    private async Task MeasureOrderAsync(IDatabase database, CancellationToken cancellationToken)
+    {
+        var reorderedCount = 0;
+        for (var round = 0; round < OrderRounds; round++)
+        {
+            var writes = new List<Task<long>>();
+            for (var moving = MoveAsync(cancellationToken); !moving.IsCompleted; await Task.Delay(1, cancellationToken))
+            {
+                writes.AddRange(Enumerable.Range(0, 4).Select(_ => database.StringIncrementAsync($"{MovingTag}count")));
+            }
+
+            var counts = await Task.WhenAll(writes);
+            reorderedCount += counts.SequenceEqual(counts.Order()) ? 0 : 1;
+        }
+
+        console.WriteLine($"Writes that were sent without waiting were reordered in {reorderedCount} of {OrderRounds} moves.");
+    }
+
+    private async Task MeasureClientsAsync(IDatabase database, CancellationToken cancellationToken)
+    {
+        await RunClientsAsync(Task.Delay(BaselineTime, cancellationToken)); // A warm-up.
+        var (before, _) = await RunClientsAsync(Task.Delay(BaselineTime, cancellationToken));
+        var moving = MoveAsync(cancellationToken);
+        var (during, pause) = await RunClientsAsync(moving);
+        var (owned, deleted) = await moving;
+        console.WriteLine($"With clients, it takes {owned.TotalSeconds:0.0} s, and {deleted.TotalSeconds:0.0} s with the deletion.");
+        console.WriteLine($"The slowest write to a moving slot takes {pause.TotalMilliseconds:0} ms.");
+        foreach (var (shard, (normal, slowed)) in before.Zip(during).Index())
+        {
+            console.WriteLine(
+                $"Other slots of the {(shard == _owner ? "target" : "source")}: p99 {normal.P99Ms:0.0} ms before and "
+                + $"{slowed.P99Ms:0.0} ms during ({slowed.P99Ms / normal.P99Ms:0.00}), at {slowed.Throughput / normal.Throughput:0.00} "
+                + $"of the throughput, with {slowed.Errors} errors.");
+        }
+
+        async Task<(Measurement[] Others, TimeSpan Pause)> RunClientsAsync(Task until)
+        {
+            var keys = Enumerable.Repeat(0, int.MaxValue).TakeWhile(_ => !until.IsCompleted);
+            var others = Task.WhenAll(StayingTags.Select((tag, shard) => Task.Factory.StartNew(
+                () => Measurement.Run(
+                    CreateTarget(shard, (request, _) => request.WriteCommand("SET", 2).RandomName(tag, ClientKeys).RandomValue(100)),
+                    settings.Connections[0],
+                    keys,
+                    TimeSpan.MaxValue,
+                    cancellationToken),
+                CancellationToken.None,
+                TaskCreationOptions.LongRunning,
+                TaskScheduler.Default)));
+            var longest = await MeasurePauseAsync(database, until);
+            return (await others, longest);
+        }
+    }
+}

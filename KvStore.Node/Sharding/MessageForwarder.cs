@@ -95,7 +95,8 @@ internal sealed class MessageForwarder(ShardRouter router, ShardMonitor monitor,
 
     // A shard that has been removed can have subscribers until it is shut down.
     private bool MayHaveSubscribers(string shard) => router.IsMember(shard)
-        || monitor.Polls.Any(poll => poll is { Error: null, Map: { } map } && map.Self == shard && map.Id == router.Map?.Id);
+        || monitor.Polls.Any(poll =>
+            poll is { Error: null, Map: { } map } && map.Self == shard && map.Id == router.Map?.Id);
 
     private async Task SendAllAsync(Outbox outbox, CancellationToken stoppingToken)
     {
@@ -107,7 +108,8 @@ internal sealed class MessageForwarder(ShardRouter router, ShardMonitor monitor,
                 continue;
             }
 
-            if (router is not { Problem: null, Map: { } map } || router.Locate(outbox.Shard, out var address) is not null)
+            if (router is not { Problem: null, Map: { } map }
+                || router.Locate(outbox.Shard, out var address) is not null)
             {
                 outbox.OnDropped(count);
                 continue;

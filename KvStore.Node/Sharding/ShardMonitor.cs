@@ -46,7 +46,8 @@ internal sealed partial class ShardMonitor(
             {
                 await Task.Delay(StartupPollInterval, time, stoppingToken);
             }
-            while (time.GetElapsedTime(checkedAt) < GetPollInterval() && members.SequenceEqual(router.Map?.Members ?? []));
+            while (time.GetElapsedTime(checkedAt) < GetPollInterval()
+                && members.SequenceEqual(router.Map?.Members ?? []));
         }
     }
 
@@ -117,7 +118,8 @@ internal sealed partial class ShardMonitor(
 
     private async Task<ShardPoll> PollAsync(ShardAddress address, CancellationToken stoppingToken)
     {
-        var previous = Array.Find(_polls, poll => poll.Address == address) ?? new(address, Info: null, "It was removed.");
+        var previous = Array.Find(_polls, poll => poll.Address == address)
+            ?? new(address, Info: null, "It was removed.");
         if (previous.Error is not null && !router.IsMember(address.Name) && router.Options.Find(address.Name) is null)
         {
             return previous; // It has been shut down, and something else may get its address.

@@ -92,7 +92,9 @@ internal sealed class ShardRouter(ShardOptions options, NodeStore store, Replica
 
     /// <summary>Returns the error for a command whose slot has moved since it was routed.</summary>
     public string Redirect(SlotMovedException moved) =>
-        Locate(moved.Owner, out var owner) is { } fault ? $"CLUSTERDOWN {fault}" : $"MOVED {moved.Slot} {owner!.RedisAddress}";
+        Locate(moved.Owner, out var owner) is { } fault
+            ? $"CLUSTERDOWN {fault}"
+            : $"MOVED {moved.Slot} {owner!.RedisAddress}";
 
     /// <summary>Waits for a limited time while a slot that the source may have given up is not here yet.</summary>
     /// <param name="slot">Null for a flush, which waits on both shards.</param>
@@ -114,7 +116,7 @@ internal sealed class ShardRouter(ShardOptions options, NodeStore store, Replica
 
     public ShardAddress? FindAddress(string shard) => Addresses.FirstOrDefault(address => address.Name == shard);
 
-    /// <summary>Returns whether a shard belongs to the cluster. Before there is a map, all in the settings do.</summary>
+    /// <summary>Returns whether a shard belongs to the cluster. Without a map, all in the settings do.</summary>
     public bool IsMember(string shard) => Map?.Shards.Contains(shard) != false;
 
     /// <summary>Returns why clients must not be sent to another shard; null if they may.</summary>

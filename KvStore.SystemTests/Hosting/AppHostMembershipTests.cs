@@ -146,7 +146,8 @@ public sealed class AppHostMembershipTests(ITestOutputHelper output) : IDisposab
         {
             await using var run = await StartAsync(followers: 0, $"--Shards={count}");
             await using var last = run.CreateEndpoint($"shard{count}-primary");
-            await Eventually.SucceedsAsync(async () => Assert.Equal($":{index + 1}", await last.ExecuteAsync("INCR a")));
+            await Eventually.SucceedsAsync(
+                async () => Assert.Equal($":{index + 1}", await last.ExecuteAsync("INCR a")));
             await Eventually.IsTrueAsync(
                 "only the shards in use to have data",
                 () => Task.FromResult(Directory.Exists(Path.Combine(_folder.Path, "data", "shard3")) == (count == 3)));

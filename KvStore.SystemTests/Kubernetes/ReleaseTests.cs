@@ -105,7 +105,8 @@ public sealed class ReleaseTests : IAsyncLifetime
 
         foreach (var count in new[] { 3, 2 })
         {
-            await Release.HelmAsync("upgrade", RenderedChart.Folder, "--wait", "--reuse-values", "--set", $"shards={count}");
+            await Release.HelmAsync(
+                "upgrade", RenderedChart.Folder, "--wait", "--reuse-values", "--set", $"shards={count}");
             Assert.Contains($"\"key_shard\":\"shard{count}\"", await CurlAsync(Release, "/shards?key_base64=YQ"));
             await AssertValueAsync(Release, "Soroca");
         }

@@ -45,7 +45,8 @@ internal sealed class HandoverModel(int shardCount, int maxMoves, int maxWrites,
         while (queue.TryDequeue(out var state))
         {
             var steps = Enumerable.Range(0, shardCount).SelectMany(id => GetSteps(state, id)).ToList();
-            if (FindViolation(state, canStep: steps.Exists(step => step.Next != state && step.Name != "cancel")) is { } violation)
+            var canStep = steps.Exists(step => step.Next != state && step.Name != "cancel");
+            if (FindViolation(state, canStep) is { } violation)
             {
                 return (parents.Count, $"{violation} after: {Describe(state)}");
             }
@@ -79,12 +80,14 @@ internal sealed class HandoverModel(int shardCount, int maxMoves, int maxWrites,
         var shard = state[id];
         if (shard.Owns && state.Writes < maxWrites)
         {
-            yield return ("write", state.With(id, shard with { Data = shard.Data + 1 }) with { Writes = shard.Data + 1 });
+            var written = shard with { Data = shard.Data + 1 };
+            yield return ("write", state.With(id, written) with { Writes = shard.Data + 1 });
         }
 
         if (shard.Phase == Phase.Deleting)
         {
-            yield return ("delete", state.With(id, new Shard(shard.Owns, shard.Epoch, shard.Owns ? shard.Data : NoData)));
+            var cleared = new Shard(shard.Owns, shard.Epoch, shard.Owns ? shard.Data : NoData);
+            yield return ("delete", state.With(id, cleared));
         }
 
         foreach (var step in GetSourceSteps(state, id).Concat(GetTargetSteps(state, id)))
@@ -117,7 +120,8 @@ internal sealed class HandoverModel(int shardCount, int maxMoves, int maxWrites,
         }
 
         // An epoch never falls, so a late answer of the target is still true.
-        if (isHandedOver && (state[shard.Move!.Target].Epoch >= shard.Move.Epoch || bug == HandoverBug.DeletesAtHandover))
+        if (isHandedOver
+            && (state[shard.Move!.Target].Epoch >= shard.Move.Epoch || bug == HandoverBug.DeletesAtHandover))
         {
             yield return ("learn of the owner", state.With(id, shard with { Phase = Phase.Deleting }));
         }

@@ -20,6 +20,7 @@ public sealed class PlannedMoveTests
     private static ShardInfo Create(string name)
     {
         SlotRangeInfo[] slots = [new(0, 8_191, "a", 1), new(8_192, 16_383, "b", 1)];
-        return new(name, name, "map", slots, new Dictionary<string, string?>(), "leader", new("http://h"), 0, 0, null, []);
+        return new(
+            name, name, "map", slots, new Dictionary<string, string?>(), "leader", new("http://h"), 0, 0, null, []);
     }
 }

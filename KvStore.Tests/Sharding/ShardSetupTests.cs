@@ -202,12 +202,14 @@ public sealed class ShardSetupTests
             while (!checking.IsCompleted)
             {
                 await client.ExecutePipelineAsync(
-                    "MSET a 1 b 2", "MULTI", "GET a", "GET b", "EXEC", "MGET a {a}x", "EVAL \"redis.call('get', 'c')\" 0");
+                    "MSET a 1 b 2", "MULTI", "GET a", "GET b", "EXEC", "MGET a {a}x",
+                    "EVAL \"redis.call('get', 'c')\" 0");
             }
 
             var check = await checking;
             Assert.Equal(3, check.ExitCode);
-            Assert.Matches("^A script .*\nA transaction with 'a' and 'b' .*\nMSET .*\nSWAPDB .*\nNothing", check.Output);
+            Assert.Matches(
+                "^A script .*\nA transaction with 'a' and 'b' .*\nMSET .*\nSWAPDB .*\nNothing", check.Output);
         });
 
         (await first.RunToolAsync("shard convert --watch 0.1 --force")).AssertSuccess();

@@ -67,7 +67,8 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
         [
             "KEYS {a}*", "PEXPIRETIME {a}text", "GETRANGE {a}long -3 -1", "BITCOUNT {a}large", "HGETALL {a}hash",
             "HPEXPIRETIME {a}hash FIELDS 2 f g", "LRANGE {a}list 0 -1", "XPENDING {a}stream group",
-            "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 1 a", "EVALSHA 7f923f79fe76194c868d7e1d0820de36700eb649 1 a",
+            "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 1 a",
+            "EVALSHA 7f923f79fe76194c868d7e1d0820de36700eb649 1 a",
             "SELECT 3", "ZRANGE {a}scores 0 -1 WITHSCORES", "SMEMBERS {a}set",
         ];
         var expected = await RunAsync(_source, reads);
@@ -87,11 +88,18 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
     [Fact]
     public async Task A_new_shard_gets_the_users_and_settings_but_keeps_its_functions_and_publishes_no_events()
     {
-        const string Load = "FUNCTION LOAD REPLACE \"#!lua name=lib\nredis.register_function('f', function() return N end)\"";
-        await RunAsync(_source, "ACL SETUSER shop on >pw ~* +@all", "CONFIG SET notify-keyspace-events KEAn", Load.Replace("N end", "1 end"), "RPUSH a 1");
+        const string Load =
+            "FUNCTION LOAD REPLACE \"#!lua name=lib\nredis.register_function('f', function() return N end)\"";
+        await RunAsync(
+            _source,
+            "ACL SETUSER shop on >pw ~* +@all",
+            "CONFIG SET notify-keyspace-events KEAn",
+            Load.Replace("N end", "1 end"),
+            "RPUSH a 1");
         var adding = await AddUntilAsync(response => response.Rows is not null);
         Assert.Equal(":1", (await RunAsync(_target, "AUTH shop pw", "FCALL f 0", Load.Replace("N end", "2 end")))[1]);
-        using RedisClient here = await _source.Primary.ConnectRedisAsync(), there = await _target.Primary.ConnectRedisAsync();
+        using var here = await _source.Primary.ConnectRedisAsync();
+        using var there = await _target.Primary.ConnectRedisAsync();
         await Task.WhenAll(here.ExecuteAsync("PSUBSCRIBE __keyspace*"), there.ExecuteAsync("PSUBSCRIBE __keyspace*"));
 
         await ResumeAsync(adding);
@@ -105,7 +113,8 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
     [Fact]
     public async Task Waiting_clients_are_sent_on_and_a_watching_transaction_aborts()
     {
-        using RedisClient blocked = await ConnectAsync(), subscriber = await ConnectAsync("SSUBSCRIBE a", "SSUBSCRIBE b");
+        using var blocked = await ConnectAsync();
+        using var subscriber = await ConnectAsync("SSUBSCRIBE a", "SSUBSCRIBE b");
         using RedisClient caching = await ConnectAsync("HELLO 3", "CLIENT TRACKING ON", "GET a");
         using RedisClient watching = await ConnectAsync("WATCH a"), reading = await ConnectAsync("WATCH a");
         using RedisClient queued = await ConnectAsync("MULTI", "EVAL \"return redis.pcall('incr', KEYS[1])\" 1 a");
@@ -180,7 +189,8 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
     public async Task A_canceled_move_leaves_nothing_on_the_target()
     {
         await RunAsync(_source, "RPUSH a 1");
-        Assert.Matches(@"shard1 +shard2 +8192-16383", (await _source.RunToolAsync($"shard add {_target.Url} --dry-run")).Output);
+        Assert.Matches(
+            @"shard1 +shard2 +8192-16383", (await _source.RunToolAsync($"shard add {_target.Url} --dry-run")).Output);
         var adding = await AddUntilAsync(response => response.Index > 0);
         await _target.WaitForAsync("INFO keyspace", "keys=1");
 
@@ -243,7 +253,8 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
     [InlineData(false, true, "$1 2")]
     [InlineData(true, false, "$1 1")]
     [InlineData(true, true, "$1 2")]
-    public async Task Snapshots_from_the_middle_of_a_move_give_a_key_one_owner(bool isHandedOver, bool isTargetLate, string value)
+    public async Task Snapshots_from_the_middle_of_a_move_give_a_key_one_owner(
+        bool isHandedOver, bool isTargetLate, string value)
     {
         await using TestShard source = new("shard1"), target = new("shard2");
         await RunAsync(_source, "SET a 1");
@@ -363,7 +374,8 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
     {
         var file = Path.Combine(_folder.Path, from.Name);
         Assert.Equal(0, (await from.RunToolAsync($"snapshot save {file}")).ExitCode);
-        Assert.Equal(0, (await KvStoreCli.RunAsync("snapshot", "restore", file, "--data", to.Nodes.GetDataDirectory("leader"))).ExitCode);
+        var dataDirectory = to.Nodes.GetDataDirectory("leader");
+        Assert.Equal(0, (await KvStoreCli.RunAsync("snapshot", "restore", file, "--data", dataDirectory)).ExitCode);
     }
 
     private async Task<RedisClient> ConnectAsync(params string[] commands)
@@ -373,7 +385,8 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
         return client;
     }
 
-    private Task<CliResult> AddAsync() => _source.RunToolAsync($"shard add {_target.Url}").WaitAsync(Eventually.Deadline);
+    private Task<CliResult> AddAsync() =>
+        _source.RunToolAsync($"shard add {_target.Url}").WaitAsync(Eventually.Deadline);
 
     // Returns the running tool once the target has got a certain response, and has yet to act on it.
     private async Task<Task<CliResult>> AddUntilAsync(Func<ShardResponse, bool> stopsAt)
@@ -405,7 +418,8 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
             async Task<ShardResponse> SendAsync(ShardRequest request, CancellationToken cancellationToken)
             {
                 var response = await context.Send(request, cancellationToken);
-                await (_stopsAt(response) && _stopped.TrySetResult() ? _resumed.Task : Task.CompletedTask).WaitAsync(cancellationToken);
+                await (_stopsAt(response) && _stopped.TrySetResult() ? _resumed.Task : Task.CompletedTask)
+                    .WaitAsync(cancellationToken);
                 return response;
             }
         });

@@ -4,7 +4,8 @@ using Microsoft.Extensions.DependencyInjection;
 namespace KvStore.Tests.Sharding;
 
 /// <summary>One shard in the test process: its nodes, and a primary endpoint on ports that are known early.</summary>
-public sealed class TestShard(string name, int size = 1, Action<IServiceCollection>? configure = null) : IAsyncDisposable
+public sealed class TestShard(string name, int size = 1, Action<IServiceCollection>? configure = null)
+    : IAsyncDisposable
 {
     public const string Secret = "the secret of all shards";
 

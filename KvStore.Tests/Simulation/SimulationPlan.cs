@@ -96,7 +96,9 @@ internal sealed record SimulationPlan
             ShardCount = random.Pick(2, 2, 3),
             NodeCount = nodeCount,
             SpareCount = Math.Min(plan.SpareCount, 1),
-            Workloads = plan.Workloads.Intersect([Workload.Backups, Workload.Eviction, Workload.StateComparison]).ToHashSet(),
+            Workloads = plan.Workloads
+                .Intersect([Workload.Backups, Workload.Eviction, Workload.StateComparison])
+                .ToHashSet(),
             Faults = faults,
             Schedule = CreateSchedule(random, faults, nodeCount),
         };

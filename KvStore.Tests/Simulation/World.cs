@@ -14,7 +14,8 @@ internal sealed class World
     /// <param name="nodeCount">The number of machines that bootstrap the cluster.</param>
     /// <param name="spareCount">The number of further machines, which wait to be added.</param>
     /// <param name="sibling">Another shard, whose clock, counts and trace this one shares.</param>
-    public World(int seed, bool isTracing, int nodeCount = DefaultMachineCount, int spareCount = 0, World? sibling = null)
+    public World(
+        int seed, bool isTracing, int nodeCount = DefaultMachineCount, int spareCount = 0, World? sibling = null)
     {
         Time = sibling?.Time ?? new();
         Counts = sibling?.Counts ?? new();

@@ -75,9 +75,10 @@ public sealed class ShardClient(NodeClient nodes)
     public Task CancelMoveAsync(Uri source, string id, CancellationToken cancellationToken) =>
         SendAsync(nodes.Delete(source, "/admin/shard/moves", id), cancellationToken);
 
-    /// <summary>Has any shard of a cluster admit the one with a <see cref="ShardInfo.Address"/>, without slots.</summary>
+    /// <summary>Has any member shard admit the one with a <see cref="ShardInfo.Address"/>, without slots.</summary>
     public Task AddShardAsync(Uri leader, string address, CancellationToken cancellationToken) =>
-        SendAsync(nodes.Post(leader, $"/admin/shard/members?address={Uri.EscapeDataString(address)}"), cancellationToken);
+        SendAsync(
+            nodes.Post(leader, $"/admin/shard/members?address={Uri.EscapeDataString(address)}"), cancellationToken);
 
     /// <summary>Has any shard of a cluster remove one. If that has slots, this is a 409.</summary>
     public Task RemoveShardAsync(Uri leader, string name, CancellationToken cancellationToken) =>
@@ -87,6 +88,7 @@ public sealed class ShardClient(NodeClient nodes)
     public Task AllowShardingAsync(Uri leader, CancellationToken cancellationToken) =>
         SendAsync(nodes.Post(leader, "/admin/shard/convert"), cancellationToken);
 
-    private Task<bool> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken) => nodes.SendAsync<bool>(
-        request, nodes.OperationTimeout, static (_, _) => Task.FromResult(true), cancellationToken);
+    private Task<bool> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken) =>
+        nodes.SendAsync<bool>(
+            request, nodes.OperationTimeout, static (_, _) => Task.FromResult(true), cancellationToken);
 }

@@ -39,7 +39,8 @@ public static class KvStoreShardExtensions
         cluster.UpdateShards();
         if (cluster.ApplicationBuilder.ExecutionContext.IsRunMode)
         {
-            cluster.ApplicationBuilder.Services.AddSingleton<IHostedService>(services => new ShardResizer(root, services));
+            cluster.ApplicationBuilder.Services.AddSingleton<IHostedService>(
+                services => new ShardResizer(root, services));
         }
 
         return cluster.WithEnvironment(context => context.EnvironmentVariables["SHARDS"] = ListShards(root));
@@ -53,7 +54,8 @@ public static class KvStoreShardExtensions
         {
             var name = $"shard{number}";
             var isSurplus = number > root.ShardCount;
-            var hasData = cluster.ApplicationBuilder.ExecutionContext.IsRunMode && Directory.Exists(Path.Combine(root.DataPath, name));
+            var hasData = cluster.ApplicationBuilder.ExecutionContext.IsRunMode
+                && Directory.Exists(Path.Combine(root.DataPath, name));
             if (root.Shards.Any(shard => shard.ShardName == name) || (isSurplus && !hasData))
             {
                 continue;

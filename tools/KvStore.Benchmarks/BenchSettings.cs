@@ -60,7 +60,11 @@ internal sealed record BenchSettings : IToolSettings
 
     public int ValueBytes { get => _valueBytes ?? (LargeData || Move ? 500 : 100); init => _valueBytes = value; }
 
-    public int Followers { get => _followers ?? (LargeData || Eviction || Shards || Move ? 2 : 5); init => _followers = value; }
+    public int Followers
+    {
+        get => _followers ?? (LargeData || Eviction || Shards || Move ? 2 : 5);
+        init => _followers = value;
+    }
 
     public string? Plot { get; init; }
 
@@ -221,7 +225,8 @@ internal sealed record BenchSettings : IToolSettings
         { NodeModules: { } path } when (Workloads || Eviction || Shards)
             && !Directory.Exists(Path.Combine(path, "bullmq")) =>
             "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
-        { Move: true } when Shards || Workloads || LargeData || Eviction || NewMember || Reads || CatchUp || Followers == 8 =>
+        { Move: true }
+            when Shards || Workloads || LargeData || Eviction || NewMember || Reads || CatchUp || Followers == 8 =>
             "--move takes only --keys, --value-bytes, --connections and at most 7 --followers.",
         { Shards: true } => FindShardsError(),
         _ when _cpuPercent is not null => "--cpu-percent needs --shards.",

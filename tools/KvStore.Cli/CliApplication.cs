@@ -115,7 +115,8 @@ internal static class CliApplication
             Subcommands = { new EvictionShowCommand(context), new EvictionSetCommand(context) },
         };
 
-        var shard = new CliCommand("shard", "Add and remove shards, and change the users, functions and settings of all.")
+        var shard = new CliCommand(
+            "shard", "Add and remove shards, and change the users, functions and settings of all.")
         {
             Epilog = """
                 Examples:

@@ -15,7 +15,7 @@ namespace KvStore.Node.Http;
 internal sealed record Precondition(IList<EntityTagHeaderValue>? IfMatch, IList<EntityTagHeaderValue>? IfNoneMatch)
 {
     /// <summary>Returns the quoted ETag of the value that was written at a log position.</summary>
-    /// <param name="shard">The shard of that log, if any. After a move, a key can have the same position in another.</param>
+    /// <param name="shard">The shard of that log, if any. A moved key can have the same position in another.</param>
     public static string FormatETag(LogPosition position, string? shard) =>
         shard is null ? $"\"{position}\"" : $"\"{position}@{shard}\"";
 
@@ -82,7 +82,8 @@ internal sealed record Precondition(IList<EntityTagHeaderValue>? IfMatch, IList<
         IList<EntityTagHeaderValue>? ifMatch, IList<EntityTagHeaderValue>? ifNoneMatch) =>
         ifMatch is null && ifNoneMatch is null ? null : new Precondition(ifMatch, ifNoneMatch);
 
-    private static bool Matches(IList<EntityTagHeaderValue> tags, ReadResult current, string? shard, bool useStrongComparison)
+    private static bool Matches(
+        IList<EntityTagHeaderValue> tags, ReadResult current, string? shard, bool useStrongComparison)
     {
         if (current.Value is null)
         {

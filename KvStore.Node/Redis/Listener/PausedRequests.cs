@@ -50,7 +50,8 @@ internal static class PausedRequests
     {
         var resumed = server.Pause.WaitUntilResumedAsync(mayWrite);
         return resumed.IsCompleted && server.Shards is { } shards
-            ? shards.WaitForHandoverAsync(command.Name is "flushall" or "flushdb" ? null : RequestSlots.Find(command, request))
+            ? shards.WaitForHandoverAsync(
+                command.Name is "flushall" or "flushdb" ? null : RequestSlots.Find(command, request))
             : resumed;
     }
 

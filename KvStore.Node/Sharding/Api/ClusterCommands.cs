@@ -85,8 +85,8 @@ internal static class ClusterCommands
         return request.Is(1, "HELP"u8)
             ? Array.ConvertAll(Help, Reply.Status)
             : Reply.Error(
-                $"ERR CLUSTER {command.FindSubcommand(request)!.Name.ToUpperInvariant()} is not supported: kvstore shard "
-                + "moves the slots, and each shard elects its own leader");
+                $"ERR CLUSTER {command.FindSubcommand(request)!.Name.ToUpperInvariant()} is not supported: "
+                + "kvstore shard moves the slots, and each shard elects its own leader");
     }
 
     // Every shard derives the same ID, which survives failovers and restores.

@@ -37,8 +37,12 @@ internal static class MoveEndpoints
             move.Source,
             move.Target,
             move.Slots.ToString(),
-            move.IsHandover ? MoveInfo.HandingOver : move.Phase == MovePhase.Deleting ? MoveInfo.Deleting : MoveInfo.Copying,
-            move.Phase is MovePhase.Exporting or MovePhase.Importing ? Math.Round(mover.Exporter.Snapshot.Progress, 3) : 1,
+            move.IsHandover ? MoveInfo.HandingOver
+                : move.Phase == MovePhase.Deleting ? MoveInfo.Deleting
+                : MoveInfo.Copying,
+            move.Phase is MovePhase.Exporting or MovePhase.Importing
+                ? Math.Round(mover.Exporter.Snapshot.Progress, 3)
+                : 1,
             context.Problem);
 
     private static async ValueTask<object?> ReportErrorsAsync(
@@ -50,7 +54,9 @@ internal static class MoveEndpoints
         }
         catch (MoveException e)
         {
-            return e.IsConflict ? new ApiProblem(StatusCodes.Status409Conflict, e.Message) : ApiProblem.Unavailable(e.Message);
+            return e.IsConflict
+                ? new ApiProblem(StatusCodes.Status409Conflict, e.Message)
+                : ApiProblem.Unavailable(e.Message);
         }
         catch (Exception e) when (e is FormatException or InvalidProtocolBufferException)
         {
@@ -68,7 +74,8 @@ internal static class MoveEndpoints
     private static async Task<IResult> CancelAsync(string id, SlotMover mover) =>
         await mover.Exporter.CancelAsync(id, "An operator has canceled it.")
             ? Results.NoContent()
-            : throw MoveException.Conflict("The move has ended, or its slots have been handed over and cannot go back.");
+            : throw MoveException.Conflict(
+                "The move has ended, or its slots have been handed over and cannot go back.");
 
     private static async Task<IResult> AddAsync(
         string? address, SlotMover mover, ShardRouter router, NodeOptions options, CancellationToken cancellationToken)
@@ -83,7 +90,8 @@ internal static class MoveEndpoints
         var others = router.Addresses.Where(other => other.Name != shard.Name && router.IsMember(other.Name));
         if (others.Any(other => other.RedisAddress == shard.RedisAddress || other.PeerUrl == shard.PeerUrl))
         {
-            throw MoveException.Conflict($"Another shard has the address of {shard.Name}. Correct SHARDS on its nodes.");
+            throw MoveException.Conflict(
+                $"Another shard has the address of {shard.Name}. Correct SHARDS on its nodes.");
         }
 
         await mover.SetMemberAsync(shard.Name, shard.Entry, cancellationToken);
@@ -111,7 +119,11 @@ internal static class MoveEndpoints
             return new ApiProblem(StatusCodes.Status409Conflict, "Shards need data format 6. Upgrade all nodes first.");
         }
 
-        var command = new PendingCommand(key: [], arrivedAt: 0) { Execute = SlotOperations.AllowSharding, RequiresCommit = true };
+        var command = new PendingCommand(key: [], arrivedAt: 0)
+        {
+            Execute = SlotOperations.AllowSharding,
+            RequiresCommit = true,
+        };
         await executor.SubmitAsync(command);
         return await command.Completion is WriteResult.Success
             ? Results.NoContent()

@@ -3,7 +3,7 @@ using KvStore.Node.Redis;
 
 namespace KvStore.Node.Sharding;
 
-/// <summary>Runs the <see cref="SlotMover"/> of a real node, and tells its Redis clients when slots have moved.</summary>
+/// <summary>Runs the <see cref="SlotMover"/> of a real node, and tells its Redis clients of moved slots.</summary>
 internal sealed class MoveService(SlotMover mover, ShardRouter router, RedisServer server) : BackgroundService
 {
     /// <summary>Sends a request to the primary endpoint of its receiver.</summary>
@@ -11,10 +11,12 @@ internal sealed class MoveService(SlotMover mover, ShardRouter router, RedisServ
     public static async Task<ShardResponse> SendAsync(
         ShardRouter router, ShardClient client, ShardRequest request, CancellationToken cancellationToken)
     {
-        var address = router.FindAddress(request.Receiver) ?? throw new MoveException(router.FindFault(request.Receiver)!);
+        var address = router.FindAddress(request.Receiver)
+            ?? throw new MoveException(router.FindFault(request.Receiver)!);
         try
         {
-            return ShardResponse.Parser.ParseFrom(await client.SendAsync(address.PeerUrl, request.ToByteArray(), cancellationToken));
+            return ShardResponse.Parser.ParseFrom(
+                await client.SendAsync(address.PeerUrl, request.ToByteArray(), cancellationToken));
         }
         catch (Exception e) when (e is NodeException or InvalidProtocolBufferException)
         {
@@ -41,7 +43,8 @@ internal sealed class MoveService(SlotMover mover, ShardRouter router, RedisServ
         for (var map = router.Map; !stopping.IsCancellationRequested;)
         {
             var previous = map;
-            map = await server.Loop.ReadWhenAsync(_ => !ReferenceEquals(router.Map, previous), _ => router.Map, stopping);
+            map = await server.Loop.ReadWhenAsync(
+                _ => !ReferenceEquals(router.Map, previous), _ => router.Map, stopping);
             if (previous is null || map is null || map.Ranges.SequenceEqual(previous.Ranges))
             {
                 continue;

@@ -62,7 +62,8 @@ internal static class ShardEndpoints
         {
             Address = router.Options.Find(router.Options.Name)!.Entry,
             Members = [.. map?.Shards ?? []],
-            Bytes = moves.Replica.Store.State.GetTotals([.. Enumerable.Range(0, DatabaseCatalog.DatabaseCount)]).SizeBytes,
+            Bytes = moves.Replica.Store.State
+                .GetTotals([.. Enumerable.Range(0, DatabaseCatalog.DatabaseCount)]).SizeBytes,
             Move = MoveEndpoints.Describe(map?.Move, mover, moves),
             CancelReason = map?.CancelReason is { Length: > 0 } reason ? reason : null,
             MapBase64 = map is null ? null : moves.Share(map).ToByteArray(),

@@ -49,17 +49,18 @@ internal static class ShardRedirection
             : null;
 
     /// <summary>Adds middleware that redirects a read whose slot has moved since it was routed.</summary>
-    public static void UseLateRedirection(this IApplicationBuilder app, ShardRouter router) => app.Use(async (context, next) =>
-    {
-        try
+    public static void UseLateRedirection(this IApplicationBuilder app, ShardRouter router) =>
+        app.Use(async (context, next) =>
         {
-            await next(context);
-        }
-        catch (SlotMovedException e) when (!context.Response.HasStarted)
-        {
-            await Redirect(context, e.Slot, router.Locate(e.Owner, out var owner), owner)!.ExecuteAsync(context);
-        }
-    });
+            try
+            {
+                await next(context);
+            }
+            catch (SlotMovedException e) when (!context.Response.HasStarted)
+            {
+                await Redirect(context, e.Slot, router.Locate(e.Owner, out var owner), owner)!.ExecuteAsync(context);
+            }
+        });
 
     private static string? GetOutcome(HttpContext context) =>
         HttpMethods.IsGet(context.Request.Method) ? null : ApiProblem.RejectedOutcome;

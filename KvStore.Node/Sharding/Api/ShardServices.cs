@@ -111,6 +111,8 @@ internal static class ShardServices
     private static IEnumerable<Measurement<int>> MeasureServedSlots(ShardRouter router)
     {
         var ranges = router is { Problem: null, Map: { } map } ? map.GetRanges(map.Self) : null;
-        return ranges is [] ? [] : [new(ranges?.Sum(range => range.Count) ?? 0, [new("kvstore.shard", router.Options.Name)])];
+        return ranges is []
+            ? []
+            : [new(ranges?.Sum(range => range.Count) ?? 0, [new("kvstore.shard", router.Options.Name)])];
     }
 }

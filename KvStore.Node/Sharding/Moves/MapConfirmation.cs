@@ -22,7 +22,9 @@ internal sealed class MapConfirmation(MoveContext context)
         SlotRange? owner = null;
         var map = own.Assign(slot => owner = bounds.Contains(slot) ? FindOwner(all, slot) : owner!);
         var lost = new SlotSet(slot => !own.IsCopy && own.Owns(slot) && !map.Owns(slot));
-        var deletion = lost.Count == 0 ? null : new SlotMove("", own.Self, Target: "", lost, Epoch: 0, MovePhase.Deleting);
+        var deletion = lost.Count == 0
+            ? null
+            : new SlotMove("", own.Self, Target: "", lost, Epoch: 0, MovePhase.Deleting);
         return map.WithMembers(others.SelectMany(other => other.Members)) with { Move = own.Move ?? deletion };
     }
 
@@ -39,7 +41,8 @@ internal sealed class MapConfirmation(MoveContext context)
 
         // The logs have diverged from those that a copy refers to. A source that has handed over offers again.
         var confirmed = Reconcile(map.Move is { Phase: MovePhase.HandedOver } ? map : map with { Move = null }, others);
-        if (map.Move is { IsImport: true } move && (move.SourceIndex == 0 || move.Slots.Where(confirmed.Owns).Count == 0))
+        if (map.Move is { IsImport: true } move
+            && (move.SourceIndex == 0 || move.Slots.Where(confirmed.Owns).Count == 0))
         {
             await context.ReplaceAsync(move, move with { Phase = MovePhase.Deleting });
             return;
@@ -47,12 +50,18 @@ internal sealed class MapConfirmation(MoveContext context)
 
         if (confirmed.FindMember(map.Self) is { IsRemoved: true } && confirmed.GetRanges(map.Self) is not [])
         {
-            throw new MoveException($"{map.Self} has slots, but was removed later. Restore all shards to the same time.");
+            throw new MoveException(
+                $"{map.Self} has slots, but was removed later. Restore all shards to the same time.");
         }
 
         // A whole copy is kept if no shard has anything better.
         var deletion = map.Move is { IsImport: true } kept ? kept with { Phase = MovePhase.Deleting } : null;
-        confirmed = confirmed with { ConfirmedBy = context.ClusterId, IsCopy = false, Move = confirmed.Move ?? deletion };
+        confirmed = confirmed with
+        {
+            ConfirmedBy = context.ClusterId,
+            IsCopy = false,
+            Move = confirmed.Move ?? deletion,
+        };
         await ConfirmAsync(map, confirmed, others, cancellationToken);
     }
 
@@ -60,13 +69,17 @@ internal sealed class MapConfirmation(MoveContext context)
         SlotMap map, SlotMap confirmed, List<SlotMap> others, CancellationToken cancellationToken)
     {
         var request = new ShardRequest { Type = ShardRequest.Types.Kind.Settings };
-        var settings = map.IsCopy && others.Find(other => !other.IsCopy && confirmed.Shards.Contains(other.Self)) is { } example
-            ? (await context.SendAsync(example.Self, map, request, cancellationToken)).Settings
-            : null;
+        var settings =
+            map.IsCopy && others.Find(other => !other.IsCopy && confirmed.Shards.Contains(other.Self)) is { } example
+                ? (await context.SendAsync(example.Self, map, request, cancellationToken)).Settings
+                : null;
         if (!map.IsCopy)
         {
             // They may lead to the cluster whose backups these were.
-            confirmed = confirmed with { Members = [.. confirmed.Members.Select(member => member with { Address = "" })] };
+            confirmed = confirmed with
+            {
+                Members = [.. confirmed.Members.Select(member => member with { Address = "" })],
+            };
         }
 
         await context.ExecuteAsync((txn, current) =>
@@ -97,14 +110,15 @@ internal sealed class MapConfirmation(MoveContext context)
             : winner?.Find(slot) ?? latest;
         var isDisputed = all.Any(map => map.Find(slot).Epoch >= range.Epoch && map.GetOwner(slot) != self);
         return range.Shard != self ? range
-            : winner?.Owns(slot) == false ? range with { Shard = winner.Self, Epoch = range.Epoch - 1 } // To be imported.
+            : winner?.Owns(slot) == false ? range with { Shard = winner.Self, Epoch = range.Epoch - 1 } // To import.
             : range with { Epoch = latest.Epoch + (isDisputed ? 1 : 0) };
 
         // A handover no longer counts once its target has had the slot.
         bool HasClaim(SlotMap map) => !map.IsCopy && (map.Owns(slot)
             || (map.Move is { Phase: MovePhase.HandedOver } move
                 && move.Slots.Contains(slot)
-                && !all.Any(to => to.Self == move.Target && to.ConfirmedBy != "" && to.Find(slot).Epoch >= move.Epoch)));
+                && !all.Any(to =>
+                    to.Self == move.Target && to.ConfirmedBy != "" && to.Find(slot).Epoch >= move.Epoch)));
     }
 
     // The answers can name shards that have been added or removed since.

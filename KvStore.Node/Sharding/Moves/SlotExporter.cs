@@ -32,7 +32,10 @@ internal sealed class SlotExporter(MoveContext context)
                 : slots.Count == 0 || slots.Where(map.Owns) != slots ? $"Name slots that {map.Self} owns."
                 : null;
             var epoch = map.Ranges.Max(range => range.Epoch) + 1;
-            var move = new SlotMove(id, map.Self, target, slots, epoch, MovePhase.Exporting) { TraceParent = traceParent };
+            var move = new SlotMove(id, map.Self, target, slots, epoch, MovePhase.Exporting)
+            {
+                TraceParent = traceParent,
+            };
             return error is null ? map with { Move = move, CancelReason = "" } : throw MoveException.Conflict(error);
         });
     }
@@ -55,7 +58,7 @@ internal sealed class SlotExporter(MoveContext context)
         return isCanceled;
     }
 
-    /// <summary>Offers the slots to the target, and acts on its answer. It is repeated until the move is over.</summary>
+    /// <summary>Offers the slots to the target, and acts on its answer. It is repeated until the move ends.</summary>
     public async Task OfferAsync(SlotMap map, CancellationToken cancellationToken)
     {
         var move = map.Move!;
@@ -99,7 +102,8 @@ internal sealed class SlotExporter(MoveContext context)
         }
 
         // The intent was committed before the target heard of it, so a move that is missing now is over.
-        if ((await context.ReadMapAsync())?.Move is not { IsExport: true } move || (move.Id, move.Epoch) != (pulled.Id, pulled.Epoch))
+        if ((await context.ReadMapAsync())?.Move is not { IsExport: true } move
+            || (move.Id, move.Epoch) != (pulled.Id, pulled.Epoch))
         {
             return new ShardResponse { Status = Outcome.Canceled };
         }
@@ -157,14 +161,16 @@ internal sealed class SlotExporter(MoveContext context)
         }
 
         using var encoded = new MemoryStream();
-        var index = reader.CopyTo(encoded, LogPagesPerPull * context.Limits.MaxMessageBytes)?.Index ?? pulled.SourceIndex;
+        var index = reader.CopyTo(encoded, LogPagesPerPull * context.Limits.MaxMessageBytes)?.Index
+            ?? pulled.SourceIndex;
         var changes = new SlotChanges(pulled.Slots, catalog);
         foreach (var entry in EntryBatch.Parser.ParseFrom(encoded.GetBuffer(), 0, (int)encoded.Length).Entries)
         {
             // Before a flush the catalog was another, but the target cannot get past the flush anyway.
             if (!context.Replica.Store.Log.TryReadFragments(entry)
                 || entry.AffectsUnlistedKeys
-                || (entry is { RowCount: > MaxChangeRows } or { DataBytes: > MaxChangeBytes } && changes.Concerns(entry)))
+                || (entry is { RowCount: > MaxChangeRows } or { DataBytes: > MaxChangeBytes }
+                    && changes.Concerns(entry)))
             {
                 return lost;
             }
@@ -174,6 +180,12 @@ internal sealed class SlotExporter(MoveContext context)
 
         // No entry after the handover concerns the slots.
         var backlog = Math.Max(0, (isHandedOver ? catalog.Index : reader.LastIndex) - index);
-        return new ShardResponse { Rows = changes.ToRows(), Index = index, Backlog = backlog, IsHandedOver = isHandedOver };
+        return new ShardResponse
+        {
+            Rows = changes.ToRows(),
+            Index = index,
+            Backlog = backlog,
+            IsHandedOver = isHandedOver,
+        };
     }
 }

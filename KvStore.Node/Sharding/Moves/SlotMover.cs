@@ -65,7 +65,8 @@ internal sealed class SlotMover(MoveContext context)
         var own = context.LatestMap;
         if (request.Receiver != context.Shard || (own is not null && own.Id != sender.Id))
         {
-            throw MoveException.Conflict($"The address leads to {context.Shard}, or to another cluster. Correct SHARDS.");
+            throw MoveException.Conflict(
+                $"The address leads to {context.Shard}, or to another cluster. Correct SHARDS.");
         }
 
         var response = (request.Type, sender.Move) switch
@@ -100,12 +101,15 @@ internal sealed class SlotMover(MoveContext context)
         }
 
         // It may have been restored to a time when this shard was no member, and would then never ask.
-        if (other.IsOutdatedBy(own) && !other.Shards.Contains(own.Self) && await context.ReadMapAsync() is { } committed)
+        if (other.IsOutdatedBy(own)
+            && !other.Shards.Contains(own.Self)
+            && await context.ReadMapAsync() is { } committed)
         {
             await context.SendAsync(other.Self, committed, new ShardRequest(), cancellationToken);
         }
 
-        bool Trusts(SlotMap map) => map.Id == other.Id && map.ConfirmedBy == context.ClusterId && other.ConfirmedBy != "";
+        bool Trusts(SlotMap map) =>
+            map.Id == other.Id && map.ConfirmedBy == context.ClusterId && other.ConfirmedBy != "";
 
         void Learn(Transaction txn, SlotMap map)
         {
@@ -134,7 +138,8 @@ internal sealed class SlotMover(MoveContext context)
                 return map;
             }
 
-            return address is not null && name == map.Self ? throw MoveException.Conflict("Ask a shard that is a member.")
+            return address is not null && name == map.Self
+                ? throw MoveException.Conflict("Ask a shard that is a member.")
                 : isInUse && address is null
                 ? throw MoveException.Conflict($"{name} has slots, or takes part in a move. Run kvstore shard remove.")
                 : map.WithMembers(new ShardMember(name, address ?? old.Address, old.Version + 1, address is null));
@@ -173,7 +178,11 @@ internal sealed class SlotMover(MoveContext context)
     {
         await LearnAsync(sender, CancellationToken.None);
         var map = await context.ReadMapAsync();
-        return new ShardResponse { Map = map is null ? ByteString.Empty : context.Share(map), ClusterId = context.ClusterId };
+        return new ShardResponse
+        {
+            Map = map is null ? ByteString.Empty : context.Share(map),
+            ClusterId = context.ClusterId,
+        };
     }
 
     private async Task<ShardResponse> ReadSettingsAsync()

@@ -7,7 +7,7 @@ using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Libraries;
 
-/// <summary>Goes from two shards to four and then to three, under all cluster clients, while leaders are killed.</summary>
+/// <summary>Goes from two shards to four to three, under all cluster clients, while leaders are killed.</summary>
 [Collection(ExclusiveTests.Name)]
 [SuppressMessage("Design", "CA1001", Justification = "xunit calls DisposeAsync.")]
 public sealed class ReshardingTests(ITestOutputHelper output) : IAsyncLifetime
@@ -34,18 +34,24 @@ public sealed class ReshardingTests(ITestOutputHelper output) : IAsyncLifetime
         var ballast = Enumerable.Range(0, 20_000).Select(number => $"ballast{number}").ToList();
         await Task.WhenAll(ballast.Select(key => database.HashSetAsync(key, "field", key)));
         string[] clients = ["ioredis", "node-redis", "glide", "bullmq"];
-        var programs = Task.WhenAll([.. clients.Select(client => RunAsync("Shards/clients.js", client)), RunAsync("Shards/clients.py")]);
-        await Task.WhenAny(programs, Eventually.IsTrueAsync("all to start", async () => await database.StringGetAsync("c") == 5));
+        var programs = Task.WhenAll(
+            [.. clients.Select(client => RunAsync("Shards/clients.js", client)), RunAsync("Shards/clients.py")]);
+        await Task.WhenAny(
+            programs, Eventually.IsTrueAsync("all to start", async () => await database.StringGetAsync("c") == 5));
 
         var resharding = ReshardAsync();
-        await Task.WhenAll(resharding, RecordAsync(database, 1, resharding), RecordAsync(second.GetDatabase(), 2, resharding));
+        await Task.WhenAll(
+            resharding, RecordAsync(database, 1, resharding), RecordAsync(second.GetDatabase(), 2, resharding));
 
         await database.StringSetAsync("{c}stop", 1);
         Array.ForEach(await programs, output.WriteLine);
         output.WriteLine($"StackExchange.Redis made {_history.Count} operations.");
         Assert.Equal(10, _killCount);
-        Assert.All(_history.GroupBy(operation => operation.Key), key => Assert.Null(LinearizabilityChecker.FindViolation(key)));
-        Assert.Equal(ballast, await Task.WhenAll(ballast.Select(async key => $"{await database.HashGetAsync(key, "field")}")));
+        Assert.All(
+            _history.GroupBy(operation => operation.Key),
+            key => Assert.Null(LinearizabilityChecker.FindViolation(key)));
+        Assert.Equal(
+            ballast, await Task.WhenAll(ballast.Select(async key => $"{await database.HashGetAsync(key, "field")}")));
         Assert.Equal(":0", await _shards.Primaries[3].ExecuteAsync("DBSIZE"));
 
         Task<string> RunAsync(string file, params string[] arguments) =>
@@ -65,7 +71,10 @@ public sealed class ReshardingTests(ITestOutputHelper output) : IAsyncLifetime
             while (await new ShardRebalancer(client, urls, leaving).PlanAsync(default) is [var move, ..])
             {
                 using var stop = new CancellationTokenSource();
-                var tool = new ShardRebalancer(client, urls, leaving) { OnProgress = (status, _) => StopIfMoving(status, stop) };
+                var tool = new ShardRebalancer(client, urls, leaving)
+                {
+                    OnProgress = (status, _) => StopIfMoving(status, stop),
+                };
                 await Assert.ThrowsAnyAsync<OperationCanceledException>(() => tool.RunAsync(stop.Token));
                 await KillLeadersAsync(move, async () => (await client.GetShardAsync(urls[move.Source], default)).Move);
             }
@@ -89,7 +98,8 @@ public sealed class ReshardingTests(ITestOutputHelper output) : IAsyncLifetime
         string[] victims = round % 2 == 0 ? [move.Source, move.Target] : [move.Target, move.Source];
         var early = round == 2 ? Task.CompletedTask : _shards.KillLeaderAsync(victims[0]);
         await Eventually.IsTrueAsync("the handover", async () => await getMove() is not { Phase: MoveInfo.Copying });
-        await Task.WhenAll(round == 2 ? _shards.KillLeaderAsync(victims[0]) : early, _shards.KillLeaderAsync(victims[1]));
+        await Task.WhenAll(
+            round == 2 ? _shards.KillLeaderAsync(victims[0]) : early, _shards.KillLeaderAsync(victims[1]));
         _killCount += 2;
         await Eventually.IsTrueAsync("the move to end", async () => await getMove() is null);
     }
@@ -102,8 +112,11 @@ public sealed class ReshardingTests(ITestOutputHelper output) : IAsyncLifetime
             var key = $"counter{random.Next(KeyCount)}";
             var kind = random.Next(2) == 0 ? OperationKind.Read : OperationKind.Increment;
             var invokedAt = Interlocked.Increment(ref _logicalClock);
-            var value = kind == OperationKind.Read ? await database.StringGetAsync(key) : await database.StringIncrementAsync(key);
-            _history.Enqueue(new Operation(key, kind, value, null, invokedAt, Interlocked.Increment(ref _logicalClock)));
+            var value = kind == OperationKind.Read
+                ? await database.StringGetAsync(key)
+                : await database.StringIncrementAsync(key);
+            _history.Enqueue(
+                new Operation(key, kind, value, null, invokedAt, Interlocked.Increment(ref _logicalClock)));
         }
     }
 }

@@ -22,7 +22,8 @@ internal sealed class ShardedProcesses : IAsyncDisposable
     /// <summary>Starts some shards. They get slots only if they include the first.</summary>
     public async Task StartAsync(Range range)
     {
-        var list = string.Join(',', Primaries.Take(..range.End).Select(primary => $"{primary.Id}={primary.RedisAddress} {primary.Url}"));
+        var list = string.Join(
+            ',', Primaries.Take(..range.End).Select(primary => $"{primary.Id}={primary.RedisAddress} {primary.Url}"));
         await Task.WhenAll(_shards[range].Select(async shard =>
         {
             shard.Nodes.Settings["SHARD"] = shard.Primary.Id;
@@ -31,7 +32,8 @@ internal sealed class ShardedProcesses : IAsyncDisposable
             shard.Primary.Launch(commandPrefix: [], shard.Nodes.ToolVariables);
             await Eventually.IsTrueAsync(
                 $"{shard.Primary.Id} to have its slots",
-                async () => (await shard.Primary.ExecuteAsync("CLUSTER INFO")).Contains(range.Start.Value == 0 ? "cluster_state:ok" : "cluster_state"));
+                async () => (await shard.Primary.ExecuteAsync("CLUSTER INFO"))
+                    .Contains(range.Start.Value == 0 ? "cluster_state:ok" : "cluster_state"));
         }));
     }
 

@@ -4,7 +4,8 @@ using KvStore.Storage;
 namespace KvStore.Tests.Simulation;
 
 /// <summary>The last write to a key. A null value is a deletion.</summary>
-internal sealed record ExpectedWrite(long Index, ReadOnlyMemory<byte>? Value, long ExpiresAtMs = 0, DataType Type = default)
+internal sealed record ExpectedWrite(
+    long Index, ReadOnlyMemory<byte>? Value, long ExpiresAtMs = 0, DataType Type = default)
 {
     public bool IsExpired(long nowMs) => ExpiresAtMs > 0 && ExpiresAtMs <= nowMs;
 }

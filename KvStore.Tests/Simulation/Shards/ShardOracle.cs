@@ -7,7 +7,8 @@ namespace KvStore.Tests.Simulation;
 /// <summary>Checks Single Owner against the committed entries of all shards.</summary>
 internal sealed class ShardOracle
 {
-    private static readonly int[] Slots = [.. SimulatedClusterClients.Tags.Select(tag => HashSlot.Of(KeyName.ToBytes(tag)))];
+    private static readonly int[] Slots =
+        [.. SimulatedClusterClients.Tags.Select(tag => HashSlot.Of(KeyName.ToBytes(tag)))];
 
     private readonly List<World> _shards;
     private readonly Dictionary<int, World> _owners = [];
@@ -22,16 +23,19 @@ internal sealed class ShardOracle
 
     /// <summary>Returns null if all moves have ended, and every slot has an owner.</summary>
     public string? FindUnfinished() =>
-        _shards.Select(shard => shard.Oracle.CommittedState.Catalog.Slots?.Move).OfType<SlotMove>().FirstOrDefault()?.ToString()
+        _shards.Select(shard => shard.Oracle.CommittedState.Catalog.Slots?.Move)
+            .OfType<SlotMove>().FirstOrDefault()?.ToString()
         ?? (_owners.Count < Slots.Length ? "a slot has no owner" : null);
 
-    /// <summary>Restores the maps to random moments, and checks that each slot then has one owner, or will have.</summary>
+    /// <summary>Restores the maps to random moments, and checks that each slot then has or gets one owner.</summary>
     public void CheckRestore()
     {
         var world = _shards[0];
         var time = _history[world.Random.Next(_history.Count)].Time;
         var spreadMs = world.Pick(1_000, 5_000, 60_000);
-        var maps = _shards.ConvertAll(shard => Restore(shard.Shard, time + world.PickDuration(spreadMs))).OfType<SlotMap>().ToArray();
+        var maps = _shards.ConvertAll(shard => Restore(shard.Shard, time + world.PickDuration(spreadMs)))
+            .OfType<SlotMap>()
+            .ToArray();
         world.Random.Shuffle(maps);
         for (var i = 0; i < maps.Length; i++)
         {
@@ -50,16 +54,21 @@ internal sealed class ShardOracle
                 select target;
             if (maps.Where(map => map.Owns(slot)).Concat(incoming).Count() is not 1 and var count)
             {
-                var states = maps.Select(map => $"{map.Self}: {map.GetOwner(slot)} in {map.Find(slot).Epoch}, {map.Move}");
-                world.Oracle.Fail($"Single Owner: after a restore, slot {slot} has {count}. {string.Join("; ", states)}");
+                var states = maps.Select(map =>
+                    $"{map.Self}: {map.GetOwner(slot)} in {map.Find(slot).Epoch}, {map.Move}");
+                world.Oracle.Fail(
+                    $"Single Owner: after a restore, slot {slot} has {count}. {string.Join("; ", states)}");
             }
         }
 
         SlotMap? Restore(string shard, TimeSpan at) =>
-            _history.FindLast(item => item.Map.Self == shard && item.Time <= at).Map is { } map ? map with { ConfirmedBy = "" } : null;
+            _history.FindLast(item => item.Map.Self == shard && item.Time <= at).Map is { } map
+                ? map with { ConfirmedBy = "" }
+                : null;
     }
 
-    private static bool Serves(ExpectedState state, int slot) => state.Catalog.Slots is { IsCopy: false } map && map.Owns(slot);
+    private static bool Serves(ExpectedState state, int slot) =>
+        state.Catalog.Slots is { IsCopy: false } map && map.Owns(slot);
 
     // A collection has another ID on each shard.
     private static string Describe(ExpectedState state, int slot)
@@ -144,13 +153,15 @@ internal sealed class ShardOracle
         shard.Count(shard.AreFaultsOver ? "slot moved after the faults" : "slot moved");
         if (Describe(state, slot) != handover.Keys)
         {
-            shard.Oracle.Fail($"Single Owner: {shard.Shard} has got {Describe(state, slot)} instead of {handover.Keys}.");
+            shard.Oracle.Fail(
+                $"Single Owner: {shard.Shard} has got {Describe(state, slot)} instead of {handover.Keys}.");
         }
 
         // The next leader of the source can be behind its predecessor (Rule 15).
         if (entry.TimeMs < handover.Entry.TimeMs && handover.Source.Leader?.Replica!.Raft.Term == handover.Entry.Term)
         {
-            shard.Oracle.Fail($"Expiration Accuracy: slot {slot} goes back by {handover.Entry.TimeMs - entry.TimeMs} ms.");
+            shard.Oracle.Fail(
+                $"Expiration Accuracy: slot {slot} goes back by {handover.Entry.TimeMs - entry.TimeMs} ms.");
         }
     }
 

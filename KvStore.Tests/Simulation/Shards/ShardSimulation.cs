@@ -40,7 +40,8 @@ internal sealed class ShardSimulation(List<World> shards)
         var failure = Simulation.CaptureFailure(bug, () => new ShardSimulation(shards).Run(plan, injectors));
         var faults = injectors.SelectMany(injector => injector.Injected).OrderBy(fault => fault.Planned.Number);
         var committed = shards.Sum(shard => shard.Oracle.CommitIndex);
-        return new SimulationResult(failure, committed, shards[0].Time.Now, [.. faults], shards[0].Counts, shards[0].TraceLines);
+        return new SimulationResult(
+            failure, committed, shards[0].Time.Now, [.. faults], shards[0].Counts, shards[0].TraceLines);
     }
 
     private static void Start(World shard, SimulationPlan plan)
@@ -140,7 +141,8 @@ internal sealed class ShardSimulation(List<World> shards)
     // A third shard starts without slots.
     private void AssignSlots(World shard, Machine leader)
     {
-        var map = new SlotMap("map", shard.Shard, [new(0, 8_191, "shard1"), new(8_192, 16_383, "shard2")]) { IsCopy = true }
+        SlotRange[] halves = [new(0, 8_191, "shard1"), new(8_192, 16_383, "shard2")];
+        var map = new SlotMap("map", shard.Shard, halves) { IsCopy = true }
             .WithMembers(shards.Select(member => new ShardMember(member.Shard, "")));
         leader.Propose(new PendingCommand([], arrivedAt: 0) { Execute = txn => txn.TryAssignSlots(map) }, _ => { });
     }
@@ -148,7 +150,8 @@ internal sealed class ShardSimulation(List<World> shards)
     private Process StartProcess(World shard, Machine machine, Replica replica)
     {
         var tasks = new SimulatedTasks(shard.Time, () => machine.Replica == replica);
-        var context = new MoveContext(shard.Shard, replica, shard.Options.Limits, SendAsync, (_, _) => { }, tasks, shard.Random, machine)
+        var context = new MoveContext(
+            shard.Shard, replica, shard.Options.Limits, SendAsync, (_, _) => { }, tasks, shard.Random, machine)
         {
             MaxClockSkewMs = MaxClockSkewMs,
             HasBackedUp = index => shard.Backups?.GetAgent(machine.Name).HasBackedUp(index) != false,

@@ -16,7 +16,9 @@ public sealed class ShardSimulationTests
     [Fact]
     public void Slots_move_under_faults_and_a_seed_repeats_exactly()
     {
-        var results = Enumerable.Range(1, 6).Select(seed => Simulation.Run(SimulationPlan.CreateSharded(seed))).ToList();
+        var results = Enumerable.Range(1, 6)
+            .Select(seed => Simulation.Run(SimulationPlan.CreateSharded(seed)))
+            .ToList();
 
         Assert.All(results, result => Assert.Null(result.Failure));
         Assert.InRange(results.Sum(result => result.Counts.Get("slot moved")), 10, int.MaxValue);

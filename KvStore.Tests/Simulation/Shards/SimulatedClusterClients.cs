@@ -30,7 +30,9 @@ internal sealed class SimulatedClusterClients(List<World> shards)
 
     /// <summary>Returns null if every increment has been acknowledged.</summary>
     public string? FindUnfinished() =>
-        Array.Find(_counters, counter => counter.Acknowledged < counter.Started) is { } counter ? $"{counter} is stuck" : null;
+        Array.Find(_counters, counter => counter.Acknowledged < counter.Started) is { } counter
+            ? $"{counter} is stuck"
+            : null;
 
     /// <summary>Checks that every increment has counted once.</summary>
     public void CheckCounters()
@@ -162,7 +164,8 @@ internal sealed class SimulatedClusterClients(List<World> shards)
             $"persist {key}",
             _world.OneIn(3) ? $"set {key} {id} px 2000" : $"del {key}");
         var isFlush = database == 1 && _world.OneIn(40);
-        FindLeader(key)?.Propose(new PendingCommand(KeyName.ToBytes(key), arrivedAt: 1) { Execute = Run, Fingerprint = id }, _ => { });
+        FindLeader(key)?.Propose(
+            new PendingCommand(KeyName.ToBytes(key), arrivedAt: 1) { Execute = Run, Fingerprint = id }, _ => { });
 
         void Run(Transaction txn)
         {

@@ -67,7 +67,8 @@ public sealed record MoveInfo(
     /// <summary>Describes the move in a sentence or two.</summary>
     public override string ToString() => Target is ""
         ? $"{Source} deletes its outdated keys of the slots {Slots}."
-        : $"Slots {Slots} from {Source} to {Target}: {Phase}{(Phase == Copying ? $", {100 * Progress:0} %" : "")}. {Problem}".TrimEnd();
+        : ($"Slots {Slots} from {Source} to {Target}: {Phase}"
+            + $"{(Phase == Copying ? $", {100 * Progress:0} %" : "")}. {Problem}").TrimEnd();
 }
 
 /// <summary>Consecutive hash slots.</summary>

@@ -48,7 +48,8 @@ public sealed class ShardRebalancer(
         {
             var infos = await PollAsync(cancellationToken);
             await AddMembersAsync(infos, cancellationToken);
-            if (infos.OrderBy(info => info.Move?.Source != info.Name).FirstOrDefault(info => info.Move is not null) is { Move: { } move })
+            var sourcesFirst = infos.OrderBy(info => info.Move?.Source != info.Name);
+            if (sourcesFirst.FirstOrDefault(info => info.Move is not null) is { Move: { } move })
             {
                 if (move.Phase == MoveInfo.Copying
                     && leaving.Contains(move.Target)
@@ -57,7 +58,9 @@ public sealed class ShardRebalancer(
                     await client.CancelMoveAsync(shards[move.Source], move.Id, cancellationToken);
                 }
 
-                progress = started is null ? progress : 1 - ((leftSlots - (move.Progress * started.SlotCount)) / totalSlots);
+                progress = started is null
+                    ? progress
+                    : 1 - ((leftSlots - (move.Progress * started.SlotCount)) / totalSlots);
                 OnProgress(move.ToString(), progress);
                 return false;
             }
@@ -112,14 +115,17 @@ public sealed class ShardRebalancer(
             {
                 infos.Add(await client.GetShardAsync(url, cancellationToken));
             }
-            catch (NodeException) when (leaving.Contains(name) && infos.Sum(info => PlannedMove.ListSlots(info).Count) == SlotCount)
+            catch (NodeException)
+                when (leaving.Contains(name) && infos.Sum(info => PlannedMove.ListSlots(info).Count) == SlotCount)
             {
                 continue; // A shard without slots can be removed while it is down.
             }
 
             if (infos[^1].Name != name || infos.Select(info => info.MapId).OfType<string>().Distinct().Count() > 1)
             {
-                throw Refuse($"{url} is not {name} of this cluster. A new shard needs empty data directories, and all shards in SHARDS.");
+                throw Refuse(
+                    $"{url} is not {name} of this cluster. "
+                    + "A new shard needs empty data directories, and all shards in SHARDS.");
             }
         }
 
@@ -130,7 +136,9 @@ public sealed class ShardRebalancer(
     private async Task AddMembersAsync(List<ShardInfo> infos, CancellationToken cancellationToken)
     {
         var remaining = infos.FindAll(info => !leaving.Contains(info.Name));
-        foreach (var member in infos.Where(info => info is { MapId: not null, Problem: null } && info.Members.Contains(info.Name)))
+        var readyMembers = infos.Where(info =>
+            info is { MapId: not null, Problem: null } && info.Members.Contains(info.Name));
+        foreach (var member in readyMembers)
         {
             if (remaining.Find(info => !member.Members.Contains(info.Name)) is { } added)
             {
@@ -139,7 +147,10 @@ public sealed class ShardRebalancer(
             }
         }
 
-        if (infos.Find(info => leaving.Contains(info.Name) ? info is { MapId: not null, Problem: not null } : info.Problem is not null || !info.Members.Contains(info.Name)) is { } unready)
+        var unready = infos.Find(info => leaving.Contains(info.Name)
+            ? info is { MapId: not null, Problem: not null }
+            : info.Problem is not null || !info.Members.Contains(info.Name));
+        if (unready is not null)
         {
             throw new NodeException(unready.Problem ?? $"{unready.Name} is joining.");
         }

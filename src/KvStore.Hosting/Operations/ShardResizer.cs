@@ -44,7 +44,8 @@ internal sealed class ShardResizer(KvStoreResource cluster, IServiceProvider ser
             await rebalancer.RunAsync(stoppingToken);
             await Task.WhenAll(surplus.Select(shard => StopAndSetDataAsideAsync(shard, stoppingToken)));
         }
-        catch (Exception e) when (e is NodeException or DistributedApplicationException or IOException or UnauthorizedAccessException)
+        catch (Exception e)
+            when (e is NodeException or DistributedApplicationException or IOException or UnauthorizedAccessException)
         {
             _logger.LogWarning(
                 "The slots of {Cluster} stay as they are until the next start: {Reason}", cluster.Name, e.Message);
@@ -70,14 +71,20 @@ internal sealed class ShardResizer(KvStoreResource cluster, IServiceProvider ser
         {
             await services.GetRequiredService<ResourceCommandService>()
                 .ExecuteCommandAsync(program, KnownResourceCommands.StopCommand, cancellationToken);
-            await notifications.WaitForResourceAsync(program.Name, KnownResourceStates.TerminalStates, cancellationToken);
+            await notifications.WaitForResourceAsync(
+                program.Name, KnownResourceStates.TerminalStates, cancellationToken);
             await notifications.PublishUpdateAsync(program, snapshot => snapshot with { IsHidden = true });
         }
 
-        await notifications.PublishUpdateAsync(shard, snapshot => snapshot with { IsHidden = true, State = KnownResourceStates.Finished });
-        var path = string.Create(CultureInfo.InvariantCulture, $"{shard.DataPath}.removed-{DateTime.UtcNow:yyyyMMdd-HHmmss}");
+        await notifications.PublishUpdateAsync(
+            shard, snapshot => snapshot with { IsHidden = true, State = KnownResourceStates.Finished });
+        var path = string.Create(
+            CultureInfo.InvariantCulture, $"{shard.DataPath}.removed-{DateTime.UtcNow:yyyyMMdd-HHmmss}");
         Directory.Move(shard.DataPath, path);
         _logger.LogInformation(
-            "Removed {Shard} from {Cluster}. Its directory is no longer needed, and is now {Path}", shard.ShardName, cluster.Name, path);
+            "Removed {Shard} from {Cluster}. Its directory is no longer needed, and is now {Path}",
+            shard.ShardName,
+            cluster.Name,
+            path);
     }
 }

@@ -20,7 +20,12 @@ public sealed class IdempotencyKeys
             return entry.MovedIdempotency.IsEmpty ? [] : CreateMovedRows(entry);
         }
 
-        var row = new IdempotencyRow { Key = entry.IdempotencyKey, Index = entry.Index, Fingerprint = entry.Fingerprint };
+        var row = new IdempotencyRow
+        {
+            Key = entry.IdempotencyKey,
+            Index = entry.Index,
+            Fingerprint = entry.Fingerprint,
+        };
         if (entry.KeyCount > 0)
         {
             row.Slot = HashSlot.OfStored(entry.GetRow(0).Key.Span);
@@ -35,7 +40,7 @@ public sealed class IdempotencyKeys
     /// <summary>Copies all rows, in no particular order.</summary>
     public IdempotencyRow[] CopyAll() => [.. _byKey.Values];
 
-    /// <summary>Takes the known keys out of an <see cref="Entry.MovedIdempotency"/>, so they keep their entries.</summary>
+    /// <summary>Takes the known keys out of an <see cref="Entry.MovedIdempotency"/>, to keep their entries.</summary>
     public ByteString RemoveKnown(ByteString moved) => new IdempotencyRowList
     {
         Rows = { IdempotencyRowList.Parser.ParseFrom(moved).Rows.Where(row => Find(row.Key) is null) },

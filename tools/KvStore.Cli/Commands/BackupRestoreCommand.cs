@@ -92,7 +92,8 @@ internal sealed class BackupRestoreCommand : BackupCommand
     }
 
     // A cluster that has become the first shard has its earlier backups beside the folders of the shards.
-    private async Task<bool> HasShardsAtAsync(BackupCatalog root, RestorePoint point, CancellationToken cancellationToken)
+    private async Task<bool> HasShardsAtAsync(
+        BackupCatalog root, RestorePoint point, CancellationToken cancellationToken)
     {
         if (root.Shards is not [var first, ..] || GetEndMs(root) is not { } endMs)
         {
@@ -124,8 +125,9 @@ internal sealed class BackupRestoreCommand : BackupCommand
                 using var target = Context.CreateBackupTarget($"{root.Location}/{shard}");
                 var catalog = await BackupCatalog.LoadAsync(target, cancellationToken);
                 var timeMs = point.Time?.ToUnixTimeMilliseconds() ?? long.MaxValue;
-                var isLastChance = shards is [] && shard == root.Shards[^1]; // Its error names the times that there are.
-                if (!isLastChance && catalog.Histories.SelectMany(history => history.Ranges).All(range => range.FirstTimeMs > timeMs))
+                var isLastChance = shards is [] && shard == root.Shards[^1]; // Its error names the available times.
+                if (!isLastChance
+                    && catalog.Histories.SelectMany(history => history.Ranges).All(range => range.FirstTimeMs > timeMs))
                 {
                     Context.WriteWarnings($"{shard} is left out, because it has no backup of {point}.");
                     continue;
@@ -137,7 +139,9 @@ internal sealed class BackupRestoreCommand : BackupCommand
             }
 
             var removed = FindRemoved(shards);
-            foreach (var shard in shards.FindAll(shard => shard.Slots is { } map && removed.Contains(map.Self) && map.GetRanges(map.Self) is []))
+            var emptied = shards.FindAll(shard =>
+                shard.Slots is { } map && removed.Contains(map.Self) && map.GetRanges(map.Self) is []);
+            foreach (var shard in emptied)
             {
                 Directory.Delete(Path.Combine(directory, shard.Slots!.Self), recursive: true);
                 shards.Remove(shard);

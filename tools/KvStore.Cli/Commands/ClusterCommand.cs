@@ -77,8 +77,9 @@ internal abstract class ClusterCommand : LeafCommand
     }
 
     /// <summary>Returns the primary endpoint of each shard that belongs to the cluster, by its name.</summary>
-    /// <exception cref="CliException">The cluster has no shards, or the node that was asked is not one of its own.</exception>
-    protected async Task<Dictionary<string, Uri>> FindPrimariesAsync(ClusterClient client, CancellationToken cancellationToken)
+    /// <exception cref="CliException">The cluster has no shards, or the node asked is not one of its own.</exception>
+    protected async Task<Dictionary<string, Uri>> FindPrimariesAsync(
+        ClusterClient client, CancellationToken cancellationToken)
     {
         var shards = new ShardClient(client.Nodes);
         try
@@ -93,7 +94,8 @@ internal abstract class ClusterCommand : LeafCommand
         async Task<Dictionary<string, Uri>> FindAsync(NodeResponse leader)
         {
             var all = await shards.GetShardsAsync(leader.Address, key: null, cancellationToken)
-                ?? throw new CliException("The cluster has no shards. Run 'kvstore shard convert' to make it the first.");
+                ?? throw new CliException(
+                    "The cluster has no shards. Run 'kvstore shard convert' to make it the first.");
             var own = await shards.GetShardAsync(leader.Address, cancellationToken);
             return own.MapId is null
                 ? throw new CliException($"Pass a shard that has slots with --node. {own.Problem}")

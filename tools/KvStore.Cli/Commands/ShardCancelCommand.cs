@@ -44,7 +44,8 @@ internal sealed class ShardCancelCommand : ClusterCommand
             }
         }
 
-        var lines = canceled.Select(move => $"Canceled the move of the slots {move.Slots} from {move.Source} to {move.Target}.");
+        var lines = canceled.Select(move =>
+            $"Canceled the move of the slots {move.Slots} from {move.Source} to {move.Target}.");
         WriteResult(new { Canceled = canceled }, [.. lines.DefaultIfEmpty("No slots are moving.")]);
         return ExitCode.Success;
     }

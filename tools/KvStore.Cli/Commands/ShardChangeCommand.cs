@@ -5,7 +5,9 @@ using KvStore.Client;
 
 namespace KvStore.Cli.Commands;
 
-/// <summary><c>kvstore shard add</c>, <c>remove</c> and <c>rebalance</c>, which differ in the shards that remain.</summary>
+/// <summary>
+/// <c>kvstore shard add</c>, <c>remove</c> and <c>rebalance</c>, which differ in the shards that remain.
+/// </summary>
 internal sealed class ShardChangeCommand : ClusterCommand
 {
     private const string Remarks = """
@@ -38,14 +40,16 @@ internal sealed class ShardChangeCommand : ClusterCommand
 
     public static ShardChangeCommand CreateAdd(CliContext context)
     {
-        var command = new ShardChangeCommand("add", "Add running shards, and give them a share of the slots.", context, "add http://db3:8090");
+        var command = new ShardChangeCommand(
+            "add", "Add running shards, and give them a share of the slots.", context, "add http://db3:8090");
         command.Added = command.AddList("url", "The HTTP address of each new shard's primary endpoint.");
         return command;
     }
 
     public static ShardChangeCommand CreateRemove(CliContext context)
     {
-        var command = new ShardChangeCommand("remove", "Move all slots off some shards, and remove those.", context, "remove shard3");
+        var command = new ShardChangeCommand(
+            "remove", "Move all slots off some shards, and remove those.", context, "remove shard3");
         command.Removed = command.AddList("name", "The SHARD of each.");
         return command;
     }
@@ -73,7 +77,8 @@ internal sealed class ShardChangeCommand : ClusterCommand
 
         if (Removed is not null && leaving is [])
         {
-            WriteResult(new Result([], IsDone: true), $"Nothing was changed. The shards are {string.Join(", ", shards.Keys)}.");
+            WriteResult(
+                new Result([], IsDone: true), $"Nothing was changed. The shards are {string.Join(", ", shards.Keys)}.");
             return ExitCode.Success;
         }
 
@@ -89,14 +94,17 @@ internal sealed class ShardChangeCommand : ClusterCommand
         _sinceStart.Start();
         await rebalancer.RunAsync(cancellationToken);
         var next = leaving is [] ? "" : $" You can now stop {string.Join(", ", leaving)}.";
-        WriteResult(new Result(plan, IsDone: true), $"The slots are divided among {string.Join(", ", shards.Keys.Except(leaving))}.{next}");
+        WriteResult(
+            new Result(plan, IsDone: true),
+            $"The slots are divided among {string.Join(", ", shards.Keys.Except(leaving))}.{next}");
         return ExitCode.Success;
     }
 
     private static async Task AddAsync(
         ShardClient client, Dictionary<string, Uri> shards, string text, CancellationToken cancellationToken)
     {
-        var url = NodeAddress.ParseUrl(text) ?? throw new CliException($"'{text}' is no HTTP address such as http://db3:8090.");
+        var url = NodeAddress.ParseUrl(text)
+            ?? throw new CliException($"'{text}' is no HTTP address such as http://db3:8090.");
         try
         {
             var info = await client.GetShardAsync(url, cancellationToken);

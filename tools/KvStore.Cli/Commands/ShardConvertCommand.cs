@@ -53,8 +53,9 @@ internal sealed class ShardConvertCommand : ClusterCommand
         }
 
         var outcome = isAllowed
-            ? "Stop all nodes, and start them with CLUSTER_SECRET, SHARD and a SHARDS that names them first. From then on, "
-                + "Redis clients need their cluster mode, and the keys of an HTTP batch need one hash tag."
+            ? "Stop all nodes, and start them with CLUSTER_SECRET, SHARD and a SHARDS that names them first. "
+                + "From then on, Redis clients need their cluster mode, "
+                + "and the keys of an HTTP batch need one hash tag."
             : "Nothing was changed. Adapt the applications, or run the command again with --force.";
         WriteResult(new { Problems = problems, IsAllowed = isAllowed }, [.. problems, outcome]);
         return isAllowed ? ExitCode.Success : ExitCode.ProblemsFound;

@@ -47,7 +47,8 @@ internal sealed partial class ShardingCheck(RespClient redis)
 
     private static string GetName(Match line) => line.Groups["argument"].Captures[0].Value.ToUpperInvariant();
 
-    private static ReadOnlyMemory<byte> Unescape(Capture argument) => Encoding.Latin1.GetBytes(Regex.Unescape(argument.Value));
+    private static ReadOnlyMemory<byte> Unescape(Capture argument) =>
+        Encoding.Latin1.GetBytes(Regex.Unescape(argument.Value));
 
     private void CheckSettings()
     {
@@ -64,10 +65,12 @@ internal sealed partial class ShardingCheck(RespClient redis)
             redis.ExecuteOrThrow("INFO", "keyspace").ToText().Split('\n').Any(line => line is ['d', 'b', not '0', ..]),
             "Databases other than 0 have keys, which the cluster client of redis-py cannot select.");
         AddIf(
-            redis.ExecuteOrThrow("FUNCTION", "LIST", "WITHCODE").Items!.Any(library => library.Items![^1].ToText().Contains("no-cluster")),
+            redis.ExecuteOrThrow("FUNCTION", "LIST", "WITHCODE").Items!
+                .Any(library => library.Items![^1].ToText().Contains("no-cluster")),
             "A function has the flag no-cluster, and would be refused.");
 
-        bool WasCalled(string command) => calls.Contains($"cmdstat_{command}:") || calls.Contains($"cmdstat_{command}|");
+        bool WasCalled(string command) =>
+            calls.Contains($"cmdstat_{command}:") || calls.Contains($"cmdstat_{command}|");
     }
 
     private void CheckCommands(List<Match> lines)

@@ -44,7 +44,8 @@ internal sealed class TargetConnection(IWriteTarget target, CancellationToken ca
                 _leader ??= target.ConnectToLeader();
                 _leader.Select(Database);
                 var replies = attempt(_leader);
-                var failed = Array.FindIndex(replies, reply => IsTransientError(reply) || IsOutOfSpaceError(reply) || IsMovedError(reply));
+                var failed = Array.FindIndex(
+                    replies, reply => IsTransientError(reply) || IsOutOfSpaceError(reply) || IsMovedError(reply));
                 if (failed < 0)
                 {
                     return replies;

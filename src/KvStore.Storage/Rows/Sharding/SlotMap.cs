@@ -119,7 +119,7 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
         return joined;
     }
 
-    /// <summary>Returns a map in which each slot has the shard and the epoch of the range that a function picks.</summary>
+    /// <summary>Returns a map in which each slot has the shard and epoch of the range that a function picks.</summary>
     public SlotMap Assign(Func<int, SlotRange> getOwner)
     {
         var ranges = new List<SlotRange>();
@@ -155,7 +155,7 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
         ],
     };
 
-    /// <summary>Returns a map with what another shard knows better: its own slots, and changes of the members.</summary>
+    /// <summary>Returns a map with what another shard knows better: its own slots, and membership changes.</summary>
     /// <remarks>It never changes which slots this shard owns.</remarks>
     public SlotMap Learn(SlotMap other)
     {
@@ -169,7 +169,10 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
     /// <summary>Returns whether another shard owns one of this shard's slots, in a later epoch.</summary>
     public bool IsOutdatedBy(SlotMap other) => other.Self != Self && Ranges.Any(own => own.Shard == Self
         && other.Ranges.Any(their =>
-            their.Shard == other.Self && their.Epoch > own.Epoch && their.First <= own.Last && own.First <= their.Last));
+            their.Shard == other.Self
+            && their.Epoch > own.Epoch
+            && their.First <= own.Last
+            && own.First <= their.Last));
 
     /// <summary>Returns the record of a shard; null if it has never been a member.</summary>
     public ShardMember? FindMember(string name) => Members.FirstOrDefault(member => member.Name == name);

@@ -12,7 +12,8 @@ public sealed record SlotRange(int First, int Last, string Shard, long Epoch = 1
     public static SlotRange? TryParse(string text, string shard)
     {
         var bounds = Array.ConvertAll(
-            text.Split('-', 2), bound => ushort.TryParse(bound, CultureInfo.InvariantCulture, out var slot) ? slot : -1);
+            text.Split('-', 2),
+            bound => ushort.TryParse(bound, CultureInfo.InvariantCulture, out var slot) ? slot : -1);
         var isValid = bounds[0] >= 0 && bounds[0] <= bounds[^1] && bounds[^1] < HashSlot.Count;
         return isValid ? new SlotRange(bounds[0], bounds[^1], shard) : null;
     }

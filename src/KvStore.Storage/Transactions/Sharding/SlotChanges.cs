@@ -35,7 +35,8 @@ public sealed class SlotChanges(SlotSet slots, DatabaseCatalog catalog)
             foreach (var (number, id) in MovedRows.GetCollectionIds(row).Index())
             {
                 _elements.TryAdd(id, []);
-                _elements[id].AddRange(GetElements(entry, id).Select(element => MovedRows.ToElement(element, number > 0)));
+                _elements[id].AddRange(
+                    GetElements(entry, id).Select(element => MovedRows.ToElement(element, number > 0)));
             }
         }
     }

@@ -64,7 +64,9 @@ internal sealed partial class ShardMonitor(
     private async Task<SetupReport> CheckAsync(CancellationToken stoppingToken)
     {
         _polls = await Task.WhenAll(router.Addresses.Select(address => PollAsync(address, stoppingToken)));
-        var members = Array.FindAll(_polls, poll => router.IsMember(poll.Address.Name));
+        var members = Array.FindAll(
+            _polls,
+            poll => router.IsMember(poll.Address.Name) || router.Map?.FindMember(poll.Address.Name) is null);
         var report = SetupReport.Create(router.Options, status.Current.ClusterId, router.Map, members);
         if (report.NewMap is { } map && status.Current.IsLeader && !await TryAssignAsync(map))
         {

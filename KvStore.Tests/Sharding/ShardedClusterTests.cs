@@ -137,6 +137,21 @@ public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<Thre
     }
 
     [Fact]
+    public async Task A_follower_leaves_a_read_with_the_token_of_another_shard_to_its_leader()
+    {
+        using var handler = new SocketsHttpHandler { AllowAutoRedirect = false, UseProxy = false };
+        using var client = new HttpClient(handler) { BaseAddress = Second.Nodes.Followers[0].Client.BaseAddress };
+
+        var answer = await Eventually.WaitForAsync(
+            async () => (await client.GetAsync("/keys/{c}none?after=1-1@shard3")).StatusCode,
+            status => status != HttpStatusCode.ServiceUnavailable,
+            status => $"{status}",
+            "the follower to have the slots");
+
+        Assert.Equal(HttpStatusCode.TemporaryRedirect, answer);
+    }
+
+    [Fact]
     public async Task A_batch_needs_one_slot()
     {
         var writes = "bf".Select(key => new { key = $"{key}", value = "v" });

@@ -296,7 +296,8 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
         Assert.Equal([":1"], await RunAsync(target, "LLEN a"));
 
         await RunAsync(_target, "DEL a");
-        (await _source.RunToolAsync($"backup restore-keys --index {index} --match a")).AssertSuccess();
+        (await _source.RunToolAsync($"backup restore-keys --url {BackupUrl}/shard1 --index {index} --match a"))
+            .AssertSuccess();
         Assert.Equal([":1"], await RunAsync(_target, "LLEN a"));
     }
 
@@ -360,6 +361,24 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
         (await _source.RunToolAsync("shard remove shard2").WaitAsync(Eventually.Deadline)).AssertSuccess();
 
         Assert.Equal([":2"], await RunAsync(_source, "INCR a"));
+    }
+
+    [Fact]
+    public async Task A_copy_is_throttled_only_while_there_are_clients()
+    {
+        await RunAsync(_source, $"RPUSH a {string.Join(' ', new int[20_000])}");
+        var adding = await AddUntilAsync(response => response is { SnapshotId: not 0, IsThrottled: false });
+        var wasThrottled = false;
+        _stopsAt = response => wasThrottled |= response.IsThrottled;
+
+        while (!adding.IsCompleted)
+        {
+            await _source.Primary.ExecuteAsync("GET b");
+            _resumed.TrySetResult();
+        }
+
+        Assert.True(wasThrottled);
+        Assert.Equal([":20000"], await RunAsync(_target, "LLEN a"));
     }
 
     private static async Task<string[]> RunAsync(TestShard shard, params string[] commands)

@@ -8,12 +8,14 @@ namespace KvStore.Benchmarks;
 
 /// <summary>
 /// <c>--move</c>: gives all keys of a shard to a new follower, and then to another shard, both without clients. It then
-/// moves them back while clients write to both shards.
+/// moves a tenth back while clients write to both shards.
 /// </summary>
 internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings)
 {
     private const string MovingSlots = "12288-16383";
-    private const string MovingTag = "{a}";
+    private const string ReturningSlots = "15400-16383";
+    private const string BulkTag = "{e}"; // Slot 15363.
+    private const string MovingTag = "{a}"; // Slot 15495.
     private const int KeysPerWrite = 200;
     private const int ClientKeys = 10_000;
     private const int OrderRounds = 8;
@@ -23,7 +25,10 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
     private readonly KvStoreProxy[] _shards =
-        [new(new KvStoreCluster(0, settings.Followers, "shard1")), new(new KvStoreCluster(0, settings.Followers, "shard2"))];
+    [
+        new(new KvStoreCluster(0, settings.Followers, "shard1")),
+        new(new KvStoreCluster(0, settings.Followers, "shard2")),
+    ];
 
     private readonly NodeClient _nodes = new(new HttpMessageInvoker(NodeClient.CreateHandler(certificates: null)))
     {
@@ -39,18 +44,18 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
     {
         using ClusterList clusters = [.. _shards.Select(shard => shard.Store), .. _shards];
         await StartAsync(cancellationToken);
-        await using var redis = await ConnectionMultiplexer.ConnectAsync($"{_shards[0].RedisEndPoint},asyncTimeout=60000");
+        await using var redis =
+            await ConnectionMultiplexer.ConnectAsync($"{_shards[0].RedisEndPoint},asyncTimeout=60000");
         await MeasureOrderAsync(redis.GetDatabase(), cancellationToken);
         Load(cancellationToken);
 
         await SettleAsync(cancellationToken);
         var follower = await AddFollowerAsync(cancellationToken);
         await SettleAsync(cancellationToken);
-        var (owned, deleted) = await MoveAsync(cancellationToken);
-        console.WriteLine($"A new follower takes {follower.TotalSeconds:0.0} s.");
+        var (owned, deleted, cpu) = await MoveAsync(MovingSlots, cancellationToken);
         console.WriteLine(
-            $"A move to {settings.Followers + 1} nodes takes {owned.TotalSeconds:0.0} s, {owned / follower:0.00} times as "
-            + $"long. The source has deleted the keys after {deleted.TotalSeconds:0.0} s.");
+            $"A move to {settings.Followers + 1} nodes takes {owned.TotalSeconds:0.0} s, {owned / follower:0.00} times "
+            + $"as long. {cpu} The source has deleted the keys after {deleted.TotalSeconds:0.0} s.");
 
         await SettleAsync(cancellationToken);
         await MeasureClientsAsync(redis.GetDatabase(), cancellationToken);
@@ -69,6 +74,16 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
         return longest;
     }
 
+    private static Func<string> MeasureCpu(KvStoreProxy shard)
+    {
+        var before = ResourceUsage.Read(shard.Store);
+        return () =>
+        {
+            var (leaderUs, followersUs, _, _) = ResourceUsage.Read(shard.Store).Subtract(before, requests: 1);
+            return $"leader {leaderUs / 1e6:0.0} s, followers {followersUs / 1e6:0.0} s";
+        };
+    }
+
     private Uri GetUrl(int shard) => KvStoreCluster.GetUrl(_shards[shard].Nodes[0]);
 
     private Task<ShardInfo> GetAsync(int shard, CancellationToken cancellationToken) =>
@@ -79,7 +94,8 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
 
     private async Task StartAsync(CancellationToken cancellationToken)
     {
-        var list = string.Join(',', _shards.Select((shard, i) => $"{shard.Store.Name}={shard.RedisEndPoint} {GetUrl(i)}"));
+        var list = string.Join(
+            ',', _shards.Select((shard, i) => $"{shard.Store.Name}={shard.RedisEndPoint} {GetUrl(i)}"));
         foreach (var shard in _shards)
         {
             ((KvStoreCluster)shard.Store).Settings.AddRange(
@@ -96,13 +112,18 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
     private void Load(CancellationToken cancellationToken)
     {
         console.WriteLine($"Loading {settings.Keys:N0} keys of {settings.ValueBytes:N0} bytes");
-        var batches = Enumerable.Range(0, settings.Keys).Shuffle().Chunk(Math.Clamp((1 << 20) / settings.ValueBytes, 1, KeysPerWrite)).ToList();
-        Measurement.Preload(CreateTarget(_owner, Write), connections: 4, Enumerable.Range(0, batches.Count), cancellationToken);
+        var batchSize = Math.Clamp((1 << 20) / settings.ValueBytes, 1, KeysPerWrite);
+        var batches = Enumerable.Range(0, settings.Keys).Shuffle().Chunk(batchSize).ToList();
+        var watch = Stopwatch.StartNew();
+        Measurement.Preload(
+            CreateTarget(_owner, Write), connections: 4, Enumerable.Range(0, batches.Count), cancellationToken);
+        console.WriteLine($"Writing them with MSET takes {watch.Elapsed.TotalSeconds:0.0} s.");
 
         void Write(RequestWriter request, int batch)
         {
             request.WriteCommand("MSET", 2 * batches[batch].Length);
-            Array.ForEach(batches[batch], key => request.Name(MovingTag, key).RandomValue(settings.ValueBytes));
+            var tag = batch % 10 == 0 ? MovingTag : BulkTag;
+            Array.ForEach(batches[batch], key => request.Name(tag, key).RandomValue(settings.ValueBytes));
         }
     }
 
@@ -119,11 +140,13 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
         var id = KvStoreCluster.GetSpareId(node);
         await cluster.WaitUntilAsync(IsListeningAsync, "the new node did not start", cancellationToken);
         await SettleAsync(cancellationToken);
+        var describeCpu = MeasureCpu(_shards[_owner]);
         var watch = Stopwatch.StartNew();
         await _nodes.AddMemberAsync(GetUrl(_owner), new MemberBody(id, $"http://{node}"), cancellationToken);
         var client = new ClusterClient(_nodes, [KvStoreCluster.GetUrl(cluster.Nodes[0])]);
         await client.WaitForVoterAsync(id, cancellationToken);
         watch.Stop();
+        console.WriteLine($"A new follower takes {watch.Elapsed.TotalSeconds:0.0} s. CPU time: {describeCpu()}.");
         await client.RemoveMemberAsync(id, cancellationToken);
         cluster.KillLastFollower();
         return watch.Elapsed;
@@ -135,22 +158,28 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
         }
     }
 
-    private async Task<(TimeSpan Owned, TimeSpan Deleted)> MoveAsync(CancellationToken cancellationToken)
+    private async Task<(TimeSpan Owned, TimeSpan Deleted, string Cpu)> MoveAsync(
+        string slots, CancellationToken cancellationToken)
     {
         var source = _owner;
         _owner = 1 - source;
+        var (describeSource, describeTarget) = (MeasureCpu(_shards[source]), MeasureCpu(_shards[_owner]));
         var watch = Stopwatch.StartNew();
-        TimeSpan? owned = null;
-        await new ShardClient(_nodes).StartMoveAsync(GetUrl(source), _shards[_owner].Store.Name, MovingSlots, cancellationToken);
-        while (true)
+        var target = _shards[_owner].Store.Name;
+        await new ShardClient(_nodes).StartMoveAsync(GetUrl(source), target, slots, cancellationToken);
+        var owned = await WaitAsync(move => move is null or { Phase: MoveInfo.Deleting });
+        var cpu = $"CPU time of the source: {describeSource()}; of the target: {describeTarget()}.";
+        return (owned, await WaitAsync(move => move is null), cpu);
+
+        async Task<TimeSpan> WaitAsync(Func<MoveInfo?, bool> isReached)
         {
-            await Task.Delay(PollInterval, cancellationToken);
-            var info = await GetAsync(source, cancellationToken);
-            owned ??= info.Move is null or { Phase: MoveInfo.Deleting } ? watch.Elapsed : null;
-            if (info.Move is null)
+            ShardInfo info;
+            while (!isReached((info = await GetAsync(source, cancellationToken)).Move))
             {
-                return info.CancelReason is null ? (owned!.Value, watch.Elapsed) : throw new AnalysisException(info.CancelReason);
+                await Task.Delay(PollInterval, cancellationToken);
             }
+
+            return info.CancelReason is null ? watch.Elapsed : throw new AnalysisException(info.CancelReason);
         }
     }
 
@@ -161,33 +190,39 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
         for (var round = 0; round < OrderRounds; round++)
         {
             var writes = new List<Task<long>>();
-            for (var moving = MoveAsync(cancellationToken); !moving.IsCompleted; await Task.Delay(1, cancellationToken))
+            var moving = MoveAsync(MovingSlots, cancellationToken);
+            while (!moving.IsCompleted)
             {
                 writes.AddRange(Enumerable.Range(0, 4).Select(_ => database.StringIncrementAsync($"{MovingTag}count")));
+                await Task.Delay(1, cancellationToken);
             }
 
+            await moving;
             var counts = await Task.WhenAll(writes);
             reorderedCount += counts.SequenceEqual(counts.Order()) ? 0 : 1;
         }
 
-        console.WriteLine($"Writes that were sent without waiting were reordered in {reorderedCount} of {OrderRounds} moves.");
+        console.WriteLine(
+            $"Writes that were sent without waiting were reordered in {reorderedCount} of {OrderRounds} moves.");
     }
 
     private async Task MeasureClientsAsync(IDatabase database, CancellationToken cancellationToken)
     {
         await RunClientsAsync(Task.Delay(BaselineTime, cancellationToken)); // A warm-up.
         var (before, _) = await RunClientsAsync(Task.Delay(BaselineTime, cancellationToken));
-        var moving = MoveAsync(cancellationToken);
+        var moving = MoveAsync(ReturningSlots, cancellationToken);
         var (during, pause) = await RunClientsAsync(moving);
-        var (owned, deleted) = await moving;
-        console.WriteLine($"With clients, it takes {owned.TotalSeconds:0.0} s, and {deleted.TotalSeconds:0.0} s with the deletion.");
+        var (owned, deleted, _) = await moving;
+        console.WriteLine(
+            $"With clients, a tenth moves in {owned.TotalSeconds:0.0} s, "
+            + $"and is deleted after {deleted.TotalSeconds:0.0} s.");
         console.WriteLine($"The slowest write to a moving slot takes {pause.TotalMilliseconds:0} ms.");
         foreach (var (shard, (normal, slowed)) in before.Zip(during).Index())
         {
             console.WriteLine(
                 $"Other slots of the {(shard == _owner ? "target" : "source")}: p99 {normal.P99Ms:0.0} ms before and "
-                + $"{slowed.P99Ms:0.0} ms during ({slowed.P99Ms / normal.P99Ms:0.00}), at {slowed.Throughput / normal.Throughput:0.00} "
-                + $"of the throughput, with {slowed.Errors} errors.");
+                + $"{slowed.P99Ms:0.0} ms during ({slowed.P99Ms / normal.P99Ms:0.00}), at "
+                + $"{slowed.Throughput / normal.Throughput:0.00} of the throughput, with {slowed.Errors} errors.");
         }
 
         async Task<(Measurement[] Others, TimeSpan Pause)> RunClientsAsync(Task until)
@@ -195,7 +230,8 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
             var keys = Enumerable.Repeat(0, int.MaxValue).TakeWhile(_ => !until.IsCompleted);
             var others = Task.WhenAll(StayingTags.Select((tag, shard) => Task.Factory.StartNew(
                 () => Measurement.Run(
-                    CreateTarget(shard, (request, _) => request.WriteCommand("SET", 2).RandomName(tag, ClientKeys).RandomValue(100)),
+                    CreateTarget(shard, (request, _) =>
+                        request.WriteCommand("SET", 2).RandomName(tag, ClientKeys).RandomValue(100)),
                     settings.Connections[0],
                     keys,
                     TimeSpan.MaxValue,

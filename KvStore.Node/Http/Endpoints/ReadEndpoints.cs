@@ -75,9 +75,11 @@ internal static class ReadEndpoints
             return redirection;
         }
 
+        // With another shard's token, the key may have been written there, and only the leader knows of all moves.
         var consistency = latest == "true" ? ReadConsistency.Linearizable
-            : session is null ? ReadConsistency.Local
-            : ReadConsistency.Session;
+            : session is not null ? ReadConsistency.Session
+            : SessionToken.Find(context.Request) is null ? ReadConsistency.Local
+            : ReadConsistency.Linearizable;
         var sessionPosition = session ?? default;
         var memory = HttpMemory.Of(context);
         CollectionJson.RenderedKey read = default;

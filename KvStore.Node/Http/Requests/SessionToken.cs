@@ -8,7 +8,7 @@ namespace KvStore.Node.Http;
 /// Handles session tokens. A token is the newest <see cref="LogPosition"/> that a client has observed. A client that
 /// sends its latest token with each request gets read-your-writes and monotonic reads on any node.
 /// </summary>
-/// <remarks>On a shard, a token ends with <c>@</c> and the shard's name, and other shards ignore it.</remarks>
+/// <remarks>On a shard, a token ends with <c>@</c> and the shard's name, and is no position on others.</remarks>
 internal static class SessionToken
 {
     /// <summary>Formats the token of a response.</summary>
@@ -21,9 +21,7 @@ internal static class SessionToken
     /// <exception cref="ApiException">422: the token is malformed.</exception>
     public static LogPosition? Read(HttpContext context, bool allowQuery = true)
     {
-        var request = context.Request;
-        var token = allowQuery && request.QueryString.HasValue ? (string?)request.Query["after"] : null;
-        token ??= request.Headers[ApiHeaders.SessionToken];
+        var token = Find(context.Request, allowQuery);
         if (token is null || FindPosition(context, token) is not { } position)
         {
             return null;
@@ -33,6 +31,11 @@ internal static class SessionToken
             $"The session token '{ApiProblem.Truncate(token)}' is invalid. "
             + "Send the token of an earlier response, such as 3-17."));
     }
+
+    /// <summary>Returns a request's token as it was sent, even if it is another shard's; null if it has none.</summary>
+    public static string? Find(HttpRequest request, bool allowQuery = true) =>
+        (allowQuery && request.QueryString.HasValue ? (string?)request.Query["after"] : null)
+        ?? request.Headers[ApiHeaders.SessionToken];
 
     /// <summary>Returns a token without its shard's name; null if it is another shard's.</summary>
     public static string? FindPosition(HttpContext context, string token) =>
@@ -59,7 +62,7 @@ internal static class SessionToken
         {
             ReadOutcome.SessionLost => SessionLost(sessionPosition),
             ReadOutcome.NotLeader => LeaderRouting.RedirectToLeader(context),
-            _ when context.Request.Query["latest"] == "true" => ApiProblem.Unavailable(
+            _ when context.Request.Query["latest"] == "true" || sessionPosition == default => ApiProblem.Unavailable(
                 "Too few followers confirmed that this node is still the leader. Retry in a moment."),
             _ => ApiProblem.Unavailable(
                 $"This node has not caught up with the session token {sessionPosition}. "

@@ -37,6 +37,10 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
     /// <summary>How far another shard has copied slots, and the size of its snapshot; null if none does.</summary>
     public (long Index, long SnapshotBytes)? Export { get; set; }
 
+    /// <summary>Whether the log outgrows the <see cref="Export"/>, which has to hurry or will lose it.</summary>
+    public bool IsExportBehind =>
+        Export is var (index, bytes) && raft.Status.GetLogBytesAfter(index) > _retainedBytes + bytes;
+
     /// <summary>Adjusts the retention to a measurement of the disk.</summary>
     /// <param name="isDiskLow">Whether the disk is nearly full.</param>
     public void OnDiskMeasured(DiskUsage usage, long? quotaBytes, bool isDiskLow, TimeSpan now)

@@ -26,6 +26,7 @@ internal static class ShardServices
         }
 
         services.AddSingleton(options.Sharding);
+        services.AddSingleton<MoveThrottle>();
         services.AddSingleton<ShardRouter>();
         services.AddSingleton(_ => new HttpMessageInvoker(NodeClient.CreateHandler(options.Certificates)));
         services.AddSingleton(provider => new NodeClient(provider.GetRequiredService<HttpMessageInvoker>())
@@ -51,6 +52,7 @@ internal static class ShardServices
                 Random.Shared,
                 provider.GetRequiredService<ILogger<SlotMover>>())
             {
+                Throttle = provider.GetRequiredService<MoveThrottle>(),
                 ConfiguredShards = [.. options.Sharding.Shards.Select(shard => shard.Name)],
                 HasBackedUp = index => backups?.HasBackedUp(index) != false,
             };
@@ -107,7 +109,7 @@ internal static class ShardServices
             description: "The hash slots that this node's shard serves; 0 while its setup is incomplete or wrong.");
     }
 
-    // Zero raises an alert, which a shard that is being added or removed must not.
+    // Zero raises an alert, which a member must not before its first move or after its last.
     private static IEnumerable<Measurement<int>> MeasureServedSlots(ShardRouter router)
     {
         var ranges = router is { Problem: null, Map: { } map } ? map.GetRanges(map.Self) : null;

@@ -12,6 +12,7 @@ internal sealed class ExportedSnapshot(MoveContext context)
     private Reading? _reading;
     private long _usedAt;
     private bool _isStopped;
+    private volatile bool _isBehind;
 
     /// <summary>Whether <see cref="Close"/> has something to release.</summary>
     public bool IsOpen { get; private set; }
@@ -31,7 +32,7 @@ internal sealed class ExportedSnapshot(MoveContext context)
     {
         var (snapshot, idempotency) = await context.Loop.QueryAsync(
             replica => (context.OpenSnapshot(move, slots), replica.Store.State.Idempotency.CopyAll()));
-        var pages = snapshot.ReadPages(idempotency, context.Limits.MaxMessageBytes).GetEnumerator();
+        var pages = snapshot.ReadPages(idempotency).GetEnumerator();
         var reading = new Reading(context.Random.NextInt64(), snapshot, pages, shardBytes, move.IsHandover);
         lock (_lock)
         {
@@ -49,7 +50,7 @@ internal sealed class ExportedSnapshot(MoveContext context)
     }
 
     /// <summary>Reads the next page, or repeats the last one. An empty page with the index follows the rows.</summary>
-    public ShardResponse ReadPage(long id, int page)
+    public ShardResponse ReadPage(long id, int page, bool targetHasClients)
     {
         lock (_lock)
         {
@@ -58,6 +59,9 @@ internal sealed class ExportedSnapshot(MoveContext context)
                 return new ShardResponse { Status = ShardResponse.Types.Outcome.Lost };
             }
 
+            // After the handover, the clients of the slots are waiting for the copy.
+            var isThrottled = (targetHasClients || context.Throttle.HasClients) && !reading.IsHandedOver && !_isBehind;
+            reading.Snapshot.PageBytes = context.Limits.MaxMessageBytes / (isThrottled ? MoveThrottle.SizeDivisor : 1);
             if (page > reading.Page)
             {
                 reading.Page = int.MinValue / 2; // After an exception, an enumerator would seem to have ended.
@@ -74,6 +78,7 @@ internal sealed class ExportedSnapshot(MoveContext context)
                 Rows = reading.HasEnded ? new SlotRows() : reading.Pages.Current,
                 Index = reading.HasEnded ? reading.Snapshot.Index : 0,
                 IsHandedOver = reading.IsHandedOver,
+                IsThrottled = isThrottled,
             };
         }
     }
@@ -109,7 +114,11 @@ internal sealed class ExportedSnapshot(MoveContext context)
         var export = (index, SentBytes);
         IsOpen = true;
         _usedAt = context.Time.GetTimestamp();
-        context.Loop.Post(replica => replica.Policies.Retention.Export = export);
+        context.Loop.Post(replica =>
+        {
+            replica.Policies.Retention.Export = export;
+            _isBehind = replica.Policies.Retention.IsExportBehind;
+        });
     }
 
     private void CloseSnapshot()

@@ -26,8 +26,8 @@ internal sealed record MoveContext(
     public static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(200);
 
     // More would conflict with the clients' writes too often.
-    private const int MaxDeletionsPerEntry = 256;
-    private const int MaxKeysPerTurn = 4_096;
+    private const int MaxKeysPerBatch = 512;
+    private const int SkippedKeysPerKey = 8; // Passing over so many takes about as long as deleting one.
 
     /// <summary>
     /// How far the cluster times of two shards may differ at a handover. A TTL changes by the difference, and the slots
@@ -40,6 +40,8 @@ internal sealed record MoveContext(
 
     /// <summary>Returns whether the shard's backups have a log index. Without backups, it returns true.</summary>
     public Func<long, bool> HasBackedUp { get; init; } = static _ => true;
+
+    public MoveThrottle Throttle { get; init; } = new(Time);
 
     public ReplicationLoop Loop { get; } = new(Replica);
 
@@ -61,7 +63,8 @@ internal sealed record MoveContext(
             : null;
 
     /// <summary>Encodes a map for another shard, which can then tell whether it is confirmed.</summary>
-    public ByteString Share(SlotMap map) => (map.ConfirmedBy == ClusterId ? map : map with { ConfirmedBy = "" }).ToBytes();
+    public ByteString Share(SlotMap map) =>
+        (map.ConfirmedBy == ClusterId ? map : map with { ConfirmedBy = "" }).ToBytes();
 
     /// <param name="map">This shard's committed map.</param>
     public Task<ShardResponse> SendAsync(
@@ -143,7 +146,7 @@ internal sealed record MoveContext(
     /// <summary>Opens a snapshot of some slots, with all that is committed. Call it on the loop.</summary>
     /// <param name="move">A move that the snapshot has to reflect.</param>
     public SlotSnapshot OpenSnapshot(SlotMove move, SlotSet slots) => GetCommittedCatalog().Slots?.Move == move
-        ? new SlotSnapshot(Replica.Store.State.OpenView(Replica.Raft.ApplicableIndex, prefixOnly: true, nowMs: 0), slots)
+        ? new(Replica.Store.State.OpenView(Replica.Raft.ApplicableIndex, prefixOnly: true, nowMs: 0), slots)
         : throw new MoveException($"{Shard} is catching up with its log.");
 
     /// <summary>Returns the catalog as of the last entry that is committed and visible. Call it on the loop.</summary>
@@ -175,16 +178,29 @@ internal sealed record MoveContext(
 
     /// <summary>Passes the committed keys of some slots, with their sizes, to a function in small batches.</summary>
     public async Task VisitKeysAsync(
-        SlotMove move, SlotSet slots, Func<(DatabaseKey Key, long Bytes)[], Task> visit, CancellationToken cancellationToken)
+        SlotMove move,
+        SlotSet slots,
+        Func<(DatabaseKey Key, long Bytes)[], Task> visit,
+        CancellationToken cancellationToken)
     {
         using var snapshot = await Loop.QueryAsync(_ => OpenSnapshot(move, slots));
-        foreach (var turn in snapshot.ListKeys().Chunk(MaxKeysPerTurn))
+        using var keys = snapshot.ListKeys().GetEnumerator();
+        for (var hasMore = true; hasMore;)
         {
-            foreach (var keys in turn.OfType<(DatabaseKey, long)>().Chunk(MaxDeletionsPerEntry))
+            var (startedAt, isThrottled) = (Time.GetTimestamp(), Throttle.HasClients);
+            var batch = new List<(DatabaseKey, long)>();
+            var budget = SkippedKeysPerKey * MaxKeysPerBatch / (isThrottled ? MoveThrottle.SizeDivisor : 1);
+            while (budget > 0 && (hasMore = keys.MoveNext()))
             {
-                await visit(keys);
+                budget -= keys.Current is null ? 1 : SkippedKeysPerKey;
+                if (keys.Current is { } key)
+                {
+                    batch.Add(key);
+                }
             }
 
+            await (batch is [] ? Task.CompletedTask : visit([.. batch]));
+            await (isThrottled ? Throttle.RestAsync(startedAt, cancellationToken) : Task.CompletedTask);
             await Task.Yield();
             cancellationToken.ThrowIfCancellationRequested();
         }

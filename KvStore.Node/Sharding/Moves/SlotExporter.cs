@@ -98,7 +98,7 @@ internal sealed class SlotExporter(MoveContext context)
     {
         if (request.Page > 0)
         {
-            return Snapshot.ReadPage(request.SnapshotId, request.Page);
+            return Snapshot.ReadPage(request.SnapshotId, request.Page, request.HasClients);
         }
 
         // The intent was committed before the target heard of it, so a move that is missing now is over.
@@ -110,7 +110,8 @@ internal sealed class SlotExporter(MoveContext context)
 
         if (pulled.SourceIndex == 0)
         {
-            return Snapshot.ReadPage(await Snapshot.OpenAsync(move, pulled.Slots, GetDatabaseBytes().Sum()), page: 0);
+            var id = await Snapshot.OpenAsync(move, pulled.Slots, GetDatabaseBytes().Sum());
+            return Snapshot.ReadPage(id, page: 0, request.HasClients);
         }
 
         var changes = await ReadChangesAsync(pulled);

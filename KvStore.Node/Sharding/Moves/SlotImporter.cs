@@ -121,7 +121,8 @@ internal sealed class SlotImporter(MoveContext context)
             : null;
 
         string Describe(long bytes, long roomBytes, string remedy) =>
-            $"{context.Shard} has no room: the slots have {bytes} bytes, and {roomBytes} fit. {remedy}, or delete data.";
+            $"{context.Shard} has no room: the slots have {bytes} bytes, and {roomBytes} fit. "
+            + $"{remedy}, or delete data.";
     }
 
     private async Task<SlotMap> CopySnapshotAsync(SlotMap map, CancellationToken cancellationToken)
@@ -152,11 +153,16 @@ internal sealed class SlotImporter(MoveContext context)
                 return await context.ReplaceAsync(map.Move, next);
             }
 
+            var startedAt = context.Time.GetTimestamp();
             var pulling = PullAsync(map, new() { Page = page, SnapshotId = response.SnapshotId }, cancellationToken);
             var writing = WriteAsync(map, response.Rows, next, cancellationToken);
             await Task.WhenAll(pulling, writing);
             map = await writing;
             response = await pulling;
+            if (response.IsThrottled)
+            {
+                await context.Throttle.RestAsync(startedAt, cancellationToken);
+            }
         }
 
         return await AbandonAsync(map.Move!, response);
@@ -169,7 +175,9 @@ internal sealed class SlotImporter(MoveContext context)
     private Task<ShardResponse> PullAsync(SlotMap map, ShardRequest request, CancellationToken cancellationToken)
     {
         request.Type = Kind.Pull;
-        return RetryAsync(map, _ => context.SendAsync(map.Move!.Source, map, request, cancellationToken), cancellationToken);
+        request.HasClients = context.Throttle.HasClients;
+        return RetryAsync(
+            map, _ => context.SendAsync(map.Move!.Source, map, request, cancellationToken), cancellationToken);
     }
 
     /// <param name="next">The move afterwards; null if the shard then owns the slots.</param>

@@ -197,6 +197,7 @@ internal sealed class ShardSimulation(List<World> shards)
 
         async Task HandleAsync(SlotMover mover)
         {
+            request.HasClients = _world.OneIn(8);
             var response = await mover.HandleAsync(request);
             _world.Count($"shard {request.Type} {response.Status}");
             Transmit(() => completion.TrySetResult(response));

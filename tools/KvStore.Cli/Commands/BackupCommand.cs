@@ -58,21 +58,22 @@ internal abstract class BackupCommand : ClusterCommand
     /// <summary>Lists the backups of the chosen cluster, or of all clusters. The most recent one is last.</summary>
     /// <exception cref="BackupException">There are none.</exception>
     protected async Task<IReadOnlyList<BackupHistory>> LoadHistoriesAsync(
-        IBackupTarget target, CancellationToken cancellationToken) =>
-        (await LoadCatalogAsync(target, cancellationToken)).GetHistories(ClusterId);
-
-    /// <summary>Lists the target, and warns if the backups of shards lie unused beside those of a cluster.</summary>
-    protected async Task<BackupCatalog> LoadCatalogAsync(IBackupTarget target, CancellationToken cancellationToken)
+        IBackupTarget target, CancellationToken cancellationToken)
     {
         var catalog = await BackupCatalog.LoadAsync(target, cancellationToken);
+        WarnOfShards(catalog);
+        return catalog.GetHistories(ClusterId);
+    }
+
+    /// <summary>Warns if the backups of shards lie unused beside those of a cluster.</summary>
+    protected void WarnOfShards(BackupCatalog catalog)
+    {
         if (catalog is { Histories.Count: > 0, Shards.Count: > 0 })
         {
             Context.WriteWarnings(
                 $"The backups in the folders {string.Join(", ", catalog.Shards)} are left out. To use one of them, "
                 + "add its name to --url.");
         }
-
-        return catalog;
     }
 
     /// <summary>Prints what can and cannot be restored, in the order of the log.</summary>

@@ -44,7 +44,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
     {
         var directory = Parsed.GetRequiredValue(_dataDirectory);
         var point = new RestorePoint(Parsed.GetValue(_time), Parsed.GetValue(_index), ClusterId);
-        var catalog = await LoadCatalogAsync(target, cancellationToken);
+        var catalog = await BackupCatalog.LoadAsync(target, cancellationToken);
         if (ClusterId is null && await HasShardsAtAsync(catalog, point, cancellationToken))
         {
             var shards = await RestoreShardsAsync(catalog, point, directory, cancellationToken);
@@ -53,6 +53,8 @@ internal sealed class BackupRestoreCommand : BackupCommand
                 [.. shards.Select(shard => shard.Text), RestoreDirectory.NextStep.Replace("this", "its shard's")]);
             return ExitCode.Success;
         }
+
+        WarnOfShards(catalog);
 
         // On Kubernetes, each shard restores itself to the same time.
         point = Context.IsOnShard && ClusterId is null ? FindShardPoint(target.Location, catalog, point) : point;

@@ -25,6 +25,7 @@ internal sealed class ShardCancelCommand : ClusterCommand
         var cluster = CreateClient();
         var client = new ShardClient(cluster.Nodes);
         var canceled = new List<MoveInfo>();
+        var errors = new List<string>();
         foreach (var (name, url) in await FindPrimariesAsync(cluster, cancellationToken))
         {
             MoveInfo? move = null;
@@ -37,15 +38,27 @@ internal sealed class ShardCancelCommand : ClusterCommand
                 Context.WriteWarnings($"{name} does not answer. {e.Message}");
             }
 
-            if (move?.Source == name)
+            try
             {
-                await client.CancelMoveAsync(url, move.Id, cancellationToken);
-                canceled.Add(move);
+                if (move?.Source == name && move.Phase != MoveInfo.Deleting)
+                {
+                    await client.CancelMoveAsync(url, move.Id, cancellationToken);
+                    canceled.Add(move);
+                }
+            }
+            catch (NodeException e)
+            {
+                errors.Add($"{name}: {e.Message}");
             }
         }
 
         var lines = canceled.Select(move =>
             $"Canceled the move of the slots {move.Slots} from {move.Source} to {move.Target}.");
+        if (errors is not [])
+        {
+            throw new CliException(string.Join(' ', [.. errors, .. lines]));
+        }
+
         WriteResult(new { Canceled = canceled }, [.. lines.DefaultIfEmpty("No slots are moving.")]);
         return ExitCode.Success;
     }

@@ -57,10 +57,12 @@ public static class SlotOperations
         foreach (var key in rows.Keys)
         {
             txn.Select(key.Database);
-            var value = key.IsDeleted || key.Type == DataType.String ? key.Value.Memory : txn.PutElements(key, keptIds);
+            var value =
+                key.IsDeleted || key.Type == DataType.String ? key.Value.Memory : txn.PutElements(key, keptIds);
             if (key.IsNew && !isRepeated)
             {
-                txn.InsertRow(new(StoredKey.Encode(txn.Namespace, key.Key.Memory), 0, value, key.ExpiresAtMs, key.Type));
+                var storedKey = StoredKey.Encode(txn.Namespace, key.Key.Memory);
+                txn.InsertRow(new StateRow(storedKey, 0, value, key.ExpiresAtMs, key.Type));
                 continue;
             }
 
@@ -121,11 +123,17 @@ public static class SlotOperations
     /// <summary>Reads the users, the functions and the settings that clients have changed.</summary>
     public static ShardSettings ExportSettings(this Transaction txn)
     {
-        var catalog = ByteString.CopyFrom(txn.Catalog.Encode());
-        return new() { Users = { Read(ElementRow.UsersId) }, Functions = { Read(ElementRow.FunctionsId) }, Catalog = catalog };
+        return new ShardSettings
+        {
+            Users = { Read(ElementRow.UsersId) },
+            Functions = { Read(ElementRow.FunctionsId) },
+            Catalog = ByteString.CopyFrom(txn.Catalog.Encode()),
+        };
 
-        IEnumerable<MovedElement> Read(ByteString id) => txn.OpenReservedRows(id).ScanUncharged(KeyRange.All).Select(
-            row => new MovedElement { Name = ByteString.CopyFrom(row.Key.Span), Value = ByteString.CopyFrom(row.Value.Span) });
+        IEnumerable<MovedElement> Read(ByteString id) =>
+            from row in txn.OpenReservedRows(id).ScanUncharged(KeyRange.All)
+            let name = ByteString.CopyFrom(row.Key.Span)
+            select new MovedElement { Name = name, Value = ByteString.CopyFrom(row.Value.Span) };
     }
 
     /// <summary>Adopts another shard's users and the settings that it has, and its functions if none are here.</summary>

@@ -18,21 +18,23 @@ public sealed class SlotSnapshot(StateView view, SlotSet slots) : IDisposable
     /// <summary>The size of the keys of all slots that have been read or passed; see <see cref="KeySize"/>.</summary>
     public long VisitedBytes { get; private set; }
 
+    /// <summary>The size at which the next page is complete. Its last row may exceed it.</summary>
+    public int PageBytes { get; set; }
+
     /// <summary>Lazily lists the keys of the slots with their sizes, and null for each other key.</summary>
     public IEnumerable<(DatabaseKey Key, long Bytes)?> ListKeys() => view.Scan(AllKeys).Select(
         row => Resolve(row) is { } key ? (key, GetSize(row)) : default((DatabaseKey, long)?));
 
     /// <summary>Lazily reads the pages, some of which may be empty. The scripts belong to all slots.</summary>
     /// <param name="idempotency">The shard's idempotency keys, from no earlier than the view.</param>
-    /// <param name="pageBytes">The size at which a page is complete. Its last row may exceed it.</param>
-    public IEnumerable<SlotRows> ReadPages(IEnumerable<IdempotencyRow> idempotency, int pageBytes)
+    public IEnumerable<SlotRows> ReadPages(IEnumerable<IdempotencyRow> idempotency)
     {
         var page = new SlotRows();
         var bytes = 0L;
         foreach (var addedBytes in AddOthers().Concat(AddKeys()))
         {
             bytes += addedBytes;
-            if (bytes >= pageBytes)
+            if (bytes >= PageBytes)
             {
                 yield return page;
                 page = new SlotRows();

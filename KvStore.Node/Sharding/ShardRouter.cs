@@ -119,6 +119,15 @@ internal sealed class ShardRouter(ShardOptions options, NodeStore store, Replica
         return hold.TimedOut;
     }
 
+    /// <summary>Lets the next attempt at a handover hold requests again, if the last one is over.</summary>
+    public void OnMapChanged()
+    {
+        if (!IsHandingOver && _hold is { TimedOut.IsCompleted: true })
+        {
+            _hold = null;
+        }
+    }
+
     public ShardAddress? FindAddress(string shard) => Addresses.FirstOrDefault(address => address.Name == shard);
 
     /// <summary>Returns whether a shard belongs to the cluster. Without a map, all in the settings do.</summary>

@@ -146,8 +146,9 @@ public sealed class AppHostMembershipTests(ITestOutputHelper output) : IDisposab
         {
             await using var run = await StartAsync(followers: 0, $"--Shards={count}");
             await using var last = run.CreateEndpoint($"shard{count}-primary");
-            await Eventually.SucceedsAsync(
-                async () => Assert.Equal($":{index + 1}", await last.ExecuteAsync("INCR a")));
+            var reply = await Eventually.WaitForAsync(
+                () => last.ExecuteAsync("INCR a"), reply => reply[0] == ':', reply => reply, "the key to arrive");
+            Assert.Equal($":{index + 1}", reply);
             await Eventually.IsTrueAsync(
                 "only the shards in use to have data",
                 () => Task.FromResult(Directory.Exists(Path.Combine(_folder.Path, "data", "shard3")) == (count == 3)));

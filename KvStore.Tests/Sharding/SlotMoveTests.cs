@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Http.Json;
 using KvStore.Client;
 using KvStore.Node.Sharding;
+using KvStore.Storage;
 using KvStore.Tests.Cli;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
@@ -82,7 +83,7 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
         (await _source.RunToolAsync("shard remove shard2")).AssertSuccess();
         Assert.Equal(expected, await RunAsync(_source, reads));
         Assert.Equal([":0"], await RunAsync(_target, "DBSIZE"));
-        Assert.DoesNotContain("shard2", $"{await _source.Primary.GetJsonAsync("/shards")}");
+        Assert.DoesNotContain("\"name\":\"shard2\"", $"{await _source.Primary.GetJsonAsync("/shards")}");
     }
 
     [Fact]
@@ -379,6 +380,33 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
 
         Assert.True(wasThrottled);
         Assert.Equal([":20000"], await RunAsync(_target, "LLEN a"));
+    }
+
+    [Fact]
+    public async Task A_command_without_keys_does_not_end_the_watch_on_a_moved_key()
+    {
+        using var client = await ConnectAsync("WATCH a");
+        (await AddAsync()).AssertSuccess();
+
+        var replies = await client.ExecutePipelineAsync("GET a", "MULTI", "ECHO x", "INCR a", "EXEC");
+
+        Assert.Equal(["+OK", "+QUEUED", "+QUEUED", "*-1"], replies[1..]);
+    }
+
+    [Fact]
+    public async Task The_source_does_not_hand_over_with_a_flush_in_the_backlog()
+    {
+        var index = 0L;
+        var adding = await AddUntilAsync(response => (index = response.Index) > 0);
+        await RunAsync(_source, [.. Enumerable.Repeat($"SET b {new string('x', 50_000)}", 100), "FLUSHALL"]);
+        var services = _source.Nodes.Leader.Services;
+        var move = services.GetRequiredService<ShardRouter>().Map!.Move!;
+
+        var response = await services.GetRequiredService<SlotMover>().Exporter.HandlePullAsync(
+            move with { Phase = MovePhase.TakingOver, SourceIndex = index }, new() { IsFallingBehind = true });
+
+        Assert.Equal((ShardResponse.Types.Outcome.Lost, false), (response.Status, response.IsHandedOver));
+        await ResumeAsync(adding);
     }
 
     private static async Task<string[]> RunAsync(TestShard shard, params string[] commands)

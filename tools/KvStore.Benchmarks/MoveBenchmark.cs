@@ -52,10 +52,12 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
         await SettleAsync(cancellationToken);
         var follower = await AddFollowerAsync(cancellationToken);
         await SettleAsync(cancellationToken);
-        var (owned, deleted, cpu) = await MoveAsync(MovingSlots, cancellationToken);
+        var (describeSource, describeTarget) = (MeasureCpu(_shards[_owner]), MeasureCpu(_shards[1 - _owner]));
+        var move = await MoveAsync(MovingSlots, cancellationToken);
         console.WriteLine(
-            $"A move to {settings.Followers + 1} nodes takes {owned.TotalSeconds:0.0} s, {owned / follower:0.00} times "
-            + $"as long. {cpu} The source has deleted the keys after {deleted.TotalSeconds:0.0} s.");
+            $"A move to {settings.Followers + 1} nodes takes {move.TotalSeconds:0.0} s, {move / follower:0.00} times "
+            + $"as long. CPU time of the source: {describeSource()}; of the target: {describeTarget()}.");
+        console.WriteLine($"The deletion takes {(await WaitForDeletionAsync(cancellationToken)).TotalSeconds:0.0} s.");
 
         await SettleAsync(cancellationToken);
         await MeasureClientsAsync(redis.GetDatabase(), cancellationToken);
@@ -158,29 +160,28 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
         }
     }
 
-    private async Task<(TimeSpan Owned, TimeSpan Deleted, string Cpu)> MoveAsync(
-        string slots, CancellationToken cancellationToken)
+    // Returns when the target owns the slots.
+    private async Task<TimeSpan> MoveAsync(string slots, CancellationToken cancellationToken)
     {
-        var source = _owner;
-        _owner = 1 - source;
-        var (describeSource, describeTarget) = (MeasureCpu(_shards[source]), MeasureCpu(_shards[_owner]));
-        var watch = Stopwatch.StartNew();
+        _owner = 1 - _owner;
         var target = _shards[_owner].Store.Name;
-        await new ShardClient(_nodes).StartMoveAsync(GetUrl(source), target, slots, cancellationToken);
-        var owned = await WaitAsync(move => move is null or { Phase: MoveInfo.Deleting });
-        var cpu = $"CPU time of the source: {describeSource()}; of the target: {describeTarget()}.";
-        return (owned, await WaitAsync(move => move is null), cpu);
+        await new ShardClient(_nodes).StartMoveAsync(GetUrl(1 - _owner), target, slots, cancellationToken);
+        return await WaitForSourceAsync(move => move is null or { Phase: MoveInfo.Deleting }, cancellationToken);
+    }
 
-        async Task<TimeSpan> WaitAsync(Func<MoveInfo?, bool> isReached)
+    private Task<TimeSpan> WaitForDeletionAsync(CancellationToken cancellationToken) =>
+        WaitForSourceAsync(move => move is null, cancellationToken);
+
+    private async Task<TimeSpan> WaitForSourceAsync(Predicate<MoveInfo?> isReached, CancellationToken cancellationToken)
+    {
+        var watch = Stopwatch.StartNew();
+        ShardInfo info;
+        while (!isReached((info = await GetAsync(1 - _owner, cancellationToken)).Move))
         {
-            ShardInfo info;
-            while (!isReached((info = await GetAsync(source, cancellationToken)).Move))
-            {
-                await Task.Delay(PollInterval, cancellationToken);
-            }
-
-            return info.CancelReason is null ? watch.Elapsed : throw new AnalysisException(info.CancelReason);
+            await Task.Delay(PollInterval, cancellationToken);
         }
+
+        return info.CancelReason is null ? watch.Elapsed : throw new AnalysisException(info.CancelReason);
     }
 
     // The replies to INCR tell in which order the writes have taken effect.
@@ -198,6 +199,7 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
             }
 
             await moving;
+            await WaitForDeletionAsync(cancellationToken);
             var counts = await Task.WhenAll(writes);
             reorderedCount += counts.SequenceEqual(counts.Order()) ? 0 : 1;
         }
@@ -210,19 +212,22 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
     {
         await RunClientsAsync(Task.Delay(BaselineTime, cancellationToken)); // A warm-up.
         var (before, _) = await RunClientsAsync(Task.Delay(BaselineTime, cancellationToken));
-        var moving = MoveAsync(ReturningSlots, cancellationToken);
-        var (during, pause) = await RunClientsAsync(moving);
-        var (owned, deleted, _) = await moving;
-        console.WriteLine(
-            $"With clients, a tenth moves in {owned.TotalSeconds:0.0} s, "
-            + $"and is deleted after {deleted.TotalSeconds:0.0} s.");
-        console.WriteLine($"The slowest write to a moving slot takes {pause.TotalMilliseconds:0} ms.");
-        foreach (var (shard, (normal, slowed)) in before.Zip(during).Index())
+        await ReportAsync("moving a tenth", MoveAsync(ReturningSlots, cancellationToken));
+        await ReportAsync("deleting it", WaitForDeletionAsync(cancellationToken));
+
+        async Task ReportAsync(string name, Task<TimeSpan> phase)
         {
+            var (during, pause) = await RunClientsAsync(phase);
             console.WriteLine(
-                $"Other slots of the {(shard == _owner ? "target" : "source")}: p99 {normal.P99Ms:0.0} ms before and "
-                + $"{slowed.P99Ms:0.0} ms during ({slowed.P99Ms / normal.P99Ms:0.00}), at "
-                + $"{slowed.Throughput / normal.Throughput:0.00} of the throughput, with {slowed.Errors} errors.");
+                $"With clients, {name} takes {(await phase).TotalSeconds:0.0} s, "
+                + $"and the slowest write to it {pause.TotalMilliseconds:0} ms.");
+            foreach (var (shard, (normal, slowed)) in before.Zip(during).Index())
+            {
+                console.WriteLine(
+                    $"  Other slots of the {(shard == _owner ? "target" : "source")}: p99 {normal.P99Ms:0.0} ms before "
+                    + $"and {slowed.P99Ms:0.0} ms during ({slowed.P99Ms / normal.P99Ms:0.00}), at "
+                    + $"{slowed.Throughput / normal.Throughput:0.00} of the throughput, with {slowed.Errors} errors.");
+            }
         }
 
         async Task<(Measurement[] Others, TimeSpan Pause)> RunClientsAsync(Task until)

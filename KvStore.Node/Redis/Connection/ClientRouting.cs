@@ -27,7 +27,7 @@ internal sealed class ClientRouting(RedisConnection connection, ShardRouter rout
     {
         if (router.Route(command, request) is not { } error)
         {
-            ForgetAbortedWatch(command);
+            ForgetAbortedWatch(command, request);
             return command.Name switch
             {
                 "unwatch" => EndWatch(),
@@ -85,10 +85,11 @@ internal sealed class ClientRouting(RedisConnection connection, ShardRouter rout
     }
 
     // The client has run that transaction again on the new owner, and never ends its watch here.
-    private void ForgetAbortedWatch(Command command)
+    private void ForgetAbortedWatch(Command command, Arguments request)
     {
-        var startsAnother = command.Name == "watch" || (connection.Multi is { Count: 0 } && command is DataCommand);
-        if (_abortedWatch is not null && startsAnother)
+        if (_abortedWatch is not null
+            && (command.Name == "watch"
+                || (connection.Multi?.Slot == RequestSlots.None && RequestSlots.Find(command, request) >= 0)))
         {
             (connection.WatchedKeys == _abortedWatch ? _abortedWatch : null)?.RemoveMoved(router.LatestMap!);
             _abortedWatch = null;

@@ -45,6 +45,7 @@ internal sealed class MoveService(SlotMover mover, ShardRouter router, RedisServ
             var previous = map;
             map = await server.Loop.ReadWhenAsync(
                 _ => !ReferenceEquals(router.Map, previous), _ => router.Map, stopping);
+            router.OnMapChanged();
             if (previous is null || map is null || map.Ranges.SequenceEqual(previous.Ranges))
             {
                 continue;

@@ -187,7 +187,7 @@ internal sealed record MoveContext(
         using var keys = snapshot.ListKeys().GetEnumerator();
         for (var hasMore = true; hasMore;)
         {
-            var (startedAt, isThrottled) = (Time.GetTimestamp(), Throttle.HasClients);
+            var (startedAt, isThrottled) = (Time.GetTimestamp(), Throttle.HasClients && !move.IsHandover);
             var batch = new List<(DatabaseKey, long)>();
             var budget = SkippedKeysPerKey * MaxKeysPerBatch / (isThrottled ? MoveThrottle.SizeDivisor : 1);
             while (budget > 0 && (hasMore = keys.MoveNext()))

@@ -114,11 +114,22 @@ internal sealed class SlotExporter(MoveContext context)
             return Snapshot.ReadPage(id, page: 0, request.HasClients);
         }
 
+        Snapshot.KeepLogAfter(pulled.SourceIndex);
         var changes = await ReadChangesAsync(pulled);
         var isLevel = changes.Status == Outcome.Ok && (changes.Backlog == 0 || request.IsFallingBehind);
         if (!isLevel || (pulled.Phase, move.Phase) is not (MovePhase.TakingOver, MovePhase.Exporting))
         {
             return changes;
+        }
+
+        // If the backlog makes the copy start over, the slots should be served meanwhile.
+        for (var rest = changes; rest.Index < changes.Index + changes.Backlog && rest.Backlog > 0;)
+        {
+            rest = await ReadChangesAsync(pulled with { SourceIndex = rest.Index });
+            if (rest.Status != Outcome.Ok)
+            {
+                return rest;
+            }
         }
 
         using var span = MoveContext.StartSpan("hand over slots", move);
@@ -149,7 +160,6 @@ internal sealed class SlotExporter(MoveContext context)
 
     private async Task<ShardResponse> ReadChangesAsync(SlotMove pulled)
     {
-        Snapshot.KeepLogAfter(pulled.SourceIndex);
         var (catalog, log) = await context.Loop.QueryAsync(replica => (
             context.GetCommittedCatalog(),
             replica.Views.OpenCommittedLog(pulled.SourceIndex + 1, replica.Raft.ApplicableIndex)));

@@ -114,11 +114,12 @@ internal sealed class SlotMover(MoveContext context)
         void Learn(Transaction txn, SlotMap map)
         {
             var learned = Trusts(map) ? map.Learn(other) : map;
-            txn.PutSlots(map.IsOutdatedBy(other) ? learned with { ConfirmedBy = "" } : learned);
-            if (learned.FindMember(map.Self) is { IsRemoved: false } self
+            var isBack = learned.FindMember(map.Self) is { IsRemoved: false } self
                 && self.Version > map.FindMember(map.Self)?.Version
-                && map.GetRanges(map.Self) is []
-                && map.Move is null)
+                && map.GetRanges(map.Self) is [];
+            learned = isBack && map.Move is not null ? map : learned; // It first ends the move from its earlier life.
+            txn.PutSlots(map.IsOutdatedBy(other) ? learned with { ConfirmedBy = "" } : learned);
+            if (isBack && map.Move is null)
             {
                 txn.Rejoin();
             }

@@ -16,8 +16,8 @@ public sealed class ReshardingTests(ITestOutputHelper output) : IAsyncLifetime
 
     private readonly ShardedProcesses _shards = new(output, count: 4);
     private readonly ConcurrentQueue<Operation> _history = [];
+    private readonly ConcurrentQueue<string> _phasesAtKills = [];
     private long _logicalClock;
-    private int _killCount;
 
     public Task InitializeAsync() => _shards.StartAsync(..2);
 
@@ -32,11 +32,12 @@ public sealed class ReshardingTests(ITestOutputHelper output) : IAsyncLifetime
         await using var second = await ConnectionMultiplexer.ConnectAsync($"{seed.RedisAddress},asyncTimeout=60000");
         var database = first.GetDatabase();
         var ballast = Enumerable.Range(0, 20_000).Select(number => $"ballast{number}").ToList();
-        await Task.WhenAll(ballast.Select(key => database.HashSetAsync(key, "field", key)));
+        await Task.WhenAll(ballast.Select(
+            key => database.HashSetAsync(key, [new("field", key), new("padding", new byte[2_000])])));
         string[] clients = ["ioredis", "node-redis", "glide", "bullmq"];
         var programs = Task.WhenAll(
             [.. clients.Select(client => RunAsync("Shards/clients.js", client)), RunAsync("Shards/clients.py")]);
-        await Task.WhenAny(
+        await await Task.WhenAny(
             programs, Eventually.IsTrueAsync("all to start", async () => await database.StringGetAsync("c") == 5));
 
         var resharding = ReshardAsync();
@@ -46,7 +47,10 @@ public sealed class ReshardingTests(ITestOutputHelper output) : IAsyncLifetime
         await database.StringSetAsync("{c}stop", 1);
         Array.ForEach(await programs, output.WriteLine);
         output.WriteLine($"StackExchange.Redis made {_history.Count} operations.");
-        Assert.Equal(10, _killCount);
+        output.WriteLine($"Leaders were killed while: {string.Join(", ", _phasesAtKills)}.");
+        Assert.Equal(10, _phasesAtKills.Count);
+        Assert.Contains(MoveInfo.Copying, _phasesAtKills);
+        Assert.Contains(MoveInfo.HandingOver, _phasesAtKills);
         Assert.All(
             _history.GroupBy(operation => operation.Key),
             key => Assert.Null(LinearizabilityChecker.FindViolation(key)));
@@ -94,14 +98,19 @@ public sealed class ReshardingTests(ITestOutputHelper output) : IAsyncLifetime
     // Kills one leader in the copy and the other at the handover, or both at once.
     private async Task KillLeadersAsync(PlannedMove move, Func<Task<MoveInfo?>> getMove)
     {
-        var round = _killCount / 2;
+        var round = _phasesAtKills.Count / 2;
         string[] victims = round % 2 == 0 ? [move.Source, move.Target] : [move.Target, move.Source];
-        var early = round == 2 ? Task.CompletedTask : _shards.KillLeaderAsync(victims[0]);
-        await Eventually.IsTrueAsync("the handover", async () => await getMove() is not { Phase: MoveInfo.Copying });
-        await Task.WhenAll(
-            round == 2 ? _shards.KillLeaderAsync(victims[0]) : early, _shards.KillLeaderAsync(victims[1]));
-        _killCount += 2;
+        var early = round == 2 ? Task.CompletedTask : KillAsync(victims[0], await getMove());
+        var late = await Eventually.WaitForAsync(
+            getMove, info => info is not { Phase: MoveInfo.Copying }, info => $"{info}", "the handover");
+        await Task.WhenAll(round == 2 ? KillAsync(victims[0], late) : early, KillAsync(victims[1], late));
         await Eventually.IsTrueAsync("the move to end", async () => await getMove() is null);
+
+        Task KillAsync(string shard, MoveInfo? seen)
+        {
+            _phasesAtKills.Enqueue(seen?.Phase ?? "idle");
+            return _shards.KillLeaderAsync(shard);
+        }
     }
 
     private async Task RecordAsync(IDatabase database, int seed, Task until)

@@ -156,7 +156,7 @@ internal sealed class ShardSimulation(List<World> shards)
             MaxClockSkewMs = MaxClockSkewMs,
             HasBackedUp = index => shard.Backups?.GetAgent(machine.Name).HasBackedUp(index) != false,
         };
-        var process = new Process(replica, new SlotMover(context), tasks);
+        var process = new Process(replica, new SlotMover(context), context.Throttle, tasks);
         tasks.Schedule(TimeSpan.Zero, () => _running.Add(process.Mover.RunAsync(CancellationToken.None)));
         return process;
     }
@@ -172,6 +172,11 @@ internal sealed class ShardSimulation(List<World> shards)
         }
 
         var process = _processes[leaders[_world.Random.Next(leaders.Count)]];
+        if (_world.OneIn(100))
+        {
+            process.Throttle.OnRequest();
+        }
+
         process.Tasks.Schedule(TimeSpan.Zero, () => _running.Add(RunAsync()));
 
         async Task RunAsync()
@@ -197,7 +202,7 @@ internal sealed class ShardSimulation(List<World> shards)
 
         async Task HandleAsync(SlotMover mover)
         {
-            request.HasClients = _world.OneIn(8);
+            request.IsFallingBehind |= _world.OneIn(8);
             var response = await mover.HandleAsync(request);
             _world.Count($"shard {request.Type} {response.Status}");
             Transmit(() => completion.TrySetResult(response));
@@ -240,5 +245,5 @@ internal sealed class ShardSimulation(List<World> shards)
         _world.Time.Schedule(_world.PickDuration(maxMs: 5_000), Operate);
     }
 
-    private sealed record Process(Replica Replica, SlotMover Mover, SimulatedTasks Tasks);
+    private sealed record Process(Replica Replica, SlotMover Mover, MoveThrottle Throttle, SimulatedTasks Tasks);
 }

@@ -55,7 +55,14 @@ public sealed class ShardRebalancer(
                     && leaving.Contains(move.Target)
                     && infos.Exists(info => info.Name == move.Source && info.Move == move))
                 {
-                    await client.CancelMoveAsync(shards[move.Source], move.Id, cancellationToken);
+                    try
+                    {
+                        await client.CancelMoveAsync(shards[move.Source], move.Id, cancellationToken);
+                    }
+                    catch (NodeException e) when (e.StatusCode == HttpStatusCode.Conflict)
+                    {
+                        // The slots have just been handed over, and a later move takes them back.
+                    }
                 }
 
                 progress = started is null

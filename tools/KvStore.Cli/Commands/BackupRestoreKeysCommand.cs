@@ -83,7 +83,9 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
         Context.WriteWarnings(source.Warnings);
         if (store.State.LogTail.Catalog.Slots?.Move is { IsHandover: true } move)
         {
-            Context.WriteWarnings($"The slots {move.Slots} were moving then, and are left out. Try a second earlier.");
+            Context.WriteWarnings(
+                $"The slots {move.Slots} were moving then, and are left out. Their keys are in the backups of "
+                + $"{move.Source} before the handover, and in those of {move.Target} after it.");
         }
 
         // A relative --time stands for another point in each run.

@@ -40,7 +40,7 @@ internal sealed class ShardCancelCommand : ClusterCommand
 
             try
             {
-                if (move?.Source == name && move.Phase != MoveInfo.Deleting)
+                if (move?.Source == name)
                 {
                     await client.CancelMoveAsync(url, move.Id, cancellationToken);
                     canceled.Add(move);

@@ -136,7 +136,7 @@ public static class SlotOperations
             select new MovedElement { Name = name, Value = ByteString.CopyFrom(row.Value.Span) };
     }
 
-    /// <summary>Adopts another shard's users and the settings that it has, and its functions if none are here.</summary>
+    /// <summary>Adopts another shard's users and changed settings, and its functions if none are here.</summary>
     public static void ImportSettings(this Transaction txn, ShardSettings settings)
     {
         txn.ReplaceRows(ElementRow.UsersId, settings.Users);

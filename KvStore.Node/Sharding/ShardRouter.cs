@@ -10,7 +10,8 @@ namespace KvStore.Node.Sharding;
 /// Decides whether this shard serves a slot, and where its clients go otherwise. It exists only on the nodes of a
 /// shard. Thread-safe.
 /// </summary>
-internal sealed class ShardRouter(ShardOptions options, NodeStore store, ReplicationLoop loop, MoveThrottle throttle)
+internal sealed class ShardRouter(
+    ShardOptions options, NodeStore store, ReplicationLoop loop, MoveThrottle throttle, TimeProvider time)
 {
     // It covers a failover. Holding requests for longer would let a shard that is down stall the clients of this one.
     private static readonly TimeSpan MaxHoldTime = TimeSpan.FromSeconds(15);
@@ -18,6 +19,7 @@ internal sealed class ShardRouter(ShardOptions options, NodeStore store, Replica
     private volatile SetupReport _setup = SetupReport.Unchecked;
     private volatile AddressBook _addresses = new(Map: null, options.Shards);
     private volatile Hold? _hold;
+    private volatile Takeover? _takeover;
 
     /// <summary>The addresses in <c>SHARDS</c>, and then those of the other shards that the map names.</summary>
     public IReadOnlyList<ShardAddress> Addresses
@@ -30,7 +32,7 @@ internal sealed class ShardRouter(ShardOptions options, NodeStore store, Replica
     }
 
     /// <summary>Whether requests may have to <see cref="WaitForHandoverAsync"/>.</summary>
-    public bool IsHandingOver => Map?.Move is { IsHandover: true };
+    public bool IsHandingOver => FindHandover() is not null;
 
     /// <summary>The slot map that writes see, which can be ahead of <see cref="Map"/>.</summary>
     public SlotMap? LatestMap => store.State.LogTail.Catalog.Slots;
@@ -81,6 +83,14 @@ internal sealed class ShardRouter(ShardOptions options, NodeStore store, Replica
             return null;
         }
 
+        if (_takeover is var (announced, at)
+            && time.GetElapsedTime(at) < MaxHoldTime
+            && announced.Slots.Contains(slot)
+            && announced.Epoch > map.Find(slot).Epoch)
+        {
+            name = announced.Target;
+        }
+
         return map.Move is { Phase: MovePhase.TakingOver } move && move.Slots.Contains(slot) && HasTimedOut(move)
             ? $"Slot {slot} is moving here from {move.Source}, which takes long. See kvstore status."
             : Locate(name, out owner);
@@ -105,7 +115,7 @@ internal sealed class ShardRouter(ShardOptions options, NodeStore store, Replica
     /// <param name="slot">Null for a flush, which waits on both shards.</param>
     public Task WaitForHandoverAsync(int? slot)
     {
-        if (Map?.Move is not { IsHandover: true } move
+        if (FindHandover() is not { } move
             || (slot is { } number && (number < 0 || move.IsExport || !move.Slots.Contains(number))))
         {
             return Task.CompletedTask;
@@ -118,6 +128,13 @@ internal sealed class ShardRouter(ShardOptions options, NodeStore store, Replica
 
         return hold.TimedOut;
     }
+
+    /// <summary>Sends the clients of slots that move between two other shards to the target, for a while.</summary>
+    /// <remarks>
+    /// The source would redirect them again, which StackExchange.Redis takes for an error. That client asks any shard
+    /// while it is still connecting to a new one.
+    /// </remarks>
+    public void OnTakeoverAnnounced(SlotMove move) => _takeover = new(move, time.GetTimestamp());
 
     /// <summary>Lets the next attempt at a handover hold requests again, if the last one is over.</summary>
     public void OnMapChanged()
@@ -163,6 +180,14 @@ internal sealed class ShardRouter(ShardOptions options, NodeStore store, Replica
             ? null
             : $"{options.Name} is new or restored. It serves its slots once it has heard from all other shards."));
 
+    // A new leader may not know yet that the start of the handover is committed.
+    private SlotMove? FindHandover() => Map?.Move switch
+    {
+        { IsHandover: true } move => move,
+        { IsImport: true } when LatestMap?.Move is { IsHandover: true } move => move,
+        _ => null,
+    };
+
     private bool IsConfirmed(SlotMap map) => map.ConfirmedBy == store.Log.HardState.ClusterId;
 
     private bool HasTimedOut(SlotMove move) =>
@@ -177,6 +202,8 @@ internal sealed class ShardRouter(ShardOptions options, NodeStore store, Replica
     }
 
     private sealed record AddressBook(SlotMap? Map, IReadOnlyList<ShardAddress> Shards);
+
+    private sealed record Takeover(SlotMove Move, long AnnouncedAt);
 
     private sealed record Hold(SlotMove Move, Task<bool> TimedOut)
     {

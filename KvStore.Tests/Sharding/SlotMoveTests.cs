@@ -409,6 +409,38 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
         await ResumeAsync(adding);
     }
 
+    [Fact]
+    public async Task A_third_shard_redirects_to_the_target_of_a_handover()
+    {
+        await using var third = new TestShard("shard3");
+        await third.StartAsync(_source, _target, third);
+        _stopsAt = response => response.IsHandedOver;
+        var adding = _source.RunToolAsync($"shard add {_target.Url} {third.Url}");
+        await Task.WhenAny(adding, _stopped.Task);
+        var slots = _source.Nodes.Leader.Services.GetRequiredService<ShardRouter>().Map!.Move!.Slots;
+        var key = "acd".First(key => slots.Contains(HashSlot.Of([(byte)key])));
+
+        await third.WaitForAsync($"GET {key}", _target.RedisAddress);
+
+        await ResumeAsync(adding);
+    }
+
+    [Fact]
+    public async Task No_change_is_copied_from_before_a_flush_that_hides_half_of_it()
+    {
+        await RunAsync(_source, "SET b 1", "SELECT 1", "RPUSH a 1", "SET b 1");
+        var adding = await AddUntilAsync(response => response.Index > 0);
+        var filler = Enumerable.Repeat($"SET b {new string('x', 50_000)}", 100);
+        await RunAsync(_source, ["SELECT 1", "MOVE a 0", .. filler, "FLUSHDB"]);
+        var next = new TaskCompletionSource<ShardResponse>(TaskCreationOptions.RunContinuationsAsynchronously);
+        _stopsAt = next.TrySetResult;
+        _resumed.SetResult();
+
+        Assert.Equal(ShardResponse.Types.Outcome.Lost, (await next.Task).Status);
+        (await adding).AssertSuccess();
+        Assert.Equal([":1"], await RunAsync(_target, "LLEN a"));
+    }
+
     private static async Task<string[]> RunAsync(TestShard shard, params string[] commands)
     {
         using var client = await shard.Primary.ConnectRedisAsync();

@@ -104,11 +104,18 @@ internal static class MoveEndpoints
         return Results.NoContent();
     }
 
-    private static async Task<IResult> AnswerAsync(HttpContext context, SlotMover mover)
+    private static async Task<IResult> AnswerAsync(HttpContext context, SlotMover mover, ShardRouter router)
     {
         var body = await HttpMemory.Of(context).ReadBodyAsync(context, copies: 2, isAdmitted: true);
         await Task.Yield(); // A page is read from the disk.
-        var response = await mover.HandleAsync(ShardRequest.Parser.ParseFrom(body.Span));
+        var request = ShardRequest.Parser.ParseFrom(body.Span);
+        var response = await mover.HandleAsync(request);
+        if (request.Type == ShardRequest.Types.Kind.Exchange
+            && SlotMap.Parse(request.Map.Span).Move is { Phase: MovePhase.TakingOver } move)
+        {
+            router.OnTakeoverAnnounced(move);
+        }
+
         return Results.Bytes(response.ToByteArray());
     }
 

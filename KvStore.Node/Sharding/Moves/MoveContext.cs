@@ -71,6 +71,20 @@ internal sealed record MoveContext(
         string shard, SlotMap map, ShardRequest request, CancellationToken cancellationToken) =>
         Send(new ShardRequest(request) { Receiver = shard, Map = Share(map) }, cancellationToken);
 
+    /// <summary>Tells other shards of a committed map now, because some clients follow only one redirection.</summary>
+    public Task AnnounceAsync(SlotMap map, IEnumerable<string> shards, CancellationToken cancellationToken) =>
+        Task.WhenAll(shards.Where(shard => shard != Shard).Select(async shard =>
+        {
+            try
+            {
+                await SendAsync(shard, map, new ShardRequest(), cancellationToken);
+            }
+            catch (MoveException)
+            {
+                // It polls this shard when it is back.
+            }
+        }));
+
     public Task DelayAsync(CancellationToken cancellationToken) => Task.Delay(RetryInterval, Time, cancellationToken);
 
     /// <summary>Waits until this shard's cluster time has passed a time of another.</summary>

@@ -5,7 +5,7 @@ namespace KvStore.Node.Sharding;
 /// <summary>The log messages about moves of slots.</summary>
 internal static partial class MoveLog
 {
-    [LoggerMessage(4901, LogLevel.Information, "{Shard} owns the slots [{Slots}]")]
+    [LoggerMessage(4901, LogLevel.Information, "{Shard} owns the slots {Slots}")]
     public static partial void SlotsOwned(this ILogger logger, string shard, IEnumerable<SlotRange> slots);
 
     [LoggerMessage(4903, LogLevel.Information, "Copying the slots {Slots} from {Source}")]

@@ -166,7 +166,10 @@ internal sealed class SlotExporter(MoveContext context)
         using var reader = log;
         var isHandedOver = catalog.Slots?.Move is { Phase: MovePhase.HandedOver } move && move.Id == pulled.Id;
         var lost = new ShardResponse { Status = Outcome.Lost, IsHandedOver = isHandedOver };
-        if (reader is null)
+
+        // After a flush, the catalog no longer tells the databases of earlier entries.
+        var flushIndex = Enumerable.Range(0, DatabaseCatalog.DatabaseCount).Max(catalog.GetAssignedIndex);
+        if (reader is null || flushIndex > pulled.SourceIndex)
         {
             return lost;
         }
@@ -177,7 +180,6 @@ internal sealed class SlotExporter(MoveContext context)
         var changes = new SlotChanges(pulled.Slots, catalog);
         foreach (var entry in EntryBatch.Parser.ParseFrom(encoded.GetBuffer(), 0, (int)encoded.Length).Entries)
         {
-            // Before a flush the catalog was another, but the target cannot get past the flush anyway.
             if (!context.Replica.Store.Log.TryReadFragments(entry)
                 || entry.AffectsUnlistedKeys
                 || (entry is { RowCount: > MaxChangeRows } or { DataBytes: > MaxChangeBytes }

@@ -46,9 +46,18 @@ internal sealed class SlotImporter(MoveContext context)
         map = map.Move!.SourceIndex == 0 ? await CopySnapshotAsync(map, cancellationToken) : map;
         var leastBacklog = long.MaxValue;
         var pullsWithoutGain = 0;
+        var isAnnounced = false;
         while (map.Move is { IsImport: true, SourceIndex: > 0 } move)
         {
             using var span = MoveContext.StartSpan(move.IsHandover ? "take over slots" : "copy changes", move);
+            if (move.IsHandover && !isAnnounced)
+            {
+                // A shard that is down must not hold the move up.
+                var announcing = context.AnnounceAsync(map, map.Shards.Except([move.Source]), cancellationToken);
+                await Task.WhenAny(announcing, context.DelayAsync(cancellationToken));
+                isAnnounced = true;
+            }
+
             var request = new ShardRequest { IsFallingBehind = pullsWithoutGain > MaxPullsWithoutGain };
             var response = await PullAsync(map, request, cancellationToken);
             if (response.Status != Outcome.Ok)

@@ -145,7 +145,7 @@ internal sealed class SlotMover(MoveContext context)
                 ? throw MoveException.Conflict($"{name} has slots, or takes part in a move. Run kvstore shard remove.")
                 : map.WithMembers(new ShardMember(name, address ?? old.Address, old.Version + 1, address is null));
         });
-        await AnnounceAsync(changed, cancellationToken);
+        await context.AnnounceAsync(changed, changed.Shards, cancellationToken);
     }
 
     private async Task TakeStepAsync(CancellationToken cancellationToken)
@@ -168,7 +168,7 @@ internal sealed class SlotMover(MoveContext context)
                 {
                     var ranges = owning.GetRanges(owning.Self);
                     context.Log.SlotsOwned(owning.Self, ranges);
-                    await AnnounceAsync(owning, cancellationToken);
+                    await context.AnnounceAsync(owning, owning.Shards, cancellationToken);
                 }
 
                 break;
@@ -192,18 +192,4 @@ internal sealed class SlotMover(MoveContext context)
         await context.ExecuteAsync((txn, _) => response.Settings = txn.ExportSettings());
         return response;
     }
-
-    // Some clients follow only one redirection, so a stale hint should not last until the next poll.
-    private Task AnnounceAsync(SlotMap map, CancellationToken cancellationToken) =>
-        Task.WhenAll(map.Shards.Where(shard => shard != map.Self).Select(async shard =>
-        {
-            try
-            {
-                await context.SendAsync(shard, map, new ShardRequest(), cancellationToken);
-            }
-            catch (MoveException)
-            {
-                // It polls this shard when it is back.
-            }
-        }));
 }

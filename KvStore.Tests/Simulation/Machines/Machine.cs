@@ -25,6 +25,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     private double? _deferredDrift;
     private long _syncCountBeforeIteration;
     private long _staleUntilIndex; // A rolled-back store is not intact until it has committed this index.
+    private string? _rejectedStoreId; // A leader has rightly found this store stale, and the message may be late.
 
     public string Name { get; } = name;
 
@@ -425,6 +426,11 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
             NextChunkNumber = nextChunkNumber;
         }
 
+        if (message is Rejected { IsStaleStore: true } rejected && world.GetMachine(to).IsAwaitingPromotion)
+        {
+            world.GetMachine(to)._rejectedStoreId = rejected.StaleStoreId;
+        }
+
         world.Network.Send(Name, to, message, ElapsedSyncTime);
     }
 
@@ -450,6 +456,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
             world.Oracle.Fail($"Leader Completeness: {formatter(state, exception)} ({Name})");
         }
 
+        IsAwaitingPromotion |= eventId.Name == nameof(RaftEvent.StaleStoreDetected) && _rejectedStoreId is not null;
         if (eventId.Name == nameof(RaftEvent.StaleStoreDetected) && !IsAwaitingPromotion)
         {
             world.Oracle.Fail($"Availability: the intact store of {Name} is treated as stale and loses its vote.");
@@ -553,6 +560,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
                 && raft.CommitIndex >= _staleUntilIndex)
             {
                 IsAwaitingPromotion = false;
+                _rejectedStoreId = _rejectedStoreId == raft.State.StoreId ? _rejectedStoreId : null;
             }
 
             _busyUntil = _syncEndsAt;

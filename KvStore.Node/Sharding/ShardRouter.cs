@@ -129,12 +129,15 @@ internal sealed class ShardRouter(
         return hold.TimedOut;
     }
 
-    /// <summary>Sends the clients of slots that move between two other shards to the target, for a while.</summary>
+    /// <summary>Sends the clients of slots that two other shards are handing over to the target.</summary>
     /// <remarks>
     /// The source would redirect them again, which StackExchange.Redis takes for an error. That client asks any shard
     /// while it is still connecting to a new one.
     /// </remarks>
-    public void OnTakeoverAnnounced(SlotMove move) => _takeover = new(move, time.GetTimestamp());
+    public void OnAnnounced(SlotMove move) => _takeover =
+        move.Phase == MovePhase.TakingOver ? new(move, time.GetTimestamp())
+        : move.Id == _takeover?.Move.Id && !move.IsExport ? null
+        : _takeover;
 
     /// <summary>Lets the next attempt at a handover hold requests again, if the last one is over.</summary>
     public void OnMapChanged()

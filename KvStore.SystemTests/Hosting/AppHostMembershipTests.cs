@@ -142,7 +142,8 @@ public sealed class AppHostMembershipTests(ITestOutputHelper output) : IDisposab
     public async Task Another_number_of_shards_moves_the_slots_and_keeps_the_keys()
     {
         // The key is on the second of two shards, and goes to a third.
-        foreach (var (index, count) in new[] { 2, 3, 2 }.Index())
+        int[] counts = [2, 3, 2];
+        foreach (var (index, count) in counts.Index())
         {
             await using var run = await StartAsync(followers: 0, $"--Shards={count}");
             await using var last = run.CreateEndpoint($"shard{count}-primary");

@@ -110,10 +110,9 @@ internal static class MoveEndpoints
         await Task.Yield(); // A page is read from the disk.
         var request = ShardRequest.Parser.ParseFrom(body.Span);
         var response = await mover.HandleAsync(request);
-        if (request.Type == ShardRequest.Types.Kind.Exchange
-            && SlotMap.Parse(request.Map.Span).Move is { Phase: MovePhase.TakingOver } move)
+        if (request.Type == ShardRequest.Types.Kind.Exchange && SlotMap.Parse(request.Map.Span).Move is { } move)
         {
-            router.OnTakeoverAnnounced(move);
+            router.OnAnnounced(move);
         }
 
         return Results.Bytes(response.ToByteArray());

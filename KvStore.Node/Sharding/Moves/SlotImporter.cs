@@ -50,19 +50,14 @@ internal sealed class SlotImporter(MoveContext context)
         while (map.Move is { IsImport: true, SourceIndex: > 0 } move)
         {
             using var span = MoveContext.StartSpan(move.IsHandover ? "take over slots" : "copy changes", move);
-            if (move.IsHandover && !isAnnounced)
-            {
-                // A shard that is down must not hold the move up.
-                var announcing = context.AnnounceAsync(map, map.Shards.Except([move.Source]), cancellationToken);
-                await Task.WhenAny(announcing, context.DelayAsync(cancellationToken));
-                isAnnounced = true;
-            }
-
+            await AnnouncePhaseAsync();
             var request = new ShardRequest { IsFallingBehind = pullsWithoutGain > MaxPullsWithoutGain };
             var response = await PullAsync(map, request, cancellationToken);
             if (response.Status != Outcome.Ok)
             {
-                return await AbandonAsync(move, response);
+                map = await AbandonAsync(move, response);
+                await AnnouncePhaseAsync();
+                return map;
             }
 
             if (response is { IsHandedOver: true, Backlog: 0 })
@@ -89,6 +84,17 @@ internal sealed class SlotImporter(MoveContext context)
         }
 
         return map;
+
+        // The other shards redirect here during the handover. One that is down must not hold the move up.
+        async Task AnnouncePhaseAsync()
+        {
+            if (map.Move!.IsHandover != isAnnounced)
+            {
+                isAnnounced = !isAnnounced;
+                var announcing = context.AnnounceAsync(map, map.Shards.Except([map.Move.Source]), cancellationToken);
+                await Task.WhenAny(announcing, context.DelayAsync(cancellationToken));
+            }
+        }
     }
 
     private static ShardResponse Accept(Transaction txn, SlotMap map, SlotMove offered, string? shortage)
@@ -177,9 +183,14 @@ internal sealed class SlotImporter(MoveContext context)
         return await AbandonAsync(map.Move!, response);
     }
 
-    private Task<SlotMap> AbandonAsync(SlotMove move, ShardResponse response) => context.ReplaceAsync(
-        move,
-        response.Status == Outcome.Canceled ? move with { Phase = MovePhase.Deleting } : move with { SourceIndex = 0 });
+    private Task<SlotMap> AbandonAsync(SlotMove move, ShardResponse response)
+    {
+        // The answer for a lost page does not tell whether the source still serves the slots.
+        var phase = response.Status == Outcome.Canceled ? MovePhase.Deleting
+            : move.SourceIndex > 0 && !response.IsHandedOver ? MovePhase.Importing
+            : move.Phase;
+        return context.ReplaceAsync(move, move with { Phase = phase, SourceIndex = 0 });
+    }
 
     private Task<ShardResponse> PullAsync(SlotMap map, ShardRequest request, CancellationToken cancellationToken)
     {

@@ -25,7 +25,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     private double? _deferredDrift;
     private long _syncCountBeforeIteration;
     private long _staleUntilIndex; // A rolled-back store is not intact until it has committed this index.
-    private string? _rejectedStoreId; // A leader has rightly found this store stale, and the message may be late.
+    private (string? StoreId, long Term)? _rejection; // A rightful one of this store as stale. It may arrive late.
 
     public string Name { get; } = name;
 
@@ -428,7 +428,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
 
         if (message is Rejected { IsStaleStore: true } rejected && world.GetMachine(to).IsAwaitingPromotion)
         {
-            world.GetMachine(to)._rejectedStoreId = rejected.StaleStoreId;
+            world.GetMachine(to)._rejection = (rejected.StaleStoreId, message.Term);
         }
 
         world.Network.Send(Name, to, message, ElapsedSyncTime);
@@ -456,7 +456,8 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
             world.Oracle.Fail($"Leader Completeness: {formatter(state, exception)} ({Name})");
         }
 
-        IsAwaitingPromotion |= eventId.Name == nameof(RaftEvent.StaleStoreDetected) && _rejectedStoreId is not null;
+        IsAwaitingPromotion |=
+            eventId.Name == nameof(RaftEvent.StaleStoreDetected) && _rejection?.Term == Replica!.Raft.Term;
         if (eventId.Name == nameof(RaftEvent.StaleStoreDetected) && !IsAwaitingPromotion)
         {
             world.Oracle.Fail($"Availability: the intact store of {Name} is treated as stale and loses its vote.");
@@ -560,7 +561,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
                 && raft.CommitIndex >= _staleUntilIndex)
             {
                 IsAwaitingPromotion = false;
-                _rejectedStoreId = _rejectedStoreId == raft.State.StoreId ? _rejectedStoreId : null;
+                _rejection = _rejection?.StoreId == raft.State.StoreId ? _rejection : null;
             }
 
             _busyUntil = _syncEndsAt;

@@ -35,6 +35,7 @@ internal static class ProxyTracing
     private static string? FindRoute(PathString path) => path.Value?.Split('/', 3) switch
     {
         [_, "" or "keys" or "batch" or "state"] or [_, "config", "quorum" or "lag"] => path.Value,
+        [_, "admin", "shard/moves"] => path.Value,
         [_, "keys", _] => "/keys/{key}",
         [_, "writes", _] => "/writes/{version}",
         [_, ("admin" or "config" or "replication" or "openapi") and var group, _] => $"/{group}/{{*path}}",

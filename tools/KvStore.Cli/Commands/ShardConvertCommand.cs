@@ -40,6 +40,7 @@ internal sealed class ShardConvertCommand : ClusterCommand
             throw new CliException("The nodes have SHARD and SHARDS already. To check their keys, start them without.");
         }
 
+        await client.Nodes.GetMembersAsync(leader.Address, cancellationToken); // A wrong secret should fail at once.
         var target = new ClusterTarget(client, Context, cancellationToken);
         using var redis = await target.ConnectAsync();
         using var monitor = await target.ConnectAsync();

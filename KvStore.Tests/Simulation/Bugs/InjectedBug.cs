@@ -381,7 +381,7 @@ public enum InjectedBug
     HandoverLosesTail,
 
     /// <summary>The source deletes the slots' keys without waiting for the target to own them.</summary>
-    [Mutation("switch ([[BUG ? Outcome.Owned : ]]response.Status, move.Phase)")]
+    [Mutation("switch ([[BUG && move.IsHandover ? Outcome.Owned : ]]response.Status, move.Phase)")]
     SourceDeletesEarly,
 
     /// <summary>Idempotency keys stay behind when their slot moves.</summary>

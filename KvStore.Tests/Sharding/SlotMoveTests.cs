@@ -441,6 +441,21 @@ public sealed class SlotMoveTests : IAsyncLifetime, IDisposable
         Assert.Equal([":1"], await RunAsync(_target, "LLEN a"));
     }
 
+    [Fact]
+    public async Task A_copy_that_starts_over_after_the_handover_may_exceed_maxmemory()
+    {
+        await RunAsync(_source, "SETRANGE a 2999999 x");
+        ShardResponse? last = null;
+        var adding = await AddUntilAsync(response => (last = response).IsHandedOver);
+        await RunAsync(_target, "CONFIG SET maxmemory 1mb");
+
+        last!.Status = ShardResponse.Types.Outcome.Lost;
+        _resumed.SetResult();
+
+        await _target.WaitForAsync("STRLEN a", ":3000000");
+        (await adding).AssertSuccess();
+    }
+
     private static async Task<string[]> RunAsync(TestShard shard, params string[] commands)
     {
         using var client = await shard.Primary.ConnectRedisAsync();

@@ -84,7 +84,10 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
         // A command such as RENAME or XACK can add a few bytes, and is not refused for that.
         var isLimited = IsEnforced && txn.Growth is { HasAddedData: true } or { HasMovedKey: true };
         var (growthBytes, largestKeyBytes) = isLimited ? txn.MeasureWrites(group) : default;
-        if (growthBytes <= 0)
+
+        // Slots that have been handed over cannot go back, and no shard serves them until all their keys are here.
+        if (growthBytes <= 0
+            || (txn.Catalog.Slots?.Move is { IsHandover: true } && txn.Entry!.SlotChange != SlotChange.None))
         {
             return true;
         }

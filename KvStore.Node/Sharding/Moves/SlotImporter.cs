@@ -224,7 +224,7 @@ internal sealed class SlotImporter(MoveContext context)
                 context.AddScript(txn, script);
             }
 
-            // The last changes may exceed a limit, because the slots cannot go back.
+            // The last changes may exceed even the quota, because the slots cannot go back.
             txn.Growth.HasAddedData = rows.Keys.Count > 0 && move is not { IsHandover: true, SourceIndex: > 0 };
             txn.Import(rows, (next is null ? current.Assign(move) : current) with { Move = next }, isRepeated);
             if (txn.Budget.IsTooLarge)

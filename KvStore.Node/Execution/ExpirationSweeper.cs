@@ -12,6 +12,7 @@ internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executo
 {
     private const int MaxKeysPerSweep = 1_000;
 
+    private readonly ExpiryCursor _cursor = new();
     private PendingCommand? _deletion; // The most recently submitted deletion.
     private bool _wasFreeing;
     private volatile bool _hasMoreExpired; // The last deletion hit its batch limit.
@@ -48,7 +49,8 @@ internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executo
 
     private bool SubmitDeletion()
     {
-        var keys = ActiveExpiration.FindExpired(store.State.LogTail, clock.NowMs, MaxKeysPerSweep, out var hasMoreKeys);
+        var keys = ActiveExpiration.FindExpired(
+            store.State.LogTail, clock.NowMs, MaxKeysPerSweep, out var hasMoreKeys, _cursor);
         var hasFreed = LazyFreeing.HasFreed(store.State.LogTail);
 
         // The two kinds take turns, so that a conflict in one does not waste the work of the other.

@@ -134,10 +134,22 @@ internal sealed class ShardRouter(
     /// The source would redirect them again, which StackExchange.Redis takes for an error. That client asks any shard
     /// while it is still connecting to a new one.
     /// </remarks>
-    public void OnAnnounced(SlotMove move) => _takeover =
-        move.Phase == MovePhase.TakingOver ? new(move, time.GetTimestamp())
-        : move.Id == _takeover?.Move.Id && !move.IsExport ? null
-        : _takeover;
+    public void OnAnnounced(SlotMap other)
+    {
+        if (other.Id != Map?.Id || other.Move is not { IsExport: false } move)
+        {
+            return;
+        }
+
+        if (move.Phase == MovePhase.TakingOver)
+        {
+            _takeover = new(move, time.GetTimestamp());
+        }
+        else if (move.Id == _takeover?.Move.Id)
+        {
+            _takeover = null;
+        }
+    }
 
     /// <summary>Lets the next attempt at a handover hold requests again, if the last one is over.</summary>
     public void OnMapChanged()

@@ -26,6 +26,7 @@ internal sealed class CommandHarness : IDisposable
     private readonly Random _random;
     private readonly List<Publication> _notifications = [];
     private readonly HashSet<ReadOnlyMemory<byte>> _elementKeys = new(KeyComparer.Instance);
+    private readonly ExpiryCursor _expiryCursor = new();
     private NodeStore _store;
     private TransactionPool _transactions;
     private long _cacheBytes;
@@ -187,7 +188,8 @@ internal sealed class CommandHarness : IDisposable
     {
         ApplyAll();
         var txn = BeginTransaction();
-        var keys = ActiveExpiration.FindExpired(_store.State.LogTail, NowMs, MaxKeysPerSweep, out var hasMoreKeys);
+        var keys = ActiveExpiration.FindExpired(
+            _store.State.LogTail, NowMs, MaxKeysPerSweep, out var hasMoreKeys, _expiryCursor);
         var hasMoreFields = ActiveExpiration.DeleteExpired(txn, keys);
         var hasFreed = LazyFreeing.HasFreed(_store.State.LogTail);
         LazyFreeing.DeleteFreed(txn);

@@ -90,7 +90,6 @@ internal sealed record SimulationPlan
         var plan = Create(seed);
         var random = CreateRandom(~seed);
         var nodeCount = random.Pick(1, 2, 3, 3, 3, 3, 4);
-        var faults = plan.Faults.Where(fault => fault != Fault.Permanent).ToHashSet();
         return plan with
         {
             ShardCount = random.Pick(2, 2, 3),
@@ -99,8 +98,7 @@ internal sealed record SimulationPlan
             Workloads = plan.Workloads
                 .Intersect([Workload.Backups, Workload.Eviction, Workload.StateComparison])
                 .ToHashSet(),
-            Faults = faults,
-            Schedule = CreateSchedule(random, faults, nodeCount),
+            Schedule = CreateSchedule(random, [.. plan.Faults], nodeCount),
         };
     }
 

@@ -50,7 +50,14 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
         Load(cancellationToken);
 
         await SettleAsync(cancellationToken);
-        var follower = await AddFollowerAsync(cancellationToken);
+        var follower = await AddFollowersAsync(count: 1, cancellationToken);
+        if (settings.Followers > 0)
+        {
+            // The nodes share this machine, so this is what a move would take if it only had to copy files.
+            var all = await AddFollowersAsync(settings.Followers + 1, cancellationToken);
+            console.WriteLine($"That is {all / follower:0.00} times as long as one.");
+        }
+
         await SettleAsync(cancellationToken);
         var (describeSource, describeTarget) = (MeasureCpu(_shards[_owner]), MeasureCpu(_shards[1 - _owner]));
         var move = await MoveAsync(MovingSlots, cancellationToken);
@@ -135,27 +142,36 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
         _shards[shard].RedisEndPoint,
         RedisProtocol.CreateFactory(write, waitReplicas: 0, seed: shard));
 
-    private async Task<TimeSpan> AddFollowerAsync(CancellationToken cancellationToken)
+    private async Task<TimeSpan> AddFollowersAsync(int count, CancellationToken cancellationToken)
     {
         var cluster = (KvStoreCluster)_shards[_owner].Store;
-        var node = cluster.StartSpareNode();
-        var id = KvStoreCluster.GetSpareId(node);
-        await cluster.WaitUntilAsync(IsListeningAsync, "the new node did not start", cancellationToken);
+        var nodes = Enumerable.Range(0, count).Select(_ => cluster.StartSpareNode()).ToList();
+        var members = nodes.ConvertAll(node => new MemberBody(KvStoreCluster.GetSpareId(node), $"http://{node}"));
+        var client = new ClusterClient(_nodes, [KvStoreCluster.GetUrl(cluster.Nodes[0])]);
+        await cluster.WaitUntilAsync(AreListeningAsync, "a new node did not start", cancellationToken);
         await SettleAsync(cancellationToken);
         var describeCpu = MeasureCpu(_shards[_owner]);
         var watch = Stopwatch.StartNew();
-        await _nodes.AddMemberAsync(GetUrl(_owner), new MemberBody(id, $"http://{node}"), cancellationToken);
-        var client = new ClusterClient(_nodes, [KvStoreCluster.GetUrl(cluster.Nodes[0])]);
-        await client.WaitForVoterAsync(id, cancellationToken);
+        foreach (var member in members)
+        {
+            await _nodes.AddMemberAsync(GetUrl(_owner), member, cancellationToken);
+        }
+
+        await Task.WhenAll(members.Select(member => client.WaitForVoterAsync(member.Id, cancellationToken)));
         watch.Stop();
-        console.WriteLine($"A new follower takes {watch.Elapsed.TotalSeconds:0.0} s. CPU time: {describeCpu()}.");
-        await client.RemoveMemberAsync(id, cancellationToken);
-        cluster.KillLastFollower();
+        var subject = count == 1 ? "A new follower takes" : $"{count} new followers at once take";
+        console.WriteLine($"{subject} {watch.Elapsed.TotalSeconds:0.0} s. CPU time: {describeCpu()}.");
+        foreach (var member in Enumerable.Reverse(members))
+        {
+            await client.RemoveMemberAsync(member.Id, cancellationToken);
+            cluster.KillLastFollower();
+        }
+
         return watch.Elapsed;
 
-        async Task<bool> IsListeningAsync(CancellationToken token)
+        async Task<bool> AreListeningAsync(CancellationToken token)
         {
-            await cluster.PingAsync(node, token);
+            await Task.WhenAll(nodes.Select(node => cluster.PingAsync(node, token)));
             return true;
         }
     }

@@ -95,14 +95,14 @@ internal sealed class WriteEndpoints(
         var startedAt = time.GetTimestamp();
         var caller = Caller.Authenticate(context);
         var request = await readRequest(context);
+        var heldAt = time.GetTimestamp();
         await context.WaitForHandoverAsync(request.Writes[0].Key);
         if (pause.IsActive)
         {
-            var heldAt = time.GetTimestamp();
             await PausedWrites.HoldAsync(context, pause);
-            startedAt += time.GetTimestamp() - heldAt; // As for a Redis client, a pause is not write latency.
         }
 
+        startedAt += time.GetTimestamp() - heldAt; // As for a Redis client, a pause is not write latency.
         _ = caller.Refresh(); // The client decides how long its body takes.
         request.Database = caller.SelectDatabase();
         foreach (var write in request.Writes)

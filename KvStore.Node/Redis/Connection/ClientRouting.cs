@@ -76,7 +76,7 @@ internal sealed class ClientRouting(RedisConnection connection, ShardRouter rout
 
         _subscribedMap = map;
         var channels = subscriber.GetNames(ChannelKind.Sharded);
-        foreach (var channel in channels.Where(channel => !map.Owns(HashSlot.Of(channel.Span))).ToList())
+        foreach (var channel in channels.Where(channel => !_subscribedMap.Owns(HashSlot.Of(channel.Span))).ToList())
         {
             connection.Server.PubSub.Unsubscribe(ChannelKind.Sharded, channel, subscriber);
             connection.Output.WriteMessages();
@@ -91,7 +91,11 @@ internal sealed class ClientRouting(RedisConnection connection, ShardRouter rout
             && (command.Name == "watch"
                 || (connection.Multi?.Slot == RequestSlots.None && RequestSlots.Find(command, request) >= 0)))
         {
-            (connection.WatchedKeys == _abortedWatch ? _abortedWatch : null)?.RemoveMoved(router.LatestMap!);
+            if (connection.WatchedKeys == _abortedWatch)
+            {
+                _abortedWatch.RemoveMoved(router.LatestMap!);
+            }
+
             _abortedWatch = null;
         }
     }

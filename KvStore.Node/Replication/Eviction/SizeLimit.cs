@@ -86,8 +86,8 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
         var (growthBytes, largestKeyBytes) = isLimited ? txn.MeasureWrites(group) : default;
 
         // Slots that have been handed over cannot go back, and no shard serves them until all their keys are here.
-        if (growthBytes <= 0
-            || (txn.Catalog.Slots?.Move is { IsHandover: true } && txn.Entry!.SlotChange != SlotChange.None))
+        var isCopyingAgain = txn.Catalog.Slots?.Move is { IsHandover: true, SourceIndex: 0 };
+        if (growthBytes <= 0 || (isCopyingAgain && txn.Entry!.SlotChange != SlotChange.None))
         {
             return true;
         }

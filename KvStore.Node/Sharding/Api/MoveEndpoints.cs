@@ -109,13 +109,12 @@ internal static class MoveEndpoints
         var body = await HttpMemory.Of(context).ReadBodyAsync(context, copies: 2, isAdmitted: true);
         await Task.Yield(); // A page is read from the disk.
         var request = ShardRequest.Parser.ParseFrom(body.Span);
-        var response = await mover.HandleAsync(request);
-        if (request.Type == ShardRequest.Types.Kind.Exchange && SlotMap.Parse(request.Map.Span).Move is { } move)
+        if (request.Type == ShardRequest.Types.Kind.Exchange)
         {
-            router.OnAnnounced(move);
+            router.OnAnnounced(SlotMap.Parse(request.Map.Span)); // The answers can end in another order.
         }
 
-        return Results.Bytes(response.ToByteArray());
+        return Results.Bytes((await mover.HandleAsync(request)).ToByteArray());
     }
 
     private static async Task<IResult> ConvertAsync(CommandExecutor executor, NodeStore store)

@@ -27,14 +27,17 @@ internal sealed class MoveService(SlotMover mover, ShardRouter router, RedisServ
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         using var stopping = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken, server.Stopping);
-        var notifying = NotifyClientsAsync(stopping.Token);
+        Task[] tasks = [NotifyClientsAsync(stopping.Token), mover.RunAsync(stopping.Token)];
+        await Task.WhenAny(tasks);
+        await stopping.CancelAsync();
         try
         {
-            await mover.RunAsync(stopping.Token);
+            await Task.WhenAll(tasks);
         }
-        catch (OperationCanceledException) when (stopping.IsCancellationRequested)
+        catch (OperationCanceledException) when (
+            stoppingToken.IsCancellationRequested || server.Stopping.IsCancellationRequested)
         {
-            await notifying.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            // The node is stopping.
         }
     }
 

@@ -48,7 +48,7 @@ internal sealed class MapConfirmation(MoveContext context)
             return;
         }
 
-        if (confirmed.FindMember(map.Self) is { IsRemoved: true } && confirmed.GetRanges(map.Self) is not [])
+        if (confirmed.FindMember(map.Self) is { IsRemoved: true } && confirmed.HasSlots(map.Self))
         {
             throw new MoveException(
                 $"{map.Self} has slots, but was removed later. Restore all shards to the same time.");
@@ -105,13 +105,17 @@ internal sealed class MapConfirmation(MoveContext context)
         var latest = ordered.Select(map => map.Find(slot)).MaxBy(range => range.Epoch)!;
         var winner = ordered.Where(HasClaim)
             .MaxBy(map => (map.Owns(slot) && map.ConfirmedBy != "", map.Find(slot).Epoch, map.Owns(slot)));
-        var range = winner?.Owns(slot) == false
-            ? latest with { Shard = winner.Move!.Target, Epoch = winner.Move.Epoch }
-            : winner?.Find(slot) ?? latest;
+        if (winner is { Move: { } handover } && !winner.Owns(slot))
+        {
+            // The target has yet to import the slot, which it does only for an epoch that is new to it.
+            return handover.Target == self
+                ? latest with { Shard = winner.Self, Epoch = handover.Epoch - 1 }
+                : latest with { Shard = handover.Target, Epoch = handover.Epoch };
+        }
+
+        var range = winner?.Find(slot) ?? latest;
         var isDisputed = all.Any(map => map.Find(slot).Epoch >= range.Epoch && map.GetOwner(slot) != self);
-        return range.Shard != self ? range
-            : winner?.Owns(slot) == false ? range with { Shard = winner.Self, Epoch = range.Epoch - 1 } // To import.
-            : range with { Epoch = latest.Epoch + (isDisputed ? 1 : 0) };
+        return range.Shard == self ? range with { Epoch = latest.Epoch + (isDisputed ? 1 : 0) } : range;
 
         // A handover no longer counts once its target has had the slot.
         bool HasClaim(SlotMap map) => !map.IsCopy && (map.Owns(slot)
@@ -142,6 +146,14 @@ internal sealed class MapConfirmation(MoveContext context)
             {
                 errors[shard] = e.Message;
             }
+        }
+
+        // A shard that was added after this one had copied the map has no other address here.
+        var members = others.Where(other => other.ConfirmedBy != "").SelectMany(other => other.Members).ToList();
+        if (map.IsCopy && map.WithMembers(members) != map)
+        {
+            await context.UpdateAsync(current => current == map ? map.WithMembers(members) : current);
+            throw MoveException.Conflict("The shards of the cluster have changed.");
         }
 
         return GetShards().Select(shard => errors[shard]).FirstOrDefault(error => error is not null) is { } first

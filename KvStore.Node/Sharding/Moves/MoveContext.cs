@@ -177,9 +177,9 @@ internal sealed record MoveContext(
     {
         var move = map.Move!;
         using var span = StartSpan("delete keys", move);
-        if (map.GetRanges(Shard) is [])
+        if (!map.HasSlots(Shard))
         {
-            await StepAsync(move, static (txn, _) => txn.DeleteForeignKeys(keys: null));
+            await StepAsync(move, static (txn, _) => txn.DeleteAllForeignKeys());
             return;
         }
 
@@ -213,8 +213,16 @@ internal sealed record MoveContext(
                 }
             }
 
-            await (batch is [] ? Task.CompletedTask : visit([.. batch]));
-            await (isThrottled ? Throttle.RestAsync(startedAt, cancellationToken) : Task.CompletedTask);
+            if (batch is not [])
+            {
+                await visit([.. batch]);
+            }
+
+            if (isThrottled)
+            {
+                await Throttle.RestAsync(Time.GetElapsedTime(startedAt), cancellationToken);
+            }
+
             await Task.Yield();
             cancellationToken.ThrowIfCancellationRequested();
         }

@@ -22,10 +22,9 @@ internal sealed class MoveThrottle(TimeProvider time)
     public void OnRequest() => Volatile.Write(ref _requestedAt, time.GetTimestamp());
 
     /// <summary>Waits in proportion to the duration of a step.</summary>
-    /// <param name="startedAt">The timestamp of the step's start.</param>
-    public Task RestAsync(long startedAt, CancellationToken cancellationToken)
+    public Task RestAsync(TimeSpan stepDuration, CancellationToken cancellationToken)
     {
-        var rest = RestFactor * time.GetElapsedTime(startedAt);
+        var rest = RestFactor * stepDuration;
         return Task.Delay(rest < MaxRest ? rest : MaxRest, time, cancellationToken);
     }
 }

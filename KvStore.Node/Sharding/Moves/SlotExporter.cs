@@ -116,20 +116,24 @@ internal sealed class SlotExporter(MoveContext context)
 
         Snapshot.KeepLogAfter(pulled.SourceIndex);
         var changes = await ReadChangesAsync(pulled);
-        var isLevel = changes.Status == Outcome.Ok && (changes.Backlog == 0 || request.IsFallingBehind);
-        if (!isLevel || (pulled.Phase, move.Phase) is not (MovePhase.TakingOver, MovePhase.Exporting))
+        var isCatchingUp = changes.Backlog > 0 && !request.IsFallingBehind;
+        if (isCatchingUp || (pulled.Phase, move.Phase) is not (MovePhase.TakingOver, MovePhase.Exporting))
         {
             return changes;
         }
 
         // If the backlog makes the copy start over, the slots should be served meanwhile.
-        for (var rest = changes; rest.Index < changes.Index + changes.Backlog && rest.Backlog > 0;)
+        var rest = changes;
+        while (rest.Backlog > 0 && rest.Index < changes.Index + changes.Backlog)
         {
             rest = await ReadChangesAsync(pulled with { SourceIndex = rest.Index });
-            if (rest.Status != Outcome.Ok)
-            {
-                return rest;
-            }
+        }
+
+        if (rest.Status != Outcome.Ok)
+        {
+            // The target will stop holding requests, so an earlier pull that is still running must not hand over.
+            await context.ReplaceAsync(move, move with { Attempt = move.Attempt + 1 });
+            return rest;
         }
 
         using var span = MoveContext.StartSpan("hand over slots", move);

@@ -47,10 +47,10 @@ internal sealed class SlotImporter(MoveContext context)
         var leastBacklog = long.MaxValue;
         var pullsWithoutGain = 0;
         var isAnnounced = false;
+        await AnnouncePhaseAsync();
         while (map.Move is { IsImport: true, SourceIndex: > 0 } move)
         {
             using var span = MoveContext.StartSpan(move.IsHandover ? "take over slots" : "copy changes", move);
-            await AnnouncePhaseAsync();
             var request = new ShardRequest { IsFallingBehind = pullsWithoutGain > MaxPullsWithoutGain };
             var response = await PullAsync(map, request, cancellationToken);
             if (response.Status != Outcome.Ok)
@@ -75,6 +75,12 @@ internal sealed class SlotImporter(MoveContext context)
             var phase = isReady ? MovePhase.TakingOver : MovePhase.Importing;
             var next = move with { SourceIndex = response.Index, Phase = phase };
             map = await WriteAsync(map, response.Rows, next, cancellationToken);
+            if (map.Move is { IsHandover: true, SourceIndex: 0 } restarted && !response.IsHandedOver)
+            {
+                map = await context.ReplaceAsync(restarted, restarted with { Phase = MovePhase.Importing });
+            }
+
+            await AnnouncePhaseAsync();
             if (isLevel && !isReady)
             {
                 throw new MoveException(
@@ -176,7 +182,7 @@ internal sealed class SlotImporter(MoveContext context)
             response = await pulling;
             if (response.IsThrottled)
             {
-                await context.Throttle.RestAsync(startedAt, cancellationToken);
+                await context.Throttle.RestAsync(context.Time.GetElapsedTime(startedAt), cancellationToken);
             }
         }
 
@@ -224,7 +230,7 @@ internal sealed class SlotImporter(MoveContext context)
                 context.AddScript(txn, script);
             }
 
-            // The last changes may exceed even the quota, because the slots cannot go back.
+            // The last changes may exceed even the quota, because the source may have given the slots up.
             txn.Growth.HasAddedData = rows.Keys.Count > 0 && move is not { IsHandover: true, SourceIndex: > 0 };
             txn.Import(rows, (next is null ? current.Assign(move) : current) with { Move = next }, isRepeated);
             if (txn.Budget.IsTooLarge)

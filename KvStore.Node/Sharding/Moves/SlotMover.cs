@@ -42,8 +42,11 @@ internal sealed class SlotMover(MoveContext context)
                     await context.DelayAsync(cancellationToken);
                 }
 
-                context.Problem = HasWork ? context.Problem : null;
-                if (context.Problem is { } problem && problem != loggedProblem)
+                if (!HasWork)
+                {
+                    context.Problem = loggedProblem = null;
+                }
+                else if (context.Problem is { } problem && problem != loggedProblem)
                 {
                     loggedProblem = problem;
                     context.Log.MoveWaiting(problem);
@@ -116,7 +119,7 @@ internal sealed class SlotMover(MoveContext context)
             var learned = Trusts(map) ? map.Learn(other) : map;
             var isBack = learned.FindMember(map.Self) is { IsRemoved: false } self
                 && self.Version > map.FindMember(map.Self)?.Version
-                && map.GetRanges(map.Self) is [];
+                && !map.HasSlots(map.Self);
             learned = isBack && map.Move is not null ? map : learned; // It first ends the move from its earlier life.
             txn.PutSlots(map.IsOutdatedBy(other) ? learned with { ConfirmedBy = "" } : learned);
             if (isBack && map.Move is null)
@@ -132,18 +135,24 @@ internal sealed class SlotMover(MoveContext context)
     {
         var changed = await context.UpdateAsync(map =>
         {
-            var isInUse = map.GetRanges(name) is not [] || map.Move?.Source == name || map.Move?.Target == name;
+            var isInUse = map.HasSlots(name) || map.Move?.Source == name || map.Move?.Target == name;
             var old = map.FindMember(name) ?? new ShardMember(name, "");
             if (map.Shards.Contains(name) != (address is null))
             {
                 return map;
             }
 
-            return address is not null && name == map.Self
-                ? throw MoveException.Conflict("Ask a shard that is a member.")
-                : isInUse && address is null
-                ? throw MoveException.Conflict($"{name} has slots, or takes part in a move. Run kvstore shard remove.")
-                : map.WithMembers(new ShardMember(name, address ?? old.Address, old.Version + 1, address is null));
+            if (address is not null && name == map.Self)
+            {
+                throw MoveException.Conflict("Ask a shard that is a member.");
+            }
+
+            if (address is null && isInUse)
+            {
+                throw MoveException.Conflict($"{name} has slots, or takes part in a move. Run kvstore shard remove.");
+            }
+
+            return map.WithMembers(new ShardMember(name, address ?? old.Address, old.Version + 1, address is null));
         });
         await context.AnnounceAsync(changed, changed.Shards, cancellationToken);
     }

@@ -31,15 +31,32 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     /// <summary>Runs the phase, and ends its faults. Call it when all other faults have been repaired.</summary>
     public void Run(SimulationPlan plan)
     {
+        if (Start(plan) is not [_, ..] outside)
+        {
+            return;
+        }
+
+        RequireProgress(outside);
+        End();
+        if (world.HasChangedMembers && ClockFaults.AreTolerated(world, world.Members.Except(outside).Count()))
+        {
+            RemoveAsLost(outside);
+        }
+    }
+
+    /// <summary>Picks the core, and injects the faults of the other nodes.</summary>
+    /// <returns>The members that are not in the core.</returns>
+    public List<Machine> Start(SimulationPlan plan)
+    {
         if (!WaitForIntactQuorum())
         {
-            return; // The convergence check reports what is wrong.
+            return []; // The convergence check reports what is wrong.
         }
 
         var outside = PickOutsideNodes(new Random(plan.Seed));
         if (outside.Count == 0)
         {
-            return; // The cluster has become too small.
+            return []; // The cluster has become too small.
         }
 
         world.Trace($"The liveness phase starts with the core {DescribeCore(outside)}");
@@ -67,15 +84,16 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             }
         }
 
-        RequireProgress(outside);
+        return outside;
+    }
+
+    /// <summary>Ends the faults. Nodes that are down stay so.</summary>
+    public void End()
+    {
         _isOver = true;
         world.Network.Filter = null;
         world.Network.DuplicateFilter = null;
-        outside.ForEach(machine => machine.SyncTime = null);
-        if (world.HasChangedMembers && ClockFaults.AreTolerated(world, world.Members.Except(outside).Count()))
-        {
-            RemoveAsLost(outside);
-        }
+        world.Machines.ForEach(machine => machine.SyncTime = null);
     }
 
     /// <summary>Requires writes to succeed for a while, without a gap that exceeds the guarantee.</summary>
@@ -163,6 +181,30 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         }
 
         world.Count("lost nodes removed");
+    }
+
+    /// <summary>
+    /// A stray row can have reached the core unnoticed, in a snapshot. Once that node is outvoted, the core is no
+    /// healthy quorum until the node has been rebuilt and promoted (Rules 11 and 20).
+    /// </summary>
+    public bool HasCoreLostStore(List<Machine> outside) => world.Members.Except(outside).Any(machine =>
+        machine.StoreProblem is not null
+        || (machine.IsAwaitingPromotion && world.Oracle.CommittedConfig.IsVoter(machine.Name)));
+
+    /// <summary>
+    /// An operator lowers the write quorum to the commit quorum. The log is kept for further followers only within a
+    /// bound, so if writes outrun them they can need one snapshot after another (Rule 12).
+    /// </summary>
+    public bool TryLowerWriteQuorum(Machine leader)
+    {
+        var maxWriteQuorum = Math.Max(1, ExpectedConfig.GetTolerance(world.Oracle.CommittedConfig.NewHalf.Length));
+        if (leader.Replica!.Raft.LatestSettings!.WriteQuorum <= maxWriteQuorum)
+        {
+            return false;
+        }
+
+        leader.ChangeSettings(settings => settings with { WriteQuorum = maxWriteQuorum, IsWriteQuorumDefault = false });
+        return true;
     }
 
     private static bool CanVote(Machine machine) =>
@@ -324,28 +366,8 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         return (world.Oracle.CommittedSuccessCount > successCount, world.Oracle.CommitIndex > commitIndex);
     }
 
-    // A stray row can have reached the core unnoticed, in a snapshot. Once that node is outvoted, the core is no
-    // healthy quorum until the node has been rebuilt and promoted (Rules 11 and 20).
-    private bool HasCoreLostStore(List<Machine> outside) => world.Members.Except(outside).Any(machine =>
-        machine.StoreProblem is not null
-        || (machine.IsAwaitingPromotion && world.Oracle.CommittedConfig.IsVoter(machine.Name)));
-
     private string DescribeCore(List<Machine> outside) =>
         string.Join(", ", world.Members.Except(outside).Select(machine => machine.Name));
-
-    // An operator lowers the write quorum to the commit quorum. The log is kept for further followers only within a
-    // bound, so if writes outrun them they can need one snapshot after another (Rule 12).
-    private bool TryLowerWriteQuorum(Machine leader)
-    {
-        var maxWriteQuorum = Math.Max(1, ExpectedConfig.GetTolerance(world.Oracle.CommittedConfig.NewHalf.Length));
-        if (leader.Replica!.Raft.LatestSettings!.WriteQuorum <= maxWriteQuorum)
-        {
-            return false;
-        }
-
-        leader.ChangeSettings(settings => settings with { WriteQuorum = maxWriteQuorum, IsWriteQuorumDefault = false });
-        return true;
-    }
 
     // The other clients may be waiting for a node outside the core.
     private void Probe(Machine leader)

@@ -16,6 +16,7 @@ internal sealed class ShardSimulation(List<World> shards)
 
     private static readonly TimeSpan AttachInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
+    private static readonly TimeSpan LivenessWorkloadDuration = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan MoveTimeout = TimeSpan.FromMinutes(10);
 
     private readonly World _world = shards[0];
@@ -88,30 +89,63 @@ internal sealed class ShardSimulation(List<World> shards)
         AttachMovers();
         Operate();
         _world.Time.RunUntil(SimulationPlan.FaultPhaseDuration);
+        shards.ForEach(shard => shard.AreFaultsOver = true);
+        if (plan.HasLivenessPhase)
+        {
+            RunLivenessPhase(plan, injectors, FindUnfinished);
+        }
+
         foreach (var shard in shards)
         {
-            shard.AreFaultsOver = true;
             shard.IsStopping = true;
             shard.Network.MaxDelayMs = 1;
             Simulation.Heal(shard);
         }
 
-        // A move can need the repairs of an operator, and keeps the logs from settling.
+        WaitForMoves("Convergence: without faults", FindUnfinished);
+        shards.ForEach(Simulation.HealAndConverge);
+        clients.CheckCounters();
+        oracle.CheckRestore();
+
+        string? FindUnfinished() => oracle.FindUnfinished() ?? clients.FindUnfinished();
+    }
+
+    // Each shard keeps only a healthy quorum. More moves start, and all must end while the faults last.
+    private void RunLivenessPhase(SimulationPlan plan, List<FaultInjector> injectors, Func<string?> findUnfinished)
+    {
+        injectors.ForEach(injector => injector.RepairAll());
+        shards.ForEach(Simulation.Heal);
+        var phases = shards.Zip(injectors, (shard, injector) => new LivenessPhase(shard, injector)).ToList();
+        var outside = phases.ConvertAll(phase => phase.Start(plan));
+        var stopAt = _world.Time.Now + LivenessWorkloadDuration;
+        WaitForMoves("Availability: with a healthy quorum in each shard", () =>
+        {
+            foreach (var (shard, phase) in shards.Zip(phases))
+            {
+                shard.IsStopping = _world.Time.Now >= stopAt;
+                shard.Machines.FindAll(node => node.IsLeader).ForEach(leader => phase.TryLowerWriteQuorum(leader));
+            }
+
+            var isHealthy = !phases.Zip(outside).Any(pair => pair.First.HasCoreLostStore(pair.Second));
+            return !_world.IsStopping ? "the operator goes on" : isHealthy ? findUnfinished() : null;
+        });
+        phases.ForEach(phase => phase.End());
+    }
+
+    // A move can need the repairs of an operator, and keeps the logs from settling.
+    private void WaitForMoves(string premise, Func<string?> findUnfinished)
+    {
         var deadline = _world.Time.Now + MoveTimeout;
-        while ((oracle.FindUnfinished() ?? clients.FindUnfinished()) is { } unfinished)
+        while (findUnfinished() is { } unfinished)
         {
             if (_world.Time.Now > deadline)
             {
-                _world.Oracle.Fail($"Convergence: after {MoveTimeout.TotalSeconds} s without faults, {unfinished}.");
+                _world.Oracle.Fail($"{premise}, after {MoveTimeout.TotalSeconds} s {unfinished}.");
             }
 
             shards.ForEach(Simulation.RepairByHand);
             _world.Time.RunUntil(_world.Time.Now + TimeSpan.FromSeconds(1));
         }
-
-        shards.ForEach(Simulation.HealAndConverge);
-        clients.CheckCounters();
-        oracle.CheckRestore();
     }
 
     // A process is recognized by its replica, which also changes when a node reopens its store.

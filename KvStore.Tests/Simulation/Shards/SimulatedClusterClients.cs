@@ -110,7 +110,9 @@ internal sealed class SimulatedClusterClients(List<World> shards)
         // Some responses are lost, so that the retry can reach the next owner.
         void OnResult(WriteResult result)
         {
-            if (result is WriteResult.Success && !isAcknowledged && (_world.IsStopping || !_world.OneIn(4)))
+            // A retry keeps the write quorum of its entry, which a node that stays down can put out of reach.
+            var isCommitted = result is WriteResult.Success or WriteResult.Unknown { IsCommitted: true };
+            if (isCommitted && !isAcknowledged && (_world.IsStopping || !_world.OneIn(4)))
             {
                 isAcknowledged = true;
                 counter.Acknowledged++;

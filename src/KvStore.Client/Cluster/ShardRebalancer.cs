@@ -38,6 +38,7 @@ public sealed class ShardRebalancer(
         var totalSlots = 0;
         var leftSlots = 0;
         PlannedMove? started = null;
+        (string Source, string Target)? awaited = null; // An earlier run may have started it.
         while (!await RetryAsync(TakeStepAsync, progress, cancellationToken))
         {
             await Task.Delay(PollInterval, cancellationToken);
@@ -51,9 +52,8 @@ public sealed class ShardRebalancer(
             var sourcesFirst = infos.OrderBy(info => info.Move?.Source != info.Name);
             if (sourcesFirst.FirstOrDefault(info => info.Move is not null) is { Move: { } move })
             {
-                if (move.Phase == MoveInfo.Copying
-                    && leaving.Contains(move.Target)
-                    && infos.Exists(info => info.Name == move.Source && info.Move == move))
+                var isOnSource = infos.Exists(info => info.Name == move.Source && info.Move == move);
+                if (isOnSource && move.Phase == MoveInfo.Copying && leaving.Contains(move.Target))
                 {
                     try
                     {
@@ -65,6 +65,11 @@ public sealed class ShardRebalancer(
                     }
                 }
 
+                if (isOnSource)
+                {
+                    awaited = leaving.Contains(move.Target) ? null : (move.Source, move.Target);
+                }
+
                 progress = started is null
                     ? progress
                     : 1 - ((leftSlots - (move.Progress * started.SlotCount)) / totalSlots);
@@ -72,9 +77,9 @@ public sealed class ShardRebalancer(
                 return false;
             }
 
-            if (infos.Find(info => info.Name == started?.Source)?.CancelReason is { } reason)
+            if (infos.Find(info => info.Name == awaited?.Source)?.CancelReason is { } reason)
             {
-                throw Refuse($"The move from {started!.Source} to {started.Target} was canceled. {reason}");
+                throw Refuse($"The move from {awaited?.Source} to {awaited?.Target} was canceled. {reason}");
             }
 
             if (infos.Sum(info => PlannedMove.ListSlots(info).Count) != SlotCount)
@@ -92,6 +97,7 @@ public sealed class ShardRebalancer(
             totalSlots = Math.Max(totalSlots, leftSlots);
             await client.StartMoveAsync(shards[next.Source], next.Target, next.Slots, cancellationToken);
             started = next;
+            awaited = (next.Source, next.Target);
             return false;
         }
     }

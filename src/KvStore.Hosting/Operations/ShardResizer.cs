@@ -8,8 +8,8 @@ using Microsoft.Extensions.Logging;
 namespace KvStore.Hosting;
 
 /// <summary>
-/// Moves the slots of a cluster whose data was written with another number of shards, once per run, and then stops the
-/// surplus shards.
+/// Balances the slots once per run, since the data may have been written with another number of shards, or a resize may
+/// have been interrupted. It then stops the surplus shards.
 /// </summary>
 internal sealed class ShardResizer(KvStoreResource cluster, IServiceProvider services) : BackgroundService
 {

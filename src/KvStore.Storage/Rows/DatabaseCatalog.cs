@@ -124,6 +124,10 @@ public sealed class DatabaseCatalog
     /// <param name="key">The key as clients name it.</param>
     public bool IsForeign(ReadOnlySpan<byte> key) => Slots is { HasForeignKeys: true } && !Slots.Owns(HashSlot.Of(key));
 
+    /// <summary>Like <see cref="IsForeign"/>, for a <see cref="StoredKey"/>.</summary>
+    internal bool IsForeignStored(ReadOnlyMemory<byte> storedKey) =>
+        Slots is { HasForeignKeys: true } && !Slots.Owns(HashSlot.OfStored(storedKey.Span));
+
     /// <summary>Returns a catalog in which two databases have exchanged their namespaces.</summary>
     internal DatabaseCatalog Swap(int first, int second)
     {

@@ -56,7 +56,7 @@ public sealed class StateView : IDisposable
     public IEnumerable<StateRow> Rows(
         int database = 0, bool withStrings = true, byte[]? prefix = null, byte[]? after = null) =>
         Scan(StoredKey.GetRange(Catalog.GetNamespace(database), prefix, after), withStrings)
-            .Where(row => !Catalog.IsForeign(StoredKey.Decode(row.Key).Span) && !HasOnlyExpiredFields(row))
+            .Where(row => !Catalog.IsForeignStored(row.Key) && !HasOnlyExpiredFields(row))
             .Select(row => row with { Key = StoredKey.Decode(row.Key) });
 
     /// <summary>Returns one of the <see cref="Rows"/>, with a chunked string assembled into a plain one.</summary>

@@ -11,9 +11,6 @@ public static class ActiveExpiration
     private const int MaxFieldsPerEntry = 2_000; // With their keys, they fit the budget of a shared thread.
     private const int MaxBytesPerEntry = 1 << 20;
 
-    // The keys of moving slots stay in the expiry index, and every sweep has to pass them.
-    private const int MaxScannedKeys = 50_000;
-
     // An expired field's value is read, because the hash's size needs its length. A large one counts as several.
     private const int ValueBytesPerField = 16 << 10;
 
@@ -22,7 +19,9 @@ public static class ActiveExpiration
     /// the log yet. The search may read the disk.
     /// </summary>
     /// <param name="hasMore">Whether the search stopped at a limit.</param>
-    public static List<byte[]> FindExpired(KeySource logTail, long nowMs, int maxCount, out bool hasMore)
+    /// <param name="cursor">The same in every sweep of a node.</param>
+    public static List<byte[]> FindExpired(
+        KeySource logTail, long nowMs, int maxCount, out bool hasMore, ExpiryCursor? cursor = null)
     {
         // This transaction is never validated, so that the deletion conflicts only with writes to its own keys.
         var txn = new Transaction(logTail);
@@ -37,7 +36,8 @@ public static class ActiveExpiration
             {
                 txn.SelectNamespace(namespaces[i]);
                 var shares = namespaces.Count - i;
-                hasMore |= AddCandidates(txn, keys, (maxCount - keys.Count) / shares, MaxBytesPerEntry / shares);
+                var candidates = ScanCandidates(txn, cursor);
+                hasMore |= AddCandidates(candidates, keys, (maxCount - keys.Count) / shares, MaxBytesPerEntry / shares);
             }
 
             return keys;
@@ -80,14 +80,21 @@ public static class ActiveExpiration
         return false;
     }
 
-    /// <returns>True if a limit was reached.</returns>
-    private static bool AddCandidates(Transaction txn, List<byte[]> keys, int maxCount, int maxBytes)
+    private static IEnumerable<ReadOnlyMemory<byte>> ScanCandidates(Transaction txn, ExpiryCursor? cursor)
     {
         var keyspace = txn.Keyspace;
-        var isAbandoned = txn.Catalog.FindDatabase(txn.Namespace) is null;
-        var candidates = isAbandoned
-            ? keyspace.Rows.ScanUncharged(keyspace.GetRange()).Select(static row => row.Key)
-            : keyspace.ScanDue().Take(MaxScannedKeys).Where(key => !txn.Catalog.IsForeign(StoredKey.Decode(key).Span));
+        if (txn.Catalog.FindDatabase(txn.Namespace) is null)
+        {
+            return keyspace.Rows.ScanUncharged(keyspace.GetRange()).Select(static row => row.Key);
+        }
+
+        return txn.Catalog.Slots is { HasForeignKeys: true } ? (cursor ?? new()).ScanDue(txn) : keyspace.ScanDue();
+    }
+
+    /// <returns>True if a limit was reached.</returns>
+    private static bool AddCandidates(
+        IEnumerable<ReadOnlyMemory<byte>> candidates, List<byte[]> keys, int maxCount, int maxBytes)
+    {
         foreach (var key in candidates)
         {
             keys.Add(key.ToArray());

@@ -25,7 +25,7 @@ public static class DatabaseOperations
         else if (txn.Keyspace.RowCount > 0)
         {
             txn.PutCatalog(txn.Catalog.Clear(txn.Database));
-            txn.OnFlushed();
+            txn.GuardMoveFromFlush();
         }
     }
 

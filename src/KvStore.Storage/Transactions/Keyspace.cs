@@ -69,7 +69,7 @@ public sealed class Keyspace
     /// <param name="range">All or a part of <see cref="GetRange"/>.</param>
     public IEnumerable<(ReadOnlyMemory<byte> Key, KeySummary Summary)> Scan(KeyRange range, bool isReverse = false)
     {
-        var hasOwnKeys = _txn.Catalog.Slots is not { HasForeignKeys: true } map || map.GetRanges(map.Self) is not [];
+        var hasOwnKeys = _txn.Catalog.Slots is not { HasForeignKeys: true } map || map.HasSlots(map.Self);
         foreach (var row in Rows.Scan(range, isReverse, limit: hasOwnKeys ? long.MaxValue : 0))
         {
             if (Resolve(row) is { } summary)

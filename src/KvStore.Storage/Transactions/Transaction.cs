@@ -414,7 +414,7 @@ public sealed class Transaction(KeySource source)
             }
         }
 
-        this.OnFlushed();
+        this.GuardMoveFromFlush();
     }
 
     /// <summary>Returns whether the events of any of the given classes are recorded.</summary>

@@ -72,7 +72,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
     [
         .. shards.SelectMany(shard => shard.Slots?.Members ?? [])
             .GroupBy(member => member.Name)
-            .Where(records => records.MaxBy(member => member.Version)!.IsRemoved)
+            .Where(records => records.MaxBy(member => (member.Version, member.IsRemoved))!.IsRemoved)
             .Select(records => records.Key),
     ];
 
@@ -142,7 +142,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
 
             var removed = FindRemoved(shards);
             var emptied = shards.FindAll(shard =>
-                shard.Slots is { } map && removed.Contains(map.Self) && map.GetRanges(map.Self) is []);
+                shard.Slots is { } map && removed.Contains(map.Self) && !map.HasSlots(map.Self));
             foreach (var shard in emptied)
             {
                 Directory.Delete(Path.Combine(directory, shard.Slots!.Self), recursive: true);

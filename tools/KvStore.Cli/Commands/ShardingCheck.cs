@@ -89,7 +89,10 @@ internal sealed partial class ShardingCheck(RespClient redis)
             if (name.StartsWith("EVAL", StringComparison.Ordinal) || name.StartsWith("FCALL", StringComparison.Ordinal))
             {
                 _declared.Enqueue(keys is [var key, ..] ? HashSlot.Of(key.Span) : -1);
-                _ = _declared.Count > MaxScriptsInFlight && _declared.TryDequeue(out _);
+                if (_declared.Count > MaxScriptsInFlight)
+                {
+                    _declared.Dequeue();
+                }
             }
             else if (name == "MULTI")
             {

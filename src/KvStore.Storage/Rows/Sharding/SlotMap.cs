@@ -119,6 +119,9 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
         return joined;
     }
 
+    /// <summary>Returns whether a shard owns any slot.</summary>
+    public bool HasSlots(string shard) => Ranges.Any(range => range.Shard == shard);
+
     /// <summary>Returns a map in which each slot has the shard and epoch of the range that a function picks.</summary>
     public SlotMap Assign(Func<int, SlotRange> getOwner)
     {

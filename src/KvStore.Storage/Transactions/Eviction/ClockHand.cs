@@ -43,7 +43,7 @@ internal sealed class ClockHand(int ns)
         }
 
         LookUp(txn.Source, unread, headers);
-        headers.RemoveAll(header => txn.Catalog.IsForeign(StoredKey.Decode(header.Key).Span));
+        headers.RemoveAll(header => txn.Catalog.IsForeignStored(header.Key));
         if (policy.IsVolatile)
         {
             headers.RemoveAll(static header => header.ExpiresAtMs == 0);

@@ -97,17 +97,23 @@ public static class SlotOperations
         }
     }
 
-    /// <summary>Deletes those of some keys that the shard does not own, without events.</summary>
-    /// <param name="keys">Null for all keys, if the shard has no slots.</param>
-    public static void DeleteForeignKeys(this Transaction txn, IEnumerable<DatabaseKey>? keys)
+    /// <summary>Deletes all keys without events, if the shard has no slots.</summary>
+    public static void DeleteAllForeignKeys(this Transaction txn)
     {
         txn.SlotChange = SlotChange.Rows;
-        if (keys is null && txn.Catalog.Slots is { } slots && slots.GetRanges(slots.Self) is [])
+        if (txn.Catalog.Slots is { } slots && !slots.HasSlots(slots.Self))
         {
             txn.DeleteAll();
         }
 
-        foreach (var (database, key) in keys ?? [])
+        txn.Clock.NextExpiryMs = long.MaxValue;
+    }
+
+    /// <summary>Deletes those of some keys that the shard does not own, without events.</summary>
+    public static void DeleteForeignKeys(this Transaction txn, IEnumerable<DatabaseKey> keys)
+    {
+        txn.SlotChange = SlotChange.Rows;
+        foreach (var (database, key) in keys)
         {
             txn.Select(database);
             if (!txn.Owns(key.Span))
@@ -166,7 +172,7 @@ public static class SlotOperations
 
     /// <summary>Keeps a client's flush from taking rows that belong to the other shard of a move.</summary>
     /// <exception cref="ExecutionAbortedException">The slots are being handed over.</exception>
-    internal static void OnFlushed(this Transaction txn)
+    internal static void GuardMoveFromFlush(this Transaction txn)
     {
         if (txn.SlotChange != SlotChange.None || txn.Catalog.Slots is not { Move: { } move } slots)
         {

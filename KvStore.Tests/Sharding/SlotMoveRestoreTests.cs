@@ -1,0 +1,103 @@
+using KvStore.Tests.Cli;
+
+namespace KvStore.Tests.Sharding;
+
+public sealed class SlotMoveRestoreTests : SlotMoveTestBase, IDisposable
+{
+    private readonly TemporaryFolder _folder = new();
+
+    private string BackupUrl => Path.Combine(_folder.Path, "backups");
+
+    public void Dispose() => _folder.Dispose();
+
+    [Theory]
+    [InlineData(false, false, "$1 1")]
+    [InlineData(false, true, "$1 2")]
+    [InlineData(true, false, "$1 1")]
+    [InlineData(true, true, "$1 2")]
+    public async Task Snapshots_from_the_middle_of_a_move_give_a_key_one_owner(
+        bool isHandedOver, bool isTargetLate, string value)
+    {
+        await using TestShard source = new("shard1"), target = new("shard2");
+        await RunAsync(Source, "SET a 1");
+        var adding = await AddUntilAsync(response => isHandedOver ? response.IsHandedOver : response.Index > 0);
+        await CopyAsync(Source, source);
+        await (isTargetLate ? Task.CompletedTask : CopyAsync(Target, target));
+        await ResumeAsync(adding);
+        await RunAsync(Target, "SET a 2");
+        await (isTargetLate ? CopyAsync(Target, target) : Task.CompletedTask);
+
+        await source.StartAsync(source, target);
+        Assert.StartsWith("-CLUSTERDOWN shard1 is new or restored", await source.Primary.ExecuteAsync("GET a"));
+        await target.StartAsync(source, target);
+
+        var (owner, other) = isHandedOver || isTargetLate ? (target, source) : (source, target);
+        await owner.WaitForAsync("GET a", value);
+        await other.WaitForAsync("GET a", $"-MOVED 15495 {owner.RedisAddress}");
+        await other.WaitForAsync("DBSIZE", ":0");
+    }
+
+    [Fact]
+    public async Task Once_the_source_has_deleted_the_keys_the_backups_of_the_target_have_them()
+    {
+        await using TestShard source = new("shard1"), target = new("shard2");
+        Source.Nodes.Settings["BACKUP_URL"] = BackupUrl;
+        Target.Nodes.Settings["BACKUP_URL"] = BackupUrl;
+        await Task.WhenAll(Source.RestartAsync(Source), Target.RestartAsync(Source, Target));
+        await RunAsync(Source, "RPUSH a 1");
+        await Source.RunToolAsync("backup create");
+        var index = (await Source.Primary.GetStatusAsync()).GetInt64("commit_index");
+        (await AddAsync()).AssertSuccess();
+        var data = Path.Combine(_folder.Path, "restored");
+
+        (await KvStoreCli.RunAsync("backup", "restore", "--url", BackupUrl, "--data", data)).AssertSuccess();
+
+        Directory.Move(Path.Combine(data, "shard1"), source.Nodes.GetDataDirectory("leader"));
+        Directory.Move(Path.Combine(data, "shard2"), target.Nodes.GetDataDirectory("leader"));
+        await TestShard.StartAllAsync(source, target);
+        Assert.Equal([":1"], await RunAsync(target, "LLEN a"));
+
+        await RunAsync(Target, "DEL a");
+        (await Source.RunToolAsync($"backup restore-keys --url {BackupUrl}/shard1 --index {index} --match a"))
+            .AssertSuccess();
+        Assert.Equal([":1"], await RunAsync(Target, "LLEN a"));
+    }
+
+    [Fact]
+    public async Task A_restored_target_keeps_its_copy_if_the_restored_source_has_none()
+    {
+        await using TestShard source = new("shard1"), target = new("shard2");
+        await RunAsync(Source, "SET a 1");
+        var adding = await AddUntilAsync(response => response.IsHandedOver);
+        await CopyAsync(Target, target);
+        await ResumeAsync(adding);
+        await CopyAsync(Source, source);
+
+        await TestShard.StartAllAsync(source, target);
+
+        Assert.Equal(["$1 1"], await RunAsync(target, "GET a"));
+    }
+
+    [Fact]
+    public async Task A_shard_that_is_restored_to_before_another_was_added_gives_way_to_it()
+    {
+        await using var restored = new TestShard("shard1");
+        await CopyAsync(Source, restored);
+        (await AddAsync()).AssertSuccess();
+        await TestShard.StartAllAsync(restored);
+
+        await Target.RestartAsync(restored, Target);
+
+        await restored.WaitForAsync("GET a", "-CLUSTERDOWN");
+        await restored.RestartAsync(restored, Target);
+        await restored.WaitForAsync("GET a", Moved);
+    }
+
+    private async Task CopyAsync(TestShard from, TestShard to)
+    {
+        var file = Path.Combine(_folder.Path, from.Name);
+        Assert.Equal(0, (await from.RunToolAsync($"snapshot save {file}")).ExitCode);
+        var dataDirectory = to.Nodes.GetDataDirectory("leader");
+        Assert.Equal(0, (await KvStoreCli.RunAsync("snapshot", "restore", file, "--data", dataDirectory)).ExitCode);
+    }
+}

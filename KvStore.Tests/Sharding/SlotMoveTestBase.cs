@@ -1,0 +1,103 @@
+using KvStore.Node.Sharding;
+using KvStore.Tests.Cli;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace KvStore.Tests.Sharding;
+
+/// <summary>Adds a second shard to one that has all slots. The hash tag a then moves, and b stays.</summary>
+public abstract class SlotMoveTestBase : IAsyncLifetime
+{
+    protected SlotMoveTestBase()
+    {
+        Source = new("shard1", configure: services => services.AddSingleton(new MoveThrottle(ThrottleTime)));
+        Target = new("shard2", configure: InterceptResponses);
+    }
+
+    protected TestShard Source { get; }
+
+    protected TestShard Target { get; }
+
+    protected TaskCompletionSource Stopped { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    protected TaskCompletionSource Resumed { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    protected string Moved => $"-MOVED 15495 {Target.RedisAddress}";
+
+    /// <summary>Sees each response to the target, which waits at the first match until <see cref="Resumed"/>.</summary>
+    private protected Func<ShardResponse, bool> StopsAt { get; set; } = _ => false;
+
+    /// <summary>Sees each request of the target.</summary>
+    private protected Action<ShardRequest> OnSending { get; set; } = _ => { };
+
+    /// <summary>The clock by which the source tells whether it has clients.</summary>
+    private protected ManualTimestamps ThrottleTime { get; } = new();
+
+    public async Task InitializeAsync()
+    {
+        await TestShard.StartAllAsync(Source);
+        await Target.StartAsync(Source, Target);
+    }
+
+    public Task DisposeAsync() => Task.WhenAll(Source.DisposeAsync().AsTask(), Target.DisposeAsync().AsTask());
+
+    private protected static async Task<string[]> RunAsync(TestShard shard, params string[] commands)
+    {
+        using var client = await shard.Primary.ConnectRedisAsync();
+        var replies = await client.ExecutePipelineAsync(commands);
+        Assert.DoesNotContain(replies, reply => reply.StartsWith('-'));
+        return replies;
+    }
+
+    private protected Task<CliResult> AddAsync() =>
+        Source.RunToolAsync($"shard add {Target.Url}").WaitAsync(Eventually.Deadline);
+
+    // Returns the running tool once the target has got a certain response, and has yet to act on it.
+    private protected async Task<Task<CliResult>> AddUntilAsync(Func<ShardResponse, bool> stopsAt)
+    {
+        StopsAt = stopsAt;
+        var adding = AddAsync();
+        if (await Task.WhenAny(adding, Stopped.Task) == adding)
+        {
+            Assert.Fail($"The tool has ended: {await adding}");
+        }
+
+        return adding;
+    }
+
+    private protected async Task ResumeAsync(Task<CliResult> adding)
+    {
+        Resumed.SetResult();
+        (await adding).AssertSuccess();
+    }
+
+    private void InterceptResponses(IServiceCollection services)
+    {
+        var create = services.Single(service => service.ServiceType == typeof(MoveContext)).ImplementationFactory!;
+        services.AddSingleton(provider =>
+        {
+            var context = (MoveContext)create(provider);
+            return context with { Send = SendAsync };
+
+            async Task<ShardResponse> SendAsync(ShardRequest request, CancellationToken cancellationToken)
+            {
+                OnSending(request);
+                var response = await context.Send(request, cancellationToken);
+                await (StopsAt(response) && Stopped.TrySetResult() ? Resumed.Task : Task.CompletedTask)
+                    .WaitAsync(cancellationToken);
+                return response;
+            }
+        });
+    }
+
+    /// <summary>Has real timers, and timestamps that only a test advances.</summary>
+    private protected sealed class ManualTimestamps : TimeProvider
+    {
+        private long _ticks = 1;
+
+        public override long TimestampFrequency => TimeSpan.TicksPerSecond;
+
+        public override long GetTimestamp() => Volatile.Read(ref _ticks);
+
+        public void Advance(TimeSpan duration) => Interlocked.Add(ref _ticks, duration.Ticks);
+    }
+}

@@ -76,7 +76,9 @@ public abstract class SlotMoveTestBase : IAsyncLifetime
         services.AddSingleton(provider =>
         {
             var context = (MoveContext)create(provider);
-            return context with { Send = SendAsync };
+
+            // The time for which a response is held looks like clock skew.
+            return context with { Send = SendAsync, MaxClockSkewMs = (long)Eventually.Deadline.TotalMilliseconds };
 
             async Task<ShardResponse> SendAsync(ShardRequest request, CancellationToken cancellationToken)
             {

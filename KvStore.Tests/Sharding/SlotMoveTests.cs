@@ -10,6 +10,8 @@ public sealed class SlotMoveTests : SlotMoveTestBase
     private static readonly ShardClient Client =
         new(new NodeClient(new HttpClient()) { Credentials = new("Bearer", TestShard.Secret) });
 
+    private ShardRouter SourceRouter => Source.Nodes.Leader.Services.GetRequiredService<ShardRouter>();
+
     [Fact]
     public async Task Everything_moves_there_and_back_with_the_changes_during_the_copy()
     {
@@ -170,16 +172,14 @@ public sealed class SlotMoveTests : SlotMoveTestBase
         var index = 0L;
         var adding = await AddUntilAsync(response => (index = response.Index) > 0);
         await RunAsync(Source, [.. Enumerable.Repeat($"SET b {new string('x', 50_000)}", 100), "FLUSHALL"]);
-        var services = Source.Nodes.Leader.Services;
-        var move = services.GetRequiredService<ShardRouter>().Map!.Move!;
+        var move = SourceRouter.Map!.Move!;
 
-        var response = await services.GetRequiredService<SlotMover>().Exporter.HandlePullAsync(
-            move with { Phase = MovePhase.TakingOver, SourceIndex = index }, new() { IsFallingBehind = true });
+        var response = await PullAsTakingOverAsync(index);
 
         Assert.Equal((ShardResponse.Types.Outcome.Lost, false), (response.Status, response.IsHandedOver));
 
         // Nor can an earlier pull that is still running.
-        Assert.NotEqual(move, services.GetRequiredService<ShardRouter>().LatestMap!.Move);
+        Assert.NotEqual(move, SourceRouter.LatestMap!.Move);
         await ResumeAsync(adding);
     }
 
@@ -260,4 +260,23 @@ public sealed class SlotMoveTests : SlotMoveTestBase
 
         await Target.WaitForAsync("GET a", $"-MOVED 15495 {Source.RedisAddress}");
     }
+
+    [Fact]
+    public async Task The_changes_after_a_handover_by_a_late_pull_may_exceed_maxmemory()
+    {
+        await RunAsync(Target, "CONFIG SET maxmemory 1mb");
+        var index = 0L;
+        var adding = await AddUntilAsync(response => (index = response.Index) > 0);
+        await RunAsync(Source, "SETRANGE a 2999999 x");
+
+        Assert.True((await PullAsTakingOverAsync(index)).IsHandedOver);
+        await ResumeAsync(adding);
+
+        Assert.Equal([":3000000"], await RunAsync(Target, "STRLEN a"));
+    }
+
+    private Task<ShardResponse> PullAsTakingOverAsync(long index) =>
+        Source.Nodes.Leader.Services.GetRequiredService<SlotMover>().Exporter.HandlePullAsync(
+            SourceRouter.Map!.Move! with { Phase = MovePhase.TakingOver, SourceIndex = index },
+            new() { IsFallingBehind = true });
 }

@@ -226,8 +226,8 @@ internal sealed record BenchSettings : IToolSettings
             && !Directory.Exists(Path.Combine(path, "bullmq")) =>
             "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
         { Move: true }
-            when Shards || Workloads || LargeData || Eviction || NewMember || Reads || CatchUp || Followers == 8 =>
-            "--move takes only --keys, --value-bytes, --connections and at most 7 --followers.",
+            when Shards || Workloads || LargeData || Eviction || NewMember || Reads || CatchUp || Followers > 3 =>
+            "--move takes only --keys, --value-bytes, --connections and at most 3 --followers.",
         { Shards: true } => FindShardsError(),
         _ when _cpuPercent is not null => "--cpu-percent needs --shards.",
         { Eviction: true } => FindEvictionError(),

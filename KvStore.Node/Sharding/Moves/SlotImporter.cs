@@ -60,6 +60,14 @@ internal sealed class SlotImporter(MoveContext context)
                 return map;
             }
 
+            if (response.IsHandedOver && !move.IsHandover)
+            {
+                // A late pull has caused that. From now on, no size limit may refuse the changes.
+                map = await context.ReplaceAsync(move, move with { Phase = MovePhase.TakingOver });
+                await AnnouncePhaseAsync();
+                continue;
+            }
+
             if (response is { IsHandedOver: true, Backlog: 0 })
             {
                 // What the source has reported as expired must not come back.

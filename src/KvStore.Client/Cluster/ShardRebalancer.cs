@@ -38,7 +38,7 @@ public sealed class ShardRebalancer(
         var totalSlots = 0;
         var leftSlots = 0;
         PlannedMove? started = null;
-        (string Source, string Target)? awaited = null; // An earlier run may have started it.
+        var targets = new Dictionary<string, string>(); // Of each source's last move, whoever has started it.
         while (!await RetryAsync(TakeStepAsync, progress, cancellationToken))
         {
             await Task.Delay(PollInterval, cancellationToken);
@@ -52,9 +52,15 @@ public sealed class ShardRebalancer(
             var sourcesFirst = infos.OrderBy(info => info.Move?.Source != info.Name);
             if (sourcesFirst.FirstOrDefault(info => info.Move is not null) is { Move: { } move })
             {
-                var isOnSource = infos.Exists(info => info.Name == move.Source && info.Move == move);
-                if (isOnSource && move.Phase == MoveInfo.Copying && leaving.Contains(move.Target))
+                var isCopying = move.Phase == MoveInfo.Copying
+                    && infos.Exists(info => info.Name == move.Source && info.Move == move);
+                if (isCopying && !leaving.Contains(move.Target))
                 {
+                    targets[move.Source] = move.Target;
+                }
+                else if (isCopying)
+                {
+                    targets.Remove(move.Source);
                     try
                     {
                         await client.CancelMoveAsync(shards[move.Source], move.Id, cancellationToken);
@@ -65,11 +71,6 @@ public sealed class ShardRebalancer(
                     }
                 }
 
-                if (isOnSource)
-                {
-                    awaited = leaving.Contains(move.Target) ? null : (move.Source, move.Target);
-                }
-
                 progress = started is null
                     ? progress
                     : 1 - ((leftSlots - (move.Progress * started.SlotCount)) / totalSlots);
@@ -77,9 +78,9 @@ public sealed class ShardRebalancer(
                 return false;
             }
 
-            if (infos.Find(info => info.Name == awaited?.Source)?.CancelReason is { } reason)
+            if (infos.Find(info => info.CancelReason is not null && targets.ContainsKey(info.Name)) is { } from)
             {
-                throw Refuse($"The move from {awaited?.Source} to {awaited?.Target} was canceled. {reason}");
+                throw Refuse($"The move from {from.Name} to {targets[from.Name]} was canceled. {from.CancelReason}");
             }
 
             if (infos.Sum(info => PlannedMove.ListSlots(info).Count) != SlotCount)
@@ -97,7 +98,7 @@ public sealed class ShardRebalancer(
             totalSlots = Math.Max(totalSlots, leftSlots);
             await client.StartMoveAsync(shards[next.Source], next.Target, next.Slots, cancellationToken);
             started = next;
-            awaited = (next.Source, next.Target);
+            targets[next.Source] = next.Target;
             return false;
         }
     }

@@ -11,7 +11,7 @@ public class WorkloadTests
     [Fact]
     public void Only_a_request_that_writes_is_followed_by_WAIT()
     {
-        var protocol = new RedisProtocol(SetOrPing, waitReplicas: 3, new Random(1));
+        var protocol = new RedisProtocol(SetOrPing, new ReplicaWait(3), new Random(1));
 
         Assert.Equal(Set + Wait, Encoding.ASCII.GetString(protocol.FormatRequest(7)));
         Assert.Equal("*1\r\n$4\r\nPING\r\n", Encoding.ASCII.GetString(protocol.FormatRequest(0)));
@@ -30,7 +30,7 @@ public class WorkloadTests
     [InlineData("*2\r\n$-1\r\n$1\r\na\r\n:3\r\n", false)]
     public void An_error_missing_data_or_too_few_replicas_fails_a_request(string response, bool expectedSuccess)
     {
-        var protocol = new RedisProtocol(SetOrPing, waitReplicas: 3, new Random(1));
+        var protocol = new RedisProtocol(SetOrPing, new ReplicaWait(3), new Random(1));
         var bytes = Encoding.ASCII.GetBytes(response);
         protocol.FormatRequest(7);
 
@@ -78,6 +78,18 @@ public class WorkloadTests
             weights.Take(top).Sum() / weights.Sum(),
             (double)counts.OrderDescending().Take(top).Sum() / Samples,
             tolerance: 0.03));
+    }
+
+    [Theory]
+    [InlineData("+OK\r\n*2\r\n:1\r\n:3\r\n", true)]
+    [InlineData("+OK\r\n*2\r\n:1\r\n:2\r\n", false)]
+    public void WAITAOF_fails_a_request_with_too_few_replicas(string response, bool expectedSuccess)
+    {
+        var protocol = new RedisProtocol(SetOrPing, new ReplicaWait(3, IsAof: true), new Random(1));
+
+        Assert.Contains("WAITAOF\r\n$1\r\n1\r\n$1\r\n3\r\n", Encoding.ASCII.GetString(protocol.FormatRequest(7)));
+        Assert.True(protocol.TryParseResponse(Encoding.ASCII.GetBytes(response), out var isSuccess));
+        Assert.Equal(expectedSuccess, isSuccess);
     }
 
     private static void SetOrPing(RequestWriter request, int key) => _ = key == 0

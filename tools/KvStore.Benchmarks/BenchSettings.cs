@@ -76,7 +76,9 @@ internal sealed record BenchSettings : IToolSettings
 
     public string? NodeModules { get; init; }
 
-    public bool Endpoint { get; init; }
+    public bool Direct { get; init; }
+
+    public bool WaitAof { get; init; }
 
     public int? CacheSizeMb { get; init; }
 
@@ -177,9 +179,13 @@ internal sealed record BenchSettings : IToolSettings
             + "this directory.",
             (settings, value) => settings with { NodeModules = value })
         .Add<bool>(
-            "--endpoint",
-            "With --workloads: also measure KvStore through its primary endpoint.",
-            (settings, value) => settings with { Endpoint = value })
+            "--direct",
+            "With --workloads: also measure KvStore on its leader's port, without the primary endpoint.",
+            (settings, value) => settings with { Direct = value })
+        .Add<bool>(
+            "--waitaof",
+            "With --workloads: let Redis and Valkey wait for their replicas with WAITAOF instead of WAIT.",
+            (settings, value) => settings with { WaitAof = value })
         .Add<int>(
             "--cache-size-mb MB",
             "With --workloads, --large-data or --eviction: the CACHE_SIZE_MB of each KvStore node. Default: 256 with "
@@ -225,6 +231,7 @@ internal sealed record BenchSettings : IToolSettings
         { NodeModules: { } path } when (Workloads || Eviction || Shards)
             && !Directory.Exists(Path.Combine(path, "bullmq")) =>
             "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
+        { Workloads: false } when Direct || WaitAof => "--direct and --waitaof need --workloads.",
         { Move: true }
             when Shards || Workloads || LargeData || Eviction || NewMember || Reads || CatchUp || Followers > 3 =>
             "--move takes only --keys, --value-bytes, --connections and at most 3 --followers.",
@@ -235,8 +242,8 @@ internal sealed record BenchSettings : IToolSettings
         { Workloads: true } => FindWorkloadsError(),
         _ when (Rows ?? Baseline) is not null || CacheSizeMb is not null =>
             "--rows, --baseline and --cache-size-mb need --workloads or --large-data.",
-        _ when (Systems ?? NodeModules) is not null || Endpoint =>
-            "--systems, --node-modules and --endpoint need --workloads.",
+        _ when (Systems ?? NodeModules) is not null =>
+            "--systems and --node-modules need --workloads.",
         _ => null,
     };
 
@@ -247,7 +254,7 @@ internal sealed record BenchSettings : IToolSettings
 
     private string? FindShardsError() => this switch
     {
-        _ when Workloads || LargeData || Eviction || NewMember || Reads || CatchUp || Endpoint || Connections.Length > 1
+        _ when Workloads || LargeData || Eviction || NewMember || Reads || CatchUp || Connections.Length > 1
             || (Plot ?? Systems ?? Baseline) is not null || CacheSizeMb is not null =>
             "--shards takes only --cpu-percent, --rows, --keys, --value-bytes, --followers, --rounds, --seconds, "
             + "--node-modules, --alone and one --connections.",
@@ -259,7 +266,7 @@ internal sealed record BenchSettings : IToolSettings
 
     private string? FindEvictionError() => this switch
     {
-        _ when Workloads || LargeData || NewMember || Reads || CatchUp || Endpoint || Connections.Length > 1
+        _ when Workloads || LargeData || NewMember || Reads || CatchUp || Connections.Length > 1
             || (Plot ?? Systems ?? Baseline) is not null =>
             "--eviction takes only --rows, --keys, --value-bytes, --followers, --rounds, --seconds, --node-modules, "
             + "--cache-size-mb, --alone and one --connections.",
@@ -269,8 +276,8 @@ internal sealed record BenchSettings : IToolSettings
 
     private string? FindLargeDataError() => this switch
     {
-        _ when Workloads || NewMember || Reads || CatchUp || Endpoint || (Plot ?? Systems ?? NodeModules) is not null =>
-            "--large-data cannot be combined with another benchmark, --plot, --systems, --node-modules or --endpoint.",
+        _ when Workloads || NewMember || Reads || CatchUp || (Plot ?? Systems ?? NodeModules) is not null =>
+            "--large-data cannot be combined with another benchmark, --plot, --systems or --node-modules.",
         _ when Keys < MinKeysPerConnection * Connections.Max() =>
             $"--keys must be at least {MinKeysPerConnection} for each connection with --large-data.",
         _ when GetDataSets().Find(data => IsSelected(data.Id) && data.Bytes > MaxDataSetBytes) is { } data =>

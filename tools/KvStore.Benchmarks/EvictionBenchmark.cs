@@ -153,7 +153,7 @@ internal sealed class EvictionBenchmark(IAnsiConsole console, BenchSettings sett
         var leader = KvStoreCluster.GetUrl(cluster.Nodes[0]);
         var random = new Random(1);
         var writtenCount = 0;
-        var target = new BenchTarget(cluster.Name, cluster, RedisProtocol.CreateFactory(Write, 0, seed: 1));
+        var target = new BenchTarget(cluster.Name, cluster, RedisProtocol.CreateFactory(Write, wait: null, seed: 1));
         var connections = settings.Connections[0];
         var preloads = Enumerable.Repeat(0, settings.Keys / WritesPerRequest);
         Measurement.Preload(target, connections, preloads, cancellationToken);

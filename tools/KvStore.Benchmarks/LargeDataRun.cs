@@ -137,7 +137,7 @@ internal sealed class LargeDataRun(
     }
 
     private BenchTarget CreateTarget(Action<RequestWriter, int> write) =>
-        new(cluster.Name, proxy, RedisProtocol.CreateFactory(write, waitReplicas: 0, seed: 1));
+        new(cluster.Name, proxy, RedisProtocol.CreateFactory(write, wait: null, seed: 1));
 
     private async Task WaitForCompactionsAsync(CancellationToken cancellationToken)
     {

@@ -53,7 +53,7 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
         var follower = await AddFollowersAsync(count: 1, cancellationToken);
         if (settings.Followers > 0)
         {
-            // The nodes share this machine, so this is what a move would take if it only had to copy files.
+            // The nodes share this machine, so this is what a move would take if it sent each a snapshot.
             var all = await AddFollowersAsync(settings.Followers + 1, cancellationToken);
             console.WriteLine($"That is {all / follower:0.00} times as long as one.");
         }
@@ -140,7 +140,7 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
         _shards[shard].Store.Name,
         _shards[shard].Store,
         _shards[shard].RedisEndPoint,
-        RedisProtocol.CreateFactory(write, waitReplicas: 0, seed: shard));
+        RedisProtocol.CreateFactory(write, wait: null, seed: shard));
 
     private async Task<TimeSpan> AddFollowersAsync(int count, CancellationToken cancellationToken)
     {

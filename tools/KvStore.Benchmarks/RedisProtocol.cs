@@ -5,14 +5,11 @@ namespace KvStore.Benchmarks;
 /// empty array, because a server produces those without doing the work that is being measured.
 /// </summary>
 /// <param name="writeRequest">Writes the commands of the request with the given number.</param>
-/// <param name="waitReplicas">The replica count of a <c>WAIT</c> after each request that writes, or 0 for none.</param>
+/// <param name="wait">What follows each request that writes; null for nothing.</param>
 /// <param name="random">The source of keys and values.</param>
-internal sealed class RedisProtocol(Action<RequestWriter, int> writeRequest, int waitReplicas, Random random)
+internal sealed class RedisProtocol(Action<RequestWriter, int> writeRequest, ReplicaWait? wait, Random random)
     : IProtocol
 {
-    // The timeout of each WAIT matches KvStore's default write timeout.
-    private const int WaitTimeoutMs = 5000;
-
     private readonly RequestWriter _request = new(random);
 
     // Parsing resumes where it stopped, so that a response that arrives in many segments is scanned only once.
@@ -20,21 +17,23 @@ internal sealed class RedisProtocol(Action<RequestWriter, int> writeRequest, int
     private int _pendingValues;
     private bool _hasFailed;
 
-    private bool HasWait => waitReplicas > 0 && _request.HasWrite;
+    private bool HasWait => wait is not null && _request.HasWrite;
 
     /// <summary>Returns a factory of connections that send <c>GET</c>.</summary>
     public static Func<IProtocol> CreateRead() =>
-        CreateFactory((request, key) => request.Command("GET", 1).Name("key", key), waitReplicas: 0, seed: 1);
+        CreateFactory((request, key) => request.Command("GET", 1).Name("key", key), wait: null, seed: 1);
 
     /// <summary>Returns a factory of connections that send <c>SET</c>, and <c>WAIT</c> for any replicas.</summary>
     public static Func<IProtocol> CreateWrite(int replicas, int valueBytes) => CreateFactory(
-        (request, key) => request.WriteCommand("SET", 2).Name("key", key).RandomValue(valueBytes), replicas, seed: 1);
+        (request, key) => request.WriteCommand("SET", 2).Name("key", key).RandomValue(valueBytes),
+        replicas > 0 ? new ReplicaWait(replicas) : null,
+        seed: 1);
 
     /// <summary>Returns a factory of connections that share one sequence of random keys and values.</summary>
-    public static Func<IProtocol> CreateFactory(Action<RequestWriter, int> writeRequest, int waitReplicas, int seed)
+    public static Func<IProtocol> CreateFactory(Action<RequestWriter, int> writeRequest, ReplicaWait? wait, int seed)
     {
         var random = new Random(seed);
-        return () => new RedisProtocol(writeRequest, waitReplicas, random);
+        return () => new RedisProtocol(writeRequest, wait, random);
     }
 
     public ReadOnlySpan<byte> FormatRequest(int key)
@@ -43,7 +42,7 @@ internal sealed class RedisProtocol(Action<RequestWriter, int> writeRequest, int
         writeRequest(_request, key);
         if (HasWait)
         {
-            _request.Command("WAIT", 2).Number(waitReplicas).Number(WaitTimeoutMs);
+            wait!.WriteTo(_request);
         }
 
         _parsedBytes = 0;
@@ -101,7 +100,7 @@ internal sealed class RedisProtocol(Action<RequestWriter, int> writeRequest, int
                 _pendingValues += number;
                 break;
             case [(byte)':', ..] when HasWait && _pendingValues == 1:
-                _hasFailed |= number < waitReplicas;
+                _hasFailed |= number < wait!.Replicas;
                 break;
         }
 

@@ -18,24 +18,33 @@ internal readonly record struct ResourceUsage(
     private static readonly TimeSpan IdleInterval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan MaxIdleWait = TimeSpan.FromSeconds(20);
 
+    /// <summary>The CPU time of the primary endpoint; null without one.</summary>
+    public double? ProxyCpuUs { get; init; }
+
+    /// <summary>The part of it that was spent in the kernel.</summary>
+    public double? ProxyKernelUs { get; init; }
+
     /// <summary>Reads the CPU times.</summary>
-    public static ResourceUsage Read(LocalCluster cluster) =>
-        new(cluster.Processes[0].GetCpuTimeUs(), cluster.Processes.Skip(1).Sum(process => process.GetCpuTimeUs()));
+    public static ResourceUsage Read(LocalCluster cluster)
+    {
+        var nodes = cluster.Store.Processes;
+        var proxy = cluster.Store == cluster ? null : cluster.Processes[0];
+        return new(nodes[0].GetCpuTimeUs(), nodes.Skip(1).Sum(process => process.GetCpuTimeUs()))
+        {
+            ProxyCpuUs = proxy?.GetCpuTimeUs(),
+            ProxyKernelUs = proxy?.GetKernelTimeUs(),
+        };
+    }
 
     /// <summary>Reads everything, once the store has done the work that it had put off, such as compactions.</summary>
     /// <remarks>The CPU times leave out the idle intervals after the first, which has the last apply.</remarks>
     public static async Task<ResourceUsage> ReadWhenIdleAsync(LocalCluster cluster, CancellationToken cancellationToken)
     {
-        if (cluster.Store != cluster)
-        {
-            await ReadWhenIdleAsync(cluster.Store, cancellationToken);
-        }
-
         await cluster.Store.WaitForFollowersAsync(cancellationToken);
         var usage = Read(cluster);
         var previous = usage;
         var idleTime = TimeSpan.Zero;
-        var minIdleTime = cluster is KvStoreCluster ? CompactionDelay : IdleInterval;
+        var minIdleTime = cluster.Store is KvStoreCluster ? CompactionDelay : IdleInterval;
         for (var waited = TimeSpan.Zero; idleTime < minIdleTime && waited < MaxIdleWait; waited += IdleInterval)
         {
             await Task.Delay(IdleInterval, cancellationToken);
@@ -45,7 +54,11 @@ internal readonly record struct ResourceUsage(
             idleTime += IdleInterval;
             if (waited == TimeSpan.Zero || leaderUs + followersUs >= IdleShare * IdleInterval.TotalMicroseconds)
             {
-                usage = new ResourceUsage(usage.LeaderCpuUs + leaderUs, usage.FollowersCpuUs + followersUs);
+                usage = usage with
+                {
+                    LeaderCpuUs = usage.LeaderCpuUs + leaderUs,
+                    FollowersCpuUs = usage.FollowersCpuUs + followersUs,
+                };
                 idleTime = TimeSpan.Zero;
             }
         }
@@ -57,8 +70,8 @@ internal readonly record struct ResourceUsage(
     public async Task<ResourceUsage> WithAllocationsAsync(LocalCluster cluster, CancellationToken cancellationToken) =>
         this with
         {
-            LeaderBytes = await cluster.GetAllocatedBytesAsync(cluster.Nodes[0], cancellationToken),
-            FollowerBytes = await cluster.GetAllocatedBytesAsync(cluster.Nodes[^1], cancellationToken),
+            LeaderBytes = await cluster.Store.GetAllocatedBytesAsync(cluster.Store.Nodes[0], cancellationToken),
+            FollowerBytes = await cluster.Store.GetAllocatedBytesAsync(cluster.Store.Nodes[^1], cancellationToken),
         };
 
     /// <summary>Returns the usage for each of the requests since an earlier reading.</summary>
@@ -66,5 +79,9 @@ internal readonly record struct ResourceUsage(
         (LeaderCpuUs - earlier.LeaderCpuUs) / requests,
         (FollowersCpuUs - earlier.FollowersCpuUs) / requests,
         (LeaderBytes - earlier.LeaderBytes) / requests,
-        (FollowerBytes - earlier.FollowerBytes) / requests);
+        (FollowerBytes - earlier.FollowerBytes) / requests)
+    {
+        ProxyCpuUs = (ProxyCpuUs - earlier.ProxyCpuUs) / requests,
+        ProxyKernelUs = (ProxyKernelUs - earlier.ProxyKernelUs) / requests,
+    };
 }

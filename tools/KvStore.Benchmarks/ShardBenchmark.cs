@@ -148,7 +148,7 @@ internal sealed class ShardBenchmark(IAnsiConsole console, BenchSettings setting
                     endPoint.Port, "together", settings.NodeModules!, cancellationToken, jobCount, hashTag);
             }
 
-            var protocol = RedisProtocol.CreateFactory(CreateWriter(cell.Row, hashTag), waitReplicas: 0, seed: round);
+            var protocol = RedisProtocol.CreateFactory(CreateWriter(cell.Row, hashTag), wait: null, seed: round);
             var target = new BenchTarget(system.Name, system.Clusters[0], endPoint, protocol);
 
             // The shards share the machine while they warm up.

@@ -21,10 +21,7 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
         foreach (var system in CreateSystems())
         {
             systems.Add(system);
-            if (!clusters.Contains(system.Cluster))
-            {
-                clusters.Add(system.Cluster);
-            }
+            clusters.AddRange(new[] { system.Cluster.Store, system.Cluster }.Except(clusters).ToList());
         }
 
         foreach (var cluster in clusters)
@@ -71,10 +68,10 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
     private IEnumerable<WorkloadSystem> CreateSystems()
     {
         var kvStore = new KvStoreCluster(maxDelayMs: 0, settings.Followers) { CacheSizeMb = settings.CacheSizeMb };
-        yield return new(SystemRole.KvStore, kvStore);
-        if (settings.Endpoint)
+        yield return new(SystemRole.KvStore, new KvStoreProxy(kvStore));
+        if (settings.Direct)
         {
-            yield return new(SystemRole.Endpoint, new KvStoreProxy(kvStore));
+            yield return new(SystemRole.Direct, kvStore);
         }
 
         if (settings.Baseline is not null)
@@ -84,7 +81,7 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
                 BuildDirectory = Path.GetFullPath(settings.Baseline),
                 CacheSizeMb = settings.CacheSizeMb,
             };
-            yield return new(SystemRole.Baseline, baseline);
+            yield return new(SystemRole.Baseline, new KvStoreProxy(baseline));
         }
 
         var names = new HashSet<string>();
@@ -105,7 +102,8 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
                 var group = new RedisReplicationGroup(program, name, settings.Followers);
                 var isRedis = name.StartsWith("Redis", StringComparison.Ordinal);
                 yield return new(isRedis ? SystemRole.Redis : SystemRole.Other, group);
-                yield return new(isRedis ? SystemRole.RedisWithWait : SystemRole.Other, group, group.WriteQuorum);
+                var wait = new ReplicaWait(group.WriteQuorum, settings.WaitAof);
+                yield return new(isRedis ? SystemRole.RedisWithWait : SystemRole.Other, group, wait);
             }
         }
     }

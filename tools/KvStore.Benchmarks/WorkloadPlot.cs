@@ -32,7 +32,7 @@ internal static class WorkloadPlot
             points.MarkerShape = system switch
             {
                 { Role: SystemRole.KvStore } => MarkerShape.FilledCircle,
-                { WaitReplicas: > 0 } => MarkerShape.OpenDiamond,
+                { Wait: not null } => MarkerShape.OpenDiamond,
                 _ => MarkerShape.FilledDiamond,
             };
         }
@@ -40,7 +40,7 @@ internal static class WorkloadPlot
         ConfigureAxes(plot, results);
         plot.Font.Set("DejaVu Sans");
         plot.Title(title, size: 20);
-        plot.XLabel($"Ratio to {systems.Find(system => system.Role == SystemRole.Redis)!.Name} without WAIT", size: 18);
+        plot.XLabel($"Ratio to {systems.Find(system => system.Role == SystemRole.Redis)!.Name}", size: 18);
         plot.Legend.FontSize = LabelFontSize;
         plot.ShowLegend(Edge.Right);
         plot.SavePng(path, WidthPx, MarginsPx + (RowHeightPx * results.Count));

@@ -7,7 +7,7 @@ namespace KvStore.Benchmarks;
 internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems, List<WorkloadResult> results)
 {
     private const string MemoryTitle = "Peak resident memory of each process, in MiB";
-    private const string UsageTitle = "Median CPU time in µs, and bytes allocated, for each request";
+    private const string UsageTitle = "Median latency and CPU time in µs, and bytes allocated, for each request";
     private const int MaxErrorLength = 160;
     private const double EndpointTarget = 0.7;
     private const int MinConsoleWidth = 200;
@@ -15,8 +15,8 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
     private static readonly (SystemRole Role, string Header, Func<Workload, double?> GetTarget)[] Ratios =
     [
         (SystemRole.Redis, "vs. Redis (target)", workload => workload.Target),
-        (SystemRole.RedisWithWait, "vs. Redis, WAIT (target)", workload => workload.TargetWithWait),
-        (SystemRole.Endpoint, "endpoint vs. direct (target)", _ => EndpointTarget),
+        (SystemRole.RedisWithWait, "vs. Redis that waits (target)", workload => workload.TargetWithWait),
+        (SystemRole.Direct, "vs. direct (target)", _ => EndpointTarget),
         (SystemRole.Baseline, "vs. baseline", _ => null),
     ];
 
@@ -31,7 +31,7 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
                 : $"µs of CPU per request: leader {cell.Median(round => round.Usage.LeaderCpuUs):0.0}, "
                     + $"followers {cell.Median(round => round.Usage.FollowersCpuUs):0.0}, "
                     + $"client {cell.Median(round => round.ClientCpuUs):0.0}";
-            console.WriteLine($"  {cell.System.Name,-22}{cell,10}  {details}");
+            console.WriteLine($"  {cell.System.Name,-28}{cell,10}  {details}");
         }
     }
 
@@ -55,7 +55,7 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
     public string FormatCsv()
     {
         const string Header = "workload,system,round,commands_per_second,median_ms,p99_ms,"
-            + "leader_cpu_us,followers_cpu_us,client_cpu_us,leader_bytes,follower_bytes\n";
+            + "leader_cpu_us,followers_cpu_us,client_cpu_us,leader_bytes,follower_bytes,proxy_cpu_us\n";
         var lines =
             from result in results
             from cell in result.Cells
@@ -65,13 +65,12 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
             select $"{result.Workload.Id},\"{cell.System.Name}\",{item.Index + 1},"
                 + $"{round.Throughput * result.Workload.PipelineDepth:0.0},{round.MedianMs:0.000},{round.P99Ms:0.000},"
                 + $"{round.Usage.LeaderCpuUs:0.0},{round.Usage.FollowersCpuUs:0.0},{round.ClientCpuUs:0.0},"
-                + $"{round.Usage.LeaderBytes:0},{round.Usage.FollowerBytes:0}\n";
+                + $"{round.Usage.LeaderBytes:0},{round.Usage.FollowerBytes:0},{round.Usage.ProxyCpuUs:0.0}\n";
         return Header + string.Concat(lines);
     }
 
-    private static double? GetRatio(WorkloadResult result, SystemRole role) => role == SystemRole.Endpoint
-        ? result.GetThroughput(role) / result.GetThroughput(SystemRole.KvStore)
-        : result.GetThroughput(SystemRole.KvStore) / result.GetThroughput(role);
+    private static double? GetRatio(WorkloadResult result, SystemRole role) =>
+        result.GetThroughput(SystemRole.KvStore) / result.GetThroughput(role);
 
     private static string FormatRatio(double? ratio, double? target) => (ratio, target) switch
     {
@@ -125,7 +124,12 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
     private List<string[]> GetUsageRows()
     {
         List<string[]> rows =
-            [["Workload", "System", "Leader", "Follower", "vs. Redis replica", "Leader, bytes", "Follower, bytes"]];
+        [
+            [
+                "Workload", "System", "Latency", "Proxy", "in the kernel", "Leader", "Follower", "vs. Redis replica",
+                "Leader, bytes", "Follower, bytes",
+            ],
+        ];
         foreach (var result in results)
         {
             var replicaUs = GetFollowerCpuUs(result.Cells.Find(cell => cell.System.Role == SystemRole.Redis));
@@ -133,28 +137,32 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
             [
                 result.Workload.Title,
                 cell.System.Name,
+                $"{cell.Median(round => 1000 * round.MedianMs):N0}",
+                $"{GetMedian(cell, usage => usage.ProxyCpuUs):0.0}",
+                $"{GetMedian(cell, usage => usage.ProxyKernelUs):0.0}",
                 $"{cell.Median(round => round.Usage.LeaderCpuUs):0.0}",
                 $"{GetFollowerCpuUs(cell):0.0}",
                 replicaUs > 0 ? $"{GetFollowerCpuUs(cell) / replicaUs:0.00}" : "",
-                FormatBytes(cell, usage => usage.LeaderBytes),
-                FormatBytes(cell, usage => usage.FollowerBytes),
+                $"{GetMedian(cell, usage => usage.LeaderBytes):N0}",
+                $"{GetMedian(cell, usage => usage.FollowerBytes):N0}",
             ]));
         }
 
         return rows;
 
-        static double? GetFollowerCpuUs(WorkloadCell? cell) => cell?.System.Cluster.Processes.Count is > 1 and var count
-            ? cell.Median(round => round.Usage.FollowersCpuUs) / (count - 1)
-            : null;
+        static double? GetFollowerCpuUs(WorkloadCell? cell) =>
+            cell?.System.Cluster.Store.Processes.Count is > 1 and var count
+                ? cell.Median(round => round.Usage.FollowersCpuUs) / (count - 1)
+                : null;
 
-        static string FormatBytes(WorkloadCell cell, Func<ResourceUsage, double?> select) =>
-            select(cell.Rounds[0].Usage) is null ? "" : $"{cell.Median(round => select(round.Usage) ?? 0):N0}";
+        static double? GetMedian(WorkloadCell cell, Func<ResourceUsage, double?> select) =>
+            select(cell.Rounds[0].Usage) is null ? null : cell.Median(round => select(round.Usage) ?? 0);
     }
 
     private List<string[]> GetMemoryRows()
     {
         List<string[]> rows = [["System", "Leader", "Followers"]];
-        foreach (var cluster in systems.Select(system => system.Cluster).Distinct())
+        foreach (var cluster in systems.Select(system => system.Cluster.Store).Union(systems.Select(s => s.Cluster)))
         {
             var peaks = cluster.Processes
                 .Select(process => process.GetPeakMemoryBytes() is { } bytes ? $"{bytes >> 20}" : "exited")

@@ -23,7 +23,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
     public async Task<WorkloadResult> RunAsync(Workload workload, CancellationToken cancellationToken)
     {
         var cells = systems
-            .Where(system => workload.HasWrites || system.WaitReplicas == 0)
+            .Where(system => workload.HasWrites || system.Wait is null)
             .Select(system => new WorkloadCell(workload, system))
             .ToList();
 
@@ -79,7 +79,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
 
         await MeasureAsync(
             system,
-            RedisProtocol.CreateFactory(data.WriteRequest, waitReplicas: 0, seed: 0),
+            RedisProtocol.CreateFactory(data.WriteRequest, wait: null, seed: 0),
             LoadConnections,
             data.RequestCount,
             TimeSpan.MaxValue,
@@ -96,7 +96,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
 
         // All stores receive the same requests, but no store receives a sequence twice: repeated keys would be in
         // its cache, and a repeated PFADD would write nothing.
-        var variant = system.Role == SystemRole.Endpoint ? 1 : system.WaitReplicas;
+        var variant = system.Role == SystemRole.Direct || system.Wait is not null ? 1 : 0;
         var seed = workload.Id.Aggregate((round * 10) + variant, (hash, letter) => (31 * hash) + letter);
         var cluster = system.Cluster;
         var before = await ResourceUsage.Read(cluster).WithAllocationsAsync(cluster, cancellationToken);
@@ -104,7 +104,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
             ? await BullMqRound.RunAsync(cluster.RedisEndPoint.Port, mode, settings.NodeModules!, cancellationToken)
             : await MeasureAsync(
                 system,
-                RedisProtocol.CreateFactory((request, _) => workload.WritePipeline(request), system.WaitReplicas, seed),
+                RedisProtocol.CreateFactory((request, _) => workload.WritePipeline(request), system.Wait, seed),
                 settings.Connections[0],
                 maxRequests: int.MaxValue,
                 TimeSpan.FromSeconds(settings.Seconds * (round == 0 ? warmUpRounds : 1)),

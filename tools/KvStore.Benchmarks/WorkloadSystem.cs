@@ -3,21 +3,21 @@ using KvStore.Analysis.Common;
 namespace KvStore.Benchmarks;
 
 /// <summary>One column of the comparison: a store, with or without <c>WAIT</c>.</summary>
-/// <param name="WaitReplicas">The replica count of the <c>WAIT</c> that follows each write, or 0 for none.</param>
-internal sealed record WorkloadSystem(SystemRole Role, LocalCluster Cluster, int WaitReplicas = 0)
+internal sealed record WorkloadSystem(SystemRole Role, LocalCluster Cluster, ReplicaWait? Wait = null)
 {
     /// <summary>The system's name in the results.</summary>
-    public string Name => WaitReplicas == 0 ? Cluster.Name : $"{Cluster.Name}, WAIT {WaitReplicas}";
+    public string Name =>
+        Cluster.Store.Name + (Role == SystemRole.Direct ? ", direct" : Wait is null ? "" : $", {Wait}");
 }
 
 /// <summary>The part that a system plays in the ratios.</summary>
 internal enum SystemRole
 {
-    /// <summary>The build of KvStore that is being measured.</summary>
+    /// <summary>The build of KvStore that is being measured, through its primary endpoint.</summary>
     KvStore,
 
-    /// <summary>The measured build, through its primary endpoint.</summary>
-    Endpoint,
+    /// <summary>The measured build, on its leader's port.</summary>
+    Direct,
 
     /// <summary>Another build of KvStore.</summary>
     Baseline,

@@ -75,6 +75,14 @@ public sealed class ServerProcess : IDisposable
         return _process.TotalProcessorTime.TotalMicroseconds;
     }
 
+    /// <summary>Returns the part of <see cref="GetCpuTimeUs"/> that was spent in the kernel.</summary>
+    public double GetKernelTimeUs()
+    {
+        ThrowIfExited();
+        _process.Refresh();
+        return _process.PrivilegedProcessorTime.TotalMicroseconds;
+    }
+
     /// <summary>Returns the server's largest resident set size so far, or null if the server has exited.</summary>
     public long? GetPeakMemoryBytes()
     {

@@ -3,11 +3,8 @@ using KvStore.Analysis.Common;
 
 namespace KvStore.Benchmarks.Stores;
 
-/// <summary>
-/// The primary endpoint of a <see cref="KvStoreCluster"/>. Its only process is the proxy, whose CPU time and memory are
-/// therefore reported in place of a leader's.
-/// </summary>
-internal sealed class KvStoreProxy(KvStoreCluster cluster) : LocalCluster("Primary endpoint", followers: 0)
+/// <summary>The primary endpoint of a <see cref="KvStoreCluster"/>. Its only process is the proxy.</summary>
+internal sealed class KvStoreProxy(KvStoreCluster cluster) : LocalCluster($"{cluster.Name} proxy", followers: 0)
 {
     public override LocalCluster Store => cluster;
 

@@ -25,7 +25,7 @@ internal static class ReplicaServices
                 options.DataDirectory,
                 options.NodeId,
                 options.CacheBytes,
-                reservedBytes: options.MinFreeDiskBytes ?? DiskQuota.MaxReserveBytes,
+                reservedBytes: options.MinFreeDiskBytes,
                 options.QuotaBytes));
         services.AddSingleton<StoreSupervisor>();
         services.AddSingleton(provider => new Alarms(GetTime(provider), GetLogger(provider)));

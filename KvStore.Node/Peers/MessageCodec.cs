@@ -56,6 +56,7 @@ internal static class MessageCodec
         MessageJsonContext.Default.ProgressReport,
         MessageJsonContext.Default.ScrubRequest,
         MessageJsonContext.Default.NotMember,
+        MessageJsonContext.Default.ClusterNotice,
     ];
 
     private static readonly JsonSerializerOptions ReadOptions = new(MessageJsonContext.Default.Options)

@@ -27,4 +27,5 @@ namespace KvStore.Node.Peers;
 [JsonSerializable(typeof(ProgressReport))]
 [JsonSerializable(typeof(ScrubRequest))]
 [JsonSerializable(typeof(NotMember))]
+[JsonSerializable(typeof(ClusterNotice))]
 internal sealed partial class MessageJsonContext : JsonSerializerContext;

@@ -43,10 +43,13 @@ internal sealed class PeerConnection(
     public Func<bool> HasSubscribers { get; init; } = static () => true;
 
     /// <summary>
-    /// Returns whether the peer belongs to another cluster. That can become true after the handshake, when this node
+    /// Returns whether the peer belongs to another cluster. That can become true after the handshake, when either node
     /// commits its first entry.
     /// </summary>
     public Func<bool> IsForeign { get; init; } = static () => false;
+
+    /// <summary>Returns the notice for the peer once there is one. Null if the peer needs none, or has it.</summary>
+    public Func<ClusterNotice?>? FindNotice { get; set; }
 
     /// <summary>The timestamp at which the peer last sent anything, including a keep-alive. Thread-safe.</summary>
     public long LastReceivedAt => Volatile.Read(ref _lastReceivedAt);
@@ -108,8 +111,8 @@ internal sealed class PeerConnection(
     }
 
     /// <summary>
-    /// Buffers a keep-alive if one is due, and aborts the connection if the peer has been silent or belongs to another
-    /// cluster.
+    /// Buffers a keep-alive or a notice if one is due, and aborts the connection if the peer has been silent or belongs
+    /// to another cluster.
     /// </summary>
     /// <param name="wasProcessPaused">
     /// Whether this process was paused. Received data might be unread then, so silence is not the peer's fault.
@@ -124,6 +127,12 @@ internal sealed class PeerConnection(
         if (time.GetElapsedTime(LastReceivedAt) > IdleTimeout || IsForeign())
         {
             Abort();
+        }
+
+        if (FindNotice?.Invoke() is { } notice)
+        {
+            FindNotice = null;
+            Send(notice);
         }
 
         if (time.GetElapsedTime(_lastSentAt) > KeepAliveInterval && _pending.WrittenCount == 0)

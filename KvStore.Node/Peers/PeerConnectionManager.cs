@@ -65,6 +65,7 @@ internal sealed class PeerConnectionManager(
         {
             HasSubscribers = relay.HasSubscribers,
             IsForeign = () => handshaker.ValidateCluster(handshake, peer.Id) is not null,
+            FindNotice = handshake is { CommitIndex: 0, Format: >= FormatVersions.ClusterNotice } ? FindNotice : null,
         };
         claim.Connection = connection;
         loop.Post(replica => Register(replica, peer, connection, claim.Replaced));
@@ -86,7 +87,11 @@ internal sealed class PeerConnectionManager(
 
         void OnMessage(PeerConnection source, Message message)
         {
-            if (message is not PublicationMessage(var publication))
+            if (message is ClusterNotice)
+            {
+                handshake = handshake with { ClusterId = message.ClusterId, CommitIndex = 1 };
+            }
+            else if (message is not PublicationMessage(var publication))
             {
                 Receive(peer, source, message);
             }
@@ -95,6 +100,9 @@ internal sealed class PeerConnectionManager(
                 relay.Receive(publication);
             }
         }
+
+        ClusterNotice? FindNotice() =>
+            nodeStatus.Current is { ClusterId: { } id, CommitIndex: > 0 } ? new() { ClusterId = id } : null;
 
         // Every iteration of the loop sends what the connections have buffered.
         void WakeLoop() => loop.Post(static _ => { });

@@ -110,6 +110,7 @@ public sealed class SerializationTests
         ["NotMember"] = (
             new NotMember(new LogPosition(2, 9)),
             JsonFrame(19, """ "Position":{"Term":2,"Index":9}, """)),
+        ["ClusterNotice"] = (new ClusterNotice(), JsonFrame(20, "")),
         ["AppendEntries as protobuf"] = (
             AppendEntries with { Terms = null, Configs = null },
             ProtobufFrame(38, "100918022202030428063001386442020102480B", EntriesPayloadHex)),

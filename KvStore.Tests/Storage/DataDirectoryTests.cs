@@ -47,6 +47,26 @@ public sealed class DataDirectoryTests : IDisposable
     }
 
     [Fact]
+    public void Blob_files_raise_only_the_default_reserve()
+    {
+        if (!OperatingSystem.IsLinux())
+        {
+            return; // The file would not be sparse.
+        }
+
+        Directory.CreateDirectory(SetAsidePath);
+        Directory.CreateDirectory(DatabasePath);
+        for (var i = 0; i < 2 * DiskUsage.BlobReserveDivisor; i++)
+        {
+            using var blob = File.Create(Path.Combine(DatabasePath, $"{i}.blob"));
+            blob.SetLength(new DriveInfo(_folder.Path).AvailableFreeSpace);
+        }
+
+        Assert.False(CreateDirectory(reservedBytes: 0).DeleteSetAsideIfShortOfSpace());
+        Assert.True(CreateDirectory(reservedBytes: null).DeleteSetAsideIfShortOfSpace());
+    }
+
+    [Fact]
     public async Task A_compaction_that_meets_a_flipped_bit_fails_writes_until_the_store_is_opened_as_damaged()
     {
         // Each opening persists the previous writes in a file. With compactions off, the files pile up.
@@ -111,6 +131,6 @@ public sealed class DataDirectoryTests : IDisposable
         engine.Commit(batch, sync: true);
     }
 
-    private DataDirectory CreateDirectory(long reservedBytes = 0) =>
+    private DataDirectory CreateDirectory(long? reservedBytes = 0) =>
         new(_folder.Path, "leader", NodeStore.DefaultCacheBytes, reservedBytes);
 }

@@ -19,6 +19,9 @@ public static class FormatVersions
     /// <summary>The first format in which a store can be a shard.</summary>
     public const int Sharding = 6;
 
+    /// <summary>The first format in which a node can name its cluster after the handshake.</summary>
+    public const int ClusterNotice = 6;
+
     /// <summary>The latest format that this release can read.</summary>
     public const int Latest = 6;
 }

@@ -4,10 +4,10 @@ namespace KvStore.Storage;
 /// A node's <c>DATA_DIR</c>. It can be a mount point, so a damaged database is set aside inside it, by one rename.
 /// </summary>
 /// <param name="cacheBytes">The memory for the store's caches.</param>
-/// <param name="reservedBytes">The free space below which the cluster stops accepting writes.</param>
+/// <param name="reservedBytes">The free space below which writes are refused; null if it follows the data.</param>
 /// <param name="quotaBytes">The limit on the size of the data; null for none.</param>
 public sealed class DataDirectory(
-    string path, string nodeId, long cacheBytes, long reservedBytes, long? quotaBytes = null) : IDataDirectory
+    string path, string nodeId, long cacheBytes, long? reservedBytes, long? quotaBytes = null) : IDataDirectory
 {
     /// <summary>The folder with the database.</summary>
     public const string DatabaseName = "db";
@@ -80,7 +80,8 @@ public sealed class DataDirectory(
     /// <inheritdoc/>
     public bool DeleteSetAsideIfShortOfSpace()
     {
-        if (!Directory.Exists(_setAsidePath) || AvailableBytes >= GetReserveBytes() + SetAsideMarginBytes)
+        if (!Directory.Exists(_setAsidePath)
+            || AvailableBytes >= (reservedBytes ?? GetDefaultReserveBytes()) + SetAsideMarginBytes)
         {
             return false;
         }
@@ -133,10 +134,10 @@ public sealed class DataDirectory(
     }
 
     // The reserve grows with the blob files. A file's length is read on its first use, when it may be gone.
-    private long GetReserveBytes()
+    private long GetDefaultReserveBytes()
     {
         var database = new DirectoryInfo(Path.Combine(path, DatabaseName));
         var blobBytes = database.Exists ? database.GetFiles("*.blob").Sum(file => file.Exists ? file.Length : 0) : 0;
-        return Math.Max(reservedBytes, blobBytes / DiskUsage.BlobReserveDivisor);
+        return Math.Max(DiskUsage.MaxReserveBytes, blobBytes / DiskUsage.BlobReserveDivisor);
     }
 }

@@ -13,9 +13,6 @@ namespace KvStore.Node.Replication;
 internal sealed class DiskQuota(
     ReplicaOptions options, NodeStore store, RaftStatus raft, LogRetention retention, Alarms alarms)
 {
-    /// <summary>The most free space that is reserved by default, unless there are many blob files.</summary>
-    public const long MaxReserveBytes = 1024 * BytesPerMb;
-
     private const long BytesPerMb = 1 << 20;
 
     // An entry is stored twice: in the log and in the state machine.
@@ -105,7 +102,8 @@ internal sealed class DiskQuota(
         var usedBytes = usage.StateBytes + store.State.UnappliedBytes;
         var baseReserveBytes = Math.Min(usage.CapacityBytes / 4, BaseReserveBytes);
         var compactionBytes = Math.Max(
-            Math.Min(BaseReserveBytes + usedBytes, MaxReserveBytes), usage.BlobBytes / DiskUsage.BlobReserveDivisor);
+            Math.Min(BaseReserveBytes + usedBytes, DiskUsage.MaxReserveBytes),
+            usage.BlobBytes / DiskUsage.BlobReserveDivisor);
         var reserveBytes = options.MinFreeDiskBytes ?? Math.Min(usage.CapacityBytes / 4, compactionBytes);
         var spareBytes = usage.AvailableBytes - reserveBytes - store.State.UnappliedBytes;
         var disk = new Limit(spareBytes / DiskBytesPerEntryByte, MarginBytes: baseReserveBytes / 32);
@@ -132,7 +130,7 @@ internal sealed class DiskQuota(
         }
 
         var headroomBytes = _shortage is null ? Math.Min(disk.HeadroomBytes, quota.HeadroomBytes) : 0;
-        Followers.AmpleBytes = Math.Clamp(usedBytes / 4, 1, MaxReserveBytes) + quota.MarginBytes;
+        Followers.AmpleBytes = Math.Clamp(usedBytes / 4, 1, DiskUsage.MaxReserveBytes) + quota.MarginBytes;
         _maxAppendedBytes = raft.AppendedBytes + headroomBytes;
         var isDiskLow = disk.IsWithin(margins: 3);
         retention.OnDiskMeasured(usage, options.QuotaBytes, isDiskLow, now);

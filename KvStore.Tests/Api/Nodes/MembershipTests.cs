@@ -103,28 +103,43 @@ public sealed class MembershipTests
     public async Task An_empty_node_closes_its_connection_to_another_cluster_once_it_has_joined_its_own()
     {
         await using var cluster = new TestCluster { Size = 2 };
-        var services = (await cluster.StartNodeAsync("follower1")).Services;
-        var own = services.GetRequiredService<Handshaker>().Create(new RemoteNode("stranger", "", TimeProvider.System));
-        var foreign = own with { From = "stranger", To = own.From, ClusterId = "other", CommitIndex = 1 };
-        var context = new DefaultHttpContext { RequestServices = services };
-        foreach (var (name, value) in foreign.ToHeaders())
-        {
-            context.Request.Headers[name] = value;
-        }
-
         var incoming = new Pipe();
-        var pipe = new DuplexPipe(incoming.Reader, PipeWriter.Create(Stream.Null));
-        var connection = services.GetRequiredService<PeerAcceptor>()
-            .AcceptAsync(context, hasSecret: true, () => Task.FromResult<IDuplexPipe>(pipe));
+        var connection = AcceptStrangerAsync(
+            await cluster.StartNodeAsync("follower1"), "other", new(incoming.Reader, PipeWriter.Create(Stream.Null)));
 
         await cluster.StartNodeAsync("leader");
 
-        await Eventually.IsTrueAsync("the connection to be closed", async () =>
+        await WaitUntilClosedAsync(connection, incoming.Writer);
+    }
+
+    [Fact]
+    public async Task Two_nodes_that_connected_while_empty_part_once_they_have_joined_different_clusters()
+    {
+        await using var cluster = new TestCluster { Size = 2 };
+        Pipe incoming = new(), outgoing = new();
+        var connection = AcceptStrangerAsync(
+            await cluster.StartNodeAsync("follower1"), clusterId: null, new(incoming.Reader, outgoing.Writer));
+        var notice = new TaskCompletionSource<ClusterNotice>(TaskCreationOptions.RunContinuationsAsynchronously);
+        var stranger = new PeerConnection(
+            new DuplexPipe(outgoing.Reader, incoming.Writer), OnMessage, onWritable: () => { }, TimeProvider.System);
+        var reading = stranger.ReadAsync(CancellationToken.None);
+
+        await cluster.StartNodeAsync("leader");
+        Assert.NotEmpty((await notice.Task.WaitAsync(Eventually.Deadline)).ClusterId);
+        stranger.Send(new ClusterNotice { ClusterId = "other" });
+        stranger.SendBuffered();
+
+        await WaitUntilClosedAsync(connection, incoming.Writer);
+        stranger.Abort();
+        await reading;
+
+        void OnMessage(PeerConnection source, Message message)
         {
-            await incoming.Writer.WriteAsync(new byte[sizeof(int)]); // A keep-alive, so that silence is not the cause.
-            return connection.IsCompleted;
-        });
-        Assert.Null(await connection); // The handshake was accepted.
+            if (message is ClusterNotice received)
+            {
+                notice.SetResult(received);
+            }
+        }
     }
 
     [Fact]
@@ -157,6 +172,33 @@ public sealed class MembershipTests
 
     private static Task WaitUntilUnhealthyAsync(TestNode node, string reason) =>
         node.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, reason);
+
+    // Completes when the connection is closed.
+    private static async Task AcceptStrangerAsync(TestNode node, string? clusterId, DuplexPipe pipe)
+    {
+        var services = node.Services;
+        var own = services.GetRequiredService<Handshaker>().Create(new RemoteNode("stranger", "", TimeProvider.System));
+        var commitIndex = clusterId is null ? 0 : 1;
+        var foreign = own with { From = "stranger", To = own.From, ClusterId = clusterId, CommitIndex = commitIndex };
+        var context = new DefaultHttpContext { RequestServices = services };
+        foreach (var (name, value) in foreign.ToHeaders())
+        {
+            context.Request.Headers[name] = value;
+        }
+
+        Assert.Null(await services.GetRequiredService<PeerAcceptor>()
+            .AcceptAsync(context, hasSecret: true, () => Task.FromResult<IDuplexPipe>(pipe)));
+    }
+
+    private static async Task WaitUntilClosedAsync(Task connection, PipeWriter incoming)
+    {
+        await Eventually.IsTrueAsync("the connection to be closed", async () =>
+        {
+            await incoming.WriteAsync(new byte[sizeof(int)]); // A keep-alive, so that silence is not the cause.
+            return connection.IsCompleted;
+        });
+        await connection;
+    }
 
     private sealed record DuplexPipe(PipeReader Input, PipeWriter Output) : IDuplexPipe;
 }

@@ -14,6 +14,9 @@ public readonly record struct DiskUsage(long CapacityBytes, long AvailableBytes,
     /// </summary>
     public const int BlobReserveDivisor = 16;
 
+    /// <summary>The most free space that is reserved by default, unless there are many blob files.</summary>
+    public const long MaxReserveBytes = 1L << 30;
+
     private const long MaxBudgetBytes = 4L << 30;
 
     /// <summary>The part of <see cref="StateBytes"/> that is in blob files, apart from its keys.</summary>

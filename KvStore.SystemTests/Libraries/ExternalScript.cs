@@ -85,16 +85,17 @@ internal static class ExternalScript
 
     private static Process Start(string file, IEnumerable<string> arguments, string variable, string addresses)
     {
-        var interpreter = Path.GetExtension(file) switch
+        string[] interpreter = Path.GetExtension(file) switch
         {
-            ".py" => "/usr/bin/python3", // The system's Python, which can import the distribution's packages.
-            ".php" => "php",
-            ".rb" => "ruby",
-            _ => "node",
+            ".py" => ["/usr/bin/python3"], // The system's Python, which can import the distribution's packages.
+            ".php" => ["php"],
+            ".rb" => ["ruby"],
+            ".go" => ["env", "GO111MODULE=off", "GOPATH=/usr/share/gocode", "go", "run"],
+            _ => ["node"],
         };
 
         // The shell merges standard error into standard output.
-        string[] shellArguments = ["-c", "exec \"$0\" \"$@\" 2>&1", interpreter, file, .. arguments];
+        string[] shellArguments = ["-c", "exec \"$0\" \"$@\" 2>&1", .. interpreter, file, .. arguments];
         return Process.Start(new ProcessStartInfo("/bin/sh", shellArguments)
         {
             WorkingDirectory = Repository.GetPath("KvStore.SystemTests", "Libraries"),

@@ -11,7 +11,7 @@ public sealed class PrimaryEndpointTests(AppHostFixture fixture, SharedFailover 
     : AppHostTest(fixture, output), IClassFixture<AppHostFixture>, IClassFixture<SharedFailover>
 {
     private static readonly string[] Files =
-        [.. NonDotNetLibraryTests.Files, "django_pages.py", "ioredis_databases.js", "seaweedfs.py"];
+        [.. NonDotNetLibraryTests.Files, "django_pages.py", "ioredis_databases.js", "redigo.go", "seaweedfs.py"];
 
     private static readonly Dictionary<string, LibraryScenario> Scenarios =
         LibraryTests.Scenarios.Concat(ExternalScript.CreateScenarios(Files)).ToDictionary();

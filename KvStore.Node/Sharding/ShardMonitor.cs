@@ -72,8 +72,9 @@ internal sealed partial class ShardMonitor(
         {
             report = report with
             {
-                Problem = $"{map.Self} has keys from before it was a shard. Start it without SHARD and SHARDS, and "
-                    + "run kvstore shard convert to make it the first shard. All others must start empty.",
+                Problem = $"{map.Self} has keys from before it was a shard. Start it without SHARD and SHARDS (in "
+                    + "Aspire, without WithShards), and run kvstore shard convert to make it the first shard. "
+                    + "All others must start empty.",
             };
         }
 

@@ -173,5 +173,6 @@ public sealed class AppHostMembershipTests(ITestOutputHelper output) : IDisposab
     private Task<AppHostCluster> StartAsync(int followers, params string[] arguments) => AppHostCluster.StartAsync(
         Path.Combine(_folder.Path, "data"),
         _log,
-        [$"--Followers={followers}", $"--Parameters:backup-url={BackupPath}", .. arguments]);
+        [$"--Followers={followers}", $"--Parameters:backup-url={BackupPath}", .. arguments],
+        hasApplication: true);
 }

@@ -92,6 +92,18 @@ public class WorkloadTests
         Assert.Equal(expectedSuccess, isSuccess);
     }
 
+    [Fact]
+    public void A_wait_that_is_not_pipelined_follows_the_reply_once()
+    {
+        var protocol = new RedisProtocol(SetOrPing, new ReplicaWait(3, IsPipelined: false), new Random(1));
+
+        Assert.Equal(Set, Encoding.ASCII.GetString(protocol.FormatRequest(7)));
+        Assert.True(protocol.TryParseResponse(":1\r\n"u8, out var isSuccess) && isSuccess);
+        Assert.Equal(Wait, Encoding.ASCII.GetString(protocol.FormatFollowUp()));
+        Assert.True(protocol.TryParseResponse(":3\r\n"u8, out isSuccess) && isSuccess);
+        Assert.True(protocol.FormatFollowUp().IsEmpty);
+    }
+
     private static void SetOrPing(RequestWriter request, int key) => _ = key == 0
         ? request.Command("PING", 0)
         : request.WriteCommand("SET", 2).Name("key", key).Number(-1);

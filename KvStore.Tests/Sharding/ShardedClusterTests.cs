@@ -210,11 +210,12 @@ public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<Thre
     }
 
     // The values are Redis 8.8's. With RESP3, the cluster client of redis-py fails without the categories.
+    // Jedis needs the three lists after them, which may be empty.
     [Theory]
     [InlineData("get", ":1 :1 :1 *3 +@read +@string +@fast")]
     [InlineData("spublish", ":1 :1 :1 *2 +@pubsub +@fast")]
     [InlineData("ssubscribe", ":1 :-1 :1 *2 +@pubsub +@slow")]
     [InlineData("sunsubscribe", ":1 :-1 :1 *2 +@pubsub +@slow")]
     public async Task COMMAND_has_the_positions_to_route_by_and_the_categories(string command, string expected) =>
-        Assert.EndsWith(expected, await First.Primary.ExecuteAsync($"COMMAND INFO {command}"));
+        Assert.EndsWith($"{expected} *0 *0 *0", await First.Primary.ExecuteAsync($"COMMAND INFO {command}"));
 }

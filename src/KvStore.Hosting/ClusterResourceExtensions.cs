@@ -4,6 +4,7 @@ using KvStore.Client;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
 namespace KvStore.Hosting;
@@ -125,6 +126,15 @@ internal static class ClusterResourceExtensions
             }
         });
     }
+
+    /// <summary>Registers a service that also runs while applications wait for the cluster.</summary>
+    /// <remarks>
+    /// Hosted services start in order, and Aspire's own has not started until every <c>WaitFor</c> has ended.
+    /// <c>AddHostedService</c> would also register only the first cluster's service.
+    /// </remarks>
+    internal static void AddBackgroundService(
+        this IDistributedApplicationBuilder builder, Func<IServiceProvider, IHostedService> create) =>
+        builder.Services.Insert(0, ServiceDescriptor.Singleton(create));
 
     internal static string GetHealthCheckName(IResource resource) => $"{resource.Name}_check";
 
@@ -362,12 +372,18 @@ internal static class ClusterResourceExtensions
     private static async Task ReportSlowStartAsync(KvStoreResource cluster, IServiceProvider services)
     {
         var log = services.GetRequiredService<ILoggerFactory>().CreateLogger(cluster.Name);
-        var ready = services.GetRequiredService<ResourceNotificationService>()
+        var notifications = services.GetRequiredService<ResourceNotificationService>();
+        var ready = notifications
             .WaitForResourceAsync(cluster.Name, update => update.Snapshot.HealthStatus == HealthStatus.Healthy);
         if (await Task.WhenAny(ready, Task.Delay(SlowStartTime)) != ready)
         {
+            notifications.TryGetCurrentState(cluster.Name, out var current);
+            var reasons = (current?.Snapshot.HealthReports ?? [])
+                .Where(report => report.Status == HealthStatus.Unhealthy)
+                .Select(report => $"{report.Description} ");
             log.LogWarning(
-                "KvStore does not accept writes yet. The cluster page shows why: {Link}",
+                "KvStore does not accept writes yet. {Reasons}See the cluster page: {Link}",
+                string.Concat(reasons),
                 await cluster.Page.LoginLink.GetValueAsync(CancellationToken.None));
         }
     }

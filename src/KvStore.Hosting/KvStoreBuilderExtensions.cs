@@ -150,9 +150,8 @@ public static class KvStoreBuilderExtensions
         resource.AddHealthChecks(builder.Services);
         if (builder.ExecutionContext.IsRunMode)
         {
-            // AddHostedService would register only the first cluster's services.
-            builder.Services.AddSingleton<IHostedService>(services => new ClusterMonitor(resource, services));
-            builder.Services.AddSingleton<IHostedService>(services => new ClusterResizer(resource, services));
+            builder.AddBackgroundService(services => new ClusterMonitor(resource, services));
+            builder.AddBackgroundService(services => new ClusterResizer(resource, services));
         }
 
         return cluster;

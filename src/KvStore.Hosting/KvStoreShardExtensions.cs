@@ -1,7 +1,5 @@
 using Aspire.Hosting.ApplicationModel;
 using KvStore.Hosting;
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 
 namespace Aspire.Hosting;
 
@@ -39,8 +37,7 @@ public static class KvStoreShardExtensions
         cluster.UpdateShards();
         if (cluster.ApplicationBuilder.ExecutionContext.IsRunMode)
         {
-            cluster.ApplicationBuilder.Services.AddSingleton<IHostedService>(
-                services => new ShardResizer(root, services));
+            cluster.ApplicationBuilder.AddBackgroundService(services => new ShardResizer(root, services));
         }
 
         return cluster.WithEnvironment(context => context.EnvironmentVariables["SHARDS"] = ListShards(root));

@@ -11,4 +11,7 @@ internal interface IProtocol
     /// <param name="isSuccess">Whether the request succeeded. Meaningful only if the response is complete.</param>
     /// <returns>True if the response is complete.</returns>
     bool TryParseResponse(ReadOnlySpan<byte> received, out bool isSuccess);
+
+    /// <summary>Formats what the request still has to send after a successful response; empty if it is done.</summary>
+    ReadOnlySpan<byte> FormatFollowUp() => [];
 }

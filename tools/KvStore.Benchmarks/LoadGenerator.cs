@@ -110,6 +110,13 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
             return false;
         }
 
+        connection.BytesReceived = 0;
+        if (isSuccess && connection.Protocol.FormatFollowUp() is { IsEmpty: false } followUp)
+        {
+            connection.Send(followUp);
+            return false;
+        }
+
         if (isSuccess)
         {
             LatenciesMs.Add(Stopwatch.GetElapsedTime(connection.SendTimestamp).TotalMilliseconds);
@@ -120,7 +127,6 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
             FirstError ??= Encoding.UTF8.GetString(response);
         }
 
-        connection.BytesReceived = 0;
         return true;
     }
 

@@ -16,8 +16,7 @@ internal sealed class RedisProtocol(Action<RequestWriter, int> writeRequest, Rep
     private int _parsedBytes;
     private int _pendingValues;
     private bool _hasFailed;
-
-    private bool HasWait => wait is not null && _request.HasWrite;
+    private bool _hasWait;
 
     /// <summary>Returns a factory of connections that send <c>GET</c>.</summary>
     public static Func<IProtocol> CreateRead() =>
@@ -40,15 +39,18 @@ internal sealed class RedisProtocol(Action<RequestWriter, int> writeRequest, Rep
     {
         _request.Reset();
         writeRequest(_request, key);
-        if (HasWait)
+        return FinishRequest(hasWait: wait is { IsPipelined: true } && _request.HasWrite);
+    }
+
+    public ReadOnlySpan<byte> FormatFollowUp()
+    {
+        if (wait is null || _hasWait || !_request.HasWrite)
         {
-            wait!.WriteTo(_request);
+            return [];
         }
 
-        _parsedBytes = 0;
-        _pendingValues = _request.CommandCount;
-        _hasFailed = false;
-        return _request.Bytes;
+        _request.Reset();
+        return FinishRequest(hasWait: true);
     }
 
     public bool TryParseResponse(ReadOnlySpan<byte> received, out bool isSuccess)
@@ -64,6 +66,20 @@ internal sealed class RedisProtocol(Action<RequestWriter, int> writeRequest, Rep
 
         isSuccess = !_hasFailed;
         return true;
+    }
+
+    private ReadOnlySpan<byte> FinishRequest(bool hasWait)
+    {
+        if (hasWait)
+        {
+            wait!.WriteTo(_request);
+        }
+
+        _hasWait = hasWait;
+        _parsedBytes = 0;
+        _pendingValues = _request.CommandCount;
+        _hasFailed = false;
+        return _request.Bytes;
     }
 
     // Consumes one RESP2 value, or the header of an array, whose elements then count as pending values.
@@ -99,7 +115,7 @@ internal sealed class RedisProtocol(Action<RequestWriter, int> writeRequest, Rep
             case [(byte)'*', ..]:
                 _pendingValues += number;
                 break;
-            case [(byte)':', ..] when HasWait && _pendingValues == 1:
+            case [(byte)':', ..] when _hasWait && _pendingValues == 1:
                 _hasFailed |= number < wait!.Replicas;
                 break;
         }

@@ -1,8 +1,9 @@
 namespace KvStore.Benchmarks;
 
-/// <summary>The command that is pipelined behind each write, so that Redis waits for its replicas.</summary>
+/// <summary>The command that follows each write, so that Redis waits for its replicas.</summary>
 /// <param name="IsAof">True for <c>WAITAOF</c>, which waits for their fsyncs; false for <c>WAIT</c>.</param>
-internal sealed record ReplicaWait(int Replicas, bool IsAof = false)
+/// <param name="IsPipelined">Whether it is sent with the write, rather than after its reply.</param>
+internal sealed record ReplicaWait(int Replicas, bool IsAof = false, bool IsPipelined = true)
 {
     private const int TimeoutMs = 5000; // KvStore's default write timeout.
 
@@ -12,5 +13,6 @@ internal sealed record ReplicaWait(int Replicas, bool IsAof = false)
             .Number(Replicas)
             .Number(TimeoutMs);
 
-    public override string ToString() => IsAof ? $"WAITAOF 1 {Replicas}" : $"WAIT {Replicas}";
+    public override string ToString() =>
+        (IsAof ? $"WAITAOF 1 {Replicas}" : $"WAIT {Replicas}") + (IsPipelined ? "" : " after the reply");
 }

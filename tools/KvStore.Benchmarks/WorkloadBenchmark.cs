@@ -102,8 +102,12 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
                 var group = new RedisReplicationGroup(program, name, settings.Followers);
                 var isRedis = name.StartsWith("Redis", StringComparison.Ordinal);
                 yield return new(isRedis ? SystemRole.Redis : SystemRole.Other, group);
-                var wait = new ReplicaWait(group.WriteQuorum, settings.WaitAof);
+                var wait = new ReplicaWait(group.WriteQuorum, settings.WaitAof, IsPipelined: !settings.WaitAof);
                 yield return new(isRedis ? SystemRole.RedisWithWait : SystemRole.Other, group, wait);
+                if (settings.WaitAof)
+                {
+                    yield return new(SystemRole.Other, group, wait with { IsPipelined = true });
+                }
             }
         }
     }

@@ -32,6 +32,7 @@ internal static class WorkloadPlot
             points.MarkerShape = system switch
             {
                 { Role: SystemRole.KvStore } => MarkerShape.FilledCircle,
+                { Wait.IsPipelined: false } => MarkerShape.OpenSquare,
                 { Wait: not null } => MarkerShape.OpenDiamond,
                 _ => MarkerShape.FilledDiamond,
             };

@@ -31,7 +31,7 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
                 : $"µs of CPU per request: leader {cell.Median(round => round.Usage.LeaderCpuUs):0.0}, "
                     + $"followers {cell.Median(round => round.Usage.FollowersCpuUs):0.0}, "
                     + $"client {cell.Median(round => round.ClientCpuUs):0.0}";
-            console.WriteLine($"  {cell.System.Name,-28}{cell,10}  {details}");
+            console.WriteLine($"  {cell.System.Name,-42}{cell,10}  {details}");
         }
     }
 

@@ -96,7 +96,8 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
 
         // All stores receive the same requests, but no store receives a sequence twice: repeated keys would be in
         // its cache, and a repeated PFADD would write nothing.
-        var variant = system.Role == SystemRole.Direct || system.Wait is not null ? 1 : 0;
+        var variant = systems.TakeWhile(other => other != system)
+            .Count(other => other.Cluster.Store == system.Cluster.Store);
         var seed = workload.Id.Aggregate((round * 10) + variant, (hash, letter) => (31 * hash) + letter);
         var cluster = system.Cluster;
         var before = await ResourceUsage.Read(cluster).WithAllocationsAsync(cluster, cancellationToken);

@@ -118,8 +118,9 @@ public sealed class AppHostCluster : Cluster<NodeEndpoint>, IAsyncDisposable
     /// <summary>Starts the AppHost, and waits until an application that waits for the cluster would start.</summary>
     /// <param name="arguments">Further command-line arguments of the AppHost.</param>
     /// <param name="otlpEndpoint">Where every program exports its telemetry with gRPC; null for nowhere.</param>
+    /// <param name="hasApplication">Whether to add such an application, which holds up the AppHost's own start.</param>
     internal static async Task<AppHostCluster> StartAsync(
-        string dataPath, ClusterLog log, string[] arguments, string? otlpEndpoint = null)
+        string dataPath, ClusterLog log, string[] arguments, string? otlpEndpoint = null, bool hasApplication = false)
     {
         var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(
         [
@@ -138,6 +139,12 @@ public sealed class AppHostCluster : Cluster<NodeEndpoint>, IAsyncDisposable
                     .WithEnvironment("OTEL_EXPORTER_OTLP_ENDPOINT", otlpEndpoint)
                     .WithEnvironment("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc");
             }
+        }
+
+        if (hasApplication)
+        {
+            builder.AddExecutable("application", "dotnet", workingDirectory: ".", "--list-runtimes")
+                .WaitFor(builder.CreateResourceBuilder(builder.Resources.Single(other => other.Name == ResourceName)));
         }
 
         var app = await builder.BuildAsync();

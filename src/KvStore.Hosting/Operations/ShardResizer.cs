@@ -39,7 +39,7 @@ internal sealed class ShardResizer(KvStoreResource cluster, IServiceProvider ser
             var rebalancer = new ShardRebalancer(client, urls, surplus.ConvertAll(shard => shard.ShardName!))
             {
                 OnProgress = LogProgress,
-                OutageTimeout = TimeSpan.FromMinutes(10),
+                OutageTimeout = TimeSpan.MaxValue, // The nodes can be waiting for the user, as for a parameter.
             };
             await rebalancer.RunAsync(stoppingToken);
             await Task.WhenAll(surplus.Select(shard => StopAndSetDataAsideAsync(shard, stoppingToken)));

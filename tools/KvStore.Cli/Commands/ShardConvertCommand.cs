@@ -54,7 +54,8 @@ internal sealed class ShardConvertCommand : ClusterCommand
         }
 
         var outcome = isAllowed
-            ? "Stop all nodes, and start them with CLUSTER_SECRET, SHARD and a SHARDS that names them first. "
+            ? "The cluster may now become the first shard. In Aspire, call WithShards, and restart. Elsewhere, "
+                + "stop all nodes, and start them with CLUSTER_SECRET, SHARD and a SHARDS that names them first. "
                 + "From then on, Redis clients need their cluster mode, "
                 + "and the keys of an HTTP batch need one hash tag."
             : "Nothing was changed. Adapt the applications, or run the command again with --force.";

@@ -90,6 +90,9 @@ internal static class IntrospectionCommands
         return new Reply[]
         {
             command.Name, command.Arity, Reply.Set([.. flags]), first, last, step, Reply.Set([.. categories]),
+
+            // Tips, key specifications and subcommands. Jedis fails on a reply without their places.
+            Reply.Set([]), Reply.Set([]), Reply.Set([]),
         };
     }
 

@@ -17,6 +17,17 @@ public sealed class PlannedMoveTests
         Assert.Equal(moves, string.Join(", ", plan.Select(move => $"{move.Source} {move.Target} {move.Slots}")));
     }
 
+    [Fact]
+    public void The_rest_of_a_plan_stays_the_same_after_a_move()
+    {
+        string[] names = ["a", "b", "c"];
+        SlotRangeInfo[] slots = [new(0, 5_461, "a", 1), new(5_462, 8_191, "c", 2), new(8_192, 16_383, "b", 1)];
+
+        var rest = PlannedMove.Plan([.. names.Select(name => Create(name) with { Slots = slots })], names);
+
+        Assert.Equal(PlannedMove.Plan([Create("a"), Create("b")], names)[1..], rest);
+    }
+
     private static ShardInfo Create(string name)
     {
         SlotRangeInfo[] slots = [new(0, 8_191, "a", 1), new(8_192, 16_383, "b", 1)];

@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.Sockets;
 using KvStore.Client;
 using KvStore.Node.Sharding;
 using KvStore.Storage;
@@ -273,6 +275,21 @@ public sealed class SlotMoveTests : SlotMoveTestBase
         await ResumeAsync(adding);
 
         Assert.Equal([":3000000"], await RunAsync(Target, "STRLEN a"));
+    }
+
+    [Fact]
+    public async Task The_tool_waits_for_a_new_shard_to_start()
+    {
+        await using var third = new TestShard("shard3");
+        using var unready = new TcpListener(IPAddress.Loopback, new Uri(third.Url).Port);
+        unready.Start();
+        var adding = Source.RunToolAsync($"shard add {third.Url}");
+        (await unready.AcceptSocketAsync().WaitAsync(Eventually.Deadline)).Close(timeout: 0);
+        unready.Stop();
+
+        await third.StartAsync(Source, third);
+
+        (await adding).AssertSuccess();
     }
 
     private Task<ShardResponse> PullAsTakingOverAsync(long index) =>

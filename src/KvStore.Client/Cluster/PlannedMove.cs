@@ -16,7 +16,9 @@ public sealed record PlannedMove(string Source, string Target, string Slots, int
     {
         var owned = shards.ToDictionary(shard => shard.Name, ListSlots);
         var (share, remainder) = Math.DivRem(owned.Values.Sum(slots => slots.Count), remaining.Count);
-        var wanted = remaining.OrderByDescending(Count).Index()
+
+        // The same shards get the odd slots when the rest is planned again after each move.
+        var wanted = remaining.OrderByDescending(name => Count(name) > share).Index()
             .ToDictionary(shard => shard.Item, shard => share + (shard.Index < remainder ? 1 : 0));
         var missing = remaining.ToDictionary(name => name, name => wanted[name] - Count(name));
         var plan = new List<PlannedMove>();

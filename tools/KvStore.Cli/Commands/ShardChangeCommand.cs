@@ -19,6 +19,8 @@ internal sealed class ShardChangeCommand : ClusterCommand
         """;
 
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan StartupPollInterval = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan StartupTimeout = TimeSpan.FromMinutes(2);
 
     private readonly Option<bool> _dryRun = new("--dry-run") { Description = "Print the plan, and change nothing." };
     private readonly Stopwatch _sinceStart = new();
@@ -100,14 +102,30 @@ internal sealed class ShardChangeCommand : ClusterCommand
         return ExitCode.Success;
     }
 
-    private static async Task AddAsync(
+    private static void WritePlan(TextWriter output, List<PlannedMove> plan)
+    {
+        if (plan is [])
+        {
+            output.WriteLine("No slot has to move.");
+            return;
+        }
+
+        var rows = plan.Select(move => new[]
+        {
+            move.Source, move.Target, move.Slots, $"~{move.Keys.ToString("N0", CultureInfo.InvariantCulture)}",
+            $"~{ByteSize.Format(move.Bytes)}",
+        });
+        TextTable.Write(output, [["FROM", "TO", "SLOTS", "KEYS", "SIZE"], .. rows]);
+    }
+
+    private async Task AddAsync(
         ShardClient client, Dictionary<string, Uri> shards, string text, CancellationToken cancellationToken)
     {
         var url = NodeAddress.ParseUrl(text)
             ?? throw new CliException($"'{text}' is no HTTP address such as http://db3:8090.");
         try
         {
-            var info = await client.GetShardAsync(url, cancellationToken);
+            var info = await WaitForShardAsync(client, url, cancellationToken);
             if (info is { MapId: null, Keys: > 0 })
             {
                 throw new CliException($"{info.Name} has keys. A new shard needs empty data directories.");
@@ -125,20 +143,20 @@ internal sealed class ShardChangeCommand : ClusterCommand
         }
     }
 
-    private static void WritePlan(TextWriter output, List<PlannedMove> plan)
+    // The shard has usually just been started.
+    private async Task<ShardInfo> WaitForShardAsync(ShardClient client, Uri url, CancellationToken cancellationToken)
     {
-        if (plan is [])
+        for (var waited = Stopwatch.StartNew(); ; await Task.Delay(StartupPollInterval, cancellationToken))
         {
-            output.WriteLine("No slot has to move.");
-            return;
+            try
+            {
+                return await client.GetShardAsync(url, cancellationToken);
+            }
+            catch (NodeException e) when (e.IsTransient && waited.Elapsed < StartupTimeout && !Parsed.GetValue(_dryRun))
+            {
+                Report($"Waiting: {e.Message}", progress: 0);
+            }
         }
-
-        var rows = plan.Select(move => new[]
-        {
-            move.Source, move.Target, move.Slots, $"~{move.Keys.ToString("N0", CultureInfo.InvariantCulture)}",
-            $"~{ByteSize.Format(move.Bytes)}",
-        });
-        TextTable.Write(output, [["FROM", "TO", "SLOTS", "KEYS", "SIZE"], .. rows]);
     }
 
     private Argument<string[]> AddList(string name, string description)

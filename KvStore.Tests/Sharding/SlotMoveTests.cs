@@ -292,6 +292,17 @@ public sealed class SlotMoveTests : SlotMoveTestBase
         (await adding).AssertSuccess();
     }
 
+    [Fact]
+    public async Task Only_the_leader_reports_a_snapshot_as_lost()
+    {
+        await using var shard = new TestShard("shard1", size: 2);
+        await TestShard.StartAllAsync(shard);
+        var exporter = shard.Nodes["follower1"].Services.GetRequiredService<SlotMover>().Exporter;
+        var move = new SlotMove("move", "shard1", "shard2", new SlotSet(_ => true), 2, MovePhase.Importing);
+
+        await Assert.ThrowsAsync<MoveException>(() => exporter.HandlePullAsync(move, new() { Page = 1 }));
+    }
+
     private Task<ShardResponse> PullAsTakingOverAsync(long index) =>
         Source.Nodes.Leader.Services.GetRequiredService<SlotMover>().Exporter.HandlePullAsync(
             SourceRouter.Map!.Move! with { Phase = MovePhase.TakingOver, SourceIndex = index },

@@ -98,7 +98,13 @@ internal sealed class SlotExporter(MoveContext context)
     {
         if (request.Page > 0)
         {
-            return Snapshot.ReadPage(request.SnapshotId, request.Page, request.HasClients);
+            var page = Snapshot.ReadPage(request.SnapshotId, request.Page, request.HasClients);
+            if (page.Status == Outcome.Lost)
+            {
+                await context.ReadMapAsync(); // This fails on a deposed leader, whose successor may have the snapshot.
+            }
+
+            return page;
         }
 
         // The intent was committed before the target heard of it, so a move that is missing now is over.

@@ -289,7 +289,7 @@ public sealed class SlotMoveTests : SlotMoveTestBase
 
         await third.StartAsync(Source, third);
 
-        (await adding).AssertSuccess();
+        (await adding.WaitAsync(Eventually.Deadline)).AssertSuccess();
     }
 
     [Fact]

@@ -39,9 +39,8 @@ internal sealed class ShardResizer(KvStoreResource cluster, IServiceProvider ser
             var rebalancer = new ShardRebalancer(client, urls, surplus.ConvertAll(shard => shard.ShardName!))
             {
                 OnProgress = LogProgress,
-                OutageTimeout = TimeSpan.MaxValue, // The nodes can be waiting for the user, as for a parameter.
             };
-            await rebalancer.RunAsync(stoppingToken);
+            await RebalanceAsync(rebalancer, stoppingToken);
             await Task.WhenAll(surplus.Select(shard => StopAndSetDataAsideAsync(shard, stoppingToken)));
         }
         catch (Exception e)
@@ -49,6 +48,23 @@ internal sealed class ShardResizer(KvStoreResource cluster, IServiceProvider ser
         {
             _logger.LogWarning(
                 "The slots of {Cluster} stay as they are until the next start: {Reason}", cluster.Name, e.Message);
+        }
+    }
+
+    // The nodes can be down for any time, as while the dashboard asks the user for a parameter.
+    private async Task RebalanceAsync(ShardRebalancer rebalancer, CancellationToken cancellationToken)
+    {
+        while (true)
+        {
+            try
+            {
+                await rebalancer.RunAsync(cancellationToken);
+                return;
+            }
+            catch (NodeException e) when (e.IsTransient)
+            {
+                _logger.LogWarning("Resizing {Cluster} will be retried: {Reason}", cluster.Name, e.Message);
+            }
         }
     }
 

@@ -1,5 +1,7 @@
 using System.CommandLine;
 using System.Net;
+using System.Security.Authentication;
+using System.Text.Json;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client;
 
@@ -102,6 +104,12 @@ internal sealed class ShardChangeCommand : ClusterCommand
         return ExitCode.Success;
     }
 
+    // Waiting does not help against another protocol, another server or an untrusted certificate.
+    private static bool MayBeStarting(NodeException e) => e.IsTransient
+        && e.GetBaseException() is not (JsonException
+            or AuthenticationException
+            or HttpRequestException { HttpRequestError: HttpRequestError.InvalidResponse });
+
     private static void WritePlan(TextWriter output, List<PlannedMove> plan)
     {
         if (plan is [])
@@ -152,7 +160,8 @@ internal sealed class ShardChangeCommand : ClusterCommand
             {
                 return await client.GetShardAsync(url, cancellationToken);
             }
-            catch (NodeException e) when (e.IsTransient && waited.Elapsed < StartupTimeout && !Parsed.GetValue(_dryRun))
+            catch (NodeException e)
+                when (MayBeStarting(e) && waited.Elapsed < StartupTimeout && !Parsed.GetValue(_dryRun))
             {
                 Report($"Waiting: {e.Message}", progress: 0);
             }
